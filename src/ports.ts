@@ -274,6 +274,14 @@ export interface RunEgress {
  */
 export type EgressOutcome = "ok" | "refused" | "budget" | "error";
 
+/** What makes a run repeatable. */
+export interface Replay {
+  /** What its clock says, from its start to its end. */
+  readonly atUnixMs: number;
+  /** Of its random numbers; 32 bits. */
+  readonly seed: number;
+}
+
 /** A variable of a run's environment. */
 export interface EnvVariable {
   readonly name: string;

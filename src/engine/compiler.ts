@@ -73,6 +73,8 @@ export interface Compiler {
     packedPath: string,
     artifactPath: string,
   ): Promise<CompileFailure | null>;
+  /** Resolves when all that was asked for so far has ended, with its snapshot. */
+  idle(): Promise<void>;
   /** Kills what runs; whoever waits gets `unavailable`. */
   close(): void;
 }
@@ -130,6 +132,7 @@ export function createCompiler(
   const large = pLimit(options.maxConcurrentCompiles);
   const quickly = pLimit(options.maxConcurrentCompiles);
   const unpacking = pLimit(1);
+  const jobs = new Set<Promise<void>>();
   const closing = new AbortController();
   const snapshotBounds: SnapshotBounds = {
     timeoutMs: options.timeoutLimitMs,
@@ -198,6 +201,9 @@ export function createCompiler(
       );
       return outcome.kind === "done" ? null : outcome;
     },
+    async idle() {
+      await Promise.all(jobs);
+    },
     close() {
       closing.abort();
     },
@@ -222,7 +228,7 @@ export function createCompiler(
       return unavailable("too many modules wait to be compiled");
     }
     return await new Promise((resolve) => {
-      void lane(async () => {
+      const job = lane(async () => {
         if (isClosed()) {
           resolve(unavailable("the runtime is shutting down"));
           return;
@@ -232,7 +238,8 @@ export function createCompiler(
         resolve(outcome);
         const snapshot = await run.snapshot;
         if (outcome.kind === "done" && !isClosed()) onEnd?.(outcome, snapshot);
-      });
+      }).finally(() => jobs.delete(job));
+      jobs.add(job);
     });
   }
 

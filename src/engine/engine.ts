@@ -112,6 +112,8 @@ export interface Engine {
     request: RunRequest,
     scope: RequestScope,
   ): Promise<Uint8Array>;
+  /** Resolves when the modules that were loaded have their snapshots, or are known to have none. */
+  snapshotsSettled(): Promise<void>;
   /** Where artifacts are written to, absolute. */
   readonly compiledDir: string;
   /** Whether those of earlier processes need no key: the operator says so, and nothing speaks against it. */
@@ -200,13 +202,14 @@ export function createEngine(
       ? compatibilityHashesOf(addon, options.stackLimitBytes)
       : [],
   });
+  const snapshots =
+    options.snapshots && options.keepsIdleModules
+      ? createSnapshots(parts)
+      : null;
   const compiledModules = createCompiledModules({
     ...parts,
     published: options.trustedCodeKeys ? published : null,
-    snapshots:
-      options.snapshots && options.keepsIdleModules
-        ? createSnapshots(parts)
-        : null,
+    snapshots,
     awaitsSnapshots: trustsCacheDir,
     fastFirstCompile: options.fastFirstCompile,
     quickCodeOnDisk,
@@ -227,6 +230,7 @@ export function createEngine(
       return artifacts.directory;
     },
     trustsCacheDir,
+    snapshotsSettled: async () => await snapshots?.settled(),
     forgetUntrustedCode: () => published.forgetUntrusted(),
 
     async load(module, scope, maySnapshot = true) {

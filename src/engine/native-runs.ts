@@ -1,4 +1,4 @@
-import type { EnvVariable, RunEgress } from "../ports.js";
+import type { EnvVariable, Replay, RunEgress } from "../ports.js";
 import { createEgressCalls } from "./egress-calls.js";
 import type {
   NativeEngine,
@@ -21,6 +21,7 @@ export interface RunBounds {
   readonly egress: RunEgress | null;
   /** Whether it has a `/tmp` of its own, which takes from its memory. */
   readonly privateTmp: boolean;
+  readonly replay: Replay | null;
 }
 
 /** Called once when the sandbox is done with a run. */
@@ -84,6 +85,7 @@ export function createNativeRuns(
         bounds.maySnapshot,
         bounds.egress !== null,
         bounds.privateTmp,
+        bounds.replay,
       );
       if (bounds.egress !== null) egressCalls.open(id, native, bounds.egress);
       pending.set(id, ended);

@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 
 import { errorText } from "../errors.js";
 import { packageRoot } from "../package-root.js";
-import type { Digest, EnvVariable, ModuleKind } from "../ports.js";
+import type { Digest, EnvVariable, ModuleKind, Replay } from "../ports.js";
 import { EngineError } from "./error.js";
 
 /** Settings of the engine. Sizes in bytes. */
@@ -147,6 +147,7 @@ export interface NativeEngine {
     maySnapshot: boolean,
     hasEgress: boolean,
     privateTmp: boolean,
+    replay: Replay | null,
   ): void;
   /** Answers what a run asked by that number; nothing happens when nobody waits for it. */
   answer(number: number, answer: NativeAnswer): void;

@@ -4,6 +4,7 @@ import type {
   Logger,
   Metrics,
   ModuleSource,
+  Replay,
   RequestScope,
   RunEgress,
   RunLimits,
@@ -38,6 +39,8 @@ export interface RunRequest {
   readonly egress: RunEgress | null;
   /** Whether it has a `/tmp` of its own. */
   readonly privateTmp: boolean;
+  /** By default it has the host's time, and numbers that nobody can foresee. */
+  readonly replay?: Replay;
   /** Whether it is given secrets, which a module that crashes may print: its words are for the log. */
   readonly hasSecrets: boolean;
   /** Where the module is from, which metrics may name it by. */
@@ -88,6 +91,7 @@ export function run(
     maySnapshot: request.maySnapshot,
     egress: request.egress,
     privateTmp: request.privateTmp,
+    replay: request.replay ?? null,
   };
   return new Promise((resolve, reject) => {
     let stopTimer = (): void => undefined;

@@ -49,6 +49,8 @@ export interface Snapshots {
     locate: (() => Promise<ModuleFile | null>) | null,
     logFields: LogFields,
   ): Promise<void>;
+  /** Resolves when none is being looked for or taken. */
+  settled(): Promise<void>;
 }
 
 /** What {@link createSnapshots} works with. */
@@ -70,6 +72,12 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
   const waiting = new Set<Digest>();
   /** One after the other: a new module waits for no more than one of them. */
   const turns = pLimit(1);
+  const underWay = new Set<Promise<void>>();
+
+  function track(work: Promise<void>): Promise<void> {
+    underWay.add(work);
+    return work.finally(() => underWay.delete(work));
+  }
 
   function keeperFor(
     { digest }: ModuleFile,
@@ -78,12 +86,12 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
     logFields: LogFields,
   ): ((taken: TakenSnapshot) => void) | undefined {
     if (!fromGo || kind === "component") {
-      void markAsNone(digest);
+      void track(markAsNone(digest));
       return undefined;
     }
     const startedMs = clock.monotonicMs();
     return (taken) => {
-      void keep(digest, kind, taken).then((reason) => {
+      const kept = keep(digest, kind, taken).then((reason) => {
         const elapsedMs = Math.round(clock.monotonicMs() - startedMs);
         const fields = { ...logFields, digest, elapsedMs };
         if (reason === null) logger.info(fields, "snapshot taken");
@@ -94,6 +102,7 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
           );
         metrics.snapshotEnded(reason === null ? "taken" : "none");
       });
+      void track(kept);
     };
   }
 
@@ -212,15 +221,25 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
     );
   }
 
+  async function attach(
+    ...[digest, module, locate, logFields]: Parameters<Snapshots["attach"]>
+  ): Promise<void> {
+    try {
+      if ((await attachStored(digest, module)) || locate === null) return;
+      void track(takeInTurn(digest, locate, logFields));
+    } catch (thrown) {
+      tellOfNone(digest, thrown);
+    }
+  }
+
   return {
     keeperFor,
-    async attach(digest, module, locate, logFields) {
-      try {
-        if ((await attachStored(digest, module)) || locate === null) return;
-        void takeInTurn(digest, locate, logFields);
-      } catch (thrown) {
-        tellOfNone(digest, thrown);
-      }
+    attach: (...what) => track(attach(...what)),
+    async settled() {
+      do {
+        await Promise.all(underWay);
+        await compiler.idle();
+      } while (underWay.size > 0);
     },
   };
 }

@@ -28,7 +28,8 @@ pub use config::{
 pub use cpu::CpuLevel;
 pub use failure::{Failure, FailureKind, LoadError};
 pub use host::{
-    CancelToken, Deadline, EgressAnswer, EgressRequest, EgressResult, Headers, Line, Outlet, Source,
+    CancelToken, Deadline, EgressAnswer, EgressRequest, EgressResult, Headers, Line, Outlet,
+    Replay, Source,
 };
 pub use inner::{InnerModule, inner_module};
 pub use module::{CompiledModule, Copied};

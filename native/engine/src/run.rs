@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use host::{Clocks, Deadline, Line, MemoryBudget, Outlet, Output, RunConfig, RunState};
+use host::{Clocks, Deadline, Line, MemoryBudget, Outlet, Output, Replay, RunConfig, RunState};
 use wasmtime::{Engine, Error, InstancePre, PoolConcurrencyLimitError, ResourceLimiter, Store};
 
 use crate::call::{Called, CoreGuest, call_component};
@@ -34,6 +34,8 @@ pub struct RunOptions {
     pub private_tmp: bool,
     /// Whether it may begin with the module's snapshot, where there is one.
     pub may_use_snapshot: bool,
+    /// `None` = the host's time, and numbers that nobody can foresee.
+    pub replay: Option<Replay>,
     /// Its way to servers; `None` = it has none.
     pub outlet: Option<Arc<dyn Outlet>>,
 }
@@ -185,8 +187,7 @@ impl Run<'_> {
         let called = match linked {
             Linked::Core(pre) => {
                 let mut store = store(pre.module().engine());
-                let called =
-                    call_core(&mut store, pre, notes, self.request, max_response_bytes).await;
+                let called = call_core(&mut store, pre, notes, self.request, self.options).await;
                 self.account(&store.data().budget);
                 called
             }
@@ -227,6 +228,7 @@ pub(crate) fn new_store(
         deadline: options.deadline.clone(),
         output,
         clocks,
+        replay: options.replay,
         outlet: options.outlet.clone(),
     });
     let mut store = Store::new(engine, state);
@@ -251,16 +253,18 @@ async fn call_core(
     pre: &InstancePre<RunState>,
     notes: Option<&Notes>,
     request: &[u8],
-    max_response_bytes: usize,
+    options: &RunOptions,
 ) -> Result<Vec<u8>, Called> {
     let guest = CoreGuest::start(store, pre).await?;
     if let Some(notes) = notes {
         notes
             .places
-            .refresh(guest.memory.data_mut(&mut *store))
+            .refresh(guest.memory.data_mut(&mut *store), options.replay)
             .map_err(Error::new)?;
     }
-    guest.answer(store, request, max_response_bytes).await
+    guest
+        .answer(store, request, options.max_response_bytes)
+        .await
 }
 
 fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {

@@ -17,6 +17,7 @@ mod limiter;
 mod linker;
 mod log;
 mod output;
+mod replay;
 mod state;
 
 pub use cancel::CancelToken;
@@ -27,4 +28,5 @@ pub use lift::Lift;
 pub use limiter::MemoryBudget;
 pub use linker::{component_linker, core_linker, inner_linker, is_known_component_import};
 pub use output::{Line, Output, Source, printable};
+pub use replay::Replay;
 pub use state::{RunConfig, RunState};

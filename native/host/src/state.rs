@@ -13,6 +13,7 @@ use crate::egress::{Egress, Outlet};
 use crate::files::{Descriptors, Files};
 use crate::limiter::MemoryBudget;
 use crate::output::{Output, Source};
+use crate::replay::Replay;
 
 /// Host objects (streams, pollables, fields…) a guest may hold at once.
 const MAX_RESOURCES: usize = 10_000;
@@ -31,6 +32,8 @@ pub struct RunConfig<'a> {
     pub deadline: Deadline,
     pub output: Output,
     pub clocks: Clocks,
+    /// `None` = the host's time, and numbers that nobody can foresee.
+    pub replay: Option<Replay>,
     /// Its way to servers; `None` = it has none.
     pub outlet: Option<Arc<dyn Outlet>>,
 }
@@ -73,6 +76,9 @@ impl RunState {
             .allow_udp(false)
             .allow_ip_name_lookup(false)
             .socket_addr_check(|_, _| Box::pin(async { false }));
+        if let Some(replay) = config.replay {
+            replay.apply(&mut builder);
+        }
         let mut wasi = builder.build_p1();
         wasi.ctx().table.set_max_capacity(MAX_RESOURCES);
         let mut http = WasiHttpCtx::new();

@@ -93,6 +93,13 @@ pub struct EnvVariable {
     pub value: String,
 }
 
+/// `Replay` of `src/ports.ts`.
+#[napi(object)]
+pub struct Replay {
+    pub at_unix_ms: i64,
+    pub seed: u32,
+}
+
 type DoneArguments = FnArgs<(u32, Response, Option<RunReport>)>;
 /// One callback for all runs: a promise for each would cost more than a tiny guest. Weak, so that
 /// it does not keep the process alive.
@@ -335,6 +342,7 @@ impl NativeEngine {
         may_use_snapshot: bool,
         has_egress: bool,
         private_tmp: bool,
+        replay: Option<Replay>,
     ) -> napi::Result<()> {
         let module = Arc::clone(module.get()?);
         let Open {
@@ -363,6 +371,10 @@ impl NativeEngine {
             max_response_bytes: self.max_response_bytes,
             private_tmp,
             may_use_snapshot,
+            replay: replay.map(|Replay { at_unix_ms, seed }| engine::Replay {
+                time: Duration::from_millis(at_unix_ms.try_into().unwrap_or(0)),
+                seed,
+            }),
             outlet: has_egress.then(|| questions.outlet_of(id)),
         };
         runtime.spawn(async move {

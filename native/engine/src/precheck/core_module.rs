@@ -33,6 +33,7 @@ impl CoreHost {
             deadline: Deadline::new(Duration::ZERO, None, CancelToken::default()),
             output: Output::default(),
             clocks: Clocks::default(),
+            replay: None,
             outlet: None,
         });
         Ok(Self {

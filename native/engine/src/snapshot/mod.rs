@@ -207,6 +207,7 @@ impl Starter<'_> {
             max_response_bytes: self.bounds.max_response_bytes,
             private_tmp: false,
             may_use_snapshot: false,
+            replay: None,
             outlet: None,
         };
         let output = Output::default();

@@ -6,6 +6,7 @@
 
 use chacha20::ChaCha8Rng;
 use chacha20::rand_core::{Rng as _, SeedableRng as _};
+use host::Replay;
 
 const OUTPUT_BYTES: usize = 256;
 const SEED_BYTES: usize = 32;
@@ -68,10 +69,18 @@ impl Places {
     }
 
     /// Gives an instance randomness of its own.
-    pub(crate) fn refresh(&self, memory: &mut [u8]) -> Result<(), getrandom::Error> {
-        let mut seed = [0; SEED_BYTES];
-        getrandom::fill(&mut seed)?;
-        let mut random = ChaCha8Rng::from_seed(seed);
+    pub(crate) fn refresh(
+        &self,
+        memory: &mut [u8],
+        replay: Option<Replay>,
+    ) -> Result<(), getrandom::Error> {
+        let mut random = if let Some(replay) = replay {
+            replay.snapshot_random()
+        } else {
+            let mut seed = [0; SEED_BYTES];
+            getrandom::fill(&mut seed)?;
+            ChaCha8Rng::from_seed(seed)
+        };
         for at in &self.generators {
             if let Some(generator) = memory.get_mut(*at..*at + GENERATOR_BYTES) {
                 write_generator(generator, &mut random);
@@ -246,9 +255,9 @@ mod tests {
         assert_eq!(places.sources, [SOURCE]);
 
         let mut one = first.clone();
-        places.refresh(&mut one).unwrap();
+        places.refresh(&mut one, None).unwrap();
         let mut other = first.clone();
-        places.refresh(&mut other).unwrap();
+        places.refresh(&mut other, None).unwrap();
         // It is a generator still, and another one each time.
         let seeds =
             [&first, &one, &other].map(|memory| generator_at(&memory[GENERATOR..]).unwrap());
