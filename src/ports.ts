@@ -85,10 +85,32 @@ export interface FoundModule {
   ) => Promise<CodeSearch>;
 }
 
+/** What one policy said to one question. */
+export interface PolicyDecision {
+  readonly layer: "composition" | "operator";
+  readonly question: { readonly action: string };
+  readonly allowed: boolean;
+  /** Ids of the rules that decided; none = no rule matches. */
+  readonly rules: readonly string[];
+}
+
+/** Where a module's machine code was: the last two were in no cache. */
+export type CacheTier = "memory" | "disk" | "published" | "compiled";
+
+/** Is told what is decided for a request that is to be explained. */
+export interface Witness {
+  /** Before any fence. */
+  chose(source: ModuleSource): void;
+  decided(decision: PolicyDecision): void;
+  loaded(from: CacheTier): void;
+}
+
 /** When work must have ended, whether its caller has gone, and who he is. */
 export interface RequestScope {
   /** Whose work it is, for each line of the log about it. */
   readonly logFields: LogFields;
+  /** Most requests have none. */
+  readonly witness?: Witness | undefined;
   /** On `Clock.monotonicMs`; `Infinity` when the caller set no deadline. */
   readonly deadlineAtMs: number;
   /** Made when first asked for, which costs more than all the rest here. */

@@ -1,4 +1,4 @@
-import type { Clock, LogFields, RequestScope } from "./ports.js";
+import type { Clock, LogFields, RequestScope, Witness } from "./ports.js";
 
 /** A scope, and how to say that its caller has gone. */
 export interface CancellableScope extends RequestScope {
@@ -19,8 +19,9 @@ export function createRequestScope(options: {
 export function withLogFields(
   scope: RequestScope,
   logFields: () => LogFields,
+  witness?: Witness,
 ): RequestScope {
-  return new NamedScope(scope, logFields);
+  return new NamedScope(scope, logFields, witness);
 }
 
 /**
@@ -119,10 +120,16 @@ export function untilOver<T>(
 
 /** A class, as are others that every request has: getters of an object literal cost a microsecond. */
 class NamedScope implements RequestScope {
+  readonly witness: Witness | undefined;
   readonly #scope: RequestScope;
   readonly #logFields: () => LogFields;
 
-  constructor(scope: RequestScope, logFields: () => LogFields) {
+  constructor(
+    scope: RequestScope,
+    logFields: () => LogFields,
+    witness?: Witness,
+  ) {
+    this.witness = witness;
     this.#scope = scope;
     this.#logFields = logFields;
   }

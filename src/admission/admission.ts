@@ -237,6 +237,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
           : readModuleFrom(module, xr, parsers, ceilings);
       if (chosen.kind === "empty") return chosen;
       const { source } = chosen;
+      scope?.witness?.chose(source);
       const redirectFence =
         module.kind === "from"
           ? await fence(module, source, policy, xr, asker)

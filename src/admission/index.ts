@@ -50,6 +50,7 @@ export {
   type OperatorPolicy,
 } from "./policy/operator-policy.js";
 export type { SignatureFlags } from "./policy/signature.js";
+export { requirementsOf } from "./policy/requirements.js";
 export { resourceKindOf } from "./policy/resource-kind.js";
 export { checkAbi, checkSuitability } from "./policy/suitability.js";
 export { parseQuantity, type QuantityResult } from "./quantity.js";

@@ -15,6 +15,7 @@ import { type Config, ConfigError, type Environment } from "../config.js";
 import type { createEgress } from "../egress/index.js";
 import type { createEngine, EngineOptions } from "../engine/index.js";
 import {
+  createExplainLog,
   createMetrics,
   createRecorder,
   createRunFunction,
@@ -204,6 +205,7 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
     engine,
     egress,
     recorder,
+    explainer: createExplainLog(logger),
     ttlNanos: config.ttlNanos,
     clock,
     logger,

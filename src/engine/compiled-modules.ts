@@ -1,6 +1,7 @@
 import { LRUCache } from "lru-cache";
 
 import type {
+  CacheTier,
   Clock,
   Digest,
   FoundModule,
@@ -125,6 +126,7 @@ export function createCompiledModules(
     async load(module, scope, maySnapshot) {
       const inMemory = store.lease(module.digest);
       metrics.compiledLookedUp(inMemory === null ? "miss" : "hit");
+      if (inMemory !== null) scope.witness?.loaded("memory");
       return inMemory ?? (await bring(module, scope, maySnapshot));
     },
   };
@@ -144,6 +146,7 @@ export function createCompiledModules(
     // Another place or credential says nothing about this one.
     const own = flight.race.failureOf(module);
     if (failure?.kind === "unfetched" && own !== undefined) throw own.thrown;
+    if (failure === null) scope.witness?.loaded(flight.progress.tier);
     return (
       store.lease(module.digest) ?? (await bring(module, scope, maySnapshot))
     );
@@ -155,6 +158,7 @@ export function createCompiledModules(
     maySnapshot: boolean,
   ): Flight {
     const progress: Progress = {
+      tier: "disk",
       compiling: false,
       sinceMs: clock.monotonicMs(),
     };
@@ -235,6 +239,7 @@ export function createCompiledModules(
       if (stored !== undefined) return stored;
     }
     metrics.artifactLookedUp(found);
+    work.progress.tier = "compiled";
     return await whicheverIsFirst(work);
   }
 
@@ -271,7 +276,11 @@ export function createCompiledModules(
     const search = module.findCode(published.compatibilityHashes);
     const fetched = search
       .then((found) => published.fetch(found, digest, logFields, () => !isLate))
-      .then((code) => code !== null && usePublished(code, work));
+      .then((code) => {
+        const isUsed = code !== null && usePublished(code, work);
+        if (isUsed) work.progress.tier = "published";
+        return isUsed;
+      });
     const found = await soon(search, SEARCH_HEAD_START_MS);
     if (found?.kind === "found" && (await soon(fetched, CODE_HEAD_START_MS)))
       return null;
@@ -511,6 +520,8 @@ interface Flight {
 
 /** How far a load has come. */
 interface Progress {
+  /** Where the code is from, once it is there. */
+  tier: CacheTier;
   compiling: boolean;
   /** When it came there. */
   sinceMs: number;

@@ -9,6 +9,8 @@
  */
 export { withheldNames } from "./credentials.js";
 export { materialiseEnv, requireCredentials } from "./env.js";
+export { createExplainLog } from "./explain/explainer.js";
+export type { Explanation, Ruling } from "./explain/explanation.js";
 export { fatalFrom, namingModule, type Fatal } from "./fatal.js";
 export {
   createLogger,
@@ -22,6 +24,7 @@ export {
 } from "./pages/index.js";
 export { createRecorder } from "./recording/recorder.js";
 export {
+  logXrOf,
   readConfig,
   readInput,
   scanRequest,

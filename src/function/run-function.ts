@@ -33,6 +33,8 @@ import {
   withholdCredentials,
 } from "./credentials.js";
 import { materialiseEnv, requireCredentials } from "./env.js";
+import type { Explainer } from "./explain/explainer.js";
+import { Trail } from "./explain/explanation.js";
 import { fatalFrom, type Fatal, namingModule } from "./fatal.js";
 import { holdToFence } from "./fence/index.js";
 import { createInputCache, type AdmittedStep } from "./input-cache.js";
@@ -53,11 +55,13 @@ import {
 /** What the pipeline works with. */
 export interface RunFunctionOptions {
   readonly admission: Admission;
-  readonly loader: Loader;
-  readonly engine: Engine;
-  readonly egress: Egress;
+  readonly loader: Pick<Loader, "resolve">;
+  readonly engine: Pick<Engine, "load" | "run">;
+  readonly egress: Pick<Egress, "open">;
   /** Null = no request is recorded, which is the default. */
   readonly recorder: Recorder | null;
+  /** By default no request is explained. */
+  readonly explainer?: Explainer;
   /** TTL of the host's own responses; those of transient failures have none. */
   readonly ttlNanos: bigint;
   readonly clock: Clock;
@@ -85,30 +89,45 @@ export type RunFunction = (
  * {@link runModule}, in this order.
  */
 export function createRunFunction(options: RunFunctionOptions): RunFunction {
-  const { admission, clock, metrics } = options;
+  const { admission, clock, explainer, metrics } = options;
   const readStep = createInputCache((input) => admission.readInput(input));
   return async (bytes, caller) => {
     const startedAtMs = clock.monotonicMs();
     let request: ScannedRequest | undefined;
+    let trail: Trail | undefined;
+    let scope = caller;
     let { logger } = options;
     try {
       request = scanRequest(bytes);
       const xr = readComposite(request);
       const logFields = requestFields(request, xr);
-      const scope = withLogFields(caller, logFields);
+      if (explainer?.wants(request, xr)) trail = new Trail(clock);
+      scope = withLogFields(caller, logFields, trail);
       logger = logger.child(logFields);
       const step = readStep(request);
-      const { outcome, bytes: response } = await runStep(
-        { step, request, xr, scope, logger },
-        options,
-      );
+      trail?.admitted(step.input);
+      const {
+        outcome,
+        reason,
+        bytes: response,
+      } = await runStep({ step, request, xr, scope, logger, trail }, options);
       metrics.requestEnded(outcome);
+      if (trail)
+        explainer?.tell(
+          trail.end({ outcome, code: null, reason }),
+          scope.logFields,
+        );
       return { kind: "response", bytes: response };
     } catch (thrown) {
       const fatal = fatalFrom(thrown);
       metrics.requestEnded(fatal.outcome);
       const elapsedMs = Math.round(clock.monotonicMs() - startedAtMs);
       logFatal(fatal, thrown, elapsedMs, logger);
+      if (trail)
+        explainer?.tell(
+          trail.end({ ...fatal, reason: fatal.message }),
+          scope.logFields,
+        );
       if (caller.cancelled) return { kind: "cancelled" };
       if (request === undefined || fatal.code === "wire-malformed") {
         return { kind: "malformed", message: fatal.message };
@@ -147,6 +166,8 @@ interface StepCall {
   readonly xr: CompositeResource;
   readonly scope: RequestScope;
   readonly logger: Logger;
+  /** Of a request that is to be explained. */
+  readonly trail: Trail | undefined;
 }
 
 type ChosenModule = Extract<ChosenSource, { kind: "module" }>;
@@ -154,6 +175,8 @@ type ChosenModule = Extract<ChosenSource, { kind: "module" }>;
 /** What a step returns, and how it is counted. */
 interface StepOutcome {
   readonly outcome: "ok" | "fatal" | "skipped";
+  /** What the module's fatal result says. */
+  readonly reason: string | null;
   readonly bytes: Uint8Array;
 }
 
@@ -174,7 +197,7 @@ async function runStep(
   if (chosen.kind === "empty") {
     const bytes = skippedResponse(request, ttlNanos);
     logger.info({ outcome: "skipped" }, "the step has no module to run");
-    return { outcome: "skipped", bytes };
+    return { outcome: "skipped", reason: null, bytes };
   }
   return await runModule(chosen, call, options);
 }
@@ -185,13 +208,15 @@ async function runModule(
   options: RunFunctionOptions,
 ): Promise<StepOutcome> {
   const { loader, engine, ttlNanos } = options;
-  const { step, request, scope } = call;
+  const { step, request, scope, trail } = call;
   const config = findConfig(request, step.input);
+  trail?.begin("resolve");
   const found = await loader.resolve(
     chosen.source,
     pullContext(chosen, call),
     scope,
   );
+  trail?.found(found);
   const { module } = found;
   const { description } = module;
   const logger = call.logger.child({ digest: module.digest });
@@ -200,6 +225,7 @@ async function runModule(
     const delivered = await found.readModuleManifest(scope);
     const manifest =
       delivered && options.admission.readModuleManifest(delivered, description);
+    trail?.read(manifest);
     const remarks =
       manifest === null ? [] : suitModule(manifest, description, step, config);
     const grants =
@@ -209,9 +235,11 @@ async function runModule(
     tellWithheld(chosen, call, grants, description);
     const env = materialiseEnv(request, grants.env, description);
     const maySnapshot = manifest?.snapshot ?? true;
+    trail?.begin("load");
     const lease = await engine.load(module, scope, maySnapshot);
     try {
       if (manifest !== null) checkAbi(manifest, description, lease.abi);
+      trail?.begin("run");
       const response = await engine.run(
         lease,
         {
@@ -227,6 +255,7 @@ async function runModule(
         },
         scope,
       );
+      trail?.begin("answer");
       const bytes = finishResponse(
         response,
         { request, ttlNanos },
@@ -249,7 +278,7 @@ async function runModule(
           { module: description, reason },
           "the module returned a fatal result",
         );
-      return { outcome, bytes };
+      return { outcome, reason, bytes };
     } finally {
       lease.release();
     }

@@ -41,10 +41,9 @@ export function createLayer(
         question,
         scope,
       );
-      logger.debug(
-        { layer: name, question, allowed, rules },
-        "policy decision",
-      );
+      const decision = { layer: name, question, allowed, rules };
+      logger.debug(decision, "policy decision");
+      scope?.witness?.decided(decision);
       return allowed;
     },
     scopes: (action) => policy.scopedActions.has(action),

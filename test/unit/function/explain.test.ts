@@ -1,0 +1,111 @@
+import type { JsonValue } from "@bufbuild/protobuf";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+
+import { createExplainLog } from "../../../src/function/index.js";
+import { recordingLogger } from "../../support/recorded-log.js";
+import {
+  fakeEngine,
+  greeterInput,
+  openScope,
+  pipelineAround,
+  requestBytes,
+} from "./fixtures.js";
+
+const KEY = "wasm.fn.crossplane.io/explain";
+
+describe("function/explain", () => {
+  beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout"] }));
+  afterEach(() => void vi.useRealTimers());
+
+  function serve() {
+    const { logger, lines } = recordingLogger();
+    const engine = fakeEngine(() => Promise.resolve(new Uint8Array()));
+    const run = pipelineAround(engine, { explainer: createExplainLog(logger) });
+    const call = ({
+      name = "a",
+      annotations = { [KEY]: "true" } as JsonValue,
+      spec = {},
+      input = {},
+    } = {}) =>
+      run(
+        requestBytes({
+          observed: {
+            composite: {
+              resource: { kind: "X", metadata: { name, annotations }, spec },
+            },
+          },
+          input: { ...greeterInput, ...input },
+        }),
+        openScope(),
+      );
+    return { call, engine, lines };
+  }
+
+  it.each([
+    { name: "the annotation", request: {}, want: 1 },
+    {
+      name: "it in a large request",
+      request: { spec: { a: "x".repeat(1e5) } },
+      want: 1,
+    },
+    { name: "false", request: { annotations: { [KEY]: "false" } }, want: 0 },
+    {
+      name: "one too long to read",
+      request: { annotations: { [KEY]: "x".repeat(1e5) } },
+      want: 0,
+    },
+    {
+      name: "its name elsewhere",
+      request: { annotations: {}, spec: { [KEY]: "true" } },
+      want: 0,
+    },
+  ])(
+    "logs $want lines for $name, and runs the module as ever",
+    async ({ request, want }) => {
+      const { call, engine, lines } = serve();
+
+      await call(request);
+
+      expect(lines).toHaveLength(want);
+      expect(engine.runs.map(({ replay }) => replay)).toEqual([undefined]);
+    },
+  );
+
+  it("explains a request that is refused", async () => {
+    const { call, lines } = serve();
+
+    await call({ input: { modul: {} } });
+
+    expect(lines).toMatchObject([
+      {
+        message: "request explained",
+        fields: {
+          xr: "X/a",
+          outcome: "refused",
+          code: "field-unknown",
+          source: null,
+        },
+      },
+    ]);
+  });
+
+  it("logs one a second, and has the other steps of that pipeline wait", async () => {
+    const { call, lines } = serve();
+    const told = () =>
+      lines.map(({ fields }) => [fields["xr"], fields["source"]].join(" "));
+
+    for (const name of ["a", "a", "b"]) await call({ name });
+    await call({ input: { module: { type: "Path", path: "next.wasm" } } });
+    vi.advanceTimersByTime(999);
+    expect(told()).toEqual(["X/a Path greeter.wasm"]);
+
+    vi.advanceTimersByTime(1_000);
+    await call({ name: "b" });
+    vi.advanceTimersByTime(100);
+    await call({ name: "c" });
+    expect(told().slice(1)).toEqual([
+      "X/a Path next.wasm",
+      "X/c Path greeter.wasm",
+    ]);
+  });
+});
