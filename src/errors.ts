@@ -74,3 +74,11 @@ function escapeCharacter(character: string): string {
     .map((unit) => `\\u${unit.toString(16).padStart(4, "0")}`)
     .join("");
 }
+
+/** The first of many names, which are fit for a message already, and how many more there are. */
+export function listed(names: Iterable<string>, maxNames = 10): string {
+  const all = [...new Set(names)];
+  const more =
+    all.length > maxNames ? ` and ${all.length - maxNames} more` : "";
+  return all.slice(0, maxNames).join(", ") + more;
+}

@@ -10,6 +10,16 @@ const VERSION = 1;
 export const LEFT_OUT = "(left out)";
 export const LEFT_OUT_BASE64 = Buffer.from(LEFT_OUT).toString("base64");
 
+/** The annotation that repeats a whole object, and is left out of each. */
+export const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
+
+/** The path of a member or item, as `leftOut` has it: `observed.resources.db` or `context["a.b"][0]`. */
+export function pathBelow(path: string, name: string | number): string {
+  if (typeof name === "number" || !/^[A-Za-z_][\w-]*$/u.test(name))
+    return `${path}[${JSON.stringify(name)}]`;
+  return path === "" ? name : `${path}.${name}`;
+}
+
 /** A request that a server ran a module with, without its secrets: one file of `--record-dir`. */
 export interface RecordedRequest {
   readonly kind: typeof KIND;

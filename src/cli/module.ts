@@ -3,7 +3,9 @@ import type { Command } from "commander";
 import { declare } from "./outline.js";
 import type { LocalHost } from "./local-function.js";
 import type { ModuleHost } from "./module/host.js";
+import { addCompareCommand } from "./module/compare.js";
 import { addCompileCommand } from "./module/compile.js";
+import { addExplainCommand } from "./module/explain.js";
 import { addInitCommand } from "./module/init.js";
 import { addInspectCommand } from "./module/inspect.js";
 import { addPullCommand } from "./module/pull.js";
@@ -29,4 +31,6 @@ export function addModuleCommand(
   addRunCommand(group, host);
   addStepCommand(group, host);
   addRecordedCommand(group);
+  addCompareCommand(group, host);
+  addExplainCommand(group, host);
 }

@@ -12,7 +12,7 @@ const purposes = {
   validate:
     "check the Inputs in Compositions, or Inputs by themselves, as the server would, without cluster",
   pin: "pin the modules in Compositions: write the current digest of each tag",
-  module: "make, run, publish, pull and inspect modules",
+  module: "make, run, compare, publish, pull and inspect modules",
   manifest:
     "check, sign and decide signed module manifests, which say that a module may be here. What a module requires is in a document of its own, wasmfn.yaml: see `module inspect`",
 } as const;
@@ -39,7 +39,7 @@ export function outline(program: Command): void {
   declare(program, "render")
     .arguments("<xr> <composition> [functions]")
     .addOption(some);
-  declare(program, "validate").arguments("<files...>").addOption(some);
+  declare(program, "validate").arguments("[files...]").addOption(some);
   declare(program, "pin").arguments("<files...>").addOption(some);
   declare(program, "module");
   declare(program, "manifest");

@@ -1,16 +1,20 @@
-import { type Command } from "commander";
+import { type Command, Option } from "commander";
 
 import type { PolicyEngine } from "../admission/index.js";
 import { addFlags, type Environment } from "../config.js";
-import { type FlagName, flags } from "../flags.js";
+import { flags } from "../flags.js";
 import type { createEngine } from "../engine/index.js";
 import type { Clock } from "../ports.js";
 import {
   addUnsupportedFlags,
   refuseUnsupportedFlags,
 } from "../unsupported-flags.js";
-import { outputOption } from "./options.js";
+import { DECIDING_FLAGS } from "./local-admission.js";
+import { append, outputOption } from "./options.js";
+import { namingFlag } from "./files/naming-flag.js";
+import { readRecordings } from "./files/recorded-requests.js";
 import { refuseSecondStdin } from "./files/text.js";
+import { sayOnce } from "./render/requirements.js";
 import { readSettings, requireModuleDir } from "./settings.js";
 import { githubReport } from "./validate/github.js";
 import { type ExitCode, fail, judgeFiles } from "./validate/judge.js";
@@ -27,34 +31,6 @@ export interface ValidateHost {
   readonly stdin: () => AsyncIterable<Uint8Array>;
 }
 
-/** The flags of `serve` that decide about an Input or its module. */
-const FLAG_NAMES: readonly FlagName[] = [
-  "module-dir",
-  "max-module-size",
-  "allow-unpinned-tags",
-  "insecure-registry",
-  "registry-ca",
-  "registry-token-server",
-  "registry-mirror",
-  "registry-mirror-only",
-  "sandbox-policy-file",
-  "cosign-key",
-  "cosign-trusted-root",
-  "compiled-code-public-key",
-  "signed-manifests",
-  "host-coordinate",
-  "signed-manifest-keys",
-  "signed-manifest-dir",
-  "signed-manifest-state-dir",
-  "reserved-alias",
-  "module-timeout",
-  "module-memory-limit",
-  "module-stack-limit",
-  "cache-dir",
-  "artifact-key-file",
-  "trust-cache-dir",
-];
-
 /**
  * Adds `validate`, which judges Inputs as the server would, without cluster. Sets
  * `process.exitCode`: 0 all admitted, 1 one refused, 2 the tool itself failed or found nothing.
@@ -62,12 +38,20 @@ const FLAG_NAMES: readonly FlagName[] = [
 export function addValidateCommand(program: Command, host: ValidateHost): void {
   const command = declare(program, "validate")
     .argument(
-      "<files...>",
-      "YAML or JSON files, or directories of .yaml and .yml files, also in directories inside them; - is the standard input",
+      "[files...]",
+      "YAML or JSON files, or directories of .yaml and .yml files, also in directories inside them; - is the standard input; needed unless --requests is given",
     )
     .option(
       "--xr <file>",
       "the observed composite resource: what module.from reads, and who asks the policies; without it module.from is left open, and the policies are asked for a request without namespace and kind",
+    )
+    .addOption(
+      new Option(
+        "--requests <path>",
+        "file or directory of recorded requests: says which of them the Inputs in the files would refuse, or without files the flags and the operator policy; implies --resolve; repeatable",
+      )
+        .argParser(append)
+        .conflicts("xr"),
     )
     .option(
       "--function-name <name>",
@@ -77,17 +61,20 @@ export function addValidateCommand(program: Command, host: ValidateHost): void {
       "--resolve",
       "read and compile the modules too, and decide what their manifests require",
     )
+    .option("--no-resolve", "with --requests: do not look at the modules")
     .addOption(
       outputOption(
         "text; json: an object on each line; or github: what GitHub Actions shows beside the lines of a pull request",
         ["github"],
       ),
     );
-  addFlags(command, FLAG_NAMES);
+  addFlags(command, DECIDING_FLAGS);
   addOtherFlags(command);
   command
     .addHelpText("after", HELP)
     .action(async (locations: string[], options: Options) => {
+      if (locations.length === 0 && options.requests === undefined)
+        command.error("error: missing required argument 'files'");
       process.exitCode = await validate(locations, options, command, host);
     });
 }
@@ -101,7 +88,7 @@ function addOtherFlags(command: Command): void {
   const others = flags.map(({ name }) => name);
   addFlags(
     command,
-    others.filter((name) => !FLAG_NAMES.includes(name)),
+    others.filter((name) => !DECIDING_FLAGS.includes(name)),
   );
   addUnsupportedFlags(command);
   for (const option of command.options)
@@ -124,7 +111,8 @@ change it.`;
 interface Options {
   readonly xr?: string;
   readonly functionName?: string;
-  readonly resolve?: true;
+  readonly resolve?: boolean;
+  readonly requests?: readonly string[];
   readonly output: "text" | "json" | "github";
 }
 
@@ -139,21 +127,26 @@ async function validate(
   try {
     refuseSecondStdin(locations);
     refuseUnsupportedFlags(command, {});
-    const config = readSettings(command, host.env, FLAG_NAMES);
-    if (options.resolve) requireModuleDir(config);
+    const config = readSettings(command, host.env, DECIDING_FLAGS);
+    const { requests, resolve: resolves = requests !== undefined } = options;
+    if (resolves) requireModuleDir(config);
+    const recordings = requests
+      ? await namingFlag("--requests", () => readRecordings(requests))
+      : null;
     const open = await openParts({
       ...host,
       config,
       keepsCache: config.isGiven("cache-dir"),
       xrFile: options.xr ?? null,
-      resolves: options.resolve ?? false,
-      onLoad: showProgress,
+      resolves,
+      onLoad: sayOnce(showProgress),
     });
     try {
       return await judgeFiles(locations, {
         parts: open.parts,
         report,
         functionName: options.functionName ?? null,
+        recordings,
         stdin: host.stdin,
       });
     } finally {

@@ -13,7 +13,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { isSeq, parseDocument } from "yaml";
 
-import { root, textOf } from "../repo/committed-files.js";
+import { patternOf, root, textOf } from "../repo/committed-files.js";
 import {
   haveDockerRegistry,
   startDockerRegistry,
@@ -102,12 +102,6 @@ function replaceIn(file: string, from = "", to = ""): void {
     file,
     text.replace(from, () => to),
   );
-}
-
-/** What is shown of an output, where `…` stands for anything. */
-function patternOf(text: string): RegExp {
-  const escaped = text.trimEnd().replace(/[\\^$.*+?()[\]{}|]/gu, "\\$&");
-  return new RegExp(escaped.replaceAll("…", ".*"), "u");
 }
 
 function replacePipeline(file: string, steps: string): void {

@@ -22,3 +22,9 @@ function listed(args: string[]): string[] {
   const output = execFileSync("git", args, { cwd: root, encoding: "utf8" });
   return output.split("\0").filter((file) => file !== "");
 }
+
+/** What a page shows of an output, where `…` stands for anything. */
+export function patternOf(text: string): RegExp {
+  const escaped = text.trimEnd().replace(/[\\^$.*+?()[\]{}|]/gu, "\\$&");
+  return new RegExp(escaped.replaceAll("…", ".*"), "u");
+}

@@ -25,7 +25,7 @@ describe("docs/validate.md", () => {
     const subject = { file: "f", document: 0, step: null, name: "", input: {} };
     const line = jsonReport.verdict(
       {
-        subject: { ...subject, written: {} },
+        subject: { ...subject, written: {}, recorded: { name: "X/a" } },
         mistakes: [],
         module: null,
         from: null,

@@ -1,12 +1,13 @@
 import { fromJson, type JsonObject, type JsonValue } from "@bufbuild/protobuf";
 
-import { errorText, escaped } from "../../errors.js";
+import { errorText, escaped, listed, printable, quoted } from "../../errors.js";
 import {
   type RunFunctionRequest,
   RunFunctionRequestSchema,
 } from "../../gen/run_function_pb.js";
 import type { Parsed } from "../../ports.js";
 import {
+  LAST_APPLIED,
   parseRecordedRequest,
   type RecordedRequest,
 } from "../../recorded-request.js";
@@ -17,6 +18,7 @@ import { readRecordingBytes, recordingFilesBelow } from "./text.js";
 
 /** What stands at one place: a recorded request, or why it is none. */
 export interface FoundRecording {
+  readonly file: string;
   /** For example `recorded.jsonl, line 12`. */
   readonly where: string;
   readonly recorded: Parsed<RecordedRequest>;
@@ -36,14 +38,148 @@ export async function* readRecordedRequests(
     try {
       const bytes = await readRecordingBytes(file);
       for (const { line, text } of valuesIn(bytes))
-        yield { where: `${name}, line ${line}`, recorded: parse(text) };
+        yield { file, where: `${name}, line ${line}`, recorded: parse(text) };
     } catch (thrown) {
       // A server that records removes old ones meanwhile.
       if (file === location || !(thrown instanceof FileError)) throw thrown;
       const { message } = thrown;
-      yield { where: name, recorded: { kind: "error", message } };
+      yield { file, where: name, recorded: { kind: "error", message } };
     }
   }
+}
+
+/** A recorded request, and where it was found. */
+export interface Recording
+  extends RecordedRequest, Omit<FoundRecording, "recorded"> {
+  /** What reports call it: its composite resource. */
+  readonly name: string;
+}
+
+/** What the recordings of several pods have. */
+export interface Recordings {
+  /** At least one, in order of name and then the newest first. */
+  readonly requests: readonly Recording[];
+  /** What stands among them and is none. */
+  readonly unreadable: readonly {
+    readonly where: string;
+    readonly reason: string;
+  }[];
+}
+
+/**
+ * Reads files and directories, and keeps the newest request of each composite resource for each version of
+ * each module.
+ * @throws FileError file-unreadable, file-invalid also when there is none
+ */
+export async function readRecordings(
+  locations: readonly string[],
+): Promise<Recordings> {
+  const newest = new Map<string, Recording>();
+  const unreadable: { where: string; reason: string }[] = [];
+  for (const location of locations)
+    for await (const { recorded, ...place } of readRecordedRequests(location)) {
+      if (recorded.kind === "error") {
+        unreadable.push({ where: place.where, reason: recorded.message });
+        continue;
+      }
+      const { module, resource } = recorded.value;
+      const name = printable(resource ?? "Operation", 500);
+      const found = { ...recorded.value, ...place, name };
+      const key = JSON.stringify([name, module.location, module.digest]);
+      if (byNameAndAge(found, newest.get(key) ?? found) <= 0)
+        newest.set(key, found);
+    }
+  if (newest.size > 0)
+    return { requests: [...newest.values()].sort(byNameAndAge), unreadable };
+  const [first] = unreadable;
+  throw new FileError(
+    "file-invalid",
+    first === undefined
+      ? `no request is recorded in ${listed(locations.map((one) => escaped(one, 4096)))}: expected what \`module recorded\` prints of a server's --record-dir`
+      : `${first.where}: ${first.reason}`,
+  );
+}
+
+function byNameAndAge(a: Recording, b: Recording): number {
+  if (a.name !== b.name) return a.name < b.name ? -1 : 1;
+  return Date.parse(b.time) - Date.parse(a.time);
+}
+
+/** The first request of each composite resource, or of whatever else `keyOf` tells apart. */
+export function firstOfEach(
+  requests: readonly Recording[],
+  keyOf = ({ name }: Recording) => name,
+): Recording[] {
+  const first = new Map<string, Recording>();
+  for (const one of requests)
+    if (!first.has(keyOf(one))) first.set(keyOf(one), one);
+  return [...first.values()];
+}
+
+/**
+ * Those that ran the module of `--module`.
+ * @throws FileError file-invalid when there are none
+ */
+export function ofModule(
+  requests: readonly Recording[],
+  location: string,
+): Recording[] {
+  const found = requests.filter((one) => isOfModule(one, location));
+  if (found.length > 0) return found;
+  throw noSuchModule(
+    location,
+    requests.map(({ module }) => module.location),
+  );
+}
+
+/** The refusal of a `--module` that is none of those that were recorded. */
+export function noSuchModule(
+  location: string,
+  recorded: readonly string[],
+): FileError {
+  return new FileError(
+    "file-invalid",
+    `--module: no recorded request ran ${quoted(location, 1_000)}, expected ${listed(recorded.map((name) => escaped(name, 1_000)))}`,
+  );
+}
+
+/**
+ * Those of the composite resources that `--only` names, in any letter case, as kubectl takes kinds; all
+ * where it names none.
+ * @throws FileError file-invalid when one of them is not there
+ */
+export function onlyOf<T extends { readonly name: string }>(
+  all: readonly T[],
+  only: readonly string[],
+): readonly T[] {
+  const isNamed = ({ name }: T, wanted: string) =>
+    name.toLowerCase() === wanted.toLowerCase();
+  const missing = only.find((name) => !all.some((one) => isNamed(one, name)));
+  if (missing === undefined)
+    return all.filter(
+      (one) => only.length === 0 || only.some((name) => isNamed(one, name)),
+    );
+  throw new FileError(
+    "file-invalid",
+    `--only: there is no request of ${quoted(missing, 500)}, expected kind/namespace/name, or kind/name without a namespace: ${listed(all.map(({ name }) => name))}`,
+  );
+}
+
+/** Those of the paths that were left out that say how a step is set up: a secret's value stood there, too. */
+export function leftOutOfSettings(leftOut: readonly string[]): string[] {
+  return leftOut.filter(
+    (path) =>
+      /^(?:input|observed\.composite\.resource\.spec)\b/u.test(path) &&
+      !path.includes(LAST_APPLIED),
+  );
+}
+
+/** Paths that were left out, for a message. */
+export function pathsText(paths: readonly string[]): string {
+  return listed(
+    paths.map((path) => printable(path, 200)),
+    5,
+  );
 }
 
 /** Whether it ran the module of a location, which may be written with a tag or a digest. */

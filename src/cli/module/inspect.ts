@@ -1,5 +1,3 @@
-import { stat } from "node:fs/promises";
-
 import { type Command } from "commander";
 
 import { outputOption } from "../options.js";
@@ -7,11 +5,10 @@ import { configSchemaOf, type JsonValue } from "../../admission/index.js";
 import { addFlags, ConfigError } from "../../config.js";
 import { codeKinds } from "../../engine/index.js";
 import { type FlagName } from "../../flags.js";
-import { quoted } from "../../errors.js";
-import { createSourceParsers, LoaderError } from "../../loader/index.js";
+import { LoaderError } from "../../loader/index.js";
 import type { OciReference } from "../../ports.js";
 import { createRequestScope } from "../../request-scope.js";
-import { readSettings, schemeOptions, type Settings } from "../settings.js";
+import { readSettings, type Settings } from "../settings.js";
 import { refuseOptionWithItsNo } from "./exclusive-options.js";
 import type { ModuleHost } from "./host.js";
 import {
@@ -25,7 +22,7 @@ import type { ManifestOption } from "./manifest-file.js";
 import { openPublisher } from "./open-publisher.js";
 import { attempt, type Say } from "./outcome.js";
 import { readArtifact } from "./read-artifact.js";
-import { readFullReference } from "./references.js";
+import { isFile, readSubject } from "./references.js";
 
 const FLAG_NAMES: readonly FlagName[] = [
   "max-module-size",
@@ -168,31 +165,4 @@ async function inspectReference(
   } finally {
     await publisher.close();
   }
-}
-
-/** A directory may have the name of a repository. */
-async function isFile(subject: string): Promise<boolean> {
-  if (/^\.{0,2}\//u.test(subject)) return true;
-  return await stat(subject).then(
-    (stats) => !stats.isDirectory(),
-    () => false,
-  );
-}
-
-/** Whoever misspells a file is told about files, too. */
-function readSubject(subject: string, config: Settings): OciReference {
-  if (subject === "")
-    throw new ConfigError(
-      "flag-invalid",
-      'expected the path of a file or a reference, got ""',
-    );
-  const scheme = schemeOptions(config);
-  const parsed = createSourceParsers(scheme).parseReference(subject);
-  if (parsed.kind === "ok" && !/[:@]/u.test(subject)) {
-    throw new ConfigError(
-      "flag-invalid",
-      `${quoted(subject, 1000)} is no file here, and as a reference it has no tag and no digest`,
-    );
-  }
-  return readFullReference(subject, scheme);
 }

@@ -30,6 +30,18 @@ export async function attempt(
   }
 }
 
+/** As {@link attempt}, for a command whose work says what it ends with; whatever is thrown is 2. */
+export async function attemptVerdict(
+  command: string,
+  work: (say: Say) => Promise<ExitCode>,
+): Promise<ExitCode> {
+  let code: ExitCode = 2;
+  await attempt(command, async (say) => {
+    code = await work(say);
+  });
+  return code;
+}
+
 /** Whether a runtime with these flags would refuse the module, however often it is asked. */
 export function isRefusal(thrown: unknown): boolean {
   if (thrown instanceof AdmissionError) return true;

@@ -1,9 +1,9 @@
 import type { Command } from "commander";
 
-import { escaped, quoted } from "../../errors.js";
-import { FileError } from "../files/error.js";
+import { escaped } from "../../errors.js";
 import {
   isOfModule,
+  noSuchModule,
   readRecordedRequests,
 } from "../files/recorded-requests.js";
 import { jsonLine } from "../json-line.js";
@@ -59,11 +59,5 @@ async function print(
     say(`no request is recorded in ${escaped(dir, 4096)} yet`);
     return;
   }
-  const names = [...others].slice(0, MAX_NAMES).map((name) => escaped(name));
-  throw new FileError(
-    "file-invalid",
-    `--module: no recorded request ran ${quoted(module, 1_000)}, expected ${names.join(", ")}${others.size > MAX_NAMES ? " or another" : ""}`,
-  );
+  throw noSuchModule(module, [...others]);
 }
-
-const MAX_NAMES = 10;

@@ -1,7 +1,10 @@
+import { stat } from "node:fs/promises";
+
 import { ConfigError } from "../../config.js";
 import { quoted } from "../../errors.js";
 import { createSourceParsers, type SchemeOptions } from "../../loader/index.js";
 import type { OciReference } from "../../ports.js";
+import { schemeOptions, type Settings } from "../settings.js";
 
 /**
  * The reference that an argument is.
@@ -48,4 +51,31 @@ export function pinnedText(
   digest: string,
 ): string {
   return `${location}${tag === null ? "" : `:${tag}`}@${digest}`;
+}
+
+/** Whether an argument means a file and no reference. A directory may have the name of a repository. */
+export async function isFile(subject: string): Promise<boolean> {
+  if (/^\.{0,2}\//u.test(subject)) return true;
+  return await stat(subject).then(
+    (stats) => !stats.isDirectory(),
+    () => false,
+  );
+}
+
+/** The reference of an argument that is no file. Whoever misspells a file is told about files, too. */
+export function readSubject(subject: string, config: Settings): OciReference {
+  if (subject === "")
+    throw new ConfigError(
+      "flag-invalid",
+      'expected the path of a file or a reference, got ""',
+    );
+  const scheme = schemeOptions(config);
+  const parsed = createSourceParsers(scheme).parseReference(subject);
+  if (parsed.kind === "ok" && !/[:@]/u.test(subject)) {
+    throw new ConfigError(
+      "flag-invalid",
+      `${quoted(subject, 1000)} is no file here, and as a reference it has no tag and no digest`,
+    );
+  }
+  return readFullReference(subject, scheme);
 }

@@ -11,14 +11,12 @@ import {
   RunFunctionRequestSchema,
   type RunFunctionResponse,
 } from "../../gen/run_function_pb.js";
-import { readObjects } from "../files/kubernetes-object.js";
-import { namingFlag } from "../files/naming-flag.js";
 import {
   type LocalFunction,
   type LocalHost,
   openLocalFunction,
 } from "../local-function.js";
-import { callUntilStable, sayOnce } from "../render/requirements.js";
+import { callUntilStable } from "../render/requirements.js";
 import { append, appendPair, outputOption } from "../options.js";
 import { readSettings } from "../settings.js";
 import { openUserCache } from "../user-cache.js";
@@ -33,7 +31,12 @@ import {
   sayingSo,
   shown,
 } from "./run/log.js";
-import { isInline, readRequest, type RequestOptions } from "./run/request.js";
+import {
+  isInline,
+  readPool,
+  readRequest,
+  type RequestOptions,
+} from "./run/request.js";
 import { fatalMessage, jsonReport, textReport } from "./run/report.js";
 
 const FLAG_NAMES: readonly FlagName[] = [
@@ -166,18 +169,10 @@ async function run(
     ...{ apiVersion: "wasm.fn.crossplane.io/v1", kind: "Input" },
     module,
   };
-  const pools = await Promise.all(
-    (options.requiredResources ?? []).map((path) =>
-      namingFlag("--required-resources", () => readObjects(path)),
-    ),
-  );
   return await callUntilStable(
     (next) => local.call(toBinary(RunFunctionRequestSchema, next)),
     request,
-    {
-      ...{ resources: pools.flat(), findSchema: () => null },
-      say: sayOnce(say),
-    },
+    await readPool(options.requiredResources ?? [], say),
   );
 }
 

@@ -85,7 +85,11 @@ export function chooseComposition(
   );
 }
 
-function fits(composition: KubernetesObject, xr: KubernetesObject): boolean {
+/** Whether a composite resource may get a Composition: by its kind, reference and labels. */
+export function fits(
+  composition: KubernetesObject,
+  xr: KubernetesObject,
+): boolean {
   const wanted = [["spec", "crossplane"], ["spec"]].map((names) =>
     optionalText(path(xr.root, ...names, "compositionRef", "name")),
   );

@@ -214,7 +214,11 @@ function composedOnly(
   });
 }
 
-function byResourceName(
+/**
+ * Composed resources by their names in the pipeline.
+ * @throws FileError file-invalid
+ */
+export function byResourceName(
   manifests: readonly KubernetesObject[],
 ): Map<string, KubernetesObject> {
   const observed = new Map<string, KubernetesObject>();

@@ -32,6 +32,8 @@ const MAX_ITERATIONS = 5;
 export interface Pool {
   readonly resources: readonly KubernetesObject[];
   readonly findSchema: FindSchema;
+  /** Whether what a request has under a name stays where nothing is found: a cluster put it there. */
+  readonly keepsGiven?: boolean;
   /** Is told what is odd about what a function requires. */
   readonly say: Say;
 }
@@ -58,6 +60,7 @@ export async function callUntilStable(
 ): Promise<RunFunctionResponse> {
   const givenResources = request.requiredResources;
   const givenSchemas = request.requiredSchemas;
+  const kept: Partial<Given> = pool.keepsGiven ? { ...request } : {};
   let previous: Requirements | undefined;
 
   for (let iteration = 0; iteration <= MAX_ITERATIONS; iteration++) {
@@ -71,15 +74,21 @@ export async function callUntilStable(
     const next = {
       requiredResources: {
         ...givenResources,
-        ...findAll(requirements?.resources, pool),
+        ...findAll(requirements?.resources, pool, kept.requiredResources),
       },
-      // eslint-disable-next-line @typescript-eslint/no-deprecated -- functions still ask this way
-      extraResources: findAll(requirements?.extraResources, pool),
+      /* eslint-disable @typescript-eslint/no-deprecated -- functions still ask this way */
+      extraResources: findAll(
+        requirements?.extraResources,
+        pool,
+        kept.extraResources,
+      ),
+      /* eslint-enable @typescript-eslint/no-deprecated */
       requiredSchemas: {
         ...givenSchemas,
         ...mapValues(requirements?.schemas ?? {}, (selector) =>
           schemaFor(selector, pool),
         ),
+        ...kept.requiredSchemas,
       },
     };
     // It was given all this before it asked: another call would change nothing.
@@ -202,10 +211,13 @@ function sortKey({ namespace, name }: KubernetesObject): string {
 function findAll(
   selectors: { [name: string]: ResourceSelector } | undefined,
   pool: Pool,
+  kept: { [name: string]: Resources } = {},
 ): { [name: string]: Resources } {
-  return mapValues(selectors ?? {}, (selector, name) =>
-    find(parseSelector(selector, name), pool),
-  );
+  return mapValues(selectors ?? {}, (selector, name) => {
+    const found = find(parseSelector(selector, name), pool);
+    const isKept = found.items.length === 0 && Object.hasOwn(kept, name);
+    return isKept ? (kept[name] ?? found) : found;
+  });
 }
 
 function parseSelector(selector: ResourceSelector, name: string): Selector {

@@ -21,8 +21,10 @@ import {
 } from "../../function/index.js";
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import type { Logger, ModuleSource } from "../../ports.js";
+import { leftOutOfSettings, pathsText } from "../files/recorded-requests.js";
 import type { Findings, ModuleFinding, Verdict } from "./finding.js";
 import { mistakesFrom, thrownBy } from "./mistakes.js";
+import { compositeOf, credentialsOf } from "./recorded.js";
 import { resolveModule, type ResolveParts } from "./resolve.js";
 import type { CompositeType, Subject } from "./subject.js";
 import {
@@ -81,6 +83,12 @@ export async function checkSubject(
     );
     return { subject, mistakes: [], ...findings };
   } catch (thrown) {
+    const lacked = leftOutOfSettings(subject.recorded?.leftOut ?? []);
+    if (lacked.length > 0)
+      findings.warnings.push({
+        code: "left-out",
+        message: `checked without ${pathsText(lacked)}, which was left out of the recording`,
+      });
     return { subject, mistakes: mistakesFrom(thrown), ...findings };
   }
 }
@@ -135,7 +143,7 @@ async function admit(
       ? `module.from: ${module.pathText} of the composite resource`
       : "module.oci.credentials";
   findings.warnings.push(...pullWarnings(subject, source, field));
-  const credentials = subject.step?.credentials ?? null;
+  const credentials = credentialsOf(subject);
   if (resolve === null) {
     if (!mayHaveManifest(source))
       findings.warnings.push(
@@ -153,6 +161,12 @@ async function admit(
       request,
       config,
       credentials,
+      recorded: subject.recorded
+        ? {
+            ...subject.recorded,
+            request: { ...subject.recorded.request, input: subject.input },
+          }
+        : null,
     },
     findings,
     resolve,
@@ -174,9 +188,10 @@ async function readWholeInput(
 }
 
 /** What Crossplane would send, as far as it is known. The Secrets' data is not. */
-function requestBytes({ input, step }: Subject): Uint8Array {
+function requestBytes(subject: Subject): Uint8Array {
+  const { input } = subject;
   const source = { case: "credentialData", value: {} } as const;
-  const credentials = [...(step?.credentials ?? [])].map(
+  const credentials = [...(credentialsOf(subject) ?? [])].map(
     (name) => [name, { source }] as const,
   );
   const request = create(RunFunctionRequestSchema, {
@@ -188,10 +203,11 @@ function requestBytes({ input, step }: Subject): Uint8Array {
 
 /** The XR, unless it is of another kind than the Composition is for; null = unknown. */
 function fittingXr(
-  { step }: Subject,
+  { recorded, step }: Subject,
   { warnings }: Findings,
   { xr, unknownXr }: CheckParts,
 ): CompositeResource | null {
+  if (recorded !== undefined) return compositeOf(recorded);
   if (step?.compositeType === null) return unknownXr;
   if (xr === null || step === null) return xr?.resource ?? null;
   const want = typeText(step.compositeType);

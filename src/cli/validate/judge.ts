@@ -1,12 +1,14 @@
-import { quoted } from "../../errors.js";
+import { listed, quoted } from "../../errors.js";
 import { FileError } from "../files/error.js";
 import { packageName } from "../files/package-name.js";
+import type { Recordings } from "../files/recorded-requests.js";
 import { readFileText, readStreamText, yamlFilesBelow } from "../files/text.js";
 import { rememberLines, type WrittenLines } from "../files/written-lines.js";
 import { readYaml } from "../files/yaml.js";
 import { failureText } from "../reason.js";
 import { type CheckParts, checkSubject } from "./check.js";
 import { createPassedOver, type PassedOver } from "./passed-over.js";
+import { recordedSubjects, withRequests } from "./recorded.js";
 import { placeOf, type Report } from "./report.js";
 import {
   chooseByInput,
@@ -16,6 +18,7 @@ import {
   type StepChoice,
   type Subject,
 } from "./subject.js";
+import type { Warning } from "./warning.js";
 
 /** How files are judged. */
 export interface JudgeOptions {
@@ -23,11 +26,18 @@ export interface JudgeOptions {
   readonly report: Report;
   /** Judges the steps that call this function, and no others; null = those that their Inputs tell. */
   readonly functionName: string | null;
+  /** What each Input is judged with; without files their own Inputs are. */
+  readonly recordings: Recordings | null;
   readonly stdin: () => AsyncIterable<Uint8Array>;
 }
 
 /** What `validate` ends with: 0 all admitted, 1 one refused, 2 anything else. */
 export type ExitCode = 0 | 1 | 2;
+
+const NOT_RECORDED: Warning = {
+  code: "not-recorded",
+  message: "checked as without --requests: none of them is for this step",
+};
 
 /** Judges all Inputs in files and directories, and writes the report. */
 export async function judgeFiles(
@@ -67,21 +77,56 @@ export async function judgeFiles(
   }
   // Which steps are meant is known when all have been seen.
   const choice = stepChoice(holders, options);
-  for (const holder of holders) {
-    const find = () => findSubjects(holder, choice, passedOver);
-    for (const subject of await attempt(holder.place.file, find)) {
+  const judge = async (subjects: readonly Subject[], ...more: Warning[]) => {
+    // What holds for an Input is not said again for each of its requests.
+    const said = new Set<string>();
+    const isNew = ({ code, message }: Warning) =>
+      code === "left-out" || code === "not-run" || !said.has(message);
+    for (const subject of subjects) {
       try {
         const verdict = await checkSubject(subject, parts);
-        const { mistakes, warnings } = verdict;
+        const { mistakes } = verdict;
+        const warnings = [...verdict.warnings, ...more].filter(isNew);
+        for (const { message } of warnings) said.add(message);
         count[mistakes.length === 0 ? "admitted" : "refused"] += 1;
         count.mistakes += mistakes.length;
         count.warnings += warnings.length;
-        process.stdout.write(report.verdict(verdict, lines));
+        process.stdout.write(report.verdict({ ...verdict, warnings }, lines));
       } catch (thrown) {
         fail(thrown, report, subject);
         count.failures += 1;
       }
     }
+  };
+  const { requests = [], unreadable = [] } = options.recordings ?? {};
+  for (const { reason, where } of unreadable) {
+    fail(
+      new FileError("file-invalid", `--requests: ${where}: ${reason}`),
+      report,
+    );
+    count.failures += 1;
+  }
+  if (locations.length === 0) await judge(recordedSubjects(requests));
+  const asked = new Set<string | undefined>();
+  for (const holder of holders) {
+    const find = () => findSubjects(holder, choice, passedOver);
+    for (const subject of await attempt(holder.place.file, find)) {
+      const each = withRequests(subject, requests);
+      for (const { recorded } of each) asked.add(recorded?.name);
+      if (each.length > 0) await judge(each);
+      else if (requests.length > 0) await judge([subject], NOT_RECORDED);
+      else await judge([subject]);
+    }
+  }
+  const unasked = requests
+    .map(({ name }) => name)
+    .filter((name) => !asked.has(name));
+  if (holders.length > 0 && unasked.length > 0) {
+    const text = `--requests: no step in these files is for ${listed(unasked, 3)}, by their kind and compositionRef`;
+    process.stderr.write(
+      asked.size > 0 ? report.remark(text) : report.failure(text, null),
+    );
+    if (asked.size === 0) count.failures += 1;
   }
   const isEmpty = count.admitted + count.refused === 0;
   if (!isEmpty) process.stdout.write(report.summary(count));

@@ -29,7 +29,7 @@ export function mistakesFrom(thrown: unknown): Mistake[] {
 }
 
 /** Nothing that these say is about the Input. */
-const TOOL_FAILURES: ReadonlySet<string> = new Set([
+export const TOOL_FAILURES: ReadonlySet<string> = new Set([
   "internal",
   "engine-fault",
   "load-failed",

@@ -2,25 +2,15 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import {
-  type AdmissionError,
-  compileOperatorPolicy,
-  compositeFromJson,
-  createAdmission,
-  type PolicyEngine,
-} from "../../admission/index.js";
-import { createGate, openPresence } from "../../admission/presence/index.js";
+import { compositeFromJson, type PolicyEngine } from "../../admission/index.js";
 import type { Environment } from "../../config.js";
 import type { createEngine, Engine } from "../../engine/index.js";
 import {
   type CodeKey,
   COMMAND_BUDGET_MS,
   createLoader,
-  createSourceParsers,
   fingerprintsOf,
   type Loader,
-  readCodeKeys,
-  readTrust,
   type SchemeOptions,
   type Trust,
 } from "../../loader/index.js";
@@ -28,17 +18,13 @@ import type { Clock } from "../../ports.js";
 import { createRequestScope } from "../../request-scope.js";
 import { readObject } from "../files/kubernetes-object.js";
 import { namingFlag } from "../files/naming-flag.js";
+import { openLocalAdmission } from "../local-admission.js";
 import {
-  codeKeysFile,
   engineOptions,
   inputCeilings,
   loaderOptions,
-  presenceSettings,
   schemeOptions,
   type Settings,
-  signatureFlags,
-  trustFiles,
-  warmSources,
 } from "../settings.js";
 import { noMetrics, silentLogger } from "../silent.js";
 import type { CheckParts, ObservedXr } from "./check.js";
@@ -75,47 +61,8 @@ export async function openParts(options: PartsOptions): Promise<OpenParts> {
   const scheme = schemeOptions(config);
   const sandbox = createSandbox(options, scheme);
   try {
-    const operatorPolicy =
-      config.sandboxPolicyFile === null
-        ? null
-        : await compileOperatorPolicy(config.sandboxPolicyFile, policies);
-    const files = trustFiles(config);
-    const trust = files && (await readTrust(files));
-    const codeFile = codeKeysFile(config);
-    const codeKeys = codeFile && (await readCodeKeys(codeFile));
-    const ceilings = inputCeilings(config);
-    const parsers = createSourceParsers(scheme);
-    // For what serve would refuse.
-    warmSources(config, parsers, () => undefined);
-    const signed = presenceSettings(config, [
-      "host-coordinate",
-      "signed-manifest-keys",
-    ]);
-    const presence =
-      signed &&
-      (await openPresence({
-        ...{ ...signed, parsers, logger: silentLogger, writes: false },
-        moduleDir: config.moduleDir,
-        onStates: () => undefined,
-      }));
-    // It is looked at once.
-    presence?.close();
-    const audited: AdmissionError[] = [];
-    const admission = createAdmission({
-      ceilings,
-      parsers,
-      engine: policies,
-      operatorPolicy: () => operatorPolicy,
-      signatureFlags: signatureFlags(config),
-      gate:
-        presence &&
-        createGate({
-          presence,
-          audit:
-            signed.mode === "audit" ? (refusal) => audited.push(refusal) : null,
-          onDecided: () => undefined,
-        }),
-    });
+    const { admission, codeKeys, takeAudited, trust } =
+      await openLocalAdmission(config, scheme, policies);
     const resolve: ResolveParts = {
       admission,
       loader: () => sandbox.loader(trust, codeKeys),
@@ -123,15 +70,16 @@ export async function openParts(options: PartsOptions): Promise<OpenParts> {
       onLoad: options.onLoad,
       scope: createRequestScope({ deadlineAtMs: Infinity }),
       logger: silentLogger,
+      clock: options.clock,
     };
     const parts = {
       admission,
-      ceilings,
+      ceilings: inputCeilings(config),
       xr: options.xrFile === null ? null : await readXr(options.xrFile),
       unknownXr: compositeFromJson(undefined),
       resolve: options.resolves ? resolve : null,
       logger: silentLogger,
-      takeAudited: () => audited.splice(0),
+      takeAudited,
     };
     return { parts, close };
   } catch (thrown) {
@@ -193,7 +141,7 @@ function createSandbox(options: PartsOptions, scheme: SchemeOptions) {
         {
           ...engineOptions(config),
           cacheDir: await cacheDir(),
-          // Nothing runs.
+          // Little runs, if anything.
           engineWorkers: 1,
           maxConcurrentRuns: 1,
           snapshots: false,

@@ -43,6 +43,8 @@ function fieldOfCode(
     case undefined:
     case "input-missing":
     case "input-unreadable":
+    case "left-out":
+    case "not-recorded":
     case "xr-mismatch":
       return [];
     case "deprecated-version":

@@ -82,6 +82,7 @@ export const jsonReport: Report = {
       composition: step?.composition ?? null,
       step: step?.name ?? null,
       index: step?.index ?? null,
+      resource: subject.recorded?.name,
       line: refusal?.line ?? placeOfFinding(null, subject, lines).line,
       verdict: refusal === undefined ? "admitted" : "refused",
       code: refusal?.code ?? null,
@@ -110,7 +111,15 @@ export function placeOf(subject: Subject, line: number | null = null): string {
 }
 
 /** The same without the file. */
-export function nameOf({ document, step, name }: Subject): string {
+export function nameOf(subject: Subject): string {
+  const { file, recorded } = subject;
+  if (recorded === undefined) return inputNameOf(subject);
+  return recorded.file === file
+    ? recorded.name
+    : `${inputNameOf(subject)} for ${recorded.name}`;
+}
+
+function inputNameOf({ document, step, name }: Subject): string {
   if (step === null) {
     return name === ""
       ? `Input document[${document}]`
@@ -133,7 +142,7 @@ function details(verdict: Verdict): string {
   const { limits, compositionPolicy } = verdict;
   return [
     moduleText(verdict),
-    ...(limits === null ? [] : [limitsText(limits)]),
+    ...(limits === null ? [] : [`limits ${limitsText(limits)}`]),
     ...(compositionPolicy ? ["compositionPolicy"] : []),
     ...unseenText(verdict),
   ].join(", ");
@@ -154,13 +163,14 @@ function moduleText({ module, from }: Verdict): string {
   return `${module.type} ${escaped(module.location, MAX_PATH_CHARS)}`;
 }
 
-function limitsText({
+/** What a step may use, as people read it. */
+export function limitsText({
   timeoutMs,
   memoryBytes,
   concurrency,
 }: RunLimits): string {
   const runs = concurrency === null ? "" : ` concurrency ${concurrency}`;
-  return `limits timeout ${timeoutMs / 1000}s memory ${quantity(memoryBytes)}${runs}`;
+  return `timeout ${timeoutMs / 1000}s memory ${quantity(memoryBytes)}${runs}`;
 }
 
 /** As a Kubernetes quantity, in the largest unit that it is a whole number of. */

@@ -1,5 +1,8 @@
+import { toBinary } from "@bufbuild/protobuf";
+
 import {
   type Admission,
+  AdmissionError,
   checkAbi,
   checkSuitability,
   type CompiledPolicy,
@@ -15,13 +18,15 @@ import {
   requireCredentials,
   type ScannedRequest,
 } from "../../function/index.js";
-import { quoted } from "../../errors.js";
+import { listed, quoted } from "../../errors.js";
+import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import {
   type Loader,
   LoaderError,
   type ResolvedModule,
 } from "../../loader/index.js";
 import type {
+  Clock,
   Digest,
   Logger,
   ModuleSource,
@@ -29,7 +34,9 @@ import type {
   RequestScope,
   SignatureDemand,
 } from "../../ports.js";
+import { type Recording, requestOf } from "../files/recorded-requests.js";
 import { reasonText } from "../reason.js";
+import { replay } from "../replay.js";
 import type { Findings } from "./finding.js";
 import { thrownBy } from "./mistakes.js";
 import { withheldWarnings } from "./warning.js";
@@ -45,6 +52,7 @@ export interface ResolveParts {
   readonly onLoad: (moduleDescription: string) => void;
   readonly scope: RequestScope;
   readonly logger: Logger;
+  readonly clock: Clock;
 }
 
 /** A step whose module is known by name. */
@@ -60,6 +68,8 @@ export interface ChosenStep {
   readonly config: (() => JsonValue | undefined) | null;
   /** Names of the credentials that the request carries; null = nobody knows. */
   readonly credentials: ReadonlySet<string> | null;
+  /** A whole request, with the step's Input; null = there is none. */
+  readonly recorded: Recording | null;
 }
 
 /**
@@ -198,6 +208,34 @@ async function judgeModule(
   } finally {
     lease.release();
   }
+  const fence = admission.fenceAnswer(
+    { module: description, compositionPolicy, xr },
+    logger,
+  );
+  if (fence !== null && step.recorded !== null)
+    await judgeAnswer(step.recorded, findings, parts);
+}
+
+/** Runs the module, since a policy has rules for what it writes or asks Crossplane for. */
+async function judgeAnswer(
+  { request, time, where }: Recording,
+  { warnings }: Findings,
+  parts: ResolveParts,
+): Promise<void> {
+  const { calls, explanation } = await replay(
+    toBinary(RunFunctionRequestSchema, requestOf(request, where)),
+    { atUnixMs: Date.parse(time), seed: 0 },
+    { ...parts, loader: await parts.loader(), engine: await parts.engine() },
+  );
+  const { code, reason } = explanation;
+  if (code === "compose-refused" || code === "require-refused")
+    throw new AdmissionError(code, reason ?? "");
+  const why = calls.length > 0 ? `it calls ${listed(calls)}` : reason;
+  if (why !== null)
+    warnings.push({
+      code: "not-run",
+      message: `what the module answers in the cluster was not held to the policies: ${why}`,
+    });
 }
 
 /** Holds what is known of the step to what the module needs. */

@@ -12,6 +12,7 @@ import {
 import { unpackLists } from "../files/lists.js";
 import { packageName } from "../files/package-name.js";
 import { findPipeline, type Pipeline } from "../files/pipeline.js";
+import type { Recording } from "../files/recorded-requests.js";
 import type { YamlDocument } from "../files/yaml.js";
 import type { PassedOver } from "./passed-over.js";
 
@@ -29,6 +30,8 @@ export interface Subject {
   readonly input: JsonObject | null;
   /** The Input as it was read from the file, or the step that has none. */
   readonly written: JsonObject;
+  /** The request that it is judged with, of `--requests`. */
+  readonly recorded?: Recording;
 }
 
 /** One step of a Composition, or of what else has steps. */

@@ -1,6 +1,11 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { LEFT_OUT, LEFT_OUT_BASE64 } from "../../recorded-request.js";
+import {
+  LAST_APPLIED,
+  LEFT_OUT,
+  LEFT_OUT_BASE64,
+  pathBelow,
+} from "../../recorded-request.js";
 import { createSecretTexts, type SecretTexts } from "./secret-texts.js";
 
 /** What a part of a request is, and so what is secret in it. */
@@ -32,8 +37,6 @@ const REQUEST: Shape = {
   requiredResources: RESOURCES,
   requiredSchemas: { "*": { openapiV3: "json" } },
 };
-
-const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
 
 /** Where a value is; null is the request. */
 type Place = {
@@ -177,17 +180,8 @@ function parsed(text: string): JsonValue {
   }
 }
 
-/** For example `observed.resources.db.connectionDetails` or `context["a.b"][0]`. */
 function pathOf(place: Place): string {
-  const names: string[] = [];
-  for (let at = place; at !== null; at = at.parent)
-    names.push(segment(at.name));
-  return names.reverse().join("").replace(/^\./u, "");
-}
-
-function segment(name: string | number): string {
-  if (typeof name === "number") return `[${name}]`;
-  return /^[A-Za-z_][\w-]*$/u.test(name)
-    ? `.${name}`
-    : `[${JSON.stringify(name)}]`;
+  const names: (string | number)[] = [];
+  for (let at = place; at !== null; at = at.parent) names.push(at.name);
+  return names.reduceRight(pathBelow, "");
 }

@@ -34,11 +34,15 @@ export function loggedText({ fields, level, message }: LoggedLine): string {
 const SAY_EVERY_S = 5;
 
 /** Says now and then that there is work, while it lasts. */
-export async function sayingSo<T>(say: Say, work: Promise<T>): Promise<T> {
+export async function sayingSo<T>(
+  say: Say,
+  work: Promise<T>,
+  what = () => "a new module is compiled first",
+): Promise<T> {
   let seconds = 0;
   const timer = setInterval(() => {
     seconds += SAY_EVERY_S;
-    say(`at work for ${seconds} s: a new module is compiled first`);
+    say(`at work for ${seconds} s: ${what()}`);
   }, SAY_EVERY_S * 1_000);
   return await work.finally(() => {
     clearInterval(timer);

@@ -16,6 +16,7 @@ import {
   type KubernetesObject,
   parseManifest,
   readObject,
+  readObjects,
 } from "../../files/kubernetes-object.js";
 import { namingFlag } from "../../files/naming-flag.js";
 import { requestOf } from "../../files/recorded-requests.js";
@@ -23,6 +24,7 @@ import { readFileText } from "../../files/text.js";
 import { readYaml } from "../../files/yaml.js";
 import type { Pair } from "../../options.js";
 import { readContext, readObserved } from "../../render/inputs.js";
+import { type Pool, sayOnce } from "../../render/requirements.js";
 import type { Say } from "../outcome.js";
 
 /** The options that say what a module is asked. */
@@ -46,6 +48,25 @@ export async function readRequest(
 ): Promise<RunFunctionRequest> {
   const { request } = options;
   return await (request === undefined ? made(options) : recorded(request, say));
+}
+
+/**
+ * What a module may ask for: the objects of `--required-resources`, and what its request has already.
+ * @throws FileError file-unreadable, file-invalid
+ */
+export async function readPool(
+  paths: readonly string[],
+  say: Say,
+): Promise<Pool> {
+  const found = await namingFlag("--required-resources", () =>
+    Promise.all(paths.map(readObjects)),
+  );
+  return {
+    resources: found.flat(),
+    findSchema: () => null,
+    keepsGiven: true,
+    say: sayOnce(say),
+  };
 }
 
 async function made(options: RequestOptions): Promise<RunFunctionRequest> {
@@ -98,7 +119,7 @@ export function isInline(text: string): boolean {
 /** One that a server recorded, or a bare one: as `protojson` has it, and people write it. */
 async function recorded(file: string, say: Say): Promise<RunFunctionRequest> {
   const text = await namingFlag("--request", () => readFileText(file));
-  const value = asJson(text) ?? onlyObject(text, file);
+  const value = requestIn(text, file);
   const where = escaped(file, 1_000);
   if (!isRecordedRequest(value)) return requestOf(value, where);
   const parsed = parseRecordedRequest(value);
@@ -119,6 +140,14 @@ async function recorded(file: string, say: Say): Promise<RunFunctionRequest> {
 }
 
 const MAX_NAMES = 10;
+
+/**
+ * The one object in the file of a request.
+ * @throws FileError file-invalid
+ */
+export function requestIn(text: string, file: string): JsonObject {
+  return asJson(text) ?? onlyObject(text, file);
+}
 
 /** A recorded request may have megabytes, for which YAML takes seconds; null = it is no JSON object. */
 function asJson(text: string): JsonObject | null {

@@ -1,0 +1,240 @@
+import type { JsonValue } from "@bufbuild/protobuf";
+
+import { listed, printable } from "../../../errors.js";
+import { jsonLine } from "../../json-line.js";
+import type { ExitCode } from "../outcome.js";
+import { shown } from "../run/log.js";
+import { type Difference, holderOf } from "./differences.js";
+import type { Finding } from "./judge.js";
+import type { Both, Version } from "./versions.js";
+
+/** All that a comparison came to. */
+interface Comparison {
+  readonly versions: Both<Version>;
+  readonly findings: readonly Finding[];
+  readonly remarks: readonly string[];
+  /** Whether people are shown every difference, and long values whole. */
+  readonly isInFull: boolean;
+}
+
+/** The formats of `--output`. */
+export const REPORTS = {
+  text: textReport,
+  json: jsonReport,
+  markdown: markdownReport,
+};
+
+/** 1 as soon as one thing is known to change; 0 only when all is known. */
+export function exitCodeOf(findings: readonly Finding[]): ExitCode {
+  const { same, total, unknown } = countOf(findings);
+  if (same + unknown < total) return 1;
+  return unknown > 0 ? 2 : 0;
+}
+
+const MAX_DIFFERENCES = 20;
+const MAX_VALUE_CHARS = 100;
+/** One long name does not push all lines to the right. */
+const MAX_COLUMN_CHARS = 60;
+/** GitHub takes a comment of 65,536 characters. */
+const MAX_COMMENT_CHARS = 60_000;
+const HIDDEN = "(secret)";
+
+type Row = readonly [left: string, right: string];
+
+function textReport({ findings, isInFull, remarks }: Comparison): string {
+  const rows = findings.flatMap((finding): Row[] => [
+    [finding.name, verdictText(finding)],
+    ...detailsOf(finding, isInFull).map(([left, right]): Row => [
+      `  ${left}`,
+      right,
+    ]),
+  ]);
+  const width = rows.reduce(
+    (most, [{ length }]) =>
+      length > MAX_COLUMN_CHARS ? most : Math.max(most, length),
+    0,
+  );
+  return [
+    ...rows.map(([left, right]) => `${left.padEnd(width)}    ${right}`),
+    ...remarks.map((remark) => `note: ${remark}`),
+    summaryOf(findings),
+  ]
+    .map((line) => `${shown(line)}\n`)
+    .join("");
+}
+
+/** `docs/rolling-out.md` promises its fields. */
+function jsonReport({ findings, remarks, versions }: Comparison): string {
+  const about = ({ found, name }: Version) => ({
+    name,
+    digest: found.module.digest,
+  });
+  return jsonLine({
+    old: about(versions.old),
+    new: about(versions.new),
+    summary: countOf(findings),
+    notes: remarks,
+    requests: findings.map(
+      ({ differences, name, reason, remarks: notes, verdict }) => ({
+        ...{ resource: name, verdict, reason, notes },
+        differences: differences.map(withoutSecrets),
+      }),
+    ),
+  });
+}
+
+/** What a reviewer must see comes first. */
+const URGENCY = ["fails", "unknown", "changed", "recovers", "same"];
+
+function markdownReport({
+  findings,
+  isInFull,
+  remarks,
+  versions,
+}: Comparison): string {
+  const told = findings
+    .filter(
+      (one) =>
+        one.verdict !== "same" || one.reason !== null || one.remarks.length > 0,
+    )
+    .sort((a, b) => URGENCY.indexOf(a.verdict) - URGENCY.indexOf(b.verdict));
+  const items = [
+    ...remarks.map((remark) => `- note: ${code(remark)}\n`),
+    ...told.map((finding) =>
+      [
+        `- **${code(finding.name)}** ${verdictText(finding, code)}\n`,
+        ...detailsOf(finding, isInFull).map(
+          ([left, right]) => `  - ${code(left)} ${code(right)}\n`,
+        ),
+      ].join(""),
+    ),
+  ];
+  let text = `### ${summaryOf(findings)}\n\n${code(versions.old.name)} → ${code(versions.new.name)}\n${items.length > 0 ? "\n" : ""}`;
+  for (const [at, item] of items.entries()) {
+    if (text.length + item.length > MAX_COMMENT_CHARS)
+      return `${text}- and ${items.length - at} more: \`--output text\` has all\n`;
+    text += item;
+  }
+  return text;
+}
+
+/** Text of a tenant or a module, which links nothing and mentions nobody. */
+function code(text: string): string {
+  const line = shown(text) || " ";
+  const longest = (line.match(/`+/gu) ?? []).reduce(
+    (most, { length }) => Math.max(most, length),
+    0,
+  );
+  const fence = "`".repeat(longest + 1);
+  return longest === 0 ? `\`${line}\`` : `${fence} ${line} ${fence}`;
+}
+
+function countOf(findings: readonly Finding[]) {
+  const count = {
+    total: findings.length,
+    same: 0,
+    changed: 0,
+    fails: 0,
+    recovers: 0,
+    unknown: 0,
+  };
+  for (const { verdict } of findings) count[verdict] += 1;
+  return count;
+}
+
+function summaryOf(findings: readonly Finding[]): string {
+  const { changed, fails, recovers, same, total, unknown } = countOf(findings);
+  const some = (count: number, one: string, many = one) =>
+    count === 0 ? [] : [`${count} ${count === 1 ? one : many}`];
+  return [
+    `${same} of ${total} the same`,
+    ...some(changed, "changed"),
+    ...some(fails, "fails that ran before", "fail that ran before"),
+    ...some(recovers, "runs that failed before", "run that failed before"),
+    ...some(unknown, "could not be compared"),
+  ].join(", ");
+}
+
+/** @param quote is given what is not our own words */
+function verdictText(
+  { differences, reason, resources, verdict }: Finding,
+  quote = (text: string) => text,
+): string {
+  const why = quote(printable(reason ?? "", 1_000));
+  switch (verdict) {
+    case "same":
+      return reason === null ? "the same" : `the same, both fail: ${why}`;
+    case "fails":
+      return `fails: ${why}`;
+    case "recovers":
+      return `runs, and failed before: ${why}`;
+    case "unknown":
+      return `could not be compared: ${why}`;
+    case "changed": {
+      if (reason !== null) return "fails for another reason than before";
+      const { size } = new Set(differences.flatMap(({ name }) => name ?? []));
+      const composed = `${size} of ${resources} ${resources === 1 ? "resource" : "resources"}`;
+      return `changes ${listed(differences.map(({ part }) => (part === "resource" ? composed : part)))}`;
+    }
+  }
+}
+
+function detailsOf(
+  { differences, remarks }: Finding,
+  isInFull: boolean,
+): Row[] {
+  // That a resource is deleted is never cut off.
+  const told = differences.filter(
+    ({ change, field }, at) =>
+      isInFull ||
+      at < MAX_DIFFERENCES ||
+      (field === "" && change === "removed"),
+  );
+  const more = differences.length - told.length;
+  return [
+    ...told.map((one): Row => [
+      printable(holderOf(one), 300),
+      changeText(one, isInFull),
+    ]),
+    ...[
+      ...(more === 0 ? [] : [`${more} more: --only shows all`]),
+      ...remarks,
+    ].map((remark): Row => ["note", remark]),
+  ];
+}
+
+function withoutSecrets({ isSecret, ...one }: Difference) {
+  const hide = (value: JsonValue | undefined) =>
+    isSecret && value !== undefined ? HIDDEN : value;
+  return { ...one, old: hide(one.old), new: hide(one.new) };
+}
+
+function changeText(difference: Difference, isInFull: boolean): string {
+  const { change, field, old, new: next } = withoutSecrets(difference);
+  if (field === "") return change;
+  const [a, b] = [valueText(old), valueText(next)];
+  // Of a long text the part in which the difference begins.
+  let same = 0;
+  while (same < a.length && a[same] === b[same]) same += 1;
+  const from =
+    same < MAX_VALUE_CHARS / 2 ||
+    Math.max(a.length, b.length) <= MAX_VALUE_CHARS
+      ? 0
+      : same - 20;
+  const cut = (text: string) =>
+    isInFull
+      ? text
+      : (from > 0 ? "…" : "") + printable(text.slice(from), MAX_VALUE_CHARS);
+  return `${field}: ${cut(a)} → ${cut(b)}`;
+}
+
+/** Text that would pass for something else, or whose ends would not be seen. */
+const UNCLEAR =
+  /^(?:true|false|null|\(none\)|[-+\d.e]*)$|^[\s"[{]|\s$|[→\p{C}]/u;
+
+function valueText(value: JsonValue | undefined): string {
+  if (value === undefined) return "(none)";
+  return typeof value === "string" && !UNCLEAR.test(value)
+    ? value
+    : JSON.stringify(value);
+}

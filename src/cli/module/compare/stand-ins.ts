@@ -1,0 +1,67 @@
+/**
+ * What stands in a recording for the values that were left out. Whether a module needs one shows when
+ * something else stands there, and it answers differently.
+ */
+import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
+
+import {
+  LEFT_OUT,
+  LEFT_OUT_BASE64,
+  pathBelow,
+} from "../../../recorded-request.js";
+import { objectOrEmpty } from "../../files/fields.js";
+import type { Sample } from "./samples.js";
+import type { Version } from "./versions.js";
+
+/** Unlike the first one in length, and in the kinds of its characters. */
+export const OTHER_STAND_IN = "0therValueThatWasLeft0utOfTheRecording7";
+
+/** A request in protojson with another text for what was left out at some of its paths. */
+export function withStandIn(
+  request: JsonObject,
+  paths: readonly string[],
+  text: string,
+): JsonObject {
+  const wanted = new Set(paths);
+  const base64 = Buffer.from(text).toString("base64");
+  const copy = (
+    value: JsonValue,
+    path: string,
+    isBelow: boolean,
+  ): JsonValue => {
+    const isWanted = isBelow || wanted.has(path);
+    if (typeof value === "string" && isWanted)
+      return value
+        .replaceAll(LEFT_OUT, text)
+        .replaceAll(LEFT_OUT_BASE64, base64);
+    if (typeof value !== "object" || value === null) return value;
+    if (Array.isArray(value))
+      return value.map((item, at) => copy(item, pathBelow(path, at), isWanted));
+    return Object.fromEntries(
+      Object.entries(value).map(([name, member]) => [
+        name,
+        copy(member, pathBelow(path, name), isWanted),
+      ]),
+    );
+  };
+  return objectOrEmpty(copy(request, "", false));
+}
+
+/** Whether a value is, or has in it, what stands for another. */
+export function isStandIn(value: JsonValue | undefined): boolean {
+  return (
+    typeof value === "string" &&
+    (value.includes(LEFT_OUT) || value.includes(LEFT_OUT_BASE64))
+  );
+}
+
+/** The paths of the credentials that a module's manifest requires, and whose values are not there. */
+export function lackedCredentials(
+  { manifest }: Version,
+  { leftOut }: Sample,
+): string[] {
+  const { credentials = [], env = [] } = manifest?.requires ?? {};
+  return [...credentials, ...env.map(({ credential }) => credential)]
+    .map((name) => pathBelow("credentials", name))
+    .filter((path) => leftOut.includes(path));
+}

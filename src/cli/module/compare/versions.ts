@@ -1,0 +1,128 @@
+import { createHash } from "node:crypto";
+import { dirname, join } from "node:path";
+
+import {
+  type ModuleManifest,
+  requirementsOf,
+} from "../../../admission/index.js";
+import { ConfigError } from "../../../config.js";
+import { escaped } from "../../../errors.js";
+import { findModuleFile, type ResolvedModule } from "../../../loader/index.js";
+import type { ModuleManifestBytes, OciReference } from "../../../ports.js";
+import { createRequestScope } from "../../../request-scope.js";
+import { readFileText } from "../../files/text.js";
+import type { FunctionParts } from "../../local-function.js";
+import type { Settings } from "../../settings.js";
+import { exists, MANIFEST_NAME } from "../manifest-file.js";
+import { isFile, readSubject } from "../references.js";
+
+export const SIDES = ["old", "new"] as const;
+
+/** Which of the two modules. */
+export type Side = (typeof SIDES)[number];
+
+/** Something that there is one of for each. */
+export type Both<T> = Readonly<Record<Side, T>>;
+
+/** One of the modules that are compared. */
+export interface Version {
+  /** As the command line names it, fit for a message. */
+  readonly name: string;
+  /** Null = it is a file. */
+  readonly ref: OciReference | null;
+  readonly found: ResolvedModule;
+  readonly manifest: ModuleManifest | null;
+  /** That its registry did not say where its tag leads now. */
+  readonly remarks: readonly string[];
+}
+
+const scope = createRequestScope({ deadlineAtMs: Infinity });
+
+/**
+ * Finds the module that an argument names, and its manifest, once for all requests.
+ * @throws ConfigError, FileError, LoaderError; AdmissionError manifest-invalid
+ */
+export async function findVersion(
+  side: Side,
+  text: string,
+  manifestFile: string | undefined,
+  settings: Settings,
+  { admission, loader }: FunctionParts,
+): Promise<Version> {
+  const ref = (await isFile(text)) ? null : readSubject(text, settings);
+  if (ref !== null && manifestFile !== undefined)
+    throw new ConfigError(
+      "flag-invalid",
+      `--${side}-manifest is for a file: an artifact has its own manifest`,
+    );
+  const found = await (ref === null
+    ? findFile(text, manifestFile, settings)
+    : loader.resolve(
+        { type: "OCI", ref, expectedDigest: null, credentials: null },
+        { credentialOf: () => null, redirectFence: null },
+        scope,
+      ));
+  const delivered = await found.readModuleManifest(scope);
+  return {
+    name: ref?.text ?? escaped(text, 1_000),
+    ref,
+    remarks: found.warning === null ? [] : [found.warning.text],
+    found: {
+      ...found,
+      warning: null,
+      readModuleManifest: () => Promise.resolve(delivered),
+    },
+    manifest:
+      delivered &&
+      admission.readModuleManifest(delivered, found.module.description),
+  };
+}
+
+async function findFile(
+  wasmFile: string,
+  manifestFile: string | undefined,
+  { maxModuleBytes }: Settings,
+): Promise<ResolvedModule> {
+  const file = await findModuleFile(wasmFile, maxModuleBytes, scope);
+  const beside = join(dirname(wasmFile), MANIFEST_NAME);
+  return {
+    module: { ...file, locate: () => Promise.resolve(file) },
+    imageDigest: null,
+    warning: null,
+    async readModuleManifest(): Promise<ModuleManifestBytes | null> {
+      if (manifestFile === undefined && !(await exists(beside))) return null;
+      const bytes = Buffer.from(await readFileText(manifestFile ?? beside));
+      const hex = createHash("sha256").update(bytes).digest("hex");
+      return { form: "file", bytes, digest: `sha256:${hex}` };
+    },
+  };
+}
+
+/**
+ * Brings both into memory, with their snapshots.
+ * @throws EngineError, LoaderError
+ */
+export async function compileVersions(
+  versions: Both<Version>,
+  { engine }: FunctionParts,
+): Promise<void> {
+  // The new one first: it is the one that may be refused.
+  for (const { found, manifest } of [versions.new, versions.old])
+    (await engine.load(found.module, scope, manifest?.snapshot)).release();
+  await engine.snapshotsSettled();
+}
+
+/** What the operator has to grant before the new one runs, a line each. */
+export function newlyRequired(versions: Both<Version>): string[] {
+  const requiredBy = ({ manifest }: Version) =>
+    manifest === null ? [] : requirementsOf(manifest.requires);
+  const before = new Set(
+    requiredBy(versions.old).map(({ question }) => JSON.stringify(question)),
+  );
+  return requiredBy(versions.new)
+    .filter(({ question }) => !before.has(JSON.stringify(question)))
+    .map(
+      ({ sentence }) =>
+        `only the new module requires ${sentence}: give --sandbox-policy-file to see whether the operator grants it`,
+    );
+}

@@ -1,0 +1,189 @@
+import { randomBytes } from "node:crypto";
+
+import { toBinary } from "@bufbuild/protobuf";
+import type { Command } from "commander";
+
+import { addFlags } from "../../config.js";
+import { escaped, listed } from "../../errors.js";
+import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
+import { isRecordedRequest } from "../../recorded-request.js";
+import { FileError } from "../files/error.js";
+import {
+  ofModule,
+  onlyOf,
+  readRecordings,
+  type Recording,
+  requestOf,
+} from "../files/recorded-requests.js";
+import { readFileText } from "../files/text.js";
+import { jsonLine } from "../json-line.js";
+import { DECIDING_FLAGS } from "../local-admission.js";
+import { type LocalHost, openLocalFunction } from "../local-function.js";
+import { outputOption } from "../options.js";
+import { replay } from "../replay.js";
+import {
+  engineOptions,
+  readSettings,
+  requireModuleDir,
+  type Settings,
+} from "../settings.js";
+import { type CommandCache, openUserCache } from "../user-cache.js";
+import { TOOL_FAILURES } from "../validate/mistakes.js";
+import { type Explained, explainedText } from "./explain/report.js";
+import { attemptVerdict, type ExitCode, type Say } from "./outcome.js";
+import { loggedText, moduleLogger, sayingSo } from "./run/log.js";
+import { requestIn } from "./run/request.js";
+
+/** Adds `module explain`, which prints the way of one request through the runtime. */
+export function addExplainCommand(group: Command, host: LocalHost): void {
+  const command = group
+    .command("explain")
+    .description(
+      "print the way of one request: source, fence, cache, what was granted by which rule, limits and times",
+    )
+    .argument(
+      "<request>",
+      "a file or directory of recorded requests, or a YAML or JSON file of a whole RunFunctionRequest",
+    )
+    .option(
+      "--only <kind/namespace/name>",
+      "which composite resource, where several are recorded",
+    )
+    .option(
+      "--module <location>",
+      "which module, where several are recorded, such as ghcr.io/acme/greeter",
+    )
+    .addOption(outputOption("text, or json: one object"));
+  addFlags(command, DECIDING_FLAGS)
+    .addHelpText("after", HELP)
+    .action(async (location: string, options: Options) => {
+      process.exitCode = await attemptVerdict("module explain", (say) =>
+        explain(location, options, command, host, say),
+      );
+    });
+}
+
+const HELP = `
+The request is run here, with the module that its Input names: give the flags that the
+runtime has. The module is pulled with this machine's Docker config and reaches no server.
+Unless --cache-dir is given, the cache is $XDG_CACHE_HOME/function-wasm.
+
+A server logs the same for a composite resource with the annotation
+wasm.fn.crossplane.io/explain: "true".
+
+Exit code: 0 it ran, 1 it is refused or ends the pipeline, 2 anything else.`;
+
+interface Options {
+  readonly only?: string;
+  readonly module?: string;
+  readonly output: "text" | "json";
+}
+
+async function explain(
+  location: string,
+  options: Options,
+  command: Command,
+  host: LocalHost,
+  say: Say,
+): Promise<ExitCode> {
+  const settings = readSettings(command, host.env, DECIDING_FLAGS);
+  requireModuleDir(settings);
+  const { recording, request } = await findRequest(location, options, say);
+  const local = await openLocalFunction(
+    settings.moduleDir,
+    settings,
+    await openCache(settings, host),
+    host,
+    moduleLogger((line) => {
+      say(loggedText(line));
+    }),
+  );
+  try {
+    const atUnixMs = recording
+      ? Date.parse(recording.time)
+      : host.clock.nowMs();
+    const bytes = toBinary(RunFunctionRequestSchema, request);
+    const { calls, explanation } = await sayingSo(
+      say,
+      replay(bytes, { atUnixMs, seed: 0 }, local),
+    );
+    const explained: Explained = {
+      ...{ xr: recording?.name ?? null, ...explanation, calls },
+      recorded: recording && {
+        time: new Date(atUnixMs).toISOString(),
+        digest: recording.module.digest,
+        outcome: recording.outcome,
+        leftOut: recording.leftOut,
+      },
+    };
+    process.stdout.write(
+      options.output === "json"
+        ? jsonLine(explained)
+        : explainedText(explained),
+    );
+    if (TOOL_FAILURES.has(explanation.code ?? "")) return 2;
+    return explanation.reason === null ? 0 : 1;
+  } finally {
+    await local.close();
+  }
+}
+
+async function findRequest(location: string, options: Options, say: Say) {
+  const where = escaped(location, 4096);
+  const found = await readRecordings([location]).catch(
+    async (thrown: unknown) => {
+      // People write requests, too.
+      const bare = await readFileText(location)
+        .then((text) => requestIn(text, location))
+        .catch(() => null);
+      if (bare === null || isRecordedRequest(bare)) throw thrown;
+      if (Object.hasOwn(bare, "input")) return requestOf(bare, where);
+      throw new FileError(
+        "file-invalid",
+        `${where}: expected recorded requests or a RunFunctionRequest, got an object without input`,
+      );
+    },
+  );
+  if (!("requests" in found)) return { recording: null, request: found };
+  for (const one of found.unreadable)
+    say(`passed over ${one.where}: ${one.reason}`);
+  const recording = choose(found.requests, where, options);
+  return { recording, request: requestOf(recording.request, recording.where) };
+}
+
+function choose(
+  all: readonly Recording[],
+  where: string,
+  { module, only }: Options,
+): Recording {
+  const found = onlyOf(
+    module === undefined ? all : ofModule(all, module),
+    only === undefined ? [] : [only],
+  );
+  const names = new Set(found.map(({ name }) => name));
+  const modules = new Set(
+    found.map((one) => escaped(one.module.location, 1_000)),
+  );
+  const [newest] = found;
+  if (newest && names.size === 1 && modules.size === 1) return newest;
+  const [several, flag] =
+    names.size > 1 ? [names, "--only"] : [modules, "--module"];
+  throw new FileError(
+    "file-invalid",
+    `${where}: expected one request, got those of ${listed(several)}: choose one with ${flag}`,
+  );
+}
+
+async function openCache(
+  settings: Settings,
+  { clock, env }: LocalHost,
+): Promise<CommandCache> {
+  if (!settings.isGiven("cache-dir")) return await openUserCache(env, clock);
+  const { artifactKey, cacheDir } = engineOptions(settings);
+  return {
+    cacheDir,
+    artifactKey: artifactKey ?? randomBytes(32),
+    // It may be a server's, which holds it to bounds of its own.
+    close: () => Promise.resolve(),
+  };
+}

@@ -1,0 +1,136 @@
+import { listed } from "../../../errors.js";
+import type { Explanation, Ruling } from "../../../function/index.js";
+import type { CacheTier, Digest } from "../../../ports.js";
+import type { RecordedRequest } from "../../../recorded-request.js";
+import { pathsText } from "../../files/recorded-requests.js";
+import { limitsText } from "../../validate/report.js";
+import { shown } from "../run/log.js";
+
+/** The way of a request on this machine. */
+export interface Explained extends Explanation {
+  readonly xr: string | null;
+  /** The hosts that its module wanted to ask. */
+  readonly calls: readonly string[];
+  /** What the server noted; null = somebody wrote the request. */
+  readonly recorded:
+    | (Pick<RecordedRequest, "leftOut" | "outcome" | "time"> & {
+        readonly digest: Digest;
+      })
+    | null;
+}
+
+const CACHE = {
+  memory: "its machine code was in memory",
+  disk: "its machine code was on disk",
+  published: "not there: its published machine code was fetched",
+  compiled: "not there: it was compiled",
+} as const satisfies Record<CacheTier, string>;
+
+const LAYERS = {
+  composition: "compositionPolicy",
+  operator: "operator policy",
+} as const;
+
+/** For people: a few lines for each stage that the request came to. */
+export function explainedText(explained: Explained): string {
+  const { answer, cache, calls, code, limits, omitted, outcome, reason } =
+    explained;
+  const times = Object.entries(explained.stagesMs).map(
+    ([stage, ms]) => `${stage} ${ms.toFixed(1)} ms`,
+  );
+  const sections = {
+    request: requestLines(explained),
+    source: sourceLines(explained),
+    fence: fenceLines(explained),
+    manifest: manifestLines(explained),
+    cache: cache === null ? [] : [CACHE[cache]],
+    limits: limits === null ? [] : [limitsText(limits)],
+    calls: calls.length === 0 ? [] : [`${listed(calls)}: not asked from here`],
+    answer: answer.map(questionText),
+    omitted: omitted === 0 ? [] : [`${omitted} more, none of them refused`],
+    time: [times.join(", ")],
+    outcome: [
+      `${outcome}${code === null ? "" : ` [${code}]`}${reason === null ? "" : `: ${reason}`}`,
+    ],
+  };
+  return Object.entries(sections)
+    .flatMap(([label, lines]) =>
+      lines.map(
+        (line, at) => `${(at === 0 ? label : "").padEnd(10)}${shown(line)}\n`,
+      ),
+    )
+    .join("");
+}
+
+function requestLines({ recorded, xr }: Explained): string[] {
+  if (recorded === null) return [];
+  const { leftOut, outcome, time } = recorded;
+  return [
+    `${xr ?? ""}, recorded at ${time} as ${outcome}`,
+    ...(leftOut.length === 0 ? [] : [`left out: ${pathsText(leftOut)}`]),
+  ];
+}
+
+function sourceLines({ digest, from, recorded, source }: Explained): string[] {
+  const namer =
+    from === null ? "the Input" : `${from} of the composite resource`;
+  if (source === null) return from === null ? [] : [`none from ${namer}`];
+  const other =
+    recorded === null || recorded.digest === digest
+      ? ""
+      : `; the server ran ${recorded.digest}`;
+  return [
+    `${source}, named by ${namer}`,
+    ...(digest === null ? [] : [`module ${digest}${other}`]),
+  ];
+}
+
+function fenceLines({ fence, from, source }: Explained): string[] {
+  if (source === null || fence.length > 0) return fence.map(questionText);
+  return [
+    from === null
+      ? "none: the Composition's author chose the module"
+      : "the files of --module-dir",
+  ];
+}
+
+function manifestLines({
+  asks,
+  code,
+  manifest,
+  stagesMs,
+}: Explained): string[] {
+  if (stagesMs.grant === undefined) return [];
+  if (manifest === null) return ["none: the module asks for nothing"];
+  const name = [manifest.name ?? "the module", manifest.version ?? []]
+    .flat()
+    .join(" ");
+  const unasked =
+    code === "operator-policy-missing"
+      ? "refused: there is no --sandbox-policy-file"
+      : "not asked: the request had ended";
+  return [
+    `${name} asks for${asks.length === 0 ? " nothing" : ""}`,
+    ...asks.flatMap(({ rulings, what }) => [
+      what,
+      ...rulings.map((one) => `  ${rulingText(one)}`),
+      ...(rulings.some(({ layer }) => layer === "operator")
+        ? []
+        : [`  ${LAYERS.operator}: ${unasked}`]),
+    ]),
+  ];
+}
+
+function questionText(ruling: Ruling): string {
+  return `${ruling.action} ${ruling.about}: ${rulingText(ruling)}`;
+}
+
+function rulingText({ action, allowed, layer, rules }: Ruling): string {
+  const [yes, no] =
+    action === "requireSignature"
+      ? ["required", "not required"]
+      : ["granted", "refused"];
+  const why =
+    rules.length === 0 ? ", no rule matches" : ` by rule ${listed(rules)}`;
+  return `${LAYERS[layer]}: ${allowed ? yes : no}${why}`;
+}

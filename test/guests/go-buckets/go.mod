@@ -1,0 +1,5 @@
+module function-wasm/test/guests/go-buckets
+
+go 1.24
+
+require google.golang.org/protobuf v1.36.12

@@ -1,0 +1,627 @@
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { type AddressInfo, createServer } from "node:net";
+
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
+
+import { guest } from "../../support/guests.js";
+import { missingTool } from "../../support/tools.js";
+import {
+  composition,
+  LEFT_OUT_BYTES,
+  NOT_FOR_C,
+  type Recorded,
+  TIME,
+  TMP_MANIFEST,
+  useDesk,
+  xr,
+} from "./desk.js";
+
+const WITH_SECRETS = {
+  observed: { db: { connectionDetails: { password: LEFT_OUT_BYTES } } },
+  request: {
+    credentials: { db: { credentialData: { data: { key: LEFT_OUT_BYTES } } } },
+    desired: {
+      resources: {
+        login: {
+          resource: { kind: "Secret", stringData: { password: "(left out)" } },
+        },
+      },
+    },
+  },
+  leftOut: [
+    "credentials.db",
+    "desired.resources.login.resource.stringData",
+    "observed.resources.db.connectionDetails",
+  ],
+};
+const SETTINGS = {
+  apiVersion: "v1",
+  kind: "ConfigMap",
+  metadata: { name: "settings" },
+  data: { size: "large" },
+};
+const WITH_SETTINGS = {
+  spec: { does: "require" },
+  request: {
+    requiredResources: { settings: { items: [{ resource: SETTINGS }] } },
+  },
+};
+const REGION =
+  "bucket (Bucket) | spec.forProvider.region: eu-west-1 → eu-central-1";
+const NEEDS_PASSWORD =
+  "could not be compared: needs observed.resources.db.connectionDetails, which was left out";
+
+describe.skipIf(missingTool("go"))("integration/module compare", () => {
+  const { at, build, record, run, write } = useDesk();
+  beforeAll(async () => {
+    await build("old.wasm", 1);
+    await build("new.wasm", 2);
+    write("other.wasm", await guest("v1/hello"));
+    write("settings.yaml", SETTINGS);
+    write("tmp.yaml", TMP_MANIFEST);
+    write("db.yaml", { abi: 1, requires: { credentials: ["db"] } });
+    write("schema.yaml", {
+      abi: 1,
+      config: { schema: { required: ["size"] } },
+    });
+    write("policy.cedar", NOT_FOR_C);
+  });
+
+  /** With a bar between the columns. */
+  async function compare(args: string) {
+    const ended = await run(`module compare old.wasm new.wasm ${args}`);
+    const lines = ended.stdout.trimEnd().split("\n");
+    return {
+      ...ended,
+      lines: lines.map((line) => line.trim().replace(/ {4,}/u, " | ")),
+    };
+  }
+
+  it.each<{
+    name: string;
+    recorded: Recorded;
+    args?: string;
+    code: number;
+    want: string[];
+  }>([
+    { name: "nothing", recorded: {}, code: 0, want: ["the same"] },
+    {
+      name: "each part of an answer, and no secret",
+      recorded: { spec: { does: "rest", region: "eu" } },
+      code: 1,
+      want: [
+        "changes 4 of 6 resources, results, conditions, context",
+        REGION,
+        "login (Secret) | stringData.password: (secret) → (secret)",
+        "v1 (Topic) | removed",
+        "v2 (Topic) | added",
+        "results | [0]: warning: version 1 → warning: version 2",
+        "conditions | Sized.reason: V1 → V2",
+        'context | version: "1" → "2"',
+      ],
+    },
+    {
+      name: "the time of the recording, for both",
+      recorded: { spec: { does: "time" } },
+      code: 1,
+      want: [
+        "changes 1 of 3 resources",
+        `bucket (Bucket) | spec.forProvider.v1: ${TIME} → (none)`,
+        `bucket (Bucket) | spec.forProvider.v2: (none) → ${TIME}`,
+      ],
+    },
+    {
+      name: "nothing of the times at which snapshots were taken",
+      recorded: { spec: { does: "start" } },
+      code: 0,
+      want: ["the same"],
+    },
+    {
+      name: "random numbers, which are the same for both",
+      recorded: { spec: { does: "random" } },
+      code: 0,
+      want: [
+        "the same",
+        "note | each module answers the same request differently twice, in bucket (Bucket) spec.forProvider.id",
+      ],
+    },
+    {
+      name: "the order of a map, beside what does change",
+      recorded: { spec: { does: "map", region: "eu" } },
+      code: 2,
+      want: [
+        "could not be compared: the new module answers the same request differently twice, in bucket (Bucket) spec.forProvider.zones",
+        REGION,
+      ],
+    },
+    {
+      name: "answers that differ whatever the seed, and blames no secret",
+      recorded: { ...WITH_SECRETS, spec: { does: "stopwatch" } },
+      code: 2,
+      want: [
+        "could not be compared: each module answers the same request differently twice, in bucket (Bucket) spec.forProvider.took",
+      ],
+    },
+    {
+      name: "nothing of secrets that are handed on or not read",
+      recorded: WITH_SECRETS,
+      code: 0,
+      want: ["the same"],
+    },
+    {
+      name: "the secret that an answer depends on",
+      recorded: { ...WITH_SECRETS, spec: { does: "password", region: "eu" } },
+      code: 2,
+      want: [NEEDS_PASSWORD, REGION],
+    },
+    {
+      name: "the secret without which it fails",
+      recorded: { ...WITH_SECRETS, spec: { does: "key" } },
+      code: 2,
+      want: [NEEDS_PASSWORD],
+    },
+    {
+      name: "a credential that the manifest requires",
+      recorded: WITH_SECRETS,
+      args: "--old-manifest db.yaml --new-manifest db.yaml",
+      code: 2,
+      want: ["could not be compared: needs credentials.db, which was left out"],
+    },
+    {
+      name: "what the spec lacks",
+      recorded: {
+        spec: { engine: "(left out)" },
+        leftOut: ["observed.composite.resource.spec.engine"],
+      },
+      code: 0,
+      want: [
+        "the same",
+        "note | compared without observed.composite.resource.spec.engine, which was left out",
+      ],
+    },
+    {
+      name: "nothing of requirements that are met",
+      recorded: WITH_SETTINGS,
+      code: 0,
+      want: ["the same"],
+    },
+    {
+      name: "requirements that are not",
+      recorded: { spec: { does: "require" } },
+      code: 2,
+      want: [
+        'could not be compared: asks Crossplane for "settings", which the request does not have: give it with --required-resources',
+      ],
+    },
+    {
+      name: "a new requirement, and not that all is deleted",
+      recorded: { spec: { does: "require-new" } },
+      code: 1,
+      want: [
+        "changes requirements",
+        "requirements | resources.settings.apiVersion: (none) → v1",
+        "requirements | resources.settings.kind: (none) → ConfigMap",
+        "requirements | resources.settings.matchName: (none) → settings",
+        'note | asks Crossplane for "settings", which the request does not have: give it with --required-resources',
+      ],
+    },
+    {
+      name: "what comes of --required-resources",
+      recorded: { spec: { does: "require", region: "eu" } },
+      args: "--required-resources settings.yaml",
+      code: 1,
+      want: ["changes 1 of 3 resources", REGION],
+    },
+    {
+      name: "a failure of both",
+      recorded: { spec: { does: "fail" }, outcome: "fatal" },
+      code: 0,
+      want: ["the same, both fail: no way"],
+    },
+    {
+      name: "another failure",
+      recorded: { spec: { does: "fail", region: "" }, outcome: "fatal" },
+      code: 1,
+      want: [
+        "fails for another reason than before",
+        "results | [0]: fatal: no way → fatal: spec.region is required",
+      ],
+    },
+    {
+      name: "a failure that is mended",
+      recorded: { spec: { does: "fail-old" }, outcome: "fatal" },
+      code: 1,
+      want: ["runs, and failed before: no way"],
+    },
+    {
+      name: "a failure that the cluster did not have",
+      recorded: { spec: { does: "fail" }, leftOut: ["context.key"] },
+      code: 2,
+      want: [
+        "could not be compared: the old module ran in the cluster, and fails here: no way (left out: context.key)",
+      ],
+    },
+    {
+      name: "the limits of the recorded Input",
+      recorded: {
+        spec: { does: "spin" },
+        input: { limits: { timeout: "1s" } },
+      },
+      code: 1,
+      want: [
+        "fails: the module failed: it ran longer than limits.timeout allows: 1000 ms of compute",
+      ],
+    },
+    {
+      name: "an Input that is refused here",
+      recorded: { input: { limits: { memory: "1Gi" } } },
+      code: 2,
+      want: [
+        "could not be compared: neither module is run: limits.memory 1Gi exceeds the runtime's --module-memory-limit of 512Mi",
+      ],
+    },
+    {
+      name: "nothing of a module that the composite resource chose",
+      recorded: {
+        input: {
+          module: { type: "OCI", from: "spec.module" },
+          configFrom: "spec.config",
+          config: { size: 1 },
+        },
+      },
+      args: "--new-manifest schema.yaml",
+      code: 0,
+      want: ["the same"],
+    },
+    {
+      name: "what the operator has to grant",
+      recorded: {},
+      args: "--new-manifest tmp.yaml",
+      code: 0,
+      want: [
+        "the same",
+        "note: only the new module requires a private /tmp (requires.filesystem.privateTmp): give --sandbox-policy-file to see whether the operator grants it",
+      ],
+    },
+    {
+      name: "what the operator refuses",
+      recorded: { name: "team-c/logs" },
+      args: "--new-manifest tmp.yaml --sandbox-policy-file policy.cedar",
+      code: 1,
+      want: [
+        "fails: the module requires a private /tmp (requires.filesystem.privateTmp), which the operator policy (--sandbox-policy-file) does not permit for this request",
+      ],
+    },
+  ])("tells $name", async ({ recorded, args = "", code, want }) => {
+    record("one.json", recorded);
+
+    const ended = await compare(`--requests one.json ${args}`);
+
+    expect(
+      ended.lines
+        .slice(0, -1)
+        .map((line) => line.replace(/^XBucket\S+ \| /u, "")),
+      ended.stderr,
+    ).toEqual(want);
+    expect(ended.code).toBe(code);
+  });
+
+  it("opens no connection, nor does explain, although all is granted", async () => {
+    let connections = 0;
+    const server = createServer((socket) => {
+      connections += 1;
+      socket.end("HTTP/1.1 204 No Content\r\n\r\n");
+    }).listen(0, "127.0.0.1");
+    onTestFinished(() => void server.close());
+    await once(server, "listening");
+    const { port } = server.address() as AddressInfo;
+    write("calls.yaml", {
+      abi: 1,
+      requires: {
+        egress: {
+          http: [{ host: "127.0.0.1", scheme: "http", port, methods: ["GET"] }],
+        },
+      },
+    });
+    write(
+      "open.cedar",
+      `permit (principal, action == Action::"grantEgress", resource);\npermit (principal, action == Action::"dialAddress", resource) when { context.ip.isLoopback() };`,
+    );
+    record("one.json", {
+      spec: { does: "call", url: `http://127.0.0.1:${port}/?key=hunter2` },
+      input: {
+        module: { type: "Path", path: "old.wasm", manifestPath: "calls.yaml" },
+      },
+    });
+    const policy = "--sandbox-policy-file open.cedar";
+    const manifests = "--old-manifest calls.yaml --new-manifest calls.yaml";
+
+    for (const args of ["", manifests, `${manifests} ${policy}`])
+      expect(await compare(`--requests one.json ${args}`)).toMatchObject({
+        code: 2,
+        lines: [
+          `XBucket/team-a/logs | could not be compared: calls 127.0.0.1:${port}`,
+          "0 of 1 the same, 1 could not be compared",
+        ],
+      });
+    const explained = await run(
+      `module explain one.json --module-dir . ${policy}`,
+    );
+    expect(explained.stdout).toContain(
+      `127.0.0.1:${port}: not asked from here`,
+    );
+    expect(connections).toBe(0);
+
+    await run(
+      `module run old.wasm --request one.json --manifest calls.yaml ${policy}`,
+    );
+    expect(connections).toBe(1);
+  });
+
+  it("has module run keep the required resources of a recording", async () => {
+    record("one.json", WITH_SETTINGS);
+
+    const { stdout } = await run("module run old.wasm --request one.json");
+
+    expect(stdout).toContain("size: large");
+  });
+
+  describe("of several pods", () => {
+    beforeAll(() => {
+      const stale = { time: "2026-12-01T00:00:00Z", spec: { region: "" } };
+      record(
+        "pods/a.jsonl",
+        { name: "b/two", spec: { region: "eu" } },
+        { name: "a/one", ...stale },
+      );
+      record(
+        "pods/b.jsonl",
+        { name: "b/two", ...stale },
+        { name: "a/one" },
+        { name: "c/other", module: "other.wasm" },
+      );
+      // As PowerShell's > writes it.
+      const text = readFileSync(at("pods/b.jsonl"), "utf8");
+      write(
+        "pods/b.jsonl",
+        Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le"),
+      );
+      write("cut.jsonl", text.slice(0, 100));
+      write("empty.jsonl", "");
+    });
+
+    it.each(["pods", "pods/b.jsonl --requests pods/a.jsonl"])(
+      "takes the newest requests of the old module: %s",
+      async (args) => {
+        expect((await compare(`--requests ${args}`)).lines).toEqual([
+          "XBucket/a/one | the same",
+          "XBucket/b/two | changes 1 of 3 resources",
+          REGION,
+          "1 of 2 the same, 1 changed",
+        ]);
+      },
+    );
+
+    it("takes those of --module, and does not pass when a recording is cut off", async () => {
+      expect(
+        await compare(
+          "--requests pods --requests cut.jsonl --module other.wasm",
+        ),
+      ).toMatchObject({
+        code: 2,
+        lines: [
+          "XBucket/c/other | the same",
+          expect.stringContaining(
+            "cut.jsonl, line 1 | could not be compared: expected JSON",
+          ),
+          "1 of 2 the same, 1 could not be compared",
+        ],
+      });
+    });
+
+    it("prints JSON, of --only one", async () => {
+      const { stdout } = await compare(
+        "--requests pods --only xbucket/b/two --output json",
+      );
+
+      const digest: unknown = expect.stringMatching(/^sha256:/u);
+      expect(JSON.parse(stdout)).toEqual({
+        old: { name: "old.wasm", digest },
+        new: { name: "new.wasm", digest },
+        summary: {
+          total: 1,
+          same: 0,
+          changed: 1,
+          fails: 0,
+          recovers: 0,
+          unknown: 0,
+        },
+        notes: [],
+        requests: [
+          {
+            resource: "XBucket/b/two",
+            verdict: "changed",
+            reason: null,
+            notes: [],
+            differences: [
+              {
+                part: "resource",
+                name: "bucket",
+                kind: "Bucket",
+                field: "spec.forProvider.region",
+                change: "changed",
+                old: "eu-west-1",
+                new: "eu-central-1",
+              },
+            ],
+          },
+        ],
+      });
+    });
+
+    it.each([
+      [
+        "new.wasm old.wasm --requests pods",
+        /no recorded request ran new.wasm .*they ran old.wasm \(sha256:.*other.wasm \(.*--module/u,
+      ],
+      [
+        "old.wasm new.wasm --requests pods --module x",
+        /ran "x", expected old.wasm, other.wasm/u,
+      ],
+      [
+        "old.wasm new.wasm --requests pods --only one",
+        /--only: .*XBucket\/a\/one, XBucket\/b\/two/u,
+      ],
+      [
+        "old.wasm new.wasm --requests empty.jsonl",
+        /no request is recorded in empty.jsonl/u,
+      ],
+      [
+        "old.wasm new.wasm --requests nowhere",
+        /--requests: cannot read "nowhere"/u,
+      ],
+      ["old.wasm ./none.wasm --requests pods", /none.wasm: no such file/u],
+      ["old.wasm policy.cedar --requests pods", /module policy.cedar/u],
+      [
+        "policy.cedar new.wasm --requests pods --module old.wasm",
+        /module policy.cedar/u,
+      ],
+      ["old.wasm new.wasm --xrs pods", /both --xrs and --composition/u],
+      ["old.wasm new.wasm --requests pods --xrs pods", /cannot be used with/u],
+    ])("ends with 2 and a sentence for %s", async (args, want) => {
+      const ended = await run(`module compare ${args}`);
+
+      expect(ended).toMatchObject({ code: 2, stdout: "" });
+      expect(ended.stderr).toMatch(want);
+    });
+  });
+
+  describe("without a recording", () => {
+    const compareXrs = (steps: object, items: readonly object[], args = "") => {
+      write("composition.yaml", steps);
+      for (const half of [0, 1])
+        write(`xrs/${half}.yaml`, {
+          apiVersion: "v1",
+          kind: "List",
+          items: items.filter((_, nth) => nth % 2 === half),
+        });
+      return compare(`--xrs xrs --composition composition.yaml ${args}`);
+    };
+
+    it("gives the step its config, what earlier modules desire, and its own observed resources", async () => {
+      const owned = (name: string) => ({
+        ...SETTINGS,
+        metadata: {
+          annotations: {
+            "crossplane.io/composition-resource-name": `of-${name}`,
+          },
+          ownerReferences: [{ uid: `uid-${name}`, controller: true }],
+        },
+      });
+      write("observed.yaml", {
+        apiVersion: "v1",
+        kind: "List",
+        items: [owned("else"), owned("one")],
+      });
+
+      const { lines } = await compareXrs(
+        composition({
+          foreign: null,
+          first: { module: { type: "Path", path: "new.wasm" } },
+          second: { config: { size: 3 } },
+        }),
+        [
+          xr("a/one", { does: "given" }),
+          xr("a/else", { crossplane: { compositionRef: { name: "else" } } }),
+        ],
+        "--observed observed.yaml",
+      );
+
+      expect(lines.slice(2)).toEqual([
+        "bucket (Bucket) | spec.forProvider.v2: (none) → map[size:3] acl of-one map[]",
+        expect.stringContaining(
+          `the step "foreign" is another function's and was not run`,
+        ),
+        expect.stringMatching(
+          /passed over.*select another: XBucket\/a\/else$/u,
+        ),
+        "0 of 1 the same, 1 changed",
+      ]);
+    });
+
+    it("takes those that choose the old module", async () => {
+      const { lines } = await compareXrs(
+        composition({
+          chosen: { module: { type: "Path", from: "spec.module" } },
+        }),
+        [
+          xr("a/one", { module: "old.wasm" }),
+          xr("a/two", { module: "other.wasm" }),
+          xr("a/none"),
+        ],
+      );
+
+      expect(lines).toEqual([
+        "XBucket/a/one | the same",
+        expect.stringMatching(
+          /passed over.*: XBucket\/a\/none, XBucket\/a\/two$/u,
+        ),
+        "1 of 1 the same",
+      ]);
+    });
+
+    it("asks which of two steps is meant", async () => {
+      const given = [
+        composition({ a: {}, b: {} }),
+        [xr("a/one", { does: "given" })],
+      ] as const;
+
+      expect((await compareXrs(...given)).stderr).toContain(
+        'got "a", "b": choose one with --step',
+      );
+      expect((await compareXrs(...given, "--step c")).stderr).toContain(
+        '--step: expected "a", "b", got "c"',
+      );
+      expect(
+        (await compareXrs(...given, "--step a --context stage=live")).stdout,
+      ).toContain("map[stage:live]");
+    });
+
+    it("cannot tell without a credential, an earlier step, or a composite resource", async () => {
+      const credentials = [
+        {
+          name: "db",
+          source: "Secret",
+          secretRef: { name: "db", namespace: "a" },
+        },
+      ];
+      const ended = [
+        await compareXrs(
+          composition({ a: {} }, { credentials }),
+          [xr("a/one")],
+          "--new-manifest db.yaml",
+        ),
+        await compareXrs(
+          composition({
+            a: { module: { type: "Path", path: "gone.wasm" } },
+            b: {},
+          }),
+          [xr("a/one")],
+        ),
+        await compareXrs(composition({ a: {} }), []),
+      ];
+
+      expect(
+        ended.map(({ code, stdout, stderr }) => [code, stdout + stderr]),
+      ).toEqual([
+        [2, expect.stringContaining("needs credentials.db")],
+        [
+          2,
+          expect.stringContaining('could not be compared: pipeline step "a"'),
+        ],
+        [2, expect.stringContaining("--xrs: expected composite resources")],
+      ]);
+    });
+  });
+});
