@@ -8,6 +8,7 @@ import type { Case } from "../bench.js";
 import { isOfGo, type Guests } from "../guests.js";
 import { admission } from "./admission.js";
 import { besideSpinners } from "./beside-spinners.js";
+import { compare } from "./compare.js";
 import { deadline } from "./deadline.js";
 import { egress } from "./egress.js";
 import { load } from "./load.js";
@@ -44,6 +45,7 @@ export function casesFor(guests: Guests): readonly Case[] {
     ...built.filter(isOfGo).map(snapshots),
     ...[echo, echoComponent, ...built].map(load),
     ...built.filter(isOfGo).map(publishedCode),
+    ...built.filter(({ name }) => name === "go-sdk").map(compare),
     deadline,
     besideSpinners,
     memory,

@@ -64,17 +64,25 @@ export interface LocalAdmission {
   readonly takeAudited: () => readonly AdmissionError[];
 }
 
+/** Stands for a policy that grants all, and demands nothing. To start Cedar for it would take seconds of a core. */
+const GRANTING: CompiledPolicy = {
+  ...{ text: "", hash: "", ruleCount: 0, warnings: [], readsNames: false },
+  scopedActions: new Set(),
+  dialAddress: { permit: [], forbid: [] },
+};
+
 /**
  * Reads the operator policy, keys and signed module manifests that a command was given.
- * @param defaultPolicy the operator's where no flag names one
+ * @param grantsAll whether the operator grants what modules require where no flag names a policy
  * @throws AdmissionError operator-policy-invalid, policy-unavailable; ConfigError; LoaderError
  */
 export async function openLocalAdmission(
   config: Settings,
   scheme: SchemeOptions,
   policies: PolicyEngine,
-  defaultPolicy: CompiledPolicy | null = null,
+  grantsAll = false,
 ): Promise<LocalAdmission> {
+  const defaultPolicy = grantsAll ? GRANTING : null;
   const operatorPolicy =
     config.sandboxPolicyFile === null
       ? defaultPolicy
@@ -104,7 +112,13 @@ export async function openLocalAdmission(
   const admission = createAdmission({
     ceilings,
     parsers,
-    engine: policies,
+    engine: {
+      ...policies,
+      decide: async (policy, ...asked) =>
+        policy === GRANTING
+          ? { allowed: true, rules: [] }
+          : await policies.decide(policy, ...asked),
+    },
     operatorPolicy: () => operatorPolicy,
     signatureFlags: signatureFlags(config),
     gate:

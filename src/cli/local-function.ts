@@ -52,8 +52,8 @@ export interface LocalHost {
 /** What a function is started for. */
 export interface LocalUse {
   readonly isForManyRuns?: boolean;
-  /** Cedar text that stands for the operator policy where no flag names one. */
-  readonly defaultPolicy?: string;
+  /** As of {@link openLocalAdmission}. */
+  readonly grantsAll?: boolean;
 }
 
 /** Whoever waits at a command line wants an answer, and runs it a few times. */
@@ -91,16 +91,11 @@ export async function openLocalFunction(
   const settings = { ...config, cacheDir, moduleDir };
   const scheme = schemeOptions(settings);
   const policies = host.createPolicyEngine();
-  const granting =
-    use.defaultPolicy === undefined
-      ? null
-      : await policies.compile(use.defaultPolicy, "operator");
-  if (granting?.kind === "error") throw new Error(granting.message);
   const { admission, codeKeys, trust } = await openLocalAdmission(
     settings,
     scheme,
     policies,
-    granting?.policy,
+    use.grantsAll,
   );
   const engine = host.createEngine(
     {

@@ -127,9 +127,6 @@ interface Options extends Partial<XrOptions> {
   readonly output: keyof typeof REPORTS;
 }
 
-/** Nothing is given away by it: no server is reached, no request has a secret's value, and /tmp is memory. */
-const GRANT_ALL = `permit (principal, action in [Action::"grantEgress", Action::"setEnv", Action::"spendCredential", Action::"usePrivateTmp"], resource);`;
-
 async function compare(
   [oldText, newText]: readonly [string, string],
   options: Options,
@@ -152,7 +149,8 @@ async function compare(
     await openUserCache(host.env, host.clock),
     host,
     silentLogger,
-    { isForManyRuns: true, defaultPolicy: GRANT_ALL },
+    // Nothing is given away: no server is reached, no request has a credential, and /tmp is memory.
+    { isForManyRuns: true, grantsAll: true },
   );
   try {
     const [old, next] = await Promise.all([

@@ -74,14 +74,21 @@ export function createJudge(
     if (SIDES.some((side) => first[side].explanation.code === "run-timeout"))
       return findingOf(first, sample);
 
+    const isNews = first.differences.some(
+      (one) => !confirmed.has(fieldOf(one)),
+    );
+    // Another request takes as long to encode as to run: not for the annotation alone, where nothing is in doubt.
+    const doubted = isNews ? leftOut : secretsIn(leftOut);
     const varied = await play(
       1,
-      leftOut.length === 0
+      doubted.length === 0
         ? request
-        : withStandIn(request, leftOut, OTHER_STAND_IN),
+        : withStandIn(request, doubted, OTHER_STAND_IN),
     );
     const isSteady = driftIn(first, varied).length === 0;
-    const rounds = isSteady ? [] : [await play(1)];
+    const rounds = isSteady
+      ? []
+      : [doubted.length === 0 ? varied : await play(1)];
     const needed = [
       ...(isRefused(first)
         ? []
@@ -113,9 +120,6 @@ export function createJudge(
         varied,
       ]);
 
-    const isNews = first.differences.some(
-      (one) => !confirmed.has(fieldOf(one)),
-    );
     for (const draw of isNews ? FURTHER_DRAWS : [])
       if (agree(first, rounds)) rounds.push(await play(draw));
     const chance = chanceIn(first, rounds);
