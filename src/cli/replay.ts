@@ -1,6 +1,10 @@
 import { printable } from "../errors.js";
 import { createRunFunction, type Explanation } from "../function/index.js";
-import type { RunFunctionResponse } from "../gen/run_function_pb.js";
+import type {
+  Resources,
+  RunFunctionRequest,
+  RunFunctionResponse,
+} from "../gen/run_function_pb.js";
 import type { ResolvedModule } from "../loader/index.js";
 import type { Replay, RunEgress } from "../ports.js";
 import { answerOf, type FunctionParts } from "./local-function.js";
@@ -74,6 +78,40 @@ export async function replay(
   if (explanation === undefined)
     throw new Error("the request was not explained");
   return { response, explanation, calls: [...calls] };
+}
+
+/**
+ * The names of what a response asks Crossplane for, and of which nobody knows what the cluster has.
+ * @param completed the request with what was found in files: that they lack a thing says nothing
+ */
+export function unmetBy(
+  request: RunFunctionRequest,
+  { requirements }: RunFunctionResponse,
+  completed = request,
+): string[] {
+  const missing = (
+    given: object,
+    asked: object = {},
+    found: Record<string, Partial<Resources>> = {},
+  ) =>
+    Object.keys(asked).filter(
+      (name) => !Object.hasOwn(given, name) && !found[name]?.items?.length,
+    );
+  return [
+    ...missing(
+      request.requiredResources,
+      requirements?.resources,
+      completed.requiredResources,
+    ),
+    /* eslint-disable @typescript-eslint/no-deprecated -- functions still ask this way */
+    ...missing(
+      request.extraResources,
+      requirements?.extraResources,
+      completed.extraResources,
+    ),
+    /* eslint-enable @typescript-eslint/no-deprecated */
+    ...missing(request.requiredSchemas, requirements?.schemas),
+  ];
 }
 
 /** Notes whom a module wants to ask. */

@@ -16,6 +16,7 @@ import { createJudge, type Finding, notCompared } from "./compare/judge.js";
 import { exitCodeOf, REPORTS } from "./compare/report.js";
 import type { Bench } from "./compare/rounds.js";
 import { recordedSamples, type Sample } from "./compare/samples.js";
+import { withheldCredentials } from "./compare/stand-ins.js";
 import {
   compileVersions,
   findVersion,
@@ -175,6 +176,7 @@ async function compare(
           ...old.remarks,
           ...next.remarks,
           ...remarks,
+          ...withheldCredentials(bench.versions, samples),
           ...(settings.sandboxPolicyFile === null
             ? newlyRequired(bench.versions)
             : []),

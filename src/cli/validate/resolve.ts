@@ -36,7 +36,7 @@ import type {
 } from "../../ports.js";
 import { type Recording, requestOf } from "../files/recorded-requests.js";
 import { reasonText } from "../reason.js";
-import { replay } from "../replay.js";
+import { replay, unmetBy } from "../replay.js";
 import type { Findings } from "./finding.js";
 import { thrownBy } from "./mistakes.js";
 import { withheldWarnings } from "./warning.js";
@@ -222,15 +222,21 @@ async function judgeAnswer(
   { warnings }: Findings,
   parts: ResolveParts,
 ): Promise<void> {
-  const { calls, explanation } = await replay(
-    toBinary(RunFunctionRequestSchema, requestOf(request, where)),
+  const asked = requestOf(request, where);
+  const { calls, explanation, response } = await replay(
+    toBinary(RunFunctionRequestSchema, asked),
     { atUnixMs: Date.parse(time), seed: 0 },
     { ...parts, loader: await parts.loader(), engine: await parts.engine() },
   );
   const { code, reason } = explanation;
   if (code === "compose-refused" || code === "require-refused")
     throw new AdmissionError(code, reason ?? "");
-  const why = calls.length > 0 ? `it calls ${listed(calls)}` : reason;
+  const unmet = unmetBy(asked, response).map((name) => quoted(name));
+  const lack =
+    unmet.length > 0
+      ? `it asks Crossplane for ${listed(unmet)}, which the request does not have`
+      : null;
+  const why = calls.length > 0 ? `it calls ${listed(calls)}` : (reason ?? lack);
   if (why !== null)
     warnings.push({
       code: "not-run",

@@ -301,6 +301,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
     expect(
       ended.lines
         .slice(0, -1)
+        .filter((line) => !line.includes("has no manifest"))
         .map((line) => line.replace(/^XBucket\S+ \| /u, "")),
       ended.stderr,
     ).toEqual(want);
@@ -357,6 +358,60 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       `module run old.wasm --request one.json --manifest calls.yaml ${policy}`,
     );
     expect(connections).toBe(1);
+  });
+
+  it.each([
+    {
+      name: "files lack what is required",
+      recorded: { spec: { does: "require" } },
+      args: "--required-resources unrelated.yaml",
+      code: 2,
+      want: 'asks Crossplane for "settings"',
+    },
+    {
+      name: "both fail on what ran",
+      recorded: { spec: { does: "fail" }, module: "other.wasm" },
+      args: "--module other.wasm",
+      code: 2,
+      want: "fails here: no way",
+    },
+    {
+      name: "both fail as ever",
+      recorded: { spec: { does: "fail" }, outcome: "fatal" },
+      args: "",
+      code: 0,
+      want: "1 of 1 the same, 1 of them fails with both",
+    },
+    {
+      name: "a file may lack its manifest",
+      recorded: WITH_SECRETS,
+      args: "",
+      code: 0,
+      want: "the old module has no manifest, so it ran without credentials.db",
+    },
+    {
+      name: "a credential has no such key",
+      recorded: WITH_SECRETS,
+      args: "--new-manifest env.yaml",
+      code: 1,
+      want: 'has no key "other"',
+    },
+  ])("says so when $name", async ({ recorded, args, code, want }) => {
+    write("unrelated.yaml", { ...SETTINGS, metadata: { name: "unrelated" } });
+    write("env.yaml", {
+      abi: 1,
+      requires: {
+        env: [{ name: "KEY", fromCredential: { name: "db", key: "other" } }],
+      },
+    });
+    record("one.json", recorded);
+
+    const ended = await compare(`--requests one.json ${args}`);
+
+    expect([ended.code, ended.stdout]).toEqual([
+      code,
+      expect.stringContaining(want),
+    ]);
   });
 
   it("has module run keep the required resources of a recording", async () => {
@@ -569,6 +624,17 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
         ),
         "1 of 1 the same",
       ]);
+    });
+
+    it("says when the only step names neither module", async () => {
+      const { stdout } = await compareXrs(
+        composition({ a: { module: { type: "Path", path: "other.wasm" } } }),
+        [xr("a/one")],
+      );
+
+      expect(stdout).toContain(
+        'other.wasm of the step "a" was taken for the old module',
+      );
     });
 
     it("asks which of two steps is meant", async () => {

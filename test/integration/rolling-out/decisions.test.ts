@@ -125,10 +125,10 @@ describe("integration/validate --requests", () => {
       };
       write("changed.yaml", composition({ a: input }));
       record("one.json", { name: "team-c/invoices", input });
-      record("fails.json", { spec: { does: "fail" } });
+      record("waits.json", { spec: { does: "require" } });
 
       const ended = await validate(
-        "changed.yaml --requests pods --requests fails.json",
+        "changed.yaml --requests pods --requests waits.json",
       );
       const explained = await run("module explain one.json --module-dir .");
 

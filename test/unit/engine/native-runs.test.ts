@@ -42,6 +42,7 @@ const bounds: RunBounds = {
   maySnapshot: true,
   egress: null,
   privateTmp: false,
+  replay: null,
 };
 
 /** Whether a promise is resolved, once everything has happened that needs no time. */
@@ -73,6 +74,7 @@ describe("engine/native-runs start", () => {
         true,
         false,
         false,
+        null,
       ],
     ]);
     expect(native.run.mock.lastCall?.[1]).toBe(module);

@@ -130,6 +130,7 @@ describe("engine/run", () => {
       false,
       false,
       true,
+      null,
     ]);
     expect(parts.native.cancel).not.toHaveBeenCalled();
   });

@@ -107,6 +107,14 @@ export async function compositionSamples(
       withoutStep.push(name);
       continue;
     }
+    if (options.step === undefined && options.module === undefined) {
+      const source = await sourceOf(step, xr, bench).catch(() => null);
+      const versions = Object.values(bench.versions);
+      if (source && !versions.some((one) => isMeant(source, one, undefined)))
+        remarks.add(
+          `${escaped(locationOf(source), 1_000)} of the step ${quoted(step.name)} was taken for the old module`,
+        );
+    }
     const earlier = pipeline.slice(0, pipeline.indexOf(step));
     for (const other of earlier.filter((one) => !runsModule(one)))
       remarks.add(
@@ -143,7 +151,7 @@ export async function compositionSamples(
     if (typeof made === "string") unusable.push({ name, reason: made });
     else
       samples.push({
-        ...{ name, atUnixMs, leftOut, hasRun: false },
+        ...{ name, atUnixMs, leftOut, outcome: null },
         where: xr.root.where,
         request: made,
       });

@@ -85,12 +85,14 @@ export function createJudge(
         ? request
         : withStandIn(request, doubted, OTHER_STAND_IN),
     );
+    const calls = [...varied.old.calls, ...varied.new.calls];
+    if (calls.length > 0) return notCompared(name, `calls ${listed(calls)}`);
     const isSteady = driftIn(first, varied).length === 0;
     const rounds = isSteady
       ? []
       : [doubted.length === 0 ? varied : await play(1)];
     const needed = [
-      ...(isRefused(first)
+      ...(isRefused(first, sample)
         ? []
         : SIDES.flatMap((side) =>
             lackedCredentials(bench.versions[side], sample),
@@ -145,7 +147,7 @@ export function createJudge(
 /** Why the answers say nothing about the cluster; null = they do. */
 function obstacleIn(
   { old, new: next }: Round,
-  { hasRun, leftOut }: Sample,
+  { leftOut, outcome }: Sample,
 ): string | null {
   const calls = [...old.calls, ...next.calls];
   if (calls.length > 0) return `calls ${listed(calls)}`;
@@ -162,8 +164,11 @@ function obstacleIn(
     )
   )
     return `neither module is run: ${old.failure}${lack}`;
-  // Without either, somebody has edited the request.
-  if (hasRun && (old.explanation.code !== null || lack !== ""))
+  if (
+    [old, next].every(({ explanation }) => explanation.code === "run-timeout")
+  )
+    return `neither module answers: ${old.failure}`;
+  if (outcome === "ok")
     return `the old module ran in the cluster, and fails here: ${old.failure}${lack}`;
   return null;
 }
@@ -174,10 +179,14 @@ function secretsIn(leftOut: readonly string[]): string[] {
 }
 
 /** Whether the new module does not come to run, whatever the values of its credentials are. */
-function isRefused({ new: { explanation } }: Round): boolean {
+function isRefused(
+  { new: { explanation } }: Round,
+  { outcome }: Sample,
+): boolean {
   return (
     explanation.stagesMs.run === undefined &&
-    explanation.code !== "credential-missing"
+    // A recording has their keys.
+    (outcome !== null || explanation.code !== "credential-missing")
   );
 }
 

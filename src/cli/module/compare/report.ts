@@ -148,6 +148,12 @@ function summaryOf(findings: readonly Finding[]): string {
     count === 0 ? [] : [`${count} ${count === 1 ? one : many}`];
   return [
     `${same} of ${total} the same`,
+    ...some(
+      findings.filter((one) => one.verdict === "same" && one.reason !== null)
+        .length,
+      "of them fails with both",
+      "of them fail with both",
+    ),
     ...some(changed, "changed"),
     ...some(fails, "fails that ran before", "fail that ran before"),
     ...some(recovers, "runs that failed before", "run that failed before"),

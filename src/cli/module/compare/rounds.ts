@@ -7,13 +7,12 @@ import {
   ResultSchema,
   type RunFunctionRequest,
   RunFunctionRequestSchema,
-  type RunFunctionResponse,
   Severity,
 } from "../../../gen/run_function_pb.js";
 import { requestOf } from "../../files/recorded-requests.js";
 import type { FunctionParts } from "../../local-function.js";
 import { callUntilStable, type Pool } from "../../render/requirements.js";
-import { replay, type ReplayOptions } from "../../replay.js";
+import { replay, type ReplayOptions, unmetBy } from "../../replay.js";
 import { fatalMessage } from "../run/report.js";
 import {
   type Answer,
@@ -143,7 +142,7 @@ async function run(
   return {
     ...{ failure, explanation, calls },
     answer: failure === null ? response : failureOf(failure),
-    unmet: failure === null ? unmetBy(request, response) : [],
+    unmet: failure === null ? unmetBy(asked.request, response, request) : [],
   };
 }
 
@@ -153,18 +152,4 @@ function failureOf(message: string | null): Answer {
     : {
         results: [create(ResultSchema, { severity: Severity.FATAL, message })],
       };
-}
-
-function unmetBy(
-  request: RunFunctionRequest,
-  { requirements }: RunFunctionResponse,
-): string[] {
-  const missing = (given: object, asked: object = {}) =>
-    Object.keys(asked).filter((name) => !Object.hasOwn(given, name));
-  return [
-    ...missing(request.requiredResources, requirements?.resources),
-    // eslint-disable-next-line @typescript-eslint/no-deprecated -- functions still ask this way
-    ...missing(request.extraResources, requirements?.extraResources),
-    ...missing(request.requiredSchemas, requirements?.schemas),
-  ];
 }

@@ -23,8 +23,8 @@ export interface Sample {
   readonly atUnixMs: number;
   /** Paths into `request` whose values are not those of the cluster. */
   readonly leftOut: readonly string[];
-  /** Whether the old module is known to have answered it in the cluster, and without a fatal result. */
-  readonly hasRun: boolean;
+  /** What came of it in the cluster; null = it was made here. */
+  readonly outcome: Recording["outcome"] | null;
 }
 
 /** What modules are compared on. */
@@ -77,7 +77,6 @@ export async function recordedSamples(
     samples: onlyOf(chosen, only).map((one) => ({
       ...one,
       atUnixMs: Date.parse(one.time),
-      hasRun: ranOld(one) && one.outcome === "ok",
     })),
     unusable: isAll
       ? unreadable.map(({ reason, where }) => ({ name: where, reason }))

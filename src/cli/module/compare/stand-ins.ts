@@ -10,8 +10,9 @@ import {
   pathBelow,
 } from "../../../recorded-request.js";
 import { objectOrEmpty } from "../../files/fields.js";
+import { pathsText } from "../../files/recorded-requests.js";
 import type { Sample } from "./samples.js";
-import type { Version } from "./versions.js";
+import { type Both, SIDES, type Version } from "./versions.js";
 
 /** Unlike the first one in length, and in the kinds of its characters. */
 export const OTHER_STAND_IN = "0therValueThatWasLeft0utOfTheRecording7";
@@ -64,4 +65,21 @@ export function lackedCredentials(
   return [...credentials, ...env.map(({ credential }) => credential)]
     .map((name) => pathBelow("credentials", name))
     .filter((path) => leftOut.includes(path));
+}
+
+/** Says of a file without a manifest that it gets none of the step's credentials: in the cluster it may. */
+export function withheldCredentials(
+  versions: Both<Version>,
+  samples: readonly Sample[],
+): string[] {
+  const paths = samples.flatMap(({ leftOut }) =>
+    leftOut.filter((path) => path.startsWith("credentials")),
+  );
+  if (paths.length === 0) return [];
+  return SIDES.filter(
+    (side) => versions[side].ref === null && versions[side].manifest === null,
+  ).map(
+    (side) =>
+      `the ${side} module has no manifest, so it ran without ${pathsText(paths)}: if it has one in the cluster, give --${side}-manifest`,
+  );
 }
