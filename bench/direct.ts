@@ -134,7 +134,7 @@ async function runOnce(
       env: [],
       egress,
       privateTmp: false,
-      hasSecrets: false,
+      hasSecrets: () => false,
       source: { type: "Path", path: "guest.wasm", manifestPath: null },
       stepKey: "bench",
       logger: quiet,

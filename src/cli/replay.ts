@@ -16,6 +16,8 @@ export interface ReplayOptions extends Replay {
   readonly module?: ResolvedModule;
   /** Whether the module starts by itself, although it has a snapshot. */
   readonly startsAnew?: boolean;
+  /** Keeps crash text in the result although the request has secrets, so that two failures can be told apart. */
+  readonly keepsCrashText?: boolean;
 }
 
 /** What came of it. */
@@ -40,7 +42,13 @@ export async function replay(
   options: ReplayOptions,
   { admission, clock, engine, loader, logger }: FunctionParts,
 ): Promise<Replayed> {
-  const { atUnixMs, module, seed, startsAnew = false } = options;
+  const {
+    atUnixMs,
+    module,
+    seed,
+    startsAnew = false,
+    keepsCrashText = false,
+  } = options;
   const calls = new Set<string>();
   const egress = closedEgress(calls);
   const explanations: Explanation[] = [];
@@ -65,7 +73,12 @@ export async function replay(
       run: (lease, asked, scope) =>
         engine.run(
           lease,
-          { ...asked, egress, replay: { atUnixMs, seed } },
+          {
+            ...asked,
+            egress,
+            hasSecrets: () => !keepsCrashText && asked.hasSecrets(),
+            replay: { atUnixMs, seed },
+          },
           scope,
         ),
     },

@@ -41,8 +41,11 @@ export interface RunRequest {
   readonly privateTmp: boolean;
   /** By default it has the host's time, and numbers that nobody can foresee. */
   readonly replay?: Replay;
-  /** Whether it is given secrets, which a module that crashes may print: its words are for the log. */
-  readonly hasSecrets: boolean;
+  /**
+   * Whether the module receives secrets. If so, its crash and error text goes to the log only. Called
+   * at most once, and only for a failed run that produced such text.
+   */
+  readonly hasSecrets: () => boolean;
   /** Where the module is from, which metrics may name it by. */
   readonly source: ModuleSource;
   /** Runs with equal keys share `limits.concurrency`. */
@@ -205,29 +208,38 @@ function runError(
   description: string,
   request: BoundedRunRequest,
 ): EngineError {
-  const reason = explain(failure, request) + lastWords(failure, lines, request);
-  const message = `module ${description} failed: ${reason}`;
-  const detail =
-    failure.backtrace === ""
-      ? {}
-      : { detail: `guest frames: ${failure.backtrace}` };
-  return new EngineError(CODES[failure.kind], message, detail);
+  const text = guestText(failure, lines);
+  // Withheld, not redacted: a module can quote a secret in any encoding, truncated or in parts.
+  const isWithheld = text !== "" && request.hasSecrets();
+  const isRunError = failure.kind === "guest";
+  let reason = explain(failure, request);
+  if (isWithheld) reason += "; what it said is in the runtime's log";
+  else if (text !== "")
+    reason += isRunError ? `: ${text}` : `; it said: ${text}`;
+  const details = [
+    // Crash text is already in the log, as the guest's stderr.
+    ...(isWithheld && isRunError ? [`guest error: ${text}`] : []),
+    ...(failure.backtrace === "" ? [] : [`guest frames: ${failure.backtrace}`]),
+  ];
+  return new EngineError(
+    CODES[failure.kind],
+    `module ${description} failed: ${reason}`,
+    details.length === 0 ? {} : { detail: details.join("; ") },
+  );
 }
 
-/** A trap or an exit status says little; the XR's author reads what the module said. */
-function lastWords(
-  { kind }: RunFailure,
+/** The module's own description of a failure: the error that `run` returned, or its crash text. */
+function guestText(
+  { kind, detail }: RunFailure,
   lines: readonly GuestLine[],
-  { hasSecrets }: BoundedRunRequest,
 ): string {
-  if (kind !== "trap" && kind !== "exit" && kind !== "memory") return "";
-  const text = crashText(lines);
-  if (text === "") return "";
-  return hasSecrets
-    ? "; what it said is in the runtime's log"
-    : `; it said: ${text}`;
+  if (kind === "guest") return detail;
+  return kind === "trap" || kind === "exit" || kind === "memory"
+    ? crashText(lines)
+    : "";
 }
 
+/** The runtime's description of a failure. It must not contain text that the module wrote. */
 function explain(
   { kind, detail }: RunFailure,
   { limits, memoryBoundBy }: BoundedRunRequest,
@@ -244,7 +256,7 @@ function explain(
     case "exit":
       return `it exited with status ${detail} instead of answering`;
     case "guest":
-      return `run returned an error: ${detail}`;
+      return "run returned an error";
     case "trap":
     case "response":
     case "too-large":

@@ -23,6 +23,7 @@ export {
   startMetricsServer,
 } from "./pages/index.js";
 export { createRecorder } from "./recording/recorder.js";
+export { isSecretKind } from "./recording/secret-fields.js";
 export {
   logXrOf,
   readConfig,

@@ -1,4 +1,5 @@
 import {
+  AdmissionError,
   checkAbi,
   checkSuitability,
   NO_GRANTS,
@@ -33,6 +34,7 @@ import {
   withholdCredentials,
 } from "./credentials.js";
 import { materialiseEnv, requireCredentials } from "./env.js";
+import { FunctionError } from "./error.js";
 import type { Explainer } from "./explain/explainer.js";
 import { Trail } from "./explain/explanation.js";
 import { fatalFrom, type Fatal, namingModule } from "./fatal.js";
@@ -45,6 +47,7 @@ import {
   scanRequest,
   type ScannedRequest,
 } from "./request.js";
+import { containsSecrets, redactQuotedSecrets } from "./request-secrets.js";
 import {
   fatalResponse,
   findFatalResult,
@@ -235,6 +238,8 @@ async function runModule(
     tellWithheld(chosen, call, grants, description);
     const env = materialiseEnv(request, grants.env, description);
     const maySnapshot = manifest?.snapshot ?? true;
+    const forwarded = () =>
+      config.placeIn(withholdCredentials(request, grants.carried));
     trail?.begin("load");
     const lease = await engine.load(module, scope, maySnapshot);
     try {
@@ -243,12 +248,13 @@ async function runModule(
       const response = await engine.run(
         lease,
         {
-          bytes: config.placeIn(withholdCredentials(request, grants.carried)),
+          bytes: forwarded(),
           limits: step.input.limits,
           env,
           egress: openEgress(grants, module.digest, logger, options),
           privateTmp: grants.privateTmp,
-          hasSecrets: grants.carried.size > 0,
+          hasSecrets: () =>
+            grants.carried.size > 0 || containsSecrets(forwarded()),
           source: chosen.source,
           stepKey: step.key,
           logger,
@@ -279,6 +285,11 @@ async function runModule(
           "the module returned a fatal result",
         );
       return { outcome, reason, bytes };
+    } catch (thrown) {
+      // Refusals of a response quote names that the module chose. The engine withholds its own text.
+      if (thrown instanceof AdmissionError || thrown instanceof FunctionError)
+        thrown.message = redactQuotedSecrets(thrown.message, forwarded());
+      throw thrown;
     } finally {
       lease.release();
     }

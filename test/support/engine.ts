@@ -144,7 +144,7 @@ export async function startEngine({
           env: call.env ?? [],
           egress: call.egress ?? null,
           privateTmp: call.privateTmp ?? false,
-          hasSecrets: call.hasSecrets ?? false,
+          hasSecrets: () => call.hasSecrets ?? false,
           logger: call.logger ?? logger,
         },
         scope(call.deadlineMs, call.signal),

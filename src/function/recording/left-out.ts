@@ -1,42 +1,19 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import {
-  LAST_APPLIED,
   LEFT_OUT,
   LEFT_OUT_BASE64,
   pathBelow,
 } from "../../recorded-request.js";
+import {
+  forEachSecret,
+  isSecret,
+  REQUEST,
+  shapesIn,
+  type SecretShape,
+  type Shape,
+} from "./secret-fields.js";
 import { createSecretTexts, type SecretTexts } from "./secret-texts.js";
-
-/** What a part of a request is, and so what is secret in it. */
-type Shape =
-  /** All of it is secret, and its texts are base64 or not. */
-  | "base64"
-  | "text"
-  /** The same, and the text is an object: a Secret in it may have had other values. */
-  | "applied"
-  /** Whatever somebody wrote, objects of Kubernetes among it. */
-  | "json"
-  /** The same, one object of Kubernetes: of what type it is says nothing secret, and a module looks at that first. */
-  | "object"
-  /** Secrets that need not say so, or a list of them. */
-  | "secrets"
-  /** A message by its fields; others have no secret. Its one field `*` stands for all of a map or a list. */
-  | { readonly [field: string]: Shape };
-
-const RESOURCE = { resource: "object", connectionDetails: "base64" } as const;
-const STATE = { composite: RESOURCE, resources: { "*": RESOURCE } };
-const RESOURCES = { "*": { items: { "*": RESOURCE } } };
-const REQUEST: Shape = {
-  observed: STATE,
-  desired: STATE,
-  input: "json",
-  context: "json",
-  credentials: { "*": "base64" },
-  extraResources: RESOURCES,
-  requiredResources: RESOURCES,
-  requiredSchemas: { "*": { openapiV3: "json" } },
-};
 
 /** Where a value is; null is the request. */
 type Place = {
@@ -44,8 +21,6 @@ type Place = {
   readonly name: string | number;
 } | null;
 
-/** Of all annotations of an object together. */
-const maxAnnotationChars = 256 * 1024;
 /** Of all paths together: a hostile request could have a long one a million times. */
 const maxPathChars = 1024 * 1024;
 
@@ -56,7 +31,9 @@ const maxPathChars = 1024 * 1024;
  */
 export function leaveOutSecrets(request: JsonObject): string[] {
   const secrets = createSecretTexts();
-  collect(request, REQUEST, secrets);
+  forEachSecret(request, (value, shape) => {
+    secrets.add(value, shape === "base64");
+  });
   const places = new Set<Place>();
   clean(request, REQUEST, null, { secrets, places });
   const paths = new Set<string>();
@@ -68,21 +45,6 @@ export function leaveOutSecrets(request: JsonObject): string[] {
     paths.add(path);
   }
   return [...paths];
-}
-
-/** Adds the values of all secrets. */
-function collect(value: JsonValue, shape: Shape, secrets: SecretTexts): void {
-  if (value === null) return;
-  if (typeof value === "object") {
-    const shapeOf = shapesIn(value, shape);
-    for (const [name, member] of Object.entries(value)) {
-      const inner = shapeOf(name);
-      if (inner !== null) collect(member, inner, secrets);
-    }
-  } else if (isSecret(shape)) {
-    secrets.add(String(value), shape === "base64");
-    if (shape === "applied") collect(parsed(String(value)), "json", secrets);
-  }
 }
 
 interface Cleaning {
@@ -133,51 +95,13 @@ function clean(
   return value;
 }
 
-/** Says what each member is; null = there is no secret in it. */
-function shapesIn(
-  value: JsonObject | readonly JsonValue[],
-  shape: Shape,
-): (name: string) => Shape | null {
-  if (typeof shape === "object") {
-    const { "*": entry } = shape;
-    if (entry !== undefined) return () => entry;
-    return (name) =>
-      Object.hasOwn(shape, name) ? (shape[name] ?? null) : null;
-  }
-  if (isSecret(shape) || Array.isArray(value)) return () => shape;
-  const kind = shape === "secrets" ? "Secret" : (value as JsonObject)["kind"];
-  return (name) => {
-    if (shape === "object" && (name === "apiVersion" || name === "kind"))
-      return null;
-    if (name === LAST_APPLIED) return "applied";
-    if (kind === "Secret" && name === "data") return "base64";
-    if (kind === "Secret" && name === "stringData") return "text";
-    return kind === "SecretList" && name === "items" ? "secrets" : "json";
-  };
-}
-
-function isSecret(shape: Shape): shape is "applied" | "base64" | "text" {
-  return shape === "applied" || shape === "base64" || shape === "text";
-}
-
-function standInFor(shape: "applied" | "base64" | "text"): string {
+function standInFor(shape: SecretShape): string {
   return shape === "base64" ? LEFT_OUT_BASE64 : LEFT_OUT;
 }
 
 /** Whether the names in it are those of fields, which stay. */
 function isMessage(shape: Shape): boolean {
   return typeof shape === "object" && !Object.hasOwn(shape, "*");
-}
-
-/** null where the text is no JSON. */
-function parsed(text: string): JsonValue {
-  if (text.length > maxAnnotationChars)
-    throw new Error("it has an annotation that Kubernetes would not take");
-  try {
-    return JSON.parse(text) as JsonValue;
-  } catch {
-    return null;
-  }
 }
 
 function pathOf(place: Place): string {

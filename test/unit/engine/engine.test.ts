@@ -154,7 +154,7 @@ function setUp(
     env: [],
     egress: null,
     privateTmp: false,
-    hasSecrets: false,
+    hasSecrets: () => false,
     stepKey: "step",
     logger,
   };

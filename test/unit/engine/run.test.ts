@@ -73,7 +73,7 @@ function setUp(
     env: [{ name: "TOKEN", value: "hunter2" }],
     egress: null,
     privateTmp: true,
-    hasSecrets,
+    hasSecrets: vi.fn(() => hasSecrets),
     stepKey: "step",
     memoryBoundBy: "limits.memory" as const,
     maySnapshot: false,
@@ -245,6 +245,31 @@ describe("engine/run failures", () => {
       expect(talking).toBe(`${silent}${want}`);
     },
   );
+
+  it("moves a run error to the log when the module received secrets", async () => {
+    const parts = setUp(scope(), undefined, true);
+
+    const answer = parts.start();
+    parts.done(null, failed("guest", "cannot parse hunter2"));
+
+    const error = await refusal(answer);
+    expect(error.message).toBe(
+      "module Path m.wasm failed: run returned an error; what it said is in the runtime's log",
+    );
+    expect(error.detail).toBe("guest error: cannot parse hunter2");
+  });
+
+  it("does not look for secrets after a success or a failure without guest text", async () => {
+    const [succeeding, failing] = [setUp(), setUp()];
+
+    const outcomes = Promise.allSettled([succeeding.start(), failing.start()]);
+    succeeding.done(Buffer.alloc(0), null);
+    failing.done(null, failed("trap"));
+    await outcomes;
+
+    expect(succeeding.request.hasSecrets).not.toHaveBeenCalled();
+    expect(failing.request.hasSecrets).not.toHaveBeenCalled();
+  });
 
   it("keeps the guest's frames for the operator", async () => {
     const parts = setUp();

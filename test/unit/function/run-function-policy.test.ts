@@ -255,7 +255,7 @@ describe("function/run-function manifest", () => {
     expect(run?.env).toEqual([
       { name: "DATABASE_URL", value: "postgres://u:hunter2@db" },
     ]);
-    expect(run?.hasSecrets).toBe(true);
+    expect(run?.hasSecrets()).toBe(true);
     const seen = fromBinary(
       RunFunctionRequestSchema,
       run?.bytes ?? new Uint8Array(),
@@ -331,7 +331,7 @@ describe("function/run-function manifest", () => {
 
     const bytes = Buffer.from(engine.runs[0]?.bytes ?? []);
     expect(engine.runs[0]?.env).toEqual([]);
-    expect(engine.runs[0]?.hasSecrets).toBe(false);
+    expect(engine.runs[0]?.hasSecrets()).toBe(false);
     for (const secret of ["hunter2", "registry", "cmdb"])
       expect(bytes.includes(secret)).toBe(false);
   });

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import { type JsonObject, type JsonValue, toJson } from "@bufbuild/protobuf";
 
+import { isSecretKind } from "../../../function/index.js";
 import {
   ConditionSchema,
   Ready,
@@ -173,16 +174,17 @@ type Value = JsonValue | undefined;
 /** Down to single values, also in what is added or removed: a Secret may be anywhere in it. */
 function walk(a: Value, b: Value, place: Place, found: Difference[]): void {
   if (isDeepStrictEqual(a, b)) return;
-  const kinds = [a, b].map((one) => objectOrEmpty(one)["kind"]);
+  const holdsSecrets = [a, b].some((one) =>
+    isSecretKind(objectOrEmpty(one)["kind"]),
+  );
   const below = (name: string | number): Place => ({
     ...place,
     field: pathBelow(place.field, name),
     isSecret:
       place.isSecret ||
       name === LAST_APPLIED ||
-      (kinds.includes("Secret") &&
-        (name === "data" || name === "stringData")) ||
-      (kinds.includes("SecretList") && name === "items"),
+      (holdsSecrets &&
+        (name === "data" || name === "stringData" || name === "items")),
   });
   if (!hasMembers(a) && !hasMembers(b)) {
     found.push({ ...place, change: changeOf(a, b), old: a, new: b });

@@ -82,7 +82,13 @@ export function playerOf(
     const runOf = (side: Side) =>
       run(
         asked,
-        { atUnixMs, seed, startsAnew, module: bench.versions[side].found },
+        {
+          atUnixMs,
+          seed,
+          startsAnew,
+          keepsCrashText: true,
+          module: bench.versions[side].found,
+        },
         bench,
       );
     const [old, next] = await Promise.all([runOf("old"), runOf("new")]);

@@ -126,6 +126,31 @@ describe("function/recording/left-out", () => {
     },
   );
 
+  it.each<JsonObject>([
+    { apiVersion: "v1", kind: "secret", data: bytes },
+    { apiVersion: "/v1", kind: "Secret", data: bytes },
+    { apiVersion: "v1", kind: "SecretList", data: bytes },
+    { apiVersion: "v1", kind: "secretList", stringData: { a: PASSWORD } },
+    { apiVersion: "v1", kind: "secretList", items: [{ data: bytes }] },
+    { apiVersion: "/v1", kind: "secretlist", items: [{ data: bytes }] },
+    { apiVersion: "v1", kind: "secret", items: [{ data: bytes }] },
+  ])("redacts a Secret spelled $apiVersion $kind (%#)", (object) => {
+    const request = structuredClone({
+      requiredResources: { a: { items: [resource(object)] } },
+      context: COPIES,
+    });
+
+    leaveOutSecrets(request);
+
+    expect(findPlantedSecrets(JSON.stringify(request))).toEqual([]);
+  });
+
+  it("keeps the data of a kind whose name only starts with Secret", () => {
+    const store = { kind: "SecretStore", data: { region: "eu-central-1" } };
+
+    expect(leaveOutSecrets({ context: { store } })).toEqual([]);
+  });
+
   it("puts in its place what was expected there, and leaves the rest as it was", () => {
     const request: JsonObject = {
       observed: {

@@ -1,0 +1,115 @@
+/** Which fields of a RunFunctionRequest in protojson hold secrets. */
+import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
+
+import { LAST_APPLIED } from "../../recorded-request.js";
+
+/** What a part of a request is, and so what is secret in it. */
+export type Shape =
+  /** All of it is secret, and its texts are base64 or not. */
+  | "base64"
+  | "text"
+  /** The same, and the text is an object: a Secret in it may have had other values. */
+  | "applied"
+  /** Whatever somebody wrote, objects of Kubernetes among it. */
+  | "json"
+  /** The same, one object of Kubernetes: of what type it is says nothing secret, and a module looks at that first. */
+  | "object"
+  /** Secrets that need not say so, or a list of them. */
+  | "secrets"
+  /** A message by its fields; others have no secret. Its one field `*` stands for all of a map or a list. */
+  | { readonly [field: string]: Shape };
+
+/** The shapes whose whole value is secret. */
+export type SecretShape = "applied" | "base64" | "text";
+
+const RESOURCE = { resource: "object", connectionDetails: "base64" } as const;
+const STATE = { composite: RESOURCE, resources: { "*": RESOURCE } };
+const RESOURCES = { "*": { items: { "*": RESOURCE } } };
+/** The shape of a whole request. */
+export const REQUEST: Shape = {
+  observed: STATE,
+  desired: STATE,
+  input: "json",
+  context: "json",
+  credentials: { "*": "base64" },
+  extraResources: RESOURCES,
+  requiredResources: RESOURCES,
+  requiredSchemas: { "*": { openapiV3: "json" } },
+};
+
+/** Of all annotations of an object together. */
+const maxAnnotationChars = 256 * 1024;
+
+/**
+ * Whether `kind` names a Secret or a list of Secrets. Kubernetes clients accept a kind in lower case
+ * and with a `List` suffix, and may return objects under the spelling that was requested, so the kind
+ * does not distinguish a list from an item. The apiVersion is ignored: it has several spellings, too.
+ */
+export function isSecretKind(kind: JsonValue | undefined): boolean {
+  return typeof kind === "string" && /^secret(?:list)*$/iu.test(kind);
+}
+
+/**
+ * Calls `visit` with each secret value in a request.
+ * @throws Error when an annotation is larger than Kubernetes allows
+ */
+export function forEachSecret(
+  request: JsonObject,
+  visit: (value: string, shape: SecretShape) => void,
+): void {
+  const walk = (value: JsonValue, shape: Shape): void => {
+    if (value === null) return;
+    if (typeof value === "object") {
+      const shapeOf = shapesIn(value, shape);
+      for (const [name, member] of Object.entries(value)) {
+        const inner = shapeOf(name);
+        if (inner !== null) walk(member, inner);
+      }
+    } else if (isSecret(shape)) {
+      visit(String(value), shape);
+      if (shape === "applied") walk(parsed(String(value)), "json");
+    }
+  };
+  walk(request, REQUEST);
+}
+
+/** Says what each member is; null = there is no secret in it. */
+export function shapesIn(
+  value: JsonObject | readonly JsonValue[],
+  shape: Shape,
+): (name: string) => Shape | null {
+  if (typeof shape === "object") {
+    const { "*": entry } = shape;
+    if (entry !== undefined) return () => entry;
+    return (name) =>
+      Object.hasOwn(shape, name) ? (shape[name] ?? null) : null;
+  }
+  if (isSecret(shape) || Array.isArray(value)) return () => shape;
+  const holdsSecrets =
+    shape === "secrets" || isSecretKind((value as JsonObject)["kind"]);
+  return (name) => {
+    if (shape === "object" && (name === "apiVersion" || name === "kind"))
+      return null;
+    if (name === LAST_APPLIED) return "applied";
+    if (!holdsSecrets) return "json";
+    if (name === "data") return "base64";
+    if (name === "stringData") return "text";
+    return name === "items" ? "secrets" : "json";
+  };
+}
+
+/** Whether the whole value is secret. */
+export function isSecret(shape: Shape): shape is SecretShape {
+  return shape === "applied" || shape === "base64" || shape === "text";
+}
+
+/** null where the text is no JSON. */
+function parsed(text: string): JsonValue {
+  if (text.length > maxAnnotationChars)
+    throw new Error("it has an annotation that Kubernetes would not take");
+  try {
+    return JSON.parse(text) as JsonValue;
+  } catch {
+    return null;
+  }
+}
