@@ -90,15 +90,17 @@ static struct bytes labelled(struct bytes object, struct bytes labels) {
 }
 
 // The ConfigMap, ready as soon as it exists.
-static struct bytes greet(struct config config, struct bytes name) {
+static struct bytes greet(struct config config, struct bytes name, struct bytes namespace) {
     struct writer greeting = {0};
     write_raw(&greeting, config.greeting);
     write_raw(&greeting, text(", "));
     write_raw(&greeting, name);
 
     struct bytes data = with_member((struct bytes){0}, text("greeting"), string_value(written(&greeting)));
+    struct bytes metadata = with_member((struct bytes){0}, text("namespace"), string_value(namespace));
     struct bytes object = with_member((struct bytes){0}, text("apiVersion"), string_value(text("v1")));
     object = with_member(object, text("kind"), string_value(text("ConfigMap")));
+    object = with_member(object, text("metadata"), object_value(metadata));
     object = with_member(object, text("data"), object_value(data));
 
     struct writer resource = {0};
@@ -130,16 +132,24 @@ static void write_labelled_state(struct writer *w, struct bytes desired, struct 
     }
 }
 
-// observed.composite.resource.metadata.name
-static struct bytes composite_name(struct bytes observed, problem *problem) {
-    struct bytes composite = merged_field(observed, STATE_COMPOSITE);
-    struct bytes object = merged_field(composite, RESOURCE_OBJECT);
-    struct bytes metadata = as_object(member(object, text("metadata")));
+// The XR's metadata.name.
+static struct bytes composite_name(struct bytes xr, problem *problem) {
+    struct bytes metadata = as_object(member(xr, text("metadata")));
     struct bytes name = as_string(member(metadata, text("name")));
     if (name.size == 0 && problem->size == 0) {
         write_raw(problem, text("the observed composite resource has no metadata.name"));
     }
     return name;
+}
+
+// The namespace for composed resources: the XR's, else its claim's, else "default". Crossplane sets
+// one only for a namespaced XR, and cannot apply a namespaced resource without it.
+static struct bytes namespace_of(struct bytes xr) {
+    struct bytes metadata = as_object(member(xr, text("metadata")));
+    struct bytes claim = as_object(member(as_object(member(xr, text("spec"))), text("claimRef")));
+    struct bytes namespace = as_string(member(metadata, text("namespace")));
+    if (namespace.size == 0) namespace = as_string(member(claim, text("namespace")));
+    return namespace.size > 0 ? namespace : text("default");
 }
 
 // --- the host's log
@@ -184,7 +194,9 @@ __attribute__((export_name("wasmfn_run"))) uint64_t wasmfn_run(const uint8_t *da
 
     problem problem = {0};
     struct config config = parse_config(merged_field(request, REQUEST_INPUT), &problem);
-    struct bytes name = composite_name(merged_field(request, REQUEST_OBSERVED), &problem);
+    struct bytes composite = merged_field(merged_field(request, REQUEST_OBSERVED), STATE_COMPOSITE);
+    struct bytes xr = merged_field(composite, RESOURCE_OBJECT);
+    struct bytes name = composite_name(xr, &problem);
 
     struct writer ttl = {0};
     write_number(&ttl, DURATION_SECONDS, TTL_SECONDS);
@@ -204,7 +216,7 @@ __attribute__((export_name("wasmfn_run"))) uint64_t wasmfn_run(const uint8_t *da
     } else {
         struct writer state = {0};
         write_labelled_state(&state, desired, config.labels);
-        write_entry(&state, STATE_RESOURCES, text("greeting"), greet(config, name));
+        write_entry(&state, STATE_RESOURCES, text("greeting"), greet(config, name, namespace_of(xr)));
         write_bytes(&response, RESPONSE_DESIRED, written(&state));
         log_greeted(name);
     }

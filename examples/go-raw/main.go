@@ -6,6 +6,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 
 	"google.golang.org/protobuf/proto"
@@ -94,10 +95,16 @@ func compose(req message) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	name, err := compositeName(req.bytes(requestObserved))
+	xr, err := observedComposite(req.bytes(requestObserved))
 	if err != nil {
 		return nil, err
 	}
+	name := stringAt(xr, "metadata", "name")
+	if name == "" {
+		return nil, errors.New("the observed composite resource has no metadata.name")
+	}
+	// Crossplane sets a namespace only for a namespaced XR, and cannot apply a ConfigMap without one.
+	namespace := cmp.Or(stringAt(xr, "metadata", "namespace"), stringAt(xr, "spec", "claimRef", "namespace"), "default")
 
 	state, err := parse(req.bytes(requestDesired))
 	if err != nil {
@@ -120,7 +127,7 @@ func compose(req message) ([]byte, error) {
 		}
 		out.entry(stateResources, entry.key, labelled)
 	}
-	greeting, err := label(greet(cfg.greeting, name), cfg.labels)
+	greeting, err := label(greet(cfg.greeting, name, namespace), cfg.labels)
 	if err != nil {
 		return nil, err
 	}
@@ -130,32 +137,37 @@ func compose(req message) ([]byte, error) {
 	return out.buffer, nil
 }
 
-// compositeName reads observed.composite.resource.metadata.name.
-func compositeName(observed []byte) (string, error) {
+// observedComposite reads observed.composite.resource.
+func observedComposite(observed []byte) (*structpb.Struct, error) {
 	state, err := parse(observed)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	composite, err := parse(state.bytes(stateComposite))
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	object := &structpb.Struct{}
-	if err := proto.Unmarshal(composite.bytes(resourceObject), object); err != nil {
-		return "", err
+	return object, proto.Unmarshal(composite.bytes(resourceObject), object)
+}
+
+// stringAt returns the string at a field path, or "" when there is none.
+func stringAt(object *structpb.Struct, path ...string) string {
+	value := structpb.NewStructValue(object)
+	for _, name := range path {
+		value = value.GetStructValue().GetFields()[name]
 	}
-	name := object.GetFields()["metadata"].GetStructValue().GetFields()["name"].GetStringValue()
-	if name == "" {
-		return "", errors.New("the observed composite resource has no metadata.name")
-	}
-	return name, nil
+	return value.GetStringValue()
 }
 
 // greet returns the Resource message of the ConfigMap, ready as soon as it exists.
-func greet(greeting, name string) []byte {
+func greet(greeting, name, namespace string) []byte {
 	object := &structpb.Struct{Fields: map[string]*structpb.Value{
 		"apiVersion": structpb.NewStringValue("v1"),
 		"kind":       structpb.NewStringValue("ConfigMap"),
+		"metadata": structpb.NewStructValue(&structpb.Struct{Fields: map[string]*structpb.Value{
+			"namespace": structpb.NewStringValue(namespace),
+		}}),
 		"data": structpb.NewStructValue(&structpb.Struct{Fields: map[string]*structpb.Value{
 			"greeting": structpb.NewStringValue(greeting + ", " + name),
 		}}),

@@ -2,6 +2,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"maps"
 
@@ -59,6 +60,7 @@ func (f *Function) RunFunction(_ context.Context, req *fnv1.RunFunctionRequest) 
 	greeting := resource.NewDesiredComposed()
 	greeting.Resource.SetAPIVersion("v1")
 	greeting.Resource.SetKind("ConfigMap")
+	greeting.Resource.SetNamespace(namespaceOf(xr))
 	if err := greeting.Resource.SetString("data.greeting", config.Greeting+", "+name); err != nil {
 		response.Fatal(rsp, errors.Wrap(err, "cannot set the greeting"))
 		return rsp, nil
@@ -83,4 +85,12 @@ func (f *Function) RunFunction(_ context.Context, req *fnv1.RunFunctionRequest) 
 
 	f.log.Info("greeted", "composite", name)
 	return rsp, nil
+}
+
+// namespaceOf returns the namespace for composed resources: the XR's, else its claim's, else "default".
+// Crossplane sets one only for a namespaced XR, and cannot apply a namespaced resource without it.
+func namespaceOf(xr *resource.Composite) string {
+	// The error means that there is no claim.
+	claim, _ := xr.Resource.GetString("spec.claimRef.namespace")
+	return cmp.Or(xr.Resource.GetNamespace(), claim, "default")
 }

@@ -41,7 +41,7 @@ func TestRunFunction(t *testing.T) {
 						Resource: resource.MustStructJSON(`{
 							"apiVersion": "v1",
 							"kind": "ConfigMap",
-							"metadata": {"labels": {"app.kubernetes.io/managed-by": "function-wasm"}},
+							"metadata": {"namespace": "default", "labels": {"app.kubernetes.io/managed-by": "function-wasm"}},
 							"data": {"greeting": "hello, world"}
 						}`),
 						Ready: fnv1.Ready_READY_TRUE,
@@ -83,7 +83,7 @@ func TestRunFunction(t *testing.T) {
 						Resource: resource.MustStructJSON(`{
 							"apiVersion": "v1",
 							"kind": "ConfigMap",
-							"metadata": {"labels": {
+							"metadata": {"namespace": "default", "labels": {
 								"app.kubernetes.io/managed-by": "function-wasm",
 								"team": "platform"
 							}},
@@ -124,5 +124,34 @@ func TestRunFunction(t *testing.T) {
 				t.Errorf("%s\nf.RunFunction(...): -want, +got:\n%s", tc.reason, diff)
 			}
 		})
+	}
+}
+
+func TestNamespace(t *testing.T) {
+	// The namespace of the XR, else of its claim.
+	for want, metadata := range map[string]string{
+		"team-a": `{"name": "world", "namespace": "team-a"}`,
+		"team-b": `{"name": "world"}`,
+	} {
+		xr := resource.MustStructJSON(`{
+			"apiVersion": "example.crossplane.io/v1",
+			"kind": "Greeting",
+			"metadata": ` + metadata + `,
+			"spec": {"claimRef": {"namespace": "team-b"}}
+		}`)
+
+		f := &Function{log: logging.NewNopLogger()}
+		rsp, err := f.RunFunction(context.Background(), &fnv1.RunFunctionRequest{
+			Observed: &fnv1.State{Composite: &fnv1.Resource{Resource: xr}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		configMap := rsp.GetDesired().GetResources()["greeting"].GetResource()
+		got := configMap.GetFields()["metadata"].GetStructValue().GetFields()["namespace"].GetStringValue()
+		if got != want {
+			t.Errorf("XR with metadata %s: got namespace %q, want %q", metadata, got, want)
+		}
 	}
 }

@@ -28,6 +28,7 @@ def compose(request: RunFunctionRequest, response: RunFunctionResponse) -> None:
     config_map = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
+        "metadata": {"namespace": wasmfn.get_namespace(request)},
         "data": {"greeting": f"{config.greeting}, {name}"},
     }
     wasmfn.set_desired(response, "greeting", config_map, ready=True)

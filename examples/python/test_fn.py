@@ -16,13 +16,27 @@ def test_greets_the_composite_resource() -> None:
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": {
+            "namespace": "default",
             "labels": {
                 "app.kubernetes.io/managed-by": "function-wasm",
                 "team": "platform",
-            }
+            },
         },
         "data": {"greeting": "good morning, world"},
     }
+
+
+def test_uses_the_namespace_of_the_xr_else_of_its_claim() -> None:
+    for metadata, want in [
+        ({"name": "world", "namespace": "team-a"}, "team-a"),
+        ({"name": "world"}, "team-b"),
+    ]:
+        xr = {"metadata": metadata, "spec": {"claimRef": {"namespace": "team-b"}}}
+
+        response = respond({"observed": {"composite": {"resource": xr}}})
+
+        config_map = wasmfn.get_desired(response, "greeting")
+        assert config_map and config_map["metadata"]["namespace"] == want
 
 
 def test_keeps_what_earlier_steps_desire_and_labels_it() -> None:

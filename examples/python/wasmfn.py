@@ -79,6 +79,19 @@ def get_composite(request: RunFunctionRequest) -> dict[str, Any]:
     return to_dict(request.observed.composite.resource)
 
 
+def get_namespace(request: RunFunctionRequest) -> str:
+    """Returns the namespace for composed resources: the XR's, else its claim's, else default.
+
+    Crossplane sets one only for a namespaced XR, and cannot apply a namespaced resource without it.
+    """
+    xr = get_composite(request)
+    return (
+        xr.get("metadata", {}).get("namespace")
+        or xr.get("spec", {}).get("claimRef", {}).get("namespace")
+        or "default"
+    )
+
+
 def get_observed(request: RunFunctionRequest, name: str) -> dict[str, Any] | None:
     """Returns a composed resource as it is in the cluster, None until it is there."""
     return _get(request.observed, name)

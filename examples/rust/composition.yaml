@@ -15,8 +15,8 @@ spec:
         apiVersion: wasm.fn.crossplane.io/v1
         kind: Input
         module:
-          # Files below --module-dir. For a cluster, publish the module with `function-wasm module push`, which prints a
-          # step that names it in its registry.
+          # Files below --module-dir. For a cluster, publish the module with `function-wasm module push` and use the
+          # step that `function-wasm module step` prints.
           type: Path
           path: greeter.wasm
           manifestPath: wasmfn.yaml

@@ -84,7 +84,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     ]);
 
     expect(tests).toMatchObject({ code: 0 });
-    expect(tests.stdout).toMatch(/pass 3\b/);
+    expect(tests.stdout).toMatch(/pass 4\b/);
     expect(tests.stdout).toContain("info: greeted composite=world");
     expect(types).toMatchObject({ code: 0 });
   });
@@ -110,6 +110,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     const { code, stdout } = await run(
       program,
       ...["render", "xr.yaml", "composition.yaml", "--module-dir", "out"],
+      ...["--xrd", "xrd.yaml"],
     );
 
     expect(code).toBe(0);

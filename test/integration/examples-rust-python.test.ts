@@ -115,7 +115,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
 
       it("is rendered with its Composition", async () => {
         const { code, output } = await run(
-          `node ${program} render xr.yaml composition.yaml --module-dir out`,
+          `node ${program} render xr.yaml composition.yaml --xrd xrd.yaml --module-dir out`,
         );
 
         expect(code, output).toBe(0);
@@ -165,7 +165,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
                   resource: {
                     apiVersion: "v1",
                     kind: "ConfigMap",
-                    metadata: { labels },
+                    metadata: { namespace: "default", labels },
                     data: { greeting: "hello, world" },
                   },
                   ready: Ready.TRUE,

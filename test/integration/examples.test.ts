@@ -66,6 +66,45 @@ describe("integration/examples", () => {
     );
   }
 
+  // The templates of `module init` check this in their own unit tests.
+  for (const [example, tool] of [
+    ["c", "clang"],
+    ["go-raw", "go"],
+  ] as const) {
+    it.skipIf(missingTool(tool)).each([
+      { of: "the XR", own: "team-a", claim: "team-b", want: "team-a" },
+      { of: "the claim", claim: "team-b", want: "team-b" },
+      { of: "neither", want: "default" },
+    ])(
+      `${example} composes in $want when $of has a namespace`,
+      async ({ own, claim, want }) => {
+        await build(example);
+        const xr = join(dir, "xr.json");
+        await writeFile(
+          xr,
+          JSON.stringify({
+            apiVersion: "example.crossplane.io/v1",
+            kind: "Greeting",
+            metadata: { name: "world", namespace: own },
+            spec: { claimRef: claim && { namespace: claim } },
+          }),
+        );
+
+        // Unlike `render`, this does not add the XR's namespace.
+        const module = join(dir, "modules", `${example}.wasm`);
+        const { code, output } = await run(
+          process.execPath,
+          [join(root, "dist/main.js"), "module", "run", module, "--xr", xr],
+          { XDG_CACHE_HOME: join(dir, "user-cache") },
+        );
+
+        expect(code, output).toBe(0);
+        expect(output).toContain(`\n  namespace: ${want}\n`);
+      },
+      600_000,
+    );
+  }
+
   it.skipIf(missingTool("go")).each(["go-raw", "go"])(
     "%s greets like every other example, from quick code and from its snapshot",
     async (example) => {
@@ -257,8 +296,12 @@ function documents(output: string): unknown[] {
 async function run(
   command: string,
   args: string[],
+  env: NodeJS.ProcessEnv = {},
 ): Promise<{ code: number | null; output: string }> {
-  const child = spawn(command, args, { stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(command, args, {
+    stdio: ["ignore", "pipe", "pipe"],
+    env: { ...process.env, ...env },
+  });
   let output = "";
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding("utf8").on("data", (chunk: string) => {

@@ -13,7 +13,7 @@ import { join, relative } from "node:path";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { committedFiles, root } from "../repo/committed-files.js";
+import { committedFiles, root, textOf } from "../repo/committed-files.js";
 
 const LANGUAGES = ["go", "rust", "typescript", "python"];
 
@@ -63,6 +63,9 @@ describe("integration/module init", () => {
       .filter((file) => file.startsWith(example))
       .map((file) => file.slice(example.length));
     expect(files).toContain("build");
+    expect(textOf(`${example}xrd.yaml`)).toBe(
+      textOf("examples/package/xrd.yaml"),
+    );
     expect(filesIn(written)).toEqual(files.sort());
     for (const file of files)
       expect(contentOf(join(written, file)), file).toEqual(

@@ -42,6 +42,7 @@ pub fn compose(
     let config_map = json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
+        "metadata": { "namespace": request.namespace() },
         "data": { "greeting": format!("{}, {name}", config.greeting) },
     });
     response.set_desired("greeting", config_map, Ready::True);

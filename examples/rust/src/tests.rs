@@ -15,6 +15,7 @@ fn greets_the_composite_resource() {
             "apiVersion": "v1",
             "kind": "ConfigMap",
             "metadata": {
+                "namespace": "default",
                 "labels": {
                     "app.kubernetes.io/managed-by": "function-wasm",
                     "team": "platform",
@@ -23,6 +24,27 @@ fn greets_the_composite_resource() {
             "data": { "greeting": "good morning, world" },
         }),
     );
+}
+
+#[test]
+fn uses_the_namespace_of_the_xr_else_of_its_claim() {
+    for (metadata, want) in [
+        (json!({ "name": "world", "namespace": "team-a" }), "team-a"),
+        (json!({ "name": "world" }), "team-b"),
+    ] {
+        let xr = json!({ "metadata": metadata, "spec": { "claimRef": { "namespace": "team-b" } } });
+
+        let mut response = wasmfn::respond(&RunFunctionRequest {
+            observed: Some(State {
+                composite: Some(resource(xr)),
+                ..Default::default()
+            }),
+            ..Default::default()
+        });
+
+        let config_map = response.desired_resources()["greeting"].to_json();
+        assert_eq!(config_map["metadata"]["namespace"], want);
+    }
 }
 
 #[test]

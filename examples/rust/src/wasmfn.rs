@@ -61,6 +61,18 @@ impl RunFunctionRequest {
         composite.map(Resource::to_json).unwrap_or_default()
     }
 
+    /// Returns the namespace for composed resources: the XR's, else its claim's, else `default`.
+    /// Crossplane sets one only for a namespaced XR, and cannot apply a namespaced resource without it.
+    pub fn namespace(&self) -> String {
+        let xr = self.composite();
+        ["/metadata/namespace", "/spec/claimRef/namespace"]
+            .into_iter()
+            .filter_map(|path| xr.pointer(path)?.as_str())
+            .find(|namespace| !namespace.is_empty())
+            .unwrap_or("default")
+            .into()
+    }
+
     /// Returns a composed resource as it is in the cluster, null until it is there.
     pub fn observed_resource(&self, name: &str) -> Value {
         let observed = self.observed.as_ref();

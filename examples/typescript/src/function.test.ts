@@ -3,7 +3,7 @@ import { test } from "node:test";
 
 import { Severity } from "../gen/run_function_pb.ts";
 import { compose } from "./function.ts";
-import { respond } from "./wasmfn.ts";
+import { getDesired, respond } from "./wasmfn.ts";
 
 const observed = {
   composite: { resource: { metadata: { name: "world" } } },
@@ -18,6 +18,7 @@ test("greets the composite resource", async () => {
     apiVersion: "v1",
     kind: "ConfigMap",
     metadata: {
+      namespace: "default",
       labels: {
         "app.kubernetes.io/managed-by": "function-wasm",
         team: "platform",
@@ -25,6 +26,21 @@ test("greets the composite resource", async () => {
     },
     data: { greeting: "good morning, world" },
   });
+});
+
+test("uses the namespace of the XR, else of its claim", async () => {
+  const spec = { claimRef: { namespace: "team-b" } };
+  for (const [metadata, want] of [
+    [{ name: "world", namespace: "team-a" }, "team-a"],
+    [{ name: "world" }, "team-b"],
+  ] as const) {
+    const composite = { resource: { metadata, spec } };
+
+    const response = await respond(compose, { observed: { composite } });
+
+    const configMap = getDesired(response, "greeting");
+    assert.equal(configMap?.object("metadata").string("namespace"), want);
+  }
 });
 
 test("keeps what earlier steps desire, and labels it", async () => {

@@ -11,6 +11,7 @@ import {
   Fatal,
   getComposite,
   getConfig,
+  getNamespace,
   log,
   setDesired,
 } from "./wasmfn.ts";
@@ -37,6 +38,7 @@ export function compose(
   const configMap = {
     apiVersion: "v1",
     kind: "ConfigMap",
+    metadata: { namespace: getNamespace(request) },
     data: { greeting: `${greeting}, ${name}` },
   };
   setDesired(response, "greeting", configMap, Ready.TRUE);

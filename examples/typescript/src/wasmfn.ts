@@ -97,6 +97,19 @@ export function getComposite(request: RunFunctionRequest): Fields {
   return new Fields(request.observed?.composite?.resource ?? {});
 }
 
+/**
+ * The namespace for composed resources: the XR's, else its claim's, else `default`. Crossplane sets
+ * one only for a namespaced XR, and cannot apply a namespaced resource without it.
+ */
+export function getNamespace(request: RunFunctionRequest): string {
+  const xr = getComposite(request);
+  return (
+    xr.object("metadata").string("namespace", "") ||
+    xr.object("spec").object("claimRef").string("namespace", "") ||
+    "default"
+  );
+}
+
 /** A composed resource as it is in the cluster; undefined until it is there. */
 export function getObserved(
   request: RunFunctionRequest,
