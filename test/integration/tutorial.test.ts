@@ -25,7 +25,7 @@ import { linkInstalled } from "../support/typescript-example.js";
 const PARTS =
   /```(?<language>\w+)\n(?<text>.*?)```|[Ii]n\s`(?<file>[^`]+)`,\sreplace\s`(?<from>[^`]+)`\swith\s`(?<to>[^`]+)`/gsu;
 /** For machines that have what this test has in another way. */
-const PASSED_OVER = /^(?:npm install -g|kubectl) /u;
+const PASSED_OVER = /^npm install -g /u;
 
 describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
   let dir = "";
@@ -49,10 +49,10 @@ describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
 
   it("works as it is written, command by command", async () => {
     const folder = join(dir, "greeter");
-    const tutorial = textOf("docs/tutorial.md").replaceAll(
-      "ghcr.io",
-      registry.authority,
-    );
+    // `npm run test:cluster` runs the rest.
+    const [tutorial = ""] = textOf("docs/tutorial.md")
+      .replaceAll("ghcr.io", registry.authority)
+      .split("\n## In a cluster\n");
     const failed: string[] = [];
     let output = "";
     for (const { groups: part = {} } of tutorial.matchAll(PARTS)) {
