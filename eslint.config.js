@@ -188,7 +188,7 @@ export default defineConfig(
   },
   {
     // Tools want their configuration as a default export.
-    files: ["*.config.ts", "*.config.js", ".dependency-cruiser.mjs"],
+    files: ["**/*.config.ts", "*.config.js", ".dependency-cruiser.mjs"],
     languageOptions: { globals: { process: "readonly" } },
     rules: { "no-restricted-syntax": ["error", noCrashSignals] },
   },

@@ -1,0 +1,20 @@
+import { spawnSync, type SpawnSyncOptions } from "node:child_process";
+
+import { root } from "../repo/committed-files.js";
+
+/** Runs a program and returns its stdout. A failure throws with its stderr. */
+export function run(
+  program: string,
+  args: readonly string[],
+  options: Pick<SpawnSyncOptions, "cwd" | "env" | "input"> = {},
+): string {
+  const { error, status, stdout, stderr } = spawnSync(program, args, {
+    cwd: root,
+    encoding: "utf8",
+    ...options,
+  });
+  if (error) throw new Error(`cannot run ${program}: ${error.message}`);
+  if (status !== 0)
+    throw new Error(`${[program, ...args].join(" ")} failed: ${stderr.trim()}`);
+  return stdout;
+}

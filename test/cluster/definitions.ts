@@ -1,0 +1,36 @@
+/** XRDs and Compositions for the tests, derived from examples/package. */
+import { parse } from "yaml";
+
+import { textOf } from "../repo/committed-files.js";
+import { create, waitFor } from "./kubectl.js";
+
+export const API_VERSION = "example.crossplane.io/v1";
+
+/** Defines an XR kind and its Composition. The scope `Claim` also defines `<kind>Claim`. */
+export function define(
+  kind: string,
+  scope: "Namespaced" | "Cluster" | "Claim",
+  pipeline: object[],
+): void {
+  const name = kind.toLowerCase();
+  const xrd = parse(textOf("examples/package/xrd.yaml"));
+  xrd.metadata.name = `${name}s.${xrd.spec.group}`;
+  xrd.spec.names = { kind, plural: `${name}s` };
+  const { spec } = xrd.spec.versions[0].schema.openAPIV3Schema.properties;
+  const open = { type: "object", "x-kubernetes-preserve-unknown-fields": true };
+  spec.properties = { hook: open, script: open };
+  if (scope === "Claim") {
+    xrd.apiVersion = "apiextensions.crossplane.io/v1";
+    xrd.spec.claimNames = { kind: `${kind}Claim`, plural: `${name}claims` };
+    delete xrd.spec.scope;
+  } else xrd.spec.scope = scope;
+
+  const composition = parse(textOf("examples/package/composition.yaml"));
+  composition.metadata.name = name;
+  composition.spec.compositeTypeRef.kind = kind;
+  composition.spec.pipeline = pipeline;
+
+  create(xrd, composition);
+  waitFor("Established", xrd);
+  if (scope === "Claim") waitFor("Offered", xrd);
+}

@@ -1,0 +1,83 @@
+/** Access to the named cluster, and removal of what the tests create in it. */
+import { writeFileSync } from "node:fs";
+
+import { run } from "./command.js";
+import { inWorkspace } from "./workspace.js";
+
+export interface KubeObject {
+  apiVersion: string;
+  kind: string;
+  metadata: {
+    name: string;
+    namespace?: string;
+    labels?: Record<string, string>;
+    annotations?: Record<string, string>;
+  };
+  [field: string]: unknown;
+}
+
+const LABEL = "wasm.fn.crossplane.io/cluster-test";
+
+/** Copies the file's current context, so that a context switch during the run has no effect. */
+export function useKubeconfig(file: string): void {
+  const view = ["config", "view", "--minify", "--flatten"];
+  const config = run("kubectl", ["--kubeconfig", file, ...view]);
+  writeFileSync(inWorkspace("kubeconfig"), config, { mode: 0o600 });
+}
+
+/** An environment in which kubectl knows only the named cluster. */
+export function kubectlEnv(): NodeJS.ProcessEnv {
+  return {
+    ...process.env,
+    KUBECONFIG: inWorkspace("kubeconfig"),
+    KUBECACHEDIR: inWorkspace("kubectl-cache"),
+  };
+}
+
+export function kubectl(args: readonly string[], stdin?: object): string {
+  return run("kubectl", args, {
+    env: kubectlEnv(),
+    input: JSON.stringify(stdin) ?? "",
+  });
+}
+
+/** Fails for an object that already exists, so that cleanUp deletes only the tests' own. */
+export function create(...objects: KubeObject[]): void {
+  const items = objects.map((object) => {
+    const labels = { ...object.metadata.labels, [LABEL]: "true" };
+    return { ...object, metadata: { ...object.metadata, labels } };
+  });
+  kubectl(["create", "-f", "-"], { apiVersion: "v1", kind: "List", items });
+}
+
+export function createNamespace(name: string): void {
+  create({ apiVersion: "v1", kind: "Namespace", metadata: { name } });
+}
+
+export function list(kind: string, ...args: string[]): KubeObject[] {
+  return JSON.parse(kubectl(["get", kind, "-o", "json", ...args])).items;
+}
+
+export function waitFor(condition: string, object: KubeObject): void {
+  const wait = ["wait", "--for", `condition=${condition}`, "--timeout", "5m"];
+  try {
+    kubectl([...wait, "-f", "-"], object);
+  } catch (cause) {
+    const description = kubectl(["describe", "-f", "-"], object);
+    throw new Error(`timed out waiting for ${condition}:\n${description}`, {
+      cause,
+    });
+  }
+}
+
+/** Deleting an XRD also deletes its XRs, its claims and their composed resources. */
+export function cleanUp(): void {
+  for (const kinds of [
+    "compositeresourcedefinitions",
+    "compositions,functions.pkg.crossplane.io",
+    "deploymentruntimeconfigs,configmaps,namespaces",
+  ]) {
+    const selector = ["--all-namespaces", "--selector", LABEL];
+    kubectl(["delete", kinds, ...selector, "--timeout", "5m"]);
+  }
+}

@@ -1,0 +1,58 @@
+/** `npm run test:cluster`: prepares the named cluster, runs the tests and cleans up. See CONTRIBUTING.md. */
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { root } from "../repo/committed-files.js";
+import { installFunction } from "./install.js";
+import { cleanUp, kubectl, useKubeconfig } from "./kubectl.js";
+import { publishModules } from "./modules.js";
+import { type Options, parseOptions } from "./options.js";
+import { WORKSPACE_VARIABLE } from "./workspace.js";
+
+const workspace = mkdtempSync(join(tmpdir(), "cluster-test-"));
+process.env[WORKSPACE_VARIABLE] = workspace;
+// Ctrl-C stops the current child process; this one continues in order to clean up.
+process.on("SIGINT", () => log("interrupted"));
+
+try {
+  // npm runs scripts in the package root, and sets INIT_CWD to the user's directory.
+  const cwd = process.env["INIT_CWD"] ?? process.cwd();
+  process.exitCode = await testCluster(
+    parseOptions(process.argv.slice(2), cwd),
+  );
+} catch (error) {
+  log((error as Error).message);
+  process.exitCode = 2;
+} finally {
+  rmSync(workspace, { recursive: true, force: true });
+}
+
+async function testCluster(options: Options): Promise<number> {
+  useKubeconfig(options.kubeconfig);
+  log(`using context ${kubectl(["config", "current-context"]).trim()}`);
+  if (!kubectl(["api-versions"]).includes("apiextensions.crossplane.io/v2\n"))
+    throw new Error("the cluster does not have Crossplane 2 installed");
+  cleanUp();
+  try {
+    log("installing the package");
+    installFunction(options);
+    log("publishing the modules");
+    await publishModules(options);
+    const vitest = join(root, "node_modules/vitest/vitest.mjs");
+    const { status } = spawnSync(
+      process.execPath,
+      [vitest, "run", "--config", "test/cluster/vitest.config.ts"],
+      { cwd: root, stdio: "inherit" },
+    );
+    return status ?? 1;
+  } finally {
+    log("cleaning up");
+    cleanUp();
+  }
+}
+
+function log(message: string): void {
+  console.error(`test:cluster: ${message}`);
+}

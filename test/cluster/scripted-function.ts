@@ -1,0 +1,40 @@
+/**
+ * A module that acts as either the platform or a tenant's hook. It merges a script, a
+ * RunFunctionResponse in JSON, into its response: `config.script` if set, else the XR's `spec.script`.
+ */
+import { type JsonObject, mergeFromJson } from "@bufbuild/protobuf";
+
+import {
+  Ready,
+  RunFunctionResponseSchema,
+} from "../../examples/typescript/gen/run_function_pb.ts";
+import {
+  component,
+  getComposite,
+  getConfig,
+  getNamespace,
+  setDesired,
+} from "../../examples/typescript/src/wasmfn.ts";
+
+export const run = component((request, response) => {
+  const config = getConfig(request);
+  const owner =
+    "script" in config.value ? config : getComposite(request).object("spec");
+  const script = owner.object("script").value;
+  mergeFromJson(RunFunctionResponseSchema, response, script);
+
+  const add = (name: string, data: JsonObject, fields: JsonObject = {}) => {
+    const metadata = { ...fields, namespace: getNamespace(request) };
+    const configMap = { apiVersion: "v1", kind: "ConfigMap", metadata, data };
+    setDesired(response, name, configMap, Ready.TRUE);
+  };
+  // The platform's ConfigMaps: metadata by pipeline name.
+  const platform = config.object("compose");
+  for (const name of Object.keys(platform.value))
+    add(name, { tier: "small" }, platform.object(name).value);
+  // These make what the module received visible in the cluster.
+  if (config.boolean("reportContext", false))
+    add("context", { context: JSON.stringify(request.context) });
+  for (const [name, { items }] of Object.entries(request.requiredResources))
+    add(name, { items: JSON.stringify(items.map((item) => item.resource)) });
+});

@@ -1,0 +1,90 @@
+import { readFileSync, writeFileSync } from "node:fs";
+
+import { describe, expect, it } from "vitest";
+import { parse, stringify } from "yaml";
+
+import { patternOf, textOf } from "../repo/committed-files.js";
+import { run } from "./command.js";
+import { API_VERSION, define } from "./definitions.js";
+import {
+  create,
+  createNamespace,
+  kubectlEnv,
+  list,
+  waitFor,
+} from "./kubectl.js";
+import { stepOf } from "./modules.js";
+import { inWorkspace } from "./workspace.js";
+
+describe("the tutorial's module", () => {
+  it("composes for a namespaced XR, with the tutorial's commands", () => {
+    const read = (file: string) =>
+      parse(readFileSync(inWorkspace("greeter", file), "utf8"));
+    const composition = read("composition.yaml");
+    composition.spec.pipeline = [stepOf("greeter")];
+    writeFileSync(
+      inWorkspace("greeter/composition.yaml"),
+      stringify(composition),
+    );
+    // Labels them for cleanup; the tutorial's `kubectl apply` keeps the label.
+    create(read("xrd.yaml"), composition);
+    const [, section = ""] = textOf("docs/tutorial.md").split(
+      "\n## In a cluster\n",
+    );
+    const blocks = (language: string) =>
+      [...section.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, "gsu"))]
+        .map(([, text]) => text)
+        .join("");
+
+    const output = run("bash", ["-ec", blocks("sh")], {
+      cwd: inWorkspace("greeter"),
+      env: kubectlEnv(),
+    });
+
+    expect(blocks("text")).toContain("hello, dear world");
+    expect(output).toMatch(
+      patternOf(blocks("text").replace(/(?<=world-)\w+/u, "…")),
+    );
+  });
+
+  it("composes in the default namespace for a cluster-scoped XR", () => {
+    define("ClusterGreeting", "Cluster", [stepOf("greeter")]);
+    const xr = {
+      apiVersion: API_VERSION,
+      kind: "ClusterGreeting",
+      metadata: { name: "cluster-test" },
+    };
+
+    create({ ...xr, spec: {} });
+    waitFor("Ready", xr);
+
+    expect(
+      list("configmaps", "-A", "-l", "crossplane.io/composite=cluster-test"),
+    ).toMatchObject([
+      {
+        metadata: { namespace: "default" },
+        data: { greeting: "hello, dear cluster-test" },
+      },
+    ]);
+  });
+
+  it("composes in the claim's namespace for a claim", () => {
+    define("LegacyGreeting", "Claim", [stepOf("greeter")]);
+    const namespace = "function-wasm-test-greeting";
+    createNamespace(namespace);
+    const claim = {
+      apiVersion: API_VERSION,
+      kind: "LegacyGreetingClaim",
+      metadata: { name: "world", namespace },
+    };
+
+    create({ ...claim, spec: {} });
+    waitFor("Ready", claim);
+
+    expect(
+      list("configmaps", "-n", namespace, "-l", "crossplane.io/composite"),
+    ).toMatchObject([
+      { data: { greeting: expect.stringMatching(/^hello, dear world-/u) } },
+    ]);
+  });
+});

@@ -1,0 +1,14 @@
+import { defineConfig } from "vitest/config";
+
+/** Used by main.ts, which prepares the cluster. */
+export default defineConfig({
+  test: {
+    include: ["test/cluster/*.test.ts"],
+    reporters: ["verbose"],
+    fileParallelism: false,
+    // The first reconcile with each module waits for it to compile.
+    testTimeout: 600_000,
+    hookTimeout: 600_000,
+    expect: { poll: { timeout: 60_000, interval: 1000 } },
+  },
+});
