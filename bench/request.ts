@@ -69,20 +69,64 @@ export function treeState(minBytes: number, isReversed = false): Uint8Array {
   let sizeBytes = 0;
   for (let index = 0; sizeBytes < minBytes; index++) {
     const name = `resource-${index.toString().padStart(6, "0")}`;
-    const entry = delimited(
-      2,
-      concat([
-        delimited(1, text(name)),
-        delimited(
-          2,
-          resource(isReversed ? reversed(composed(name)) : composed(name)),
-        ),
-      ]),
+    const entry = stateEntry(
+      name,
+      isReversed ? reversed(composed(name)) : composed(name),
     );
     parts.push(entry);
     sizeBytes += entry.length;
   }
   return concat(parts);
+}
+
+/** The states of a settled XR whose resources have generated names. */
+export interface SettledStates {
+  /** Resources of 4 KB as the API server returns them, with `managedFields`. */
+  readonly observed: Uint8Array;
+  /** What a module returns for them: no names and no status. */
+  readonly desired: Uint8Array;
+}
+
+/** @param nameOf the name that Crossplane generated for a resource */
+export function settledStates(
+  count: number,
+  nameOf: (prefix: string, xrUid: string, resourceName: string) => string,
+): SettledStates {
+  const uid = "0fcde164-eaed-483f-8010-81ea6b6dc699";
+  const xr = { ...composite, metadata: { ...composite.metadata, uid } };
+  const observed = [delimited(1, resource(xr))];
+  const desired: Uint8Array[] = [];
+  for (let index = 0; index < count; index++) {
+    const name = `resource-${String(index)}`;
+    const type = { apiVersion: "example.org/v1", kind: "Thing" };
+    const spec = { forProvider: leaves("field", 14) };
+    const labels = leaves("label", 6);
+    const manager = { manager: "crossplane", fieldsV1: leaves("f:field", 28) };
+    const metadata = {
+      name: nameOf("greeting-", uid, name),
+      generateName: "greeting-",
+      namespace: "team-a",
+      uid,
+      resourceVersion: "1079",
+      generation: 2,
+      creationTimestamp: "2026-01-01T00:00:00Z",
+      labels,
+      annotations: { "crossplane.io/composition-resource-name": name },
+      ownerReferences: [{ kind: "XGreeting", name: "greeting", uid }],
+      managedFields: [manager, manager],
+    };
+    const status = { atProvider: leaves("status", 8) };
+    observed.push(stateEntry(name, { ...type, metadata, spec, status }));
+    desired.push(stateEntry(name, { ...type, metadata: { labels }, spec }));
+  }
+  return { observed: concat(observed), desired: concat(desired) };
+}
+
+function stateEntry(name: string, json: Json): Uint8Array {
+  return delimited(
+    2,
+    concat([delimited(1, text(name)), delimited(2, resource(json))]),
+  );
 }
 
 const composite = {

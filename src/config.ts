@@ -56,6 +56,8 @@ export interface Config {
   readonly maxConnectionAgeMs: number;
   readonly maxConnectionAgeGraceMs: number;
   readonly ttlNanos: bigint;
+  /** 0 = no minimum. */
+  readonly minModuleTtlNanos: bigint;
   /** Absolute. */
   readonly moduleDir: string | null;
   readonly maxModuleBytes: number;
@@ -261,6 +263,7 @@ export function configFrom(
       parseDurationMs,
     ),
     ttlNanos: required("ttl", parseNanos),
+    minModuleTtlNanos: required("min-module-ttl", parseNanos),
     moduleDir: optional("module-dir", parsePath),
     maxModuleBytes: required(
       "max-module-size",

@@ -7,11 +7,11 @@ import { createAnswerFence } from "../../src/admission/policy/answer-fence.js";
 import { createLayer } from "../../src/admission/policy/layer.js";
 import { silentLogger } from "../../src/cli/silent.js";
 import { holdToFence } from "../../src/function/fence/index.js";
-import { scanRequest } from "../../src/function/index.js";
+import { generatedName, scanRequest } from "../../src/function/index.js";
 import { bytesField } from "../../src/function/protobuf/wire.js";
 import type { Case } from "../bench.js";
 import { ascending, percentile } from "../percentile.js";
-import { smallState, treeState } from "../request.js";
+import { settledStates, smallState, treeState } from "../request.js";
 import { formatUs, judge, type Row } from "../table.js";
 
 const POLICY = `
@@ -20,6 +20,18 @@ permit (principal, action == Action::"composeResource",
 when { context.change == "add" };
 forbid (principal, action == Action::"composeResource",
         resource == Kind::"core/Secret");
+`;
+
+/** The cookbook's tenant hook, for the kind of the benchmark's resources. */
+const HOOK_POLICY = `
+permit (principal, action == Action::"composeResource",
+        resource == Kind::"example.org/Thing")
+when { context.change == "add" && context.nameGenerated
+       && context has objectNamespace
+       && context.objectNamespace == principal.namespace };
+forbid (principal,
+        action in [Action::"requireResource", Action::"setCondition", Action::"setContext"],
+        resource);
 `;
 
 const CALLS = 1_000;
@@ -38,10 +50,32 @@ export const fence: Case = {
     });
     const state = treeState(STATE_BYTES);
     const other = treeState(STATE_BYTES, true);
+    const settled = settledStates(100, generatedName);
+    const observed = smallState();
     try {
       return [
-        await row("100 new resources", smallState(), state, engine),
-        await row("100 written in another order", state, other, engine),
+        await row(
+          "100 new resources",
+          POLICY,
+          { observed, before: observed, after: state },
+          engine,
+        ),
+        await row(
+          "100 written in another order",
+          POLICY,
+          { observed, before: state, after: other },
+          engine,
+        ),
+        await row(
+          "tenant hook policy, 100 observed resources",
+          HOOK_POLICY,
+          {
+            observed: settled.observed,
+            before: new Uint8Array(),
+            after: settled.desired,
+          },
+          engine,
+        ),
       ];
     } finally {
       await engine.close();
@@ -51,22 +85,28 @@ export const fence: Case = {
 
 async function row(
   what: string,
-  before: Uint8Array,
-  after: Uint8Array,
+  policy: string,
+  {
+    observed,
+    before,
+    after,
+  }: Record<"observed" | "before" | "after", Uint8Array>,
   engine: PolicyEngine,
 ): Promise<Row> {
-  const compiled = await engine.compile(POLICY);
+  const compiled = await engine.compile(policy);
   if (compiled.kind === "error") throw new Error(compiled.message);
-  const principal = { namespace: "a", xrKind: "XGreeting", claimKind: "" };
+  const principal = { namespace: "team-a", xrKind: "XGreeting", claimKind: "" };
   const asker = { engine, logger: silentLogger, scope: null };
   const layer = createLayer("composition", compiled.policy, principal, asker);
-  const judging = createAnswerFence("Path a.wasm", "example.org/XGreeting", {
+  const judging = createAnswerFence("Path a.wasm", {
     composition: layer,
     operator: layer,
   });
   const answer = {
     bytes: bytesField(2, after),
-    request: scanRequest(bytesField(3, before)),
+    request: scanRequest(
+      Buffer.concat([bytesField(2, observed), bytesField(3, before)]),
+    ),
     isFatal: false,
     module: "Path a.wasm",
   };

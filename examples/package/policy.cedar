@@ -1,14 +1,13 @@
-// The operator's policy: what modules may be granted at all. Whatever is not permitted here, no module
-// gets, whatever its manifest and the Composition say. See docs/cedar-policy.md.
+// The operator policy. A module gets no environment variable, credential, /tmp or egress unless a rule
+// here permits it. This file does not restrict what modules compose or read: see docs/cedar-policy.md.
 
-// Environment variables of these names.
+// Environment variables with these names. Their values come from a credential, which needs a rule too.
 permit (principal, action == Action::"setEnv", resource)
 when { ["LOG_LEVEL", "REGION"].containsAll(context.keys) };
 
-// A step credential for modules in namespaces of the platform team, but not to pull modules with.
+// The step credential "cmdb", for composite resources and claims in the namespace "platform".
 permit (principal, action == Action::"spendCredential", resource == Credential::"cmdb")
-when { principal.namespace == "platform" }
-unless { context has repository };
+when { principal.namespace == "platform" };
 
-// Every module must be signed. This needs --cosign-key, too: see docs/signatures.md.
+// Every OCI and HTTP module must be signed. This needs --cosign-key, too: see docs/signatures.md.
 // permit (principal, action == Action::"requireSignature", resource);

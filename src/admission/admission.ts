@@ -13,6 +13,7 @@ import type {
   PolicyEngine,
   Principal,
 } from "./cedar/policy.js";
+import { type Exposure, exposures } from "./cedar/response-rules.js";
 import { type CompositeResource, textOf } from "./composite.js";
 import { AdmissionError } from "./error.js";
 import { admitInput, type AdmittedInput, type InputCeilings } from "./input.js";
@@ -25,9 +26,9 @@ import { readModuleFrom } from "./module-from.js";
 import {
   type AnswerFence,
   createAnswerFence,
-  declaredRefusals,
   judgesAnswers,
 } from "./policy/answer-fence.js";
+import { declaredRefusals } from "./policy/declared-refusals.js";
 import { fenceChosenSource, fenceRedirect } from "./policy/fence.js";
 import { grantRequirements, type Grants, type Layers } from "./policy/grant.js";
 import { type Asker, createLayer, type Layer } from "./policy/layer.js";
@@ -113,6 +114,12 @@ export interface Admission {
    * @throws AdmissionError policy-invalid, policy-unavailable
    */
   remarks(input: AdmittedInput): Promise<readonly string[]>;
+  /**
+   * What neither policy layer restricts for a module that the composite resource chooses; nothing for
+   * a step without `module.from`.
+   * @throws AdmissionError policy-invalid, policy-unavailable
+   */
+  unrestricted(input: AdmittedInput): Promise<readonly Exposure[]>;
   /**
    * Reads a module's manifest, once for each digest.
    * @throws AdmissionError manifest-invalid
@@ -258,6 +265,18 @@ export function createAdmission(options: AdmissionOptions): Admission {
       );
     },
 
+    async unrestricted({ module, compositionPolicy: text }) {
+      if (module.kind !== "from") return [];
+      const composition =
+        text === null
+          ? null
+          : await compileComposition(text, { engine, scope: null });
+      const restricted = [composition, options.operatorPolicy()].flatMap(
+        (policy) => policy?.responseRules.restricted ?? [],
+      );
+      return exposures.filter((exposure) => !restricted.includes(exposure));
+    },
+
     readModuleManifest(manifest, module) {
       const result = manifests.get(manifest);
       if (result.kind === "ok") return result.value;
@@ -285,7 +304,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     fenceAnswer({ compositionPolicy, module, xr }, logger, scope) {
       const asker = { engine, logger, scope: scope ?? null };
       const layers = answerLayers(compositionPolicy, xr, asker);
-      return layers && createAnswerFence(module, kindOf(xr), layers);
+      return layers && createAnswerFence(module, layers);
     },
 
     async declaredRefusals(

@@ -60,6 +60,10 @@ export type AdmissionErrorCode =
   | "compose-refused"
   /** A policy does not permit what the module's answer asks Crossplane for. */
   | "require-refused"
+  /** A policy does not permit a status condition that the module's response sets. */
+  | "condition-refused"
+  /** A policy does not permit a change that the module's response makes to the pipeline context. */
+  | "context-refused"
   /** The module requires a credential that the step does not have, or a key that it does not have. */
   | "credential-missing"
   /** The module requires the credential it is pulled with. */

@@ -17,6 +17,7 @@ export {
 export type { ResourceKind } from "./cedar/actions.js";
 export type { CompiledPolicy, PolicyEngine } from "./cedar/policy.js";
 export { createPolicyEngine } from "./cedar/policy-engine.js";
+export type { Exposure } from "./cedar/response-rules.js";
 export {
   claimOf,
   compositeFromJson,
@@ -38,10 +39,14 @@ export { configSchemaOf } from "./manifest/config-schema-of.js";
 export { layerOfFile, type LayerOfFile } from "./manifest/layer-of-file.js";
 export type { EnvBinding, ModuleManifest } from "./manifest/manifest.js";
 export { readModuleManifest as readManifest } from "./manifest/read-manifest.js";
-export type {
-  AnswerFence,
-  DesiredChange,
-  RequiredResource,
+export {
+  responseRefusalCodes,
+  type AnswerFence,
+  type ConditionChange,
+  type ContextChange,
+  type DesiredChange,
+  type ObjectIdentity,
+  type RequiredResource,
 } from "./policy/answer-fence.js";
 export { NO_GRANTS, type Grants } from "./policy/grant.js";
 export {

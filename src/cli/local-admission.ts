@@ -68,6 +68,8 @@ export interface LocalAdmission {
 const GRANTING: CompiledPolicy = {
   ...{ text: "", hash: "", ruleCount: 0, warnings: [], readsNames: false },
   scopedActions: new Set(),
+  readsIdentity: [],
+  responseRules: { denyLists: {}, kinds: new Map(), restricted: [] },
   dialAddress: { permit: [], forbid: [] },
 };
 

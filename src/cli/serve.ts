@@ -207,6 +207,7 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
     recorder,
     explainer: createExplainLog(logger),
     ttlNanos: config.ttlNanos,
+    minModuleTtlNanos: config.minModuleTtlNanos,
     clock,
     logger,
     metrics,

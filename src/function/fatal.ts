@@ -78,6 +78,8 @@ const permanenceByCode = {
   // The module may return something else the next time.
   "compose-refused": "transient",
   "require-refused": "transient",
+  "condition-refused": "transient",
+  "context-refused": "transient",
   "credential-missing": "permanent",
   "credential-refused": "permanent",
   "env-invalid": "permanent",

@@ -12,6 +12,7 @@ export { materialiseEnv, requireCredentials } from "./env.js";
 export { createExplainLog } from "./explain/explainer.js";
 export type { Explanation, Ruling } from "./explain/explanation.js";
 export { fatalFrom, namingModule, type Fatal } from "./fatal.js";
+export { COMPOSITE_LABEL, generatedName } from "./generated-name.js";
 export {
   createLogger,
   openLogOutput,

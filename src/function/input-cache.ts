@@ -61,7 +61,8 @@ function readStep(
 ): AdmittedStep {
   const input = deepFreeze(admit(readInput(request)));
   const suits = new WeakMap<ModuleManifest, readonly string[]>();
-  return Object.freeze({ input, key: keyOfStep(input), suits });
+  const key = input.limits.concurrency === null ? "" : stepId(input);
+  return Object.freeze({ input, key, suits });
 }
 
 /** The Input's bytes; none when they come in several pieces, which nobody sends. */
@@ -82,8 +83,18 @@ function keyOf(bytes: Buffer): string {
   return `bytes:${bytes.toString("latin1")}`;
 }
 
-function keyOfStep({ module, limits, compositionPolicy }: AdmittedInput) {
-  if (limits.concurrency === null) return "";
+const stepIds = new WeakMap<AdmittedInput, string>();
+
+/**
+ * Identifies a step by its Input without the config. Its bytes cannot: Crossplane writes maps in
+ * random order.
+ */
+export function stepId(input: AdmittedInput): string {
+  const known = stepIds.get(input);
+  if (known !== undefined) return known;
+  const { module, limits, compositionPolicy } = input;
   const text = JSON.stringify([module, limits, compositionPolicy]);
-  return createHash("sha256").update(text).digest("base64");
+  const id = createHash("sha256").update(text).digest("base64");
+  stepIds.set(input, id);
+  return id;
 }

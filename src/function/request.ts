@@ -22,6 +22,8 @@ export interface ScannedRequest {
   readonly bytes: Uint8Array;
   /** `meta.tag`, of 64 KiB at most; "" when there is none. */
   readonly tag: string;
+  /** Values of `meta`, in order. */
+  readonly meta: readonly WireRange[];
   /** Values of `observed`, in order; a decoder merges them. */
   readonly observed: readonly WireRange[];
   /** Values of `input`, in order. */
@@ -66,7 +68,23 @@ export function scanRequest(bytes: Uint8Array): ScannedRequest {
   }
   const { meta, observed, input, desired, context } = found;
   const tag = readTag(bytes, meta);
-  return { bytes, tag, observed, input, desired, context, credentials };
+  return { bytes, tag, meta, observed, input, desired, context, credentials };
+}
+
+/**
+ * Whether `meta.capabilities` is set, as it is from Crossplane 2.2 on.
+ * @throws FunctionError wire-malformed
+ */
+export function advertisesCapabilities({
+  bytes,
+  meta,
+}: ScannedRequest): boolean {
+  return meta.some((piece) => {
+    const reader = new WireReader(bytes, piece);
+    while (reader.next())
+      if (reader.fieldNumber === metaCapabilitiesNumber) return true;
+    return false;
+  });
 }
 
 /** The first 128 characters of a request's tag, escaped: a log has them in every line. */
@@ -142,6 +160,7 @@ const maxConfigValues = 100_000;
 export const inputNumber = 4;
 const credentialsNumber = 7;
 const metaTagNumber = 1;
+const metaCapabilitiesNumber = 2;
 
 type MessageName = "meta" | "observed" | "desired" | "input" | "context";
 

@@ -5,6 +5,7 @@ export const responseField = {
   results: 3,
   context: 4,
   requirements: 5,
+  conditions: 6,
 } as const;
 
 /**

@@ -1,6 +1,10 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 
-import { RunFunctionResponseSchema, Severity } from "../gen/run_function_pb.js";
+import {
+  RunFunctionResponseSchema,
+  Severity,
+  Target,
+} from "../gen/run_function_pb.js";
 import { printable } from "../errors.js";
 import { FunctionError } from "./error.js";
 import {
@@ -11,6 +15,12 @@ import {
 import type { ScannedRequest } from "./request.js";
 import { maxScannedFields, responseField } from "./response-fields.js";
 import { hasUnmetRequirements } from "./response-requirements.js";
+import {
+  durationField,
+  metaField,
+  nanosPerSecond,
+  readTtlNanos,
+} from "./response-ttl.js";
 import {
   bytesField,
   varintField,
@@ -24,11 +34,13 @@ export interface MetaSource {
   readonly request: ScannedRequest;
   /** Of a response whose requirements the request meets; another one has none. */
   readonly ttlNanos: bigint;
+  /** The module's own TTL is raised to this unless it is 0. Default: no minimum. */
+  readonly minTtlNanos?: bigint;
 }
 
 /**
  * A module's response as the caller gets it: its own bytes, with a `meta` behind them when it has
- * none, and a warning result for each thing there is to say. The engine has already checked that
+ * none or its TTL is below the minimum, and a warning result for each thing there is to say. The engine has already checked that
  * they are a RunFunctionResponse.
  * @throws FunctionError response-too-large, response-malformed
  */
@@ -43,7 +55,7 @@ export function finishResponse(
       throw responseTooLarge(bytes, moduleDescription);
     const found = lookThrough(bytes);
     const response = found.meta
-      ? bytes
+      ? withMinimumTtl(bytes, source.minTtlNanos ?? 0n)
       : Buffer.concat([bytes, missingMeta(bytes, found, source)]);
     if (response.length > maxReceivableBytes)
       throw responseTooLarge(response, moduleDescription);
@@ -109,6 +121,24 @@ export function fatalResponse(
 }
 
 /**
+ * Puts a warning for the claim before a response's results. Crossplane stops at the first fatal result
+ * and turns only the earlier ones into events.
+ */
+export function withClaimWarning(
+  response: Uint8Array,
+  message: string,
+): Uint8Array {
+  const warning = encodeResult(
+    Severity.WARNING,
+    message,
+    Target.COMPOSITE_AND_CLAIM,
+  );
+  return warning.length + response.length > maxReceivableBytes
+    ? response
+    : Buffer.concat([warning, response]);
+}
+
+/**
  * A response that changes nothing, for a step that runs nothing: desired state and context are the
  * caller's own bytes.
  * @throws FunctionError response-too-large; wire-malformed when what is too large is no message
@@ -123,11 +153,7 @@ export function skippedResponse(
   return response;
 }
 
-const metaField = { tag: 1, ttl: 2 } as const;
 const resultField = { severity: 1, message: 2 } as const;
-const durationField = { seconds: 1, nanos: 2 } as const;
-
-const nanosPerSecond = 1_000_000_000n;
 
 /** What a module's response has. */
 interface Found {
@@ -177,23 +203,41 @@ interface ResponseMetaValues {
 
 /** By hand: on the path of every request the generated encoder takes 20 µs. */
 function encodeMeta({ tag, ttlNanos }: ResponseMetaValues): Uint8Array {
-  const ttl = Buffer.concat([
-    varintField(durationField.seconds, Number(ttlNanos / nanosPerSecond)),
-    varintField(durationField.nanos, Number(ttlNanos % nanosPerSecond)),
-  ]);
   const meta = Buffer.concat([
     bytesField(metaField.tag, Buffer.from(tag)),
-    bytesField(metaField.ttl, ttl),
+    encodeTtl(ttlNanos),
   ]);
   return bytesField(responseField.meta, meta);
 }
 
+/** Writes zeros too, so that it replaces both fields of a TTL that it is merged with. */
+function encodeTtl(ttlNanos: bigint): Uint8Array {
+  const ttl = Buffer.concat([
+    varintField(durationField.seconds, Number(ttlNanos / nanosPerSecond)),
+    varintField(durationField.nanos, Number(ttlNanos % nanosPerSecond)),
+  ]);
+  return bytesField(metaField.ttl, ttl);
+}
+
+/** Crossplane requeues the composite resource when the TTL expires, so a short one is a busy loop. */
+function withMinimumTtl(bytes: Uint8Array, minTtlNanos: bigint): Uint8Array {
+  if (minTtlNanos === 0n) return bytes;
+  const ttlNanos = readTtlNanos(bytes);
+  if (ttlNanos === 0n || ttlNanos >= minTtlNanos) return bytes;
+  const meta = bytesField(responseField.meta, encodeTtl(minTtlNanos));
+  return Buffer.concat([bytes, meta]);
+}
+
 /** A response that has one result and nothing else: merged with another it adds to its results. */
-function encodeResult(severity: Severity, message: string): Uint8Array {
+function encodeResult(
+  severity: Severity,
+  message: string,
+  target?: Target,
+): Uint8Array {
   return toBinary(
     RunFunctionResponseSchema,
     create(RunFunctionResponseSchema, {
-      results: [{ severity, message: shownMessage(message) }],
+      results: [{ severity, message: shownMessage(message), target }],
     }),
   );
 }

@@ -13,7 +13,7 @@ import {
 import type { Egress } from "../egress/index.js";
 import type { Engine } from "../engine/index.js";
 import type { Loader, PullContext } from "../loader/index.js";
-import { escaped, WasmFunctionError } from "../errors.js";
+import { WasmFunctionError } from "../errors.js";
 import type {
   Clock,
   Digest,
@@ -25,14 +25,10 @@ import type {
 } from "../ports.js";
 import type { RecordedOutcome } from "../recorded-request.js";
 import { withLogFields } from "../request-scope.js";
+import { concernsClaim } from "./claim-warning.js";
 import { readComposite } from "./composite.js";
 import { findConfig, type StepConfig } from "./config.js";
-import {
-  credentialNames,
-  readCredentials,
-  withheldNames,
-  withholdCredentials,
-} from "./credentials.js";
+import { readCredentials, withholdCredentials } from "./credentials.js";
 import { materialiseEnv, requireCredentials } from "./env.js";
 import { FunctionError } from "./error.js";
 import type { Explainer } from "./explain/explainer.js";
@@ -53,7 +49,9 @@ import {
   findFatalResult,
   finishResponse,
   skippedResponse,
+  withClaimWarning,
 } from "./response.js";
+import { createStepWarnings, type StepWarnings } from "./step-warnings.js";
 
 /** What the pipeline works with. */
 export interface RunFunctionOptions {
@@ -67,6 +65,8 @@ export interface RunFunctionOptions {
   readonly explainer?: Explainer;
   /** TTL of the host's own responses; those of transient failures have none. */
   readonly ttlNanos: bigint;
+  /** Minimum non-zero TTL of a module that `module.from` chose. Default: no minimum. */
+  readonly minModuleTtlNanos?: bigint;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -94,9 +94,11 @@ export type RunFunction = (
 export function createRunFunction(options: RunFunctionOptions): RunFunction {
   const { admission, clock, explainer, metrics } = options;
   const readStep = createInputCache((input) => admission.readInput(input));
+  const warnings = createStepWarnings(admission);
   return async (bytes, caller) => {
     const startedAtMs = clock.monotonicMs();
     let request: ScannedRequest | undefined;
+    let call: StepCall | undefined;
     let trail: Trail | undefined;
     let scope = caller;
     let { logger } = options;
@@ -109,11 +111,8 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       logger = logger.child(logFields);
       const step = readStep(request);
       trail?.admitted(step.input);
-      const {
-        outcome,
-        reason,
-        bytes: response,
-      } = await runStep({ step, request, xr, scope, logger, trail }, options);
+      call = { step, request, xr, scope, logger, trail, warnings };
+      const { outcome, reason, bytes: response } = await runStep(call, options);
       metrics.requestEnded(outcome);
       if (trail)
         explainer?.tell(
@@ -136,7 +135,9 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
         return { kind: "malformed", message: fatal.message };
       }
       const ttlNanos = fatal.permanence === "permanent" ? options.ttlNanos : 0n;
-      const response = fatalResponse(request, fatal.message, ttlNanos);
+      let response = fatalResponse(request, fatal.message, ttlNanos);
+      if (call && concernsClaim(fatal.code, call.step.input, call.xr))
+        response = withClaimWarning(response, fatal.message);
       return { kind: "response", bytes: response };
     }
   };
@@ -171,6 +172,7 @@ interface StepCall {
   readonly logger: Logger;
   /** Of a request that is to be explained. */
   readonly trail: Trail | undefined;
+  readonly warnings: StepWarnings;
 }
 
 type ChosenModule = Extract<ChosenSource, { kind: "module" }>;
@@ -202,6 +204,7 @@ async function runStep(
     logger.info({ outcome: "skipped" }, "the step has no module to run");
     return { outcome: "skipped", reason: null, bytes };
   }
+  await call.warnings.unrestricted(call);
   return await runModule(chosen, call, options);
 }
 
@@ -212,6 +215,8 @@ async function runModule(
 ): Promise<StepOutcome> {
   const { loader, engine, ttlNanos } = options;
   const { step, request, scope, trail } = call;
+  const minTtlNanos =
+    step.input.module.kind === "from" ? (options.minModuleTtlNanos ?? 0n) : 0n;
   const config = findConfig(request, step.input);
   trail?.begin("resolve");
   const found = await loader.resolve(
@@ -235,11 +240,13 @@ async function runModule(
       manifest === null
         ? NO_GRANTS
         : await grantModule(manifest, description, chosen, call, options);
-    tellWithheld(chosen, call, grants, description);
+    call.warnings.withheldCredentials(call, chosen.source, grants, description);
     const env = materialiseEnv(request, grants.env, description);
     const maySnapshot = manifest?.snapshot ?? true;
     const forwarded = () =>
       config.placeIn(withholdCredentials(request, grants.carried));
+    const hasSecrets = () =>
+      grants.carried.size > 0 || containsSecrets(forwarded());
     trail?.begin("load");
     const lease = await engine.load(module, scope, maySnapshot);
     try {
@@ -253,8 +260,7 @@ async function runModule(
           env,
           egress: openEgress(grants, module.digest, logger, options),
           privateTmp: grants.privateTmp,
-          hasSecrets: () =>
-            grants.carried.size > 0 || containsSecrets(forwarded()),
+          hasSecrets,
           source: chosen.source,
           stepKey: step.key,
           logger,
@@ -264,7 +270,7 @@ async function runModule(
       trail?.begin("answer");
       const bytes = finishResponse(
         response,
-        { request, ttlNanos },
+        { request, ttlNanos, minTtlNanos },
         description,
         found.warning === null ? remarks : [...remarks, found.warning.text],
       );
@@ -279,12 +285,19 @@ async function runModule(
         options,
       );
       found.warning?.said();
-      if (reason !== null)
-        logger.warn(
-          { module: description, reason },
-          "the module returned a fatal result",
-        );
-      return { outcome, reason, bytes };
+      if (reason === null) return { outcome, reason, bytes };
+      logger.warn(
+        { module: description, reason },
+        "the module returned a fatal result",
+      );
+      if (!concernsClaim(null, step.input, call.xr))
+        return { outcome, reason, bytes };
+      // The claim's author may not be allowed to read the composite resource, or the request's secrets.
+      const text = hasSecrets()
+        ? "; its message is on the composite resource"
+        : `: ${reason}`;
+      const warning = `module ${description} returned a fatal result${text}`;
+      return { outcome, reason, bytes: withClaimWarning(bytes, warning) };
     } catch (thrown) {
       // Refusals of a response quote names that the module chose. The engine withholds its own text.
       if (thrown instanceof AdmissionError || thrown instanceof FunctionError)
@@ -381,28 +394,6 @@ async function fenceResponse(
   );
   if (fence === null) return;
   await holdToFence({ bytes, isFatal, request, module }, fence);
-}
-
-/** Steps whose withheld credentials are in the log; they are forgotten with the step. */
-const told = new WeakSet<AdmittedStep>();
-const maxToldNames = 10;
-
-/** A module that expects a credential misses it without a word, and its author looks in the wrong place. */
-function tellWithheld(
-  { source }: ChosenModule,
-  { step, request, logger }: StepCall,
-  { carried }: Grants,
-  description: string,
-): void {
-  if (request.credentials.length === 0 || told.has(step)) return;
-  const names = withheldNames(credentialNames(request), carried, source);
-  if (names.length === 0) return;
-  told.add(step);
-  const credentials = names.slice(0, maxToldNames).map((name) => escaped(name));
-  logger.warn(
-    { module: description, credentials },
-    "the module does not get these credentials of its step: it has no manifest that requires them",
-  );
 }
 
 function logFatal(

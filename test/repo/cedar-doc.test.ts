@@ -151,7 +151,10 @@ function readAsked(text: string): [Principal, Question] {
     case "grantEgress":
       return [principal, egress(first, second)];
     case "composeResource": {
-      const [, , name = ""] = (match["rest"] ?? "").trim().split(" ");
+      const [, , name = "", object = "/"] = (match["rest"] ?? "")
+        .trim()
+        .split(" ");
+      const [objectNamespace, objectName] = object.split("/");
       return [
         principal,
         {
@@ -160,9 +163,27 @@ function readAsked(text: string): [Principal, Question] {
           change: first as "add" | "modify" | "remove",
           name,
           target: name === "" ? "composite" : "composed",
+          nameGenerated: objectName === "*",
+          ...(objectNamespace && { objectNamespace }),
+          ...(objectName && objectName !== "*" && { objectName }),
         },
       ];
     }
+    case "setCondition":
+      return [
+        principal,
+        {
+          action: "setCondition",
+          type: first,
+          status: second as "True",
+          target: "composite",
+        },
+      ];
+    case "setContext":
+      return [
+        principal,
+        { action: "setContext", change: first as "add", key: second },
+      ];
     case "requireResource": {
       const [key = "", value] = second.split("=");
       return [

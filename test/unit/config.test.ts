@@ -27,6 +27,7 @@ describe("config", () => {
       maxConnectionAgeMs: 600_000,
       maxConnectionAgeGraceMs: 120_000,
       ttlNanos: 60_000_000_000n,
+      minModuleTtlNanos: 10_000_000_000n,
       moduleDir: null,
       maxModuleBytes: 128 * mib,
       allowUnpinnedTags: false,
@@ -282,6 +283,7 @@ describe("config", () => {
     },
     { flag: "ttl", text: "1m0.5s", key: "ttlNanos", want: 60_500_000_000n },
     { flag: "ttl", text: "0", key: "ttlNanos", want: 0n },
+    { flag: "min-module-ttl", text: "0", key: "minModuleTtlNanos", want: 0n },
     {
       flag: "module-dir",
       text: "/modules/",

@@ -12,6 +12,7 @@ import {
   type CedarResource,
   hostEntity,
   kindEntity,
+  namedEntity,
   repositoryEntity,
 } from "./entities.js";
 
@@ -24,6 +25,8 @@ export type Question =
   | EgressQuestion
   | ComposeQuestion
   | RequireQuestion
+  | ConditionQuestion
+  | ContextQuestion
   | SignatureQuestion
   | SignerQuestion;
 
@@ -62,6 +65,27 @@ export interface ComposeQuestion {
   /** The composition resource name; "" for the composite resource. */
   readonly name: string;
   readonly target: "composite" | "composed";
+  /** Of the object that Crossplane applies. Absent when it has none, or no rule reads it. */
+  readonly objectName?: string | undefined;
+  readonly objectNamespace?: string | undefined;
+  /** Absent when no rule reads it. */
+  readonly nameGenerated?: boolean | undefined;
+}
+
+/** The context attributes of `composeResource` that identify the object in the cluster. */
+const identityAttributes = [
+  "objectName",
+  "objectNamespace",
+  "nameGenerated",
+] as const satisfies readonly (keyof ComposeQuestion)[];
+
+export type IdentityAttribute = (typeof identityAttributes)[number];
+
+/** The identity attributes that a policy may read. No false negatives: only an escape can hide a name. */
+export function identityAttributesIn(text: string): IdentityAttribute[] {
+  return identityAttributes.filter(
+    (name) => text.includes(name) || text.includes("\\"),
+  );
 }
 
 /** Whether a module may ask Crossplane for what one selector matches. */
@@ -73,6 +97,21 @@ export interface RequireQuestion {
   /** By key. */
   readonly labels: readonly (readonly [key: string, value: string])[] | null;
   readonly namespace: string | null;
+}
+
+/** Whether a module may set one status condition of the composite resource. */
+export interface ConditionQuestion {
+  readonly action: "setCondition";
+  readonly type: string;
+  readonly status: "True" | "False" | "Unknown";
+  readonly target: "composite" | "compositeAndClaim";
+}
+
+/** Whether a module may change one key of the pipeline context. */
+export interface ContextQuestion {
+  readonly action: "setContext";
+  readonly key: string;
+  readonly change: ComposeQuestion["change"];
 }
 
 /** Whether a module at that location must be signed. */
@@ -112,6 +151,8 @@ export interface VaryingContext {
   readonly repository: string;
   /** Of `requireResource`: the labels that the policy looks at. */
   readonly labels: string;
+  /** Of `composeResource`: false keeps rules valid that compare the whole context with a record. */
+  readonly hasIdentity: boolean;
 }
 
 /** What there is to say besides of an action that Cedar is asked about. */
@@ -257,11 +298,30 @@ export const actions = {
   composeResource: {
     principal: "Request",
     resource: "Kind",
-    context: "change: String, name: String, target: String",
+    context: ({ hasIdentity }) =>
+      "change: String, name: String, target: String" +
+      (hasIdentity
+        ? ", objectName?: String, objectNamespace?: String, nameGenerated: Bool"
+        : ""),
     layers: ["composition", "operator"],
-    inCedar: ({ kind, change, name, target }) =>
-      withContext(kindEntity(kind), { change, name, target }),
-    parts: ({ kind, change, name, target }) => ({ kind, change, name, target }),
+    inCedar(question) {
+      const { kind, change, name, target } = question;
+      const context: CedarContext = { change, name, target };
+      for (const attribute of identityAttributes) {
+        const value = question[attribute];
+        if (value !== undefined) context[attribute] = value;
+      }
+      return withContext(kindEntity(kind), context);
+    },
+    parts: (question) => ({
+      kind: question.kind,
+      change: question.change,
+      name: question.name,
+      target: question.target,
+      objectName: question.objectName,
+      objectNamespace: question.objectNamespace,
+      nameGenerated: question.nameGenerated,
+    }),
     trials: [
       {
         action: "composeResource",
@@ -269,6 +329,9 @@ export const actions = {
         change: "add",
         name: "deployment",
         target: "composed",
+        objectName: "web",
+        objectNamespace: "team",
+        nameGenerated: false,
       },
     ],
     sentence: ({ kind, name, change, target }) =>
@@ -327,6 +390,41 @@ export const actions = {
         `(${place})`,
       ].join(" ");
     },
+    authority: () => null,
+  },
+
+  setCondition: {
+    principal: "Request",
+    resource: "Condition",
+    context: "status: String, target: String",
+    layers: ["composition", "operator"],
+    inCedar: ({ type, status, target }) =>
+      withContext(namedEntity("Condition", "type", type), { status, target }),
+    parts: ({ type, status, target }) => ({ type, status, target }),
+    trials: [
+      {
+        action: "setCondition",
+        type: "DatabaseReady",
+        status: "True",
+        target: "composite",
+      },
+    ],
+    sentence: ({ type, status }) =>
+      `condition ${quoted(type, 316)} to ${status}`,
+    authority: () => null,
+  },
+
+  setContext: {
+    principal: "Request",
+    resource: "ContextKey",
+    context: "change: String",
+    layers: ["composition", "operator"],
+    inCedar: ({ key, change }) =>
+      withContext(namedEntity("ContextKey", "key", key), { change }),
+    parts: ({ key, change }) => ({ key, change }),
+    trials: [{ action: "setContext", key: "example.org/key", change: "add" }],
+    sentence: ({ key, change }) =>
+      `context key ${quoted(key, 316)} (${change})`,
     authority: () => null,
   },
 

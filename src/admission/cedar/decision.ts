@@ -41,6 +41,21 @@ export function decisionOf(
   });
 }
 
+/** The verdict of the `forbid` rules at `positions` alone: allowed unless one of them matches. */
+export function byDenyList(
+  { deciding, failed }: Verdict,
+  positions: readonly number[],
+): Verdict {
+  const isListed = (position: number) =>
+    Number.isNaN(position) || positions.includes(position);
+  const matched = deciding.filter(isListed);
+  return {
+    allowed: matched.length === 0,
+    deciding: matched,
+    failed: failed.filter(isListed),
+  };
+}
+
 /** The key that a decision is remembered by: the policy, who asks, and every part of the question. */
 export function decisionKey(
   { hash }: CompiledPolicy,

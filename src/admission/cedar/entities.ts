@@ -41,6 +41,15 @@ export function bareEntity(
   return { resource: { type, id }, entities: [] };
 }
 
+/** A resource whose id is also an attribute, because `like` cannot match an id. */
+export function namedEntity(
+  type: "Condition" | "ContextKey",
+  attribute: string,
+  id: string,
+): CedarResource | null {
+  return entityIn(type, id, [], { [attribute]: id });
+}
+
 function entityIn(
   type: string,
   id: string,

@@ -16,6 +16,7 @@ import {
 import type { Principal } from "./policy.js";
 import { createPreparsedPolicies } from "./preparsed.js";
 import { cedarRequest, type CedarRequest } from "./request.js";
+import { readResponseRules } from "./response-rules.js";
 import {
   isSignatureAction,
   signatureProblem,
@@ -52,7 +53,12 @@ export function createJudge(cedar: Cedar): Judge {
       ...vetted.value.warnings,
       ...generalPermits(rules, structure.rules),
     ];
-    const report = { ...structure, warnings, dialAddress: dialAddress.value };
+    const report = {
+      ...structure,
+      warnings,
+      dialAddress: dialAddress.value,
+      responseRules: readResponseRules(rules),
+    };
     return { kind: "compiled", report };
   }
 

@@ -109,7 +109,11 @@ function nameProblem(host: string): string | null {
 }
 
 /** Every entity in a rule's head and conditions, actions left out. */
-function entitiesIn({ principal, resource, conditions }: PolicyJson): Entity[] {
+export function entitiesIn({
+  principal,
+  resource,
+  conditions,
+}: PolicyJson): Entity[] {
   const entities = [...objectsIn([principal, resource, conditions])]
     .map(entityOf)
     .filter((entity) => entity !== null);

@@ -16,6 +16,7 @@ export interface PolicyReport {
   /** As in {@link CompiledPolicy.warnings}. */
   readonly warnings: readonly string[];
   readonly dialAddress: CompiledPolicy["dialAddress"];
+  readonly responseRules: CompiledPolicy["responseRules"];
 }
 
 /** What Cedar answered; rules are named by their position in the text, in ascending order. */

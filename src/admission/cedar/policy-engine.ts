@@ -3,7 +3,12 @@ import { createHash } from "node:crypto";
 import { LRUCache } from "lru-cache";
 
 import { escaped } from "../../errors.js";
-import { decisionKey, decisionOf, signatureRequired } from "./decision.js";
+import {
+  byDenyList,
+  decisionKey,
+  decisionOf,
+  signatureRequired,
+} from "./decision.js";
 import {
   createJobQueue,
   type JobLimits,
@@ -12,7 +17,11 @@ import {
 } from "./job-queue.js";
 import { createMemory, type Remembered, type Work } from "./memory.js";
 import type { PolicyReport, PolicyRule } from "./messages.js";
-import type { PolicyLayer, Question } from "./actions.js";
+import {
+  identityAttributesIn,
+  type PolicyLayer,
+  type Question,
+} from "./actions.js";
 import {
   maxPolicyBytes,
   type CompiledPolicy,
@@ -129,6 +138,7 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
     if (rules === undefined)
       throw unavailable("it did not compile this policy");
     const { hash, text } = policy;
+    const denyList = policy.responseRules.denyLists[question.action];
     const { outcome, drop } = decisionsAndOperator.run(
       { kind: "decide", hash, text, principal, question },
       0,
@@ -137,7 +147,13 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
       outcome.kind === "decided"
         ? forEver({
             kind: "decision",
-            decision: decisionOf(outcome.verdict, rules, question),
+            decision: decisionOf(
+              denyList === undefined
+                ? outcome.verdict
+                : byDenyList(outcome.verdict, denyList),
+              rules,
+              question,
+            ),
           })
         : { value: noAnswer(question, outcome), holdsForMs: tryAgainAfterMs };
     return { result: outcome.then(answerTo), drop };
@@ -232,7 +248,7 @@ function holdsForMs(outcome: JobOutcome, layer: PolicyLayer): number {
 function compiledPolicy(
   text: string,
   hash: string,
-  { rules, scopedActions, warnings, dialAddress }: PolicyReport,
+  { rules, scopedActions, warnings, dialAddress, responseRules }: PolicyReport,
 ): CompiledPolicy {
   const { permit, forbid } = dialAddress;
   for (const prefix of [permit, forbid, ...permit, ...forbid])
@@ -245,6 +261,8 @@ function compiledPolicy(
     scopedActions: new Set(scopedActions),
     // Quick, and never wrong about no: only an escape can hide a name.
     readsNames: /\bname\b|\\/u.test(text),
+    readsIdentity: identityAttributesIn(text),
+    responseRules,
     dialAddress: Object.freeze({ permit, forbid }),
   });
 }

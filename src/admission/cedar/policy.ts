@@ -1,5 +1,11 @@
 import type { DialRules, RequestScope } from "../../ports.js";
-import type { ActionName, PolicyLayer, Question } from "./actions.js";
+import type {
+  ActionName,
+  IdentityAttribute,
+  PolicyLayer,
+  Question,
+} from "./actions.js";
+import type { ResponseRules } from "./response-rules.js";
 
 /** How long a policy may be, in bytes of UTF-8. */
 export const maxPolicyBytes = 1024 * 1024;
@@ -25,6 +31,9 @@ export interface CompiledPolicy {
   readonly scopedActions: ReadonlySet<ActionName>;
   /** Whether a rule may look at `context.name`; without one, equal resources are one question. */
   readonly readsNames: boolean;
+  /** The same for the attributes that identify a composed object. */
+  readonly readsIdentity: readonly IdentityAttribute[];
+  readonly responseRules: ResponseRules;
   /** What its `dialAddress` rules say; `forbid` wins. */
   readonly dialAddress: DialRules;
 }
@@ -63,7 +72,8 @@ export interface PolicyEngine {
   /**
    * Whether a policy permits something: some `permit` matches, no `forbid` does, and no `forbid`
    * fails to evaluate. What Cedar cannot be asked is not permitted; a signature is then required,
-   * and also where Cedar gives no answer.
+   * and also where Cedar gives no answer. An action with a deny list needs no `permit`
+   * ({@link ResponseRules.denyLists}).
    * @param waiter as for `compile`
    * @throws AdmissionError policy-unavailable as for `compile`, and when Cedar gives no answer
    */

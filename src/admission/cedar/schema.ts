@@ -14,18 +14,25 @@ import { actionNamed, actionNames, type VaryingContext } from "./actions.js";
  * `Module` stands in where an action has no principal or resource. It has a request's attributes,
  * all of them empty, so that a rule for every action may look at them.
  */
-export function policySchema(labelKeys: readonly string[] = []): string {
-  return schemaWith("repository: Repository", labelKeys);
+export function policySchema(
+  labelKeys: readonly string[] = [],
+  hasIdentity = true,
+): string {
+  return schemaWith("repository: Repository", labelKeys, hasIdentity);
 }
 
 /** The same for the credentials that have no repository: what never applies there may apply here. */
 export function policySchemaWithoutRepository(
   labelKeys: readonly string[],
 ): string {
-  return schemaWith("", labelKeys);
+  return schemaWith("", labelKeys, true);
 }
 
-function schemaWith(repository: string, labelKeys: readonly string[]): string {
+function schemaWith(
+  repository: string,
+  labelKeys: readonly string[],
+  hasIdentity: boolean,
+): string {
   const labels = labelKeys.map((key) => `"${key}"?: String`).join(", ");
   return `
 entity Request { namespace: String, xrKind: String, claimKind: String, composition: String };
@@ -35,9 +42,11 @@ entity Capability enum ["privateTmp", "env"];
 entity Credential;
 entity Group;
 entity Kind in [Group];
+entity Condition { "type": String };
+entity ContextKey { key: String };
 entity Module { namespace: String, xrKind: String, claimKind: String, composition: String };
 
-${actionDeclarations({ repository, labels })}
+${actionDeclarations({ repository, labels, hasIdentity })}
 `;
 }
 

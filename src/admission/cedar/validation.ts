@@ -1,6 +1,7 @@
 import type { PolicyJson, ValidationError } from "@cedar-policy/cedar-wasm";
 
 import type { Parsed } from "../../ports.js";
+import { identityAttributesIn } from "./actions.js";
 import type { Cedar } from "./cedar.js";
 import { cedarMessage } from "./cedar-message.js";
 import { jsonOf, objectsIn } from "./rule-parts.js";
@@ -41,7 +42,7 @@ export function validatePolicy(
   }
   const labelKeys = labelKeysIn(cedar, parts.policies);
   const checked = cedar.validate({
-    schema: policySchema(labelKeys),
+    schema: policySchema(labelKeys, identityAttributesIn(text).length > 0),
     policies: { staticPolicies: text },
     validationSettings: { mode: "strict" },
   });

@@ -1,29 +1,42 @@
 import { quoted } from "../../errors.js";
 import {
-  type ActionName,
   actions,
   type ComposeQuestion,
-  type Question,
+  type ConditionQuestion,
+  type ContextQuestion,
   type RequireQuestion,
   type ResourceKind,
 } from "../cedar/actions.js";
 import type { CompiledPolicy } from "../cedar/policy.js";
-import { AdmissionError } from "../error.js";
-import type { Declarations } from "../manifest/manifest.js";
+import {
+  type ResponseAction,
+  responseActions,
+} from "../cedar/response-rules.js";
+import { AdmissionError, type AdmissionErrorCode } from "../error.js";
 import type { Layers } from "./grant.js";
-import type { Layer } from "./layer.js";
-
-/** The actions that a module's answer is judged by. */
-const answerActions = [
-  "composeResource",
-  "requireResource",
-] as const satisfies readonly ActionName[];
-
-type AnswerAction = (typeof answerActions)[number];
+import {
+  evaluates,
+  evaluatingLayers,
+  permitsResponse,
+  type ResponseQuestion,
+} from "./response-layer.js";
 
 /** Whether a policy has a rule for what answers write or ask for. */
-export function judgesAnswers({ scopedActions }: CompiledPolicy): boolean {
-  return answerActions.some((action) => scopedActions.has(action));
+export function judgesAnswers(policy: CompiledPolicy): boolean {
+  return responseActions.some((action) => evaluates(policy, action));
+}
+
+/** An object in the cluster, as Crossplane will address it. */
+export interface ObjectIdentity {
+  /** Null = the resource does not specify one. */
+  readonly kind: ResourceKind | null;
+  /** "" when there is none; the name likewise. */
+  readonly namespace: string;
+  readonly name: string;
+  /** Whether `name` is only a prediction of the one that Crossplane will generate. */
+  readonly isNamePending: boolean;
+  /** Whether Crossplane generated or will generate the name. */
+  readonly nameGenerated: boolean;
 }
 
 /** One thing in the desired state that a module's answer changes. */
@@ -31,9 +44,16 @@ export interface DesiredChange {
   readonly change: ComposeQuestion["change"];
   /** The composition resource name; null = the composite resource itself. */
   readonly name: string | null;
-  /** Null = the resource does not say; of the composite resource it is not looked at. */
-  readonly kind: ResourceKind | null;
+  readonly object: ObjectIdentity;
+  /** The composition resource name under which the response writes this object, if it is another. */
+  readonly through?: string;
 }
+
+/** A status condition that a response sets. */
+export type ConditionChange = Omit<ConditionQuestion, "action">;
+
+/** A key of the pipeline context that a response changes. */
+export type ContextChange = Omit<ContextQuestion, "action">;
 
 /** One thing that a module's answer asks Crossplane for. */
 export interface RequiredResource extends Omit<
@@ -50,170 +70,183 @@ export interface RequiredResource extends Omit<
 /** What policies say of one module's answer. Asks nothing that no rule names. */
 export interface AnswerFence {
   /** Whether some layer judges that at all. */
-  judges(action: AnswerAction): boolean;
+  judges(action: ResponseAction): boolean;
   /** @throws AdmissionError require-refused */
   admitRequired(resources: readonly RequiredResource[]): Promise<void>;
   /** @throws AdmissionError compose-refused */
   admitChanges(changes: readonly DesiredChange[]): Promise<void>;
+  /** @throws AdmissionError condition-refused */
+  admitConditions(conditions: readonly ConditionChange[]): Promise<void>;
+  /** @throws AdmissionError context-refused */
+  admitContext(changes: readonly ContextChange[]): Promise<void>;
+}
+
+/** The error code of each action's refusal. */
+export const responseRefusalCodes = {
+  composeResource: "compose-refused",
+  requireResource: "require-refused",
+  setCondition: "condition-refused",
+  setContext: "context-refused",
+} as const satisfies Record<ResponseAction, AdmissionErrorCode>;
+
+/** How the parts of a response are evaluated for one action. */
+interface Check<Part> {
+  readonly action: ResponseAction;
+  question(part: Part, policy: CompiledPolicy): ResponseQuestion;
+  /** The refusal's text before and after ", which the <layer> does not permit (<action>)". */
+  refusal(part: Part, policy: CompiledPolicy): readonly [string, string?];
 }
 
 /**
  * Holds what a module's answer writes and asks for to the layers that have a rule for it; the
  * compositionPolicy is asked first and whole, because its author is nearest to the fix.
  * @param module what messages call it
- * @param xrKind of the composite resource; null = it does not say, or there is none
  */
-export function createAnswerFence(
-  module: string,
-  xrKind: ResourceKind | null,
-  layers: Layers,
-): AnswerFence {
-  const judging = (action: Question["action"]) => judgingLayers(layers, action);
+export function createAnswerFence(module: string, layers: Layers): AnswerFence {
+  async function admit<Part>(parts: readonly Part[], check: Check<Part>) {
+    const { action } = check;
+    for (const [layer, author] of evaluatingLayers(layers, action)) {
+      const permitted = new Set<string>();
+      for (const part of parts) {
+        const question = check.question(part, layer.policy);
+        const key = JSON.stringify(Object.values(question));
+        if (permitted.has(key)) continue;
+        permitted.add(key);
+        if (await permitsResponse(layer, question)) continue;
+        const [what, hint = ""] = check.refusal(part, layer.policy);
+        throw new AdmissionError(
+          responseRefusalCodes[action],
+          `module ${module} ${what}, which the ${author} does not permit (${action})${hint}`,
+        );
+      }
+    }
+  }
+
+  function cannotEvaluate(action: ResponseAction, reason: string) {
+    return new AdmissionError(
+      responseRefusalCodes[action],
+      `module ${module}: ${reason}, so the policy layers cannot judge it (${action})`,
+    );
+  }
+
   return {
-    judges: (action) => judging(action).length > 0,
+    judges: (action) => evaluatingLayers(layers, action).length > 0,
 
     async admitRequired(resources) {
-      const asked = resources.map((resource) => {
-        const { field, key, kind, name, labels, namespace } = resource;
-        if (kind === null) {
-          throw new AdmissionError(
-            "require-refused",
-            `module ${module}: required resource ${quoted(key, 253)} states no apiVersion or kind, so the policy layers cannot judge it (requireResource)`,
+      const action = "requireResource";
+      const parts = resources.map(({ field, key, kind, ...selector }) => {
+        if (kind === null)
+          throw cannotEvaluate(
+            action,
+            `required resource ${quoted(key, 253)} states no apiVersion or kind`,
           );
-        }
+        const { name, labels, namespace } = selector;
         const question: RequireQuestion = {
-          action: "requireResource",
+          action,
           kind,
           name,
           labels,
           namespace,
         };
-        const place = `requirements.${field}[${quoted(key, 253)}]`;
-        return {
-          question,
-          sentence: () => actions.requireResource.sentence(question, place),
-        };
+        return { field, key, question };
       });
-      for (const [layer, author] of judging("requireResource")) {
-        for (const { question, sentence } of asked) {
-          if (await layer.permits(question)) continue;
-          throw new AdmissionError(
-            "require-refused",
-            `module ${module} required ${sentence()}, which the ${author} does not permit (requireResource)`,
-          );
-        }
-      }
+      await admit(parts, {
+        action,
+        question: ({ question }) => question,
+        refusal: ({ field, key, question }) => [
+          `required ${actions[action].sentence(question, `requirements.${field}[${quoted(key, 253)}]`)}`,
+        ],
+      });
     },
 
     async admitChanges(changes) {
-      const asked = changes.map((change) => composeQuestion(change));
-      for (const [layer, author] of judging("composeResource")) {
-        const permitted = new Set<string>();
-        for (const change of asked) {
-          // Ten Deployments of different names are one question where names do not count.
-          const question = layer.readsNames ? change : { ...change, name: "" };
-          const key = Object.values(question).join(" ");
-          if (permitted.has(key)) continue;
-          permitted.add(key);
-          if (await layer.permits(question)) continue;
-          throw new AdmissionError(
-            "compose-refused",
-            `module ${module} composed ${actions.composeResource.sentence(change)}, which the ${author} does not permit (composeResource)`,
+      const action = "composeResource";
+      for (const { change, name, object } of changes) {
+        const what = name === null ? "" : ` ${quoted(name, 253)}`;
+        if (object.kind === null)
+          throw cannotEvaluate(
+            action,
+            `composed resource${what} states no apiVersion or kind`,
           );
-        }
+        // Crossplane then takes the name from an annotation, and generates another resource's name.
+        if (name === "" && change !== "remove")
+          throw cannotEvaluate(
+            action,
+            "a composed resource has an empty composition resource name",
+          );
       }
+      await admit(changes, {
+        action,
+        question: composeQuestion,
+        refusal: (change, policy) => [
+          `composed ${actions[action].sentence({ ...composeQuestion(change, policy), name: change.name ?? "" })}`,
+          identityHint(change, policy),
+        ],
+      });
+    },
+
+    admitConditions(conditions) {
+      const action = "setCondition";
+      return admit(conditions, {
+        action,
+        question: (condition) => ({ action, ...condition }),
+        refusal: (condition) => [
+          `set ${actions[action].sentence({ action, ...condition })}`,
+        ],
+      });
+    },
+
+    admitContext(changes) {
+      const action = "setContext";
+      return admit(changes, {
+        action,
+        question: (change) => ({ action, ...change }),
+        refusal: (change) => [
+          `changed ${actions[action].sentence({ action, ...change })}`,
+        ],
+      });
     },
   };
-
-  function composeQuestion({ change, name, kind }: DesiredChange) {
-    const changed = name === null ? xrKind : kind;
-    if (changed === null) {
-      const what = name === null ? "" : ` ${quoted(name, 253)}`;
-      throw new AdmissionError(
-        "compose-refused",
-        `module ${module}: composed resource${what} states no apiVersion or kind, so the policy layers cannot judge it (composeResource)`,
-      );
-    }
-    return {
-      action: "composeResource",
-      kind: changed,
-      change,
-      name: name ?? "",
-      target: name === null ? "composite" : "composed",
-    } satisfies ComposeQuestion;
-  }
 }
 
-/**
- * What a layer would refuse of what a manifest declares, a line each. Names and labels are known when
- * the module has run, so the layers are asked without; of the namespaces that a module may ask in, one
- * that is permitted is enough.
- * @param module what messages call it
- * @param xr the composite resource's kind and namespace
- */
-export async function declaredRefusals(
-  { composes, resources }: Declarations,
-  module: string,
-  xr: { readonly kind: ResourceKind | null; readonly namespace: string },
-  layers: Layers,
-): Promise<string[]> {
-  const refusals: string[] = [];
-  const ask = async (
-    what: string,
-    action: Question["action"],
-    questions: readonly Question[],
-  ) => {
-    for (const [layer, author] of judgingLayers(layers, action)) {
-      const answers = await Promise.all(
-        questions.map((question) => layer.permits(question)),
-      );
-      if (answers.includes(true)) continue;
-      refusals.push(
-        `module ${module} declares that it ${what}, which the ${author} does not permit (${action})`,
-      );
-    }
+/** Has only what the policy reads, so that a hundred similar resources are one cached decision. */
+function composeQuestion(
+  { change, name, object }: DesiredChange,
+  { readsNames, readsIdentity }: CompiledPolicy,
+): ComposeQuestion {
+  const hasName = readsIdentity.includes("objectName") && !object.isNamePending;
+  const hasNamespace = readsIdentity.includes("objectNamespace");
+  return {
+    action: "composeResource",
+    kind: object.kind ?? "",
+    change,
+    name: readsNames ? (name ?? "") : "",
+    target: name === null ? "composite" : "composed",
+    objectName: (hasName && object.name) || undefined,
+    objectNamespace: (hasNamespace && object.namespace) || undefined,
+    nameGenerated: readsIdentity.includes("nameGenerated")
+      ? object.nameGenerated
+      : undefined,
   };
-  for (const { kind, changes } of composes) {
-    const target = kind === xr.kind ? "composite" : "composed";
-    for (const change of changes) {
-      const action = "composeResource";
-      const question = { action, kind, change, name: "", target } as const;
-      await ask(`composes ${kind} (${change})`, action, [
-        question satisfies ComposeQuestion,
-      ]);
-    }
-  }
-  for (const { kind, by } of resources) {
-    for (const way of by) {
-      const action = "requireResource";
-      const selector = {
-        action,
-        kind,
-        name: way === "name" ? "" : null,
-        labels: way === "labels" ? [] : null,
-        namespace: null,
-      } satisfies RequireQuestion;
-      const { namespace } = xr;
-      await ask(`requires ${kind} (by ${way})`, action, [
-        selector,
-        ...(namespace === "" ? [] : [{ ...selector, namespace }]),
-      ]);
-    }
-  }
-  return refusals;
 }
 
-/** The layers that have a rule for an action, each with what messages call it. */
-function judgingLayers(
-  { composition, operator }: Layers,
-  action: Question["action"],
-): (readonly [Layer, string])[] {
-  return (
-    [
-      [composition, "compositionPolicy"],
-      [operator, "operator policy (--sandbox-policy-file)"],
-    ] as const
-  ).flatMap(([layer, author]) =>
-    layer?.scopes(action) === true ? [[layer, author] as const] : [],
-  );
+/** The cause of a refusal that the composition resource name does not show; "" when there is none. */
+function identityHint(
+  { name, object, through }: DesiredChange,
+  { readsIdentity }: CompiledPolicy,
+): string {
+  if (through !== undefined)
+    return `: composed resource ${quoted(through, 253)} is the same object`;
+  if (name === null || readsIdentity.length === 0) return "";
+  const { namespace, nameGenerated } = object;
+  const naming = nameGenerated
+    ? "a generated name"
+    : object.name === ""
+      ? "no name"
+      : `the name ${quoted(object.name, 253)}, which Crossplane did not generate,`;
+  const place =
+    namespace === ""
+      ? "no namespace"
+      : `the namespace ${quoted(namespace, 253)}`;
+  return `: the object has ${naming} and ${place}`;
 }

@@ -14,8 +14,7 @@ export interface Layer {
   scopes(action: ActionName): boolean;
   /** Which addresses it opens or closes. */
   readonly dialAddress: DialRules;
-  /** As in {@link CompiledPolicy.readsNames}. */
-  readonly readsNames: boolean;
+  readonly policy: CompiledPolicy;
 }
 
 /** On whose behalf policies are asked. */
@@ -48,6 +47,6 @@ export function createLayer(
     },
     scopes: (action) => policy.scopedActions.has(action),
     dialAddress: policy.dialAddress,
-    readsNames: policy.readsNames,
+    policy,
   };
 }

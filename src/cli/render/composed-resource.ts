@@ -1,6 +1,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../errors.js";
+import { COMPOSITE_LABEL, generatedName } from "../../function/index.js";
 import { RenderError } from "./error.js";
 import {
   isObject,
@@ -9,13 +10,7 @@ import {
   without,
 } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
-import {
-  COMPOSITE_LABEL,
-  generatedName,
-  isName,
-  NAME_RULE,
-  uidOf,
-} from "./identity.js";
+import { isName, NAME_RULE, uidOf } from "./identity.js";
 import { RESOURCE_NAME_ANNOTATION } from "./inputs.js";
 
 const CLAIM_LABELS = [

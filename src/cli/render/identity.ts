@@ -6,9 +6,6 @@ import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { compare } from "./requirements.js";
 
-/** By this label Crossplane finds what belongs to one composite resource. */
-export const COMPOSITE_LABEL = "crossplane.io/composite";
-
 const NAME =
   /^(?=.{1,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/u;
 /** What {@link isName} wants, for messages. */
@@ -19,10 +16,6 @@ export const NAME_RULE =
 export function isName(text: string): boolean {
   return NAME.test(text);
 }
-
-/** What Kubernetes allows a name that may become a label or a host name. */
-const MAX_NAME_LENGTH = 63;
-const HASH_LENGTH = 12;
 
 /**
  * The UID of a composite resource. To one whose file has none `crossplane render` gives a UUID version 5 of kind,
@@ -42,26 +35,6 @@ export function uidOf(xr: KubernetesObject): string {
   bytes.writeUInt8((bytes.readUInt8(8) & 0x3f) | 0x80, 8);
   const hex = bytes.toString("hex");
   return hex.replace(/^(.{8})(.{4})(.{4})(.{4})/u, "$1-$2-$3-$4-");
-}
-
-/**
- * The name that Crossplane gives a composed resource.
- * @param prefix its `generateName`, of which the end is cut where the whole would be too long
- * @param ownerUid of the composite resource
- * @param resourceName its name in the pipeline
- */
-export function generatedName(
-  prefix: string,
-  ownerUid: string,
-  resourceName: string,
-): string {
-  const hash = createHash("sha256")
-    .update(ownerUid + resourceName)
-    .digest("hex")
-    .slice(0, HASH_LENGTH);
-  const head = prefix.slice(0, MAX_NAME_LENGTH - HASH_LENGTH);
-  if (head.endsWith("-")) return head + hash;
-  return `${prefix.slice(0, MAX_NAME_LENGTH - HASH_LENGTH - 1)}-${hash}`;
 }
 
 /** What a composite resource notes of the resources that it has, in Crossplane's order. */

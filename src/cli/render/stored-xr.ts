@@ -9,7 +9,8 @@ import {
   storedConditions,
   withConditions,
 } from "./conditions.js";
-import { COMPOSITE_LABEL, referencesTo, uidOf } from "./identity.js";
+import { COMPOSITE_LABEL } from "../../function/index.js";
+import { referencesTo, uidOf } from "./identity.js";
 import type { RenderInputs } from "./inputs.js";
 
 const PAUSED_ANNOTATION = "crossplane.io/paused";

@@ -112,7 +112,8 @@ async function admit(
   let chosen: Choice;
   try {
     const remarks = await admission.remarks(input);
-    findings.warnings.push(...policyWarnings(remarks, input));
+    const unrestricted = await admission.unrestricted(input);
+    findings.warnings.push(...policyWarnings(remarks, unrestricted, input));
     chosen = await choose(input, xr, parts);
   } catch (thrown) {
     // The configuration has to be there, whatever module it is for.

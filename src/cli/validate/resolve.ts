@@ -10,6 +10,7 @@ import {
   type JsonValue,
   type ModuleManifest,
   NO_GRANTS,
+  responseRefusalCodes,
 } from "../../admission/index.js";
 import type { Engine } from "../../engine/index.js";
 import {
@@ -229,8 +230,10 @@ async function judgeAnswer(
     { ...parts, loader: await parts.loader(), engine: await parts.engine() },
   );
   const { code, reason } = explanation;
-  if (code === "compose-refused" || code === "require-refused")
-    throw new AdmissionError(code, reason ?? "");
+  const refusal = Object.values(responseRefusalCodes).find(
+    (each) => each === code,
+  );
+  if (refusal !== undefined) throw new AdmissionError(refusal, reason ?? "");
   const unmet = unmetBy(asked, response).map((name) => quoted(name));
   const lack =
     unmet.length > 0

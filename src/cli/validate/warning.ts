@@ -1,4 +1,8 @@
-import type { AdmittedInput, InputCeilings } from "../../admission/index.js";
+import type {
+  AdmittedInput,
+  Exposure,
+  InputCeilings,
+} from "../../admission/index.js";
 import { quoted } from "../../errors.js";
 import { withheldNames } from "../../function/index.js";
 import type { ModuleSource } from "../../ports.js";
@@ -32,6 +36,7 @@ export type WarningCode =
   | "path-source"
   | "policy-remark"
   | "tag-not-answered"
+  | "unrestricted"
   | "xr-mismatch"
   /** --signed-manifests=enforce would refuse it, and audit does not. */
   | "not-enforced";
@@ -75,15 +80,30 @@ export function inputWarnings(
   return warnings;
 }
 
+/** The rule that restricts each exposure. */
+const RULES: Record<Exposure, string> = {
+  namespaces: "composeResource with context.objectNamespace",
+  "required resources": "requireResource",
+  conditions: "setCondition",
+  context: "setContext",
+};
+
 /** What the compositionPolicy may not mean, and what the XR may borrow. */
 export function policyWarnings(
   remarks: readonly string[],
+  unrestricted: readonly Exposure[],
   { module }: AdmittedInput,
 ): Warning[] {
   const warnings = remarks.map((remark): Warning => ({
     code: "policy-remark",
     message: `compositionPolicy: ${remark}`,
   }));
+  if (unrestricted.length > 0) {
+    warnings.push({
+      code: "unrestricted",
+      message: `the composite resource chooses the module (module.from), and no policy restricts ${unrestricted.map((exposure) => `${exposure} (${RULES[exposure]})`).join(", ")}`,
+    });
+  }
   if (module.kind === "from" && module.manifestPath !== null) {
     warnings.push({
       code: "manifest-for-any-module",

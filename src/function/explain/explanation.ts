@@ -181,7 +181,7 @@ export class Trail implements Witness {
 function rulingOf({ layer, question, allowed, rules }: PolicyDecision): Ruling {
   const { action, ...parts } = question;
   const about = Object.entries(parts)
-    .filter(([, value]) => value !== null && value !== "")
+    .filter(([, value]) => (value ?? "") !== "")
     .map(([name, value]) => `${name}=${String(value)}`)
     .join(" ");
   return {

@@ -1,29 +1,33 @@
-import type { DesiredChange } from "../../admission/index.js";
+import { isDeepStrictEqual } from "node:util";
+
+import type { DesiredChange, ObjectIdentity } from "../../admission/index.js";
 import { FunctionError } from "../error.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
 import { piecesOf, bytesValues } from "../protobuf/wire.js";
+import { aliasedChanges, type NamedObject } from "./aliases.js";
+import type { IdentityResolver } from "./identity.js";
 import { QuickCompare } from "./quick-compare.js";
-import { kindOf, sameResource } from "./resource.js";
+import { readHeader, sameResource } from "./resource.js";
 import type { Part } from "./same-struct.js";
 
 /** Numbers of the fields of State. */
 const stateField = { composite: 1, resources: 2 } as const;
 
-/** A desired state of which only the names have been read. */
-export interface DesiredState {
+/** A desired or observed state of which only the names have been read. */
+export interface State {
   readonly composite: Part;
   readonly resources: ReadonlyMap<string, Part>;
 }
 
 /**
- * Finds the resources of a desired state. Of several with one name the last counts, whole.
+ * Finds the resources of a state. Of several with one name the last counts, whole.
  * @param state its pieces, which merge
  * @throws FunctionError wire-malformed, also when there are more than `maxResources`
  */
-export function readDesired(
+export function readState(
   { bytes, pieces: state }: Part,
   maxResources = Infinity,
-): DesiredState {
+): State {
   const resources = new Map<string, Part>();
   let count = 0;
   for (const piece of state) {
@@ -50,34 +54,69 @@ export function readDesired(
 /**
  * What differs between two desired states, by name, the composite resource first. They are compared by
  * what they mean, not by how they are written. Nobody adds or removes the composite resource: whatever
- * is new or missing there modifies it.
+ * is new or missing there modifies it. Changes to the same objects under other names come last.
  * @throws FunctionError wire-malformed
  */
 export function changesBetween(
-  before: DesiredState,
-  after: DesiredState,
+  before: State,
+  after: State,
+  identities: IdentityResolver,
 ): DesiredChange[] {
   const quick = new QuickCompare();
   const changes: DesiredChange[] = [];
   if (!sameResource(before.composite, after.composite, quick))
-    changes.push({ change: "modify", name: null, kind: null });
+    changes.push({
+      change: "modify",
+      name: null,
+      object: identities.composite,
+    });
+  const objectOf = (name: string, resource: Part) =>
+    identities.desired(name, readHeader(resource));
+  const unchanged: [string, Part][] = [];
   const names = [...after.resources.keys()];
   for (const name of before.resources.keys())
     if (!after.resources.has(name)) names.push(name);
   for (const name of names.sort()) {
     const old = before.resources.get(name);
     const now = after.resources.get(name);
-    if (old && now && sameResource(old, now, quick)) continue;
-    const oldKind = old && kindOf(old, quick);
-    const kind = now && kindOf(now, quick);
-    if (oldKind === kind) {
-      changes.push({ change: "modify", name, kind: kind ?? null });
-      continue;
-    }
-    // What has not said its kind so far was nothing yet.
-    if (oldKind !== undefined && !(oldKind === null && now))
-      changes.push({ change: "remove", name, kind: oldKind });
-    if (kind !== undefined) changes.push({ change: "add", name, kind });
+    if (old && now && sameResource(old, now, quick))
+      unchanged.push([name, old]);
+    else
+      changes.push(
+        ...changesOf(
+          name,
+          old && objectOf(name, old),
+          now && objectOf(name, now),
+        ),
+      );
   }
-  return changes;
+  function* allObjects(): Generator<NamedObject> {
+    yield [null, identities.composite];
+    yield* identities.allObserved();
+    for (const [name, resource] of unchanged)
+      yield [name, objectOf(name, resource)];
+    for (const { name, object } of changes) yield [name, object];
+  }
+  return [...changes, ...aliasedChanges(changes, allObjects())];
+}
+
+/** The changes under one pipeline name whose resource differs. */
+function changesOf(
+  name: string,
+  old: ObjectIdentity | undefined,
+  now: ObjectIdentity | undefined,
+): DesiredChange[] {
+  // A resource without a kind did not exist yet.
+  if (old === undefined || (old.kind === null && now && now.kind !== null))
+    return now ? [{ change: "add", name, object: now }] : [];
+  if (now === undefined) return [{ change: "remove", name, object: old }];
+  if (old.kind !== now.kind) {
+    return [
+      { change: "remove", name, object: old },
+      { change: "add", name, object: now },
+    ];
+  }
+  // Renaming a resource before it exists affects both objects.
+  const objects = isDeepStrictEqual(old, now) ? [now] : [old, now];
+  return objects.map((object) => ({ change: "modify", name, object }));
 }

@@ -7,17 +7,22 @@
  * Who decides instead: the policy layers (src/admission/policy/answer-fence.ts).
  */
 import type { AnswerFence } from "../../admission/index.js";
+import { readComposite } from "../composite.js";
 import { piecesOf } from "../protobuf/wire.js";
 import type { ScannedRequest } from "../request.js";
 import { maxScannedFields, responseField } from "../response-fields.js";
 import { asNoResponse } from "../response.js";
-import { changesBetween, readDesired } from "./changes.js";
+import { changesBetween, readState } from "./changes.js";
+import { readConditions, statusConditionChanges } from "./conditions.js";
+import { contextChanges, readContext } from "./context.js";
+import { IdentityResolver } from "./identity.js";
+import type { Part } from "./same-struct.js";
 import { readRequired } from "./selectors.js";
 
 /** A module's response, to be held to the policies. */
 export interface FencedResponse {
   readonly bytes: Uint8Array;
-  /** Crossplane looks at no desired state beside a fatal result, but at what is required. */
+  /** Crossplane applies the conditions of a fatal response, but not its desired state or context. */
   readonly isFatal: boolean;
   readonly request: ScannedRequest;
   /** What messages call the module. */
@@ -26,26 +31,73 @@ export interface FencedResponse {
 
 /**
  * Refuses a response that asks for, or changes, what a policy does not permit.
- * @throws AdmissionError require-refused, compose-refused, policy-unavailable
+ * @throws AdmissionError require-refused, condition-refused, compose-refused, context-refused,
+ *   policy-unavailable
  * @throws FunctionError response-malformed; wire-malformed when the request is no message
  */
 export async function holdToFence(
   response: FencedResponse,
   fence: AnswerFence,
 ): Promise<void> {
-  const { bytes, isFatal, request } = response;
   if (fence.judges("requireResource"))
     await fence.admitRequired(reading(response, readRequired));
-  if (isFatal || !fence.judges("composeResource")) return;
-  const before = readDesired({ bytes: request.bytes, pieces: request.desired });
-  const after = reading(response, () => {
-    const whole = [{ start: 0, end: bytes.length }];
-    const pieces = piecesOf(bytes, whole, responseField.desired, "desired");
-    return readDesired({ bytes, pieces }, maxScannedFields);
-  });
-  await fence.admitChanges(
-    reading(response, () => changesBetween(before, after)),
+  if (fence.judges("setCondition"))
+    await fence.admitConditions(reading(response, readConditions));
+  if (response.isFatal) return;
+  if (fence.judges("composeResource") || fence.judges("setCondition"))
+    await checkDesired(response, fence);
+  if (fence.judges("setContext")) await checkContext(response, fence);
+}
+
+async function checkDesired(
+  response: FencedResponse,
+  fence: AnswerFence,
+): Promise<void> {
+  const { request } = response;
+  const before = readState({ bytes: request.bytes, pieces: request.desired });
+  const after = reading(response, (bytes) =>
+    readState(fieldOf(bytes, "desired"), maxScannedFields),
   );
+  if (fence.judges("composeResource")) {
+    const observed = readState({
+      bytes: request.bytes,
+      pieces: request.observed,
+    });
+    const identities = new IdentityResolver(
+      request,
+      readComposite(request),
+      observed.resources,
+    );
+    await fence.admitChanges(
+      reading(response, () => changesBetween(before, after, identities)),
+    );
+  }
+  if (fence.judges("setCondition")) {
+    await fence.admitConditions(
+      reading(response, () =>
+        statusConditionChanges(before.composite, after.composite),
+      ),
+    );
+  }
+}
+
+async function checkContext(
+  response: FencedResponse,
+  fence: AnswerFence,
+): Promise<void> {
+  const { request } = response;
+  const before = readContext({ bytes: request.bytes, pieces: request.context });
+  const after = reading(response, (bytes) =>
+    readContext(fieldOf(bytes, "context"), maxScannedFields),
+  );
+  await fence.admitContext(
+    reading(response, () => contextChanges(before, after)),
+  );
+}
+
+function fieldOf(bytes: Uint8Array, name: "desired" | "context"): Part {
+  const whole = [{ start: 0, end: bytes.length }];
+  return { bytes, pieces: piecesOf(bytes, whole, responseField[name], name) };
 }
 
 /** What cannot be read is the module's fault: the request was read before it ran. */

@@ -48,24 +48,6 @@ export class QuickCompare {
     return this.#structs(a, one.start, one.end, b, other.start, other.end);
   }
 
-  /** The text at a key of a Struct; null when it is not there, no text, or written unusually. */
-  textAt(bytes: Uint8Array, struct: WireRange, key: Uint8Array): string | null {
-    this.#used = 0;
-    const count = this.#collect(bytes, struct.start, struct.end);
-    for (let at = 0; at < count * entryWidth; at += entryWidth) {
-      const start = this.#numberAt(at);
-      if (!isSame(bytes, start, this.#numberAt(at + 1), key, 0, key.length))
-        continue;
-      const value = { bytes, at: this.#numberAt(at + 2) };
-      const valueEnd = this.#numberAt(at + 3);
-      if (bytes[value.at++] !== tag.string) return null;
-      const length = readLength(value, valueEnd);
-      if (length === -1 || value.at + length !== valueEnd) return null;
-      return asciiAt(bytes, value.at, valueEnd);
-    }
-    return null;
-  }
-
   #structs(
     a: Uint8Array,
     aStart: number,
@@ -239,17 +221,6 @@ function isUsual(value: Cursor, end: number): boolean {
     default:
       return false;
   }
-}
-
-/** Null when it is not ASCII: a decoder has to look whether it is text. */
-function asciiAt(bytes: Uint8Array, start: number, end: number): string | null {
-  let text = "";
-  for (let at = start; at < end; at++) {
-    const byte = bytes[at] ?? 0;
-    if (byte >= 0x80) return null;
-    text += String.fromCharCode(byte);
-  }
-  return text;
 }
 
 /** Moves behind a length; -1 when it is longer than what there is up to `end`. */

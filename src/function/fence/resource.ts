@@ -1,9 +1,10 @@
 import { resourceKindOf, type ResourceKind } from "../../admission/index.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
-import { findValue } from "../protobuf/struct-path.js";
+import { findValue, findValues } from "../protobuf/struct-path.js";
 import { contentOf } from "../protobuf/value-content.js";
 import {
   decodeText,
+  int32At,
   WireReader,
   wireType,
   type WireRange,
@@ -45,33 +46,57 @@ export function sameResource(a: Part, b: Part, quick: QuickCompare): boolean {
   );
 }
 
-/**
- * What policies call a resource; null when it does not say.
- * @throws FunctionError wire-malformed
- */
-export function kindOf(part: Part, quick: QuickCompare): ResourceKind | null {
-  const { body } = readResource(part);
-  return resourceKindOf(
-    textAt(body, API_VERSION, quick),
-    textAt(body, KIND, quick),
-  );
+/** The fields of a resource that identify it. A string is "" when it is absent or of another type. */
+export interface ObjectHeader {
+  /** Null = it has no valid `apiVersion` and `kind`. */
+  readonly kind: ResourceKind | null;
+  readonly namespace: string;
+  readonly name: string;
+  readonly generateName: string;
 }
 
-const API_VERSION = Buffer.from("apiVersion");
-const KIND = Buffer.from("kind");
+const utf8Keys = (...keys: string[]) => keys.map((key) => Buffer.from(key));
+const OBJECT_KEYS = utf8Keys("apiVersion", "kind", "metadata");
+const METADATA_KEYS = utf8Keys("namespace", "name", "generateName");
 
-function textAt(
-  { bytes, pieces }: Part,
-  key: Buffer,
-  quick: QuickCompare,
-): string {
-  const [piece, ...more] = pieces;
-  const text =
-    piece && more.length === 0 ? quick.textAt(bytes, piece, key) : null;
-  if (text !== null) return text;
-  const found = findValue(bytes, pieces, [key.toString()]);
-  if (found.kind === "missing") return "";
-  const content = contentOf(bytes, found.pieces);
+/** @throws FunctionError wire-malformed */
+export function readHeader(resource: Part): ObjectHeader {
+  const { bytes, pieces } = bodyOf(resource);
+  const [apiVersion, kind, metadata] = findValues(bytes, pieces, OBJECT_KEYS);
+  const content = contentOf(bytes, metadata ?? []);
+  const [namespace, name, generateName] =
+    content.kind === "struct"
+      ? findValues(bytes, content.pieces, METADATA_KEYS)
+      : [];
+  return {
+    kind: resourceKindOf(textIn(bytes, apiVersion), textIn(bytes, kind)),
+    namespace: textIn(bytes, namespace),
+    name: textIn(bytes, name),
+    generateName: textIn(bytes, generateName),
+  };
+}
+
+/**
+ * `metadata.creationTimestamp`, which sorts as a string; "" when there is none.
+ * @throws FunctionError wire-malformed
+ */
+export function creationTimeOf(resource: Part): string {
+  const { bytes, pieces } = bodyOf(resource);
+  const found = findValue(bytes, pieces, ["metadata", "creationTimestamp"]);
+  return found.kind === "found" ? textIn(bytes, found.pieces) : "";
+}
+
+/**
+ * The Struct in a Resource.
+ * @throws FunctionError wire-malformed
+ */
+export function bodyOf(resource: Part): Part {
+  return readResource(resource).body;
+}
+
+function textIn(bytes: Uint8Array, value?: readonly WireRange[]): string {
+  if (value === undefined) return "";
+  const content = contentOf(bytes, value);
   return content.kind === "string" ? decodeText(bytes, content.scalar) : "";
 }
 
@@ -91,7 +116,7 @@ function readResource({ bytes, pieces }: Part): ReadResource {
           connectionDetails.push(reader.value());
           break;
         case resourceField.ready * 8 + wireType.varint:
-          ready = enumAt(bytes, reader.value());
+          ready = int32At(bytes, reader.value());
           break;
         default:
           unknown.push({ start: reader.start, end: reader.end });
@@ -99,14 +124,6 @@ function readResource({ bytes, pieces }: Part): ReadResource {
     }
   }
   return { body: { bytes, pieces: body }, connectionDetails, ready, unknown };
-}
-
-/** Decoders keep the lower 32 bits. */
-function enumAt(bytes: Uint8Array, { start, end }: WireRange): number {
-  let value = 0;
-  for (let at = start; at < Math.min(end, start + 5); at++)
-    value |= ((bytes[at] ?? 0) & 0x7f) << (7 * (at - start));
-  return value;
 }
 
 /** A map of bytes: the last value of a key counts, and none is an empty one. */

@@ -218,6 +218,22 @@ export function tooMany(name: string, max: number): FunctionError {
   );
 }
 
+/** The value of an `int32` or enum field: decoders keep the lower 32 bits of the varint. */
+export function int32At(bytes: Uint8Array, { start, end }: WireRange): number {
+  let value = 0;
+  for (let at = start; at < Math.min(end, start + 5); at++)
+    value |= ((bytes[at] ?? 0) & 0x7f) << (7 * (at - start));
+  return value;
+}
+
+/** The value of an `int64` field. */
+export function int64At(bytes: Uint8Array, { start, end }: WireRange): bigint {
+  let value = 0n;
+  for (let at = end - 1; at >= start; at--)
+    value = (value << 7n) | BigInt((bytes[at] ?? 0) & 0x7f);
+  return BigInt.asIntN(64, value);
+}
+
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**

@@ -90,6 +90,13 @@ async function xrFile(xr: JsonObject): Promise<string> {
   return `--xr=${join(place, "xr.yaml")}`;
 }
 
+/** The warning for a `module.from` step that restricts only where its module comes from. */
+const unrestricted = {
+  code: "unrestricted",
+  message:
+    "the composite resource chooses the module (module.from), and no policy restricts namespaces (composeResource with context.objectNamespace), required resources (requireResource), conditions (setCondition), context (setContext)",
+};
+
 describe("cli/validate", () => {
   it("tells people about every step", async () => {
     const composition = compositionOf([
@@ -137,7 +144,8 @@ f.yaml:1: Composition/things pipeline[3] step-3: refused [field-unknown]: unknow
 f.yaml:1: Composition/things pipeline[3] step-3: refused [input-invalid]: module.type is required, expected OCI, HTTP or Path
 f.yaml: Composition/things pipeline[4] step-4: OK (HTTP https://example.com/m.wasm, limits timeout 30s memory 100000000, module not looked at: add --resolve)
 f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of the composite resource, limits timeout 30s memory 512Mi, compositionPolicy, module not looked at: add --resolve and --xr)
-4 admitted, 1 refused for 2 mistakes, 1 warning
+  warning: ${unrestricted.message}
+4 admitted, 1 refused for 2 mistakes, 2 warnings
 `,
     });
   });
@@ -745,7 +753,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
 
       expect(await warningsOf([step(pathInput), step(from)])).toEqual({
         code: 0,
-        warnings: [pathSource, pathSource],
+        warnings: [pathSource, pathSource, unrestricted],
       });
     });
 
@@ -810,7 +818,30 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
 
       expect(warnings.map(({ code }) => code)).toEqual([
         "path-source",
+        "unrestricted",
         "manifest-for-any-module",
+      ]);
+    });
+
+    it("warns of what a module.from step leaves unrestricted", async () => {
+      const module = { type: "OCI", from: "spec.m" };
+      const forbid = (actions: string) =>
+        `forbid (principal, action in [${actions}], resource);`;
+      const some = forbid('Action::"requireResource", Action::"setContext"');
+      const rest = forbid('Action::"composeResource", Action::"setCondition"');
+
+      const { warnings } = await warningsOf(
+        [some, some + rest].map((compositionPolicy) =>
+          step(inputOf({ module, compositionPolicy })),
+        ),
+      );
+
+      expect(warnings).toEqual([
+        {
+          code: "unrestricted",
+          message:
+            "the composite resource chooses the module (module.from), and no policy restricts namespaces (composeResource with context.objectNamespace), conditions (setCondition)",
+        },
       ]);
     });
 
@@ -877,6 +908,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       expect(await warningsOf([step(input)], xr)).toEqual({
         code: 0,
         warnings: [
+          unrestricted,
           {
             code: "credential-undeclared",
             message:
@@ -983,7 +1015,8 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       expect(stdout).toBe(`\
 f.yaml: Composition/things pipeline[0] step-0: OK (OCI named by spec.module of the composite resource, limits timeout 30s memory 512Mi, compositionPolicy, module not looked at: add --resolve and --xr)
   warning: checked as without --xr, which is example.org/v1 XOther: the Composition is for example.org/v1 XThing
-1 admitted, 0 refused, 1 warning
+  warning: ${unrestricted.message}
+1 admitted, 0 refused, 2 warnings
 `);
     });
 
@@ -1206,6 +1239,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
 
       expect(code).toBe(0);
       expect(stdout.match(/(?<=^ {2}warning: ).*/gm)).toEqual([
+        unrestricted.message,
         "not resolved: the composite resource chooses the module, give one with --xr",
       ]);
     });

@@ -31,6 +31,7 @@ describe("admission/cedar/judge", () => {
           { id: "policy1", effect: "forbid" },
         ],
         scopedActions: ["pullModule", "dialAddress"],
+        responseRules: { denyLists: {}, kinds: new Map(), restricted: [] },
         warnings: [],
         dialAddress: {
           permit: [],

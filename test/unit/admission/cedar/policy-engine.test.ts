@@ -63,6 +63,8 @@ describe("admission/cedar/policy-engine", () => {
         warnings: [],
         scopedActions: new Set(["pullModule", "dialAddress"]),
         readsNames: false,
+        readsIdentity: [],
+        responseRules: { denyLists: {}, kinds: new Map(), restricted: [] },
         dialAddress: {
           permit: [],
           forbid: [{ cidr: "10.0.0.0/8", rule: "policy1" }],
@@ -1255,6 +1257,7 @@ const COMPILED: JobReply = {
     scopedActions: [],
     warnings: [],
     dialAddress: { permit: [], forbid: [] },
+    responseRules: { denyLists: {}, kinds: new Map(), restricted: [] },
   },
 };
 

@@ -25,7 +25,7 @@ export function fakeLayer(
       return Promise.resolve(permits(question));
     },
     scopes: (action) => scoped.includes(action),
-    readsNames: true,
+    policy: compiledPolicy("", scoped),
     dialAddress: { permit: [], forbid: [] },
   };
 }
@@ -42,6 +42,8 @@ export function compiledPolicy(
     warnings: [],
     scopedActions: new Set(scoped),
     readsNames: true,
+    readsIdentity: [],
+    responseRules: { denyLists: {}, kinds: new Map(), restricted: [] },
     dialAddress: { permit: [], forbid: [] },
   };
 }

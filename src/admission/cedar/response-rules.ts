@@ -1,0 +1,151 @@
+import type { PolicyJson } from "@cedar-policy/cedar-wasm";
+
+import { actionNamed, type ActionName } from "./actions.js";
+import { entitiesIn } from "./literals.js";
+import { objectsIn } from "./rule-parts.js";
+import { actionsNamedBy, isForEveryAction } from "./structure.js";
+
+/** The actions that are evaluated on a module's response. Each is unrestricted until a rule targets it. */
+export const responseActions = [
+  "composeResource",
+  "requireResource",
+  "setCondition",
+  "setContext",
+] as const satisfies readonly ActionName[];
+
+export type ResponseAction = (typeof responseActions)[number];
+
+/** What a module's response can affect beyond its own XR's resources. */
+export const exposures = [
+  "namespaces",
+  "required resources",
+  "conditions",
+  "context",
+] as const;
+
+export type Exposure = (typeof exposures)[number];
+
+/** What a policy's rules specify about module responses. Plain data: it crosses a thread. */
+export interface ResponseRules {
+  /**
+   * For each action that no rule names in its scope: the positions of the `forbid` rules with an
+   * unconstrained action that mention it or its resource type. Only those rules can deny it.
+   */
+  readonly denyLists: Readonly<Partial<Record<ActionName, readonly number[]>>>;
+  /** The `Kind` literals of the policy, by their lower-case form. */
+  readonly kinds: ReadonlyMap<string, readonly string[]>;
+  /** What the policy restricts at least in part. Used for warnings, never for a decision. */
+  readonly restricted: readonly Exposure[];
+}
+
+/** @param rules in the order of the text */
+export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
+  const denyLists: Partial<Record<ActionName, number[]>> = {};
+  for (const action of responseActions) {
+    if (rules.some((rule) => names(rule, action))) continue;
+    const positions = rules.flatMap((rule, position) =>
+      isGeneralForbidOf(rule, action) ? [position] : [],
+    );
+    if (positions.length > 0) denyLists[action] = positions;
+  }
+  const restricts: Record<Exposure, boolean> = {
+    namespaces: restrictsNamespaces(rules),
+    "required resources": restrictsAction(rules, "requireResource"),
+    conditions: restrictsAction(rules, "setCondition"),
+    context: restrictsAction(rules, "setContext"),
+  };
+  return {
+    denyLists,
+    kinds: kindLiterals(rules),
+    restricted: exposures.filter((exposure) => restricts[exposure]),
+  };
+}
+
+function names(rule: PolicyJson, action: ResponseAction): boolean {
+  return actionsNamedBy(rule).includes(action);
+}
+
+/** Whether a `forbid` with an unconstrained action mentions the action or a type of its resources. */
+function isGeneralForbidOf(rule: PolicyJson, action: ResponseAction): boolean {
+  if (rule.effect !== "forbid" || !isForEveryAction(rule)) return false;
+  const { resource } = actionNamed(action);
+  const types = resource === "Kind" ? ["Kind", "Group"] : [resource];
+  for (const part of objectsIn([rule.resource, rule.conditions])) {
+    // `entity_type` is the operand of `is`.
+    const { type, id, entity_type } = part as Record<string, unknown>;
+    if (types.some((name) => name === type || name === entity_type))
+      return true;
+    if (type === "Action" && id === action) return true;
+  }
+  return false;
+}
+
+function kindLiterals(rules: readonly PolicyJson[]): Map<string, string[]> {
+  const kinds = new Map<string, Set<string>>();
+  for (const { type, id } of rules.flatMap(entitiesIn)) {
+    if (type !== "Kind") continue;
+    const key = id.toLowerCase();
+    kinds.set(key, (kinds.get(key) ?? new Set<string>()).add(id));
+  }
+  return new Map([...kinds].map(([key, ids]) => [key, [...ids]]));
+}
+
+/** The rules that decide an action; null when no rule names it. */
+function rulesFor(rules: readonly PolicyJson[], action: ResponseAction) {
+  if (!rules.some((rule) => names(rule, action))) return null;
+  return {
+    permits: rules.filter(
+      (rule) =>
+        rule.effect === "permit" &&
+        (isForEveryAction(rule) || names(rule, action)),
+    ),
+    forbids: rules.filter(
+      (rule) =>
+        isGeneralForbidOf(rule, action) ||
+        (rule.effect === "forbid" && names(rule, action)),
+    ),
+  };
+}
+
+function restrictsAction(
+  rules: readonly PolicyJson[],
+  action: ResponseAction,
+): boolean {
+  const deciding = rulesFor(rules, action);
+  if (deciding === null)
+    return rules.some((rule) => isGeneralForbidOf(rule, action));
+  return deciding.forbids.length > 0 || !deciding.permits.some(matchesAll);
+}
+
+/** A `permit` that mentions the composite target is taken to be for the XR, whose namespace is fixed. */
+function restrictsNamespaces(rules: readonly PolicyJson[]): boolean {
+  const deciding = rulesFor(rules, "composeResource");
+  const readsNamespace = (rule: PolicyJson) =>
+    hasPart(rule, "attr", "objectNamespace");
+  if (deciding === null) {
+    return rules.some(
+      (rule) =>
+        isGeneralForbidOf(rule, "composeResource") && readsNamespace(rule),
+    );
+  }
+  return (
+    deciding.forbids.some((rule) => matchesAll(rule) || readsNamespace(rule)) ||
+    deciding.permits.every(
+      (rule) => readsNamespace(rule) || hasPart(rule, "Value", "composite"),
+    )
+  );
+}
+
+function matchesAll({ resource, conditions }: PolicyJson): boolean {
+  return resource.op === "All" && conditions.length === 0;
+}
+
+function hasPart(
+  { conditions }: PolicyJson,
+  key: "attr" | "Value",
+  value: string,
+): boolean {
+  for (const part of objectsIn(conditions))
+    if ((part as Record<string, unknown>)[key] === value) return true;
+  return false;
+}

@@ -1,0 +1,94 @@
+import type { AdmittedInput, CompositeResource } from "../admission/index.js";
+import type { Fatal } from "./fatal.js";
+
+type Code = Fatal["code"];
+
+/** Failures of the value that `configFrom` reads from the composite resource. */
+const CONFIG_FAILURES: ReadonlySet<Code> = new Set([
+  "config-unset",
+  "config-invalid",
+  "input-unreadable",
+]);
+
+/** Failures that another module, or another version of it, can fix. The rest are the platform's. */
+const MODULE_FAILURES: ReadonlySet<Code> = new Set([
+  // The choice
+  "from-unset",
+  "from-invalid",
+  "input-unreadable",
+  "source-refused",
+  "pull-refused",
+  "spend-refused",
+  "signature-unverifiable",
+  "module-absent",
+  "authority-refused",
+  // The download
+  "path-invalid",
+  "path-outside-module-dir",
+  "module-not-found",
+  "module-not-regular",
+  "module-too-large",
+  "module-empty",
+  "registry-unreachable",
+  "tls-failed",
+  "plain-http-refused",
+  "redirect-refused",
+  "registry-refused",
+  "registry-auth-failed",
+  "token-realm-refused",
+  "pull-credential-invalid",
+  "pull-credential-missing",
+  "answer-too-large",
+  "answer-invalid",
+  "digest-mismatch",
+  "expected-digest-mismatch",
+  "artifact-invalid",
+  "access-unproven",
+  "signature-missing",
+  "signature-invalid",
+  // The manifest
+  "manifest-invalid",
+  "abi-mismatch",
+  "runtime-too-old",
+  "config-invalid",
+  "operator-policy-missing",
+  "composition-refused",
+  "operator-refused",
+  "credential-missing",
+  "credential-refused",
+  // The run and its response
+  "module-invalid",
+  "compile-failed",
+  "run-timeout",
+  "run-memory",
+  "run-trap",
+  "run-error",
+  "response-invalid",
+  "response-too-large",
+  "response-malformed",
+  "compose-refused",
+  "require-refused",
+  "condition-refused",
+  "context-refused",
+]);
+
+/**
+ * Whether the author of the composite resource's claim can fix a failure. Crossplane copies no fatal
+ * result to a claim, so such a failure is also sent as a warning.
+ * @param code null = the module returned a fatal result of its own
+ */
+export function concernsClaim(
+  code: Code | null,
+  { module, configFrom }: AdmittedInput,
+  xr: CompositeResource,
+): boolean {
+  const isFixable =
+    (module.kind === "from" && (code === null || MODULE_FAILURES.has(code))) ||
+    (configFrom !== null && code !== null && CONFIG_FAILURES.has(code));
+  try {
+    return isFixable && xr.claim.kind !== "";
+  } catch {
+    // An unreadable `claimRef` names no claim.
+    return false;
+  }
+}

@@ -1,0 +1,71 @@
+import type { DesiredChange, ObjectIdentity } from "../../admission/index.js";
+
+/** An object of the request or response, with its pipeline name; null = the composite resource. */
+export type NamedObject = readonly [
+  name: string | null,
+  object: ObjectIdentity,
+];
+
+/**
+ * The `modify` changes that a response makes indirectly: Crossplane applies by object identity, so a
+ * resource that is written under one pipeline name overwrites the same object under any other.
+ * @param objects every desired and observed object; not read when nothing is written
+ */
+export function aliasedChanges(
+  changes: readonly DesiredChange[],
+  objects: Iterable<NamedObject>,
+): DesiredChange[] {
+  const writers = new Map<string, Writers>();
+  for (const { change, name, object } of changes) {
+    if (change === "remove" || name === null || object.name === "") continue;
+    const key = keyOf(object);
+    const known = writers.get(key) ?? new Writers();
+    known.add(name, object.namespace);
+    writers.set(key, known);
+  }
+  if (writers.size === 0) return [];
+  const aliased: DesiredChange[] = [];
+  for (const [name, object] of objects) {
+    const through = writers.get(keyOf(object))?.other(name, object.namespace);
+    if (through !== undefined)
+      aliased.push({ change: "modify", name, object, through });
+  }
+  // Crossplane sends maps in random order, and the first refusal must always be the same.
+  return aliased.sort(byName);
+}
+
+function byName(a: DesiredChange, b: DesiredChange): number {
+  if (a.name === b.name) return 0;
+  return (a.name ?? "") < (b.name ?? "") ? -1 : 1;
+}
+
+/** Kubernetes clients also accept a kind in lower case. */
+function keyOf({ kind, name }: ObjectIdentity): string {
+  return `${kind?.toLowerCase() ?? ""} ${name}`;
+}
+
+/** The pipeline names that write objects of one kind and name. */
+class Writers {
+  readonly #all: string[] = [];
+  readonly #byNamespace = new Map<string, string[]>();
+
+  add(name: string, namespace: string): void {
+    this.#all.push(name);
+    const names = this.#byNamespace.get(namespace);
+    if (names) names.push(name);
+    else this.#byNamespace.set(namespace, [name]);
+  }
+
+  /**
+   * A writer other than `name`. No namespace matches every namespace, because the API server ignores
+   * the one that a cluster-scoped resource specifies.
+   */
+  other(name: string | null, namespace: string): string | undefined {
+    const isOther = (writer: string) => writer !== name;
+    if (namespace === "") return this.#all.find(isOther);
+    return (
+      this.#byNamespace.get(namespace)?.find(isOther) ??
+      this.#byNamespace.get("")?.find(isOther)
+    );
+  }
+}

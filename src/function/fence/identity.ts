@@ -1,0 +1,119 @@
+import {
+  type CompositeResource,
+  type ObjectIdentity,
+  resourceKindOf,
+  textOf,
+} from "../../admission/index.js";
+import {
+  COMPOSITE_LABEL,
+  generatedName,
+  isRandomName,
+} from "../generated-name.js";
+import { advertisesCapabilities, type ScannedRequest } from "../request.js";
+import { creationTimeOf, type ObjectHeader, readHeader } from "./resource.js";
+import type { Part } from "./same-struct.js";
+
+/**
+ * Resolves composed resources to the objects that Crossplane applies, as its `FunctionComposer` and
+ * its Operation controller do. Everything throws FunctionError wire-malformed.
+ */
+export class IdentityResolver {
+  readonly #request: ScannedRequest;
+  readonly #xr: CompositeResource;
+  readonly #observed: ReadonlyMap<string, Part>;
+  readonly #observedObjects = new Map<string, ObjectIdentity>();
+  readonly #uid: string;
+  /** The `generateName` of a resource that specifies none. */
+  readonly #defaultPrefix: string;
+  /** The composite resource itself. */
+  readonly composite: ObjectIdentity;
+
+  constructor(
+    request: ScannedRequest,
+    xr: CompositeResource,
+    observed: ReadonlyMap<string, Part>,
+  ) {
+    this.#request = request;
+    this.#xr = xr;
+    this.#observed = observed;
+    const name = this.#xrMetadata("name");
+    this.#uid = this.#xrMetadata("uid");
+    this.#defaultPrefix = `${this.#xrMetadata("labels", COMPOSITE_LABEL) || name}-`;
+    this.composite = {
+      kind: resourceKindOf(textOf(xr.field(["apiVersion"])), xr.kind),
+      namespace: xr.namespace,
+      name,
+      isNamePending: false,
+      nameGenerated: false,
+    };
+  }
+
+  /** The object that a desired resource with this pipeline name is applied to. */
+  desired(resourceName: string, header: ObjectHeader): ObjectIdentity {
+    const { kind } = header;
+    // Crossplane keeps the observed name and namespace, also when the kind changes.
+    const observed = this.#observedObject(resourceName);
+    if (observed)
+      return observed.kind === kind ? observed : { ...observed, kind };
+    // An Operation generates no names.
+    const isNamePending = header.name === "" && this.#xr.exists;
+    const prefix = header.generateName || this.#defaultPrefix;
+    return {
+      kind,
+      namespace: this.#xr.namespace || header.namespace,
+      name: isNamePending
+        ? generatedName(prefix, this.#uid, resourceName)
+        : header.name,
+      isNamePending,
+      nameGenerated: isNamePending,
+    };
+  }
+
+  /** Every object that exists, with its pipeline name. */
+  *allObserved(): Generator<readonly [string, ObjectIdentity]> {
+    for (const name of this.#observed.keys()) {
+      const object = this.#observedObject(name);
+      if (object) yield [name, object];
+    }
+  }
+
+  #observedObject(resourceName: string): ObjectIdentity | undefined {
+    const known = this.#observedObjects.get(resourceName);
+    if (known) return known;
+    const part = this.#observed.get(resourceName);
+    if (part === undefined) return undefined;
+    const header = readHeader(part);
+    const object = {
+      kind: header.kind,
+      namespace: this.#xr.namespace || header.namespace,
+      name: header.name,
+      isNamePending: false,
+      nameGenerated: this.#wasGenerated(resourceName, header, part),
+    };
+    this.#observedObjects.set(resourceName, object);
+    return object;
+  }
+
+  /**
+   * A module can write `generateName`, labels and annotations to an object that it took over, so none
+   * of them is evidence. The hash in the name is.
+   */
+  #wasGenerated(
+    resourceName: string,
+    { name, generateName }: ObjectHeader,
+    part: Part,
+  ): boolean {
+    const prefix = generateName || this.#defaultPrefix;
+    if (name === generatedName(prefix, this.#uid, resourceName))
+      return this.#uid !== "";
+    // Crossplane 1 leaves no proof. Its form is accepted only from a caller that may be Crossplane 1.
+    if (!isRandomName(name, this.#defaultPrefix)) return false;
+    if (advertisesCapabilities(this.#request)) return false;
+    const xrCreatedAt = this.#xrMetadata("creationTimestamp");
+    return xrCreatedAt !== "" && creationTimeOf(part) >= xrCreatedAt;
+  }
+
+  #xrMetadata(...path: string[]): string {
+    return textOf(this.#xr.field(["metadata", ...path]));
+  }
+}

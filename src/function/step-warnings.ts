@@ -1,0 +1,69 @@
+import { LRUCache } from "lru-cache";
+
+import type { Admission, Grants } from "../admission/index.js";
+import { escaped } from "../errors.js";
+import type { Logger, ModuleSource } from "../ports.js";
+import { credentialNames, withheldNames } from "./credentials.js";
+import { type AdmittedStep, stepId } from "./input-cache.js";
+import type { ScannedRequest } from "./request.js";
+
+/** One call of a pipeline step. */
+interface Call {
+  readonly step: AdmittedStep;
+  readonly request: ScannedRequest;
+  readonly logger: Logger;
+}
+
+/** Warnings about a step's configuration. Each is logged once per step. */
+export interface StepWarnings {
+  /** A `module.from` step whose policies leave part of the response unrestricted. */
+  unrestricted(call: Call): Promise<void>;
+  /** Step credentials that the module does not receive, and would miss without an error. */
+  withheldCredentials(
+    call: Call,
+    source: ModuleSource,
+    grants: Grants,
+    module: string,
+  ): void;
+}
+
+const MAX_REMEMBERED_STEPS = 4_096;
+const MAX_LOGGED_NAMES = 10;
+
+export function createStepWarnings(
+  admission: Pick<Admission, "unrestricted">,
+): StepWarnings {
+  const checked = new LRUCache<string, true>({ max: MAX_REMEMBERED_STEPS });
+  const withheld = new WeakSet<AdmittedStep>();
+  return {
+    async unrestricted({ step, logger }) {
+      const { module } = step.input;
+      if (module.kind !== "from" || checked.get(stepId(step.input))) return;
+      checked.set(stepId(step.input), true);
+      const unrestricted = await admission.unrestricted(step.input);
+      if (unrestricted.length === 0) return;
+      logger.warn(
+        { from: module.pathText, unrestricted },
+        "the composite resource chooses the module, and no policy restricts part of its response",
+      );
+    },
+
+    withheldCredentials({ step, request, logger }, source, grants, module) {
+      if (request.credentials.length === 0 || withheld.has(step)) return;
+      const names = withheldNames(
+        credentialNames(request),
+        grants.carried,
+        source,
+      );
+      if (names.length === 0) return;
+      withheld.add(step);
+      const credentials = names
+        .slice(0, MAX_LOGGED_NAMES)
+        .map((name) => escaped(name));
+      logger.warn(
+        { module, credentials },
+        "the module does not get these credentials of its step: it has no manifest that requires them",
+      );
+    },
+  };
+}

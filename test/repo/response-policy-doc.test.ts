@@ -1,0 +1,313 @@
+import type { DescMessage } from "@bufbuild/protobuf";
+import { afterAll, describe, expect, it } from "vitest";
+import { parseAllDocuments } from "yaml";
+
+import {
+  RunFunctionResponseSchema,
+  Severity,
+  Status,
+} from "../../src/gen/run_function_pb.js";
+import { createTestPolicyEngine } from "../support/policy-engine.js";
+import {
+  claimedXr,
+  configMap,
+  type Exchange,
+  generated,
+  namespacedXr,
+  object,
+  useRefusals,
+} from "../unit/function/fence/pipeline.js";
+import { textOf } from "./committed-files.js";
+
+const DOC = textOf("docs/cedar-policy.md");
+const section = (title: string) =>
+  DOC.split(/^#+ /mu).find((text) => text.startsWith(`${title}\n`)) ?? "";
+const blocks = (text: string, language: string) =>
+  Array.from(
+    text.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, "gsu")),
+    (match) => match[1],
+  );
+
+const [BUDGETS, NO_SECRETS, OWN_NAMESPACE] = blocks(
+  section("Common policies"),
+  "cedar",
+);
+const [HOOK, GATE, TEAMS] = blocks(textOf("docs/cookbook.md"), "yaml")
+  .filter((text) => text.includes("compositionPolicy"))
+  .map(
+    (text) =>
+      parseAllDocuments(text)[0].toJS().spec.pipeline.at(-1).input
+        .compositionPolicy,
+  );
+// The changelog prints a condition and a rule.
+const UPGRADED = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
+  when { context.change == "add" } ${blocks(textOf("CHANGELOG.md"), "cedar")[0]}`;
+
+describe("the response fields of docs/cedar-policy.md", () => {
+  /** Fields of these are listed one by one. A selector is evaluated as a whole. */
+  const opaque = /^google\.protobuf\.|Selector$/u;
+  const pathsOf = (message: DescMessage, prefix = ""): string[] =>
+    message.fields.flatMap(({ name, message: inner }) =>
+      inner && !opaque.test(inner.typeName)
+        ? pathsOf(inner, `${prefix}${name}.`)
+        : [prefix + name],
+    );
+  const rows = section("Response fields")
+    .split("\n")
+    .filter((line) => line.startsWith("| `"))
+    .map((line) => line.split("|").slice(1, -1));
+
+  it("classify every field of RunFunctionResponse", () => {
+    const listed = rows.flatMap(([fields]) => fields.match(/[\w.]+/gu));
+
+    expect(listed.sort()).toEqual(pathsOf(RunFunctionResponseSchema).sort());
+  });
+
+  it("name a rule, a flag or a reason for each", () => {
+    for (const [, , control] of rows)
+      expect(control).toMatch(
+        /^ (?:`(?:composeResource|requireResource|setCondition|setContext|--min-module-ttl)`|no rule: \w)/u,
+      );
+  });
+
+  it("are based on the selector fields that the runtime evaluates", () => {
+    const { resources, schemas } =
+      RunFunctionResponseSchema.field.requirements.message.field;
+
+    expect(pathsOf(resources.message)).toEqual([
+      "api_version",
+      "kind",
+      "match_name",
+      "match_labels.labels",
+      "namespace",
+    ]);
+    expect(pathsOf(schemas.message)).toEqual(["api_version", "kind"]);
+  });
+});
+
+describe("the printed policies", () => {
+  const refusalOf = useRefusals();
+  const engine = createTestPolicyEngine();
+  afterAll(() => engine.close());
+
+  type Use = Pick<Exchange, "request" | "response">;
+  const add = (
+    resource: object,
+    composite = claimedXr,
+    observed?: object,
+  ): Use => ({
+    request: {
+      observed: { composite, resources: observed ? { own: observed } : {} },
+    },
+    response: { desired: { resources: { own: resource } } },
+  });
+  const modify = (resource: object): Use => ({
+    request: { desired: { resources: { platform: resource } } },
+    response: {
+      desired: { resources: { platform: { ...resource, ready: 1 } } },
+    },
+  });
+  const remove = (resource: object): Use => ({
+    ...modify(resource),
+    response: { desired: {} },
+  });
+  const read = (apiVersion: string, kind: string, namespace?: string): Use => ({
+    response: {
+      requirements: { resources: { a: { apiVersion, kind, namespace } } },
+    },
+  });
+  const status: Use = {
+    response: { desired: { composite: { resource: { status: { a: 1 } } } } },
+  };
+  const conditions = [{ type: "Approved", status: Status.CONDITION_TRUE }];
+  const fatal = [{ severity: Severity.FATAL, message: "own" }];
+  const conditionsAndContext: Use[] = [
+    { response: { conditions } },
+    { response: { conditions, results: fatal } },
+    {
+      response: {
+        desired: {
+          composite: {
+            resource: { status: { conditions: [{ type: "Approved" }] } },
+          },
+        },
+      },
+    },
+    {
+      request: { context: { environment: 1 } },
+      response: { context: { environment: 2 } },
+    },
+  ];
+  const own = { namespace: "team-a" };
+
+  /** What a policy must do that permits adding one kind and nothing else. */
+  function addOnly(apiVersion: string, kind: string) {
+    const of = (metadata = {}) => object(apiVersion, kind, metadata);
+    const platform = of({ name: "shop-platform" });
+    return {
+      permitted: [
+        add(of(), namespacedXr),
+        add(of(own)),
+        add(of({ ...own, generateName: "settings-" })),
+        add(
+          of(own),
+          claimedXr,
+          of({ ...own, generateName: "shop-", name: generated("own") }),
+        ),
+      ],
+      refused: [
+        {
+          request: { desired: { resources: { platform } } },
+          response: { desired: { resources: { platform, own: platform } } },
+        },
+        add(of({ name: "unowned" }), namespacedXr),
+        add(of({ name: "settings", namespace: "team-b" })),
+        add(of({ namespace: "team-b" })),
+        add(of()),
+        add(of(own), claimedXr, of({ name: "settings", namespace: "team-b" })),
+        add(of(own), claimedXr, of({ ...own, name: "taken-over" })),
+        add(object("apps/v1", "Deployment", own)),
+        modify(of()),
+        remove(of()),
+        status,
+        read("v1", "ConfigMap", "team-a"),
+        ...conditionsAndContext,
+      ],
+    };
+  }
+  const ownReadsOnly = [
+    read("v1", "ConfigMap", "team-b"),
+    read("v1", "ConfigMap"),
+    read("v1", "Secret", "team-a"),
+    read("apiextensions.crossplane.io/v1beta1", "EnvironmentConfig", "team-a"),
+  ];
+
+  describe.each([
+    {
+      name: "the tenant hook",
+      policy: HOOK,
+      isComplete: true,
+      ...addOnly("v1", "ConfigMap"),
+    },
+    {
+      name: "the changelog's rules",
+      policy: UPGRADED,
+      isComplete: true,
+      ...addOnly("v1", "ConfigMap"),
+    },
+    {
+      name: "only add PodDisruptionBudgets",
+      policy: BUDGETS,
+      isComplete: true,
+      ...addOnly("policy/v1", "PodDisruptionBudget"),
+    },
+    {
+      name: "the policy gate",
+      policy: GATE,
+      isComplete: true,
+      permitted: [{ response: { results: fatal } }],
+      refused: [
+        add(configMap(own)),
+        modify(configMap()),
+        remove(configMap()),
+        status,
+        read("v1", "ConfigMap", "team-a"),
+        ...conditionsAndContext,
+      ],
+    },
+    {
+      name: "modules of each team",
+      policy: TEAMS,
+      isComplete: true,
+      permitted: [
+        add(object("apps/v1", "Deployment", { ...own, name: "web" })),
+        add(configMap(), namespacedXr),
+        status,
+        read("v1", "ConfigMap", "team-a"),
+      ],
+      refused: [
+        add(configMap({ namespace: "team-b" })),
+        add(object("rbac.authorization.k8s.io/v1", "ClusterRoleBinding", own)),
+        ...ownReadsOnly,
+        ...conditionsAndContext,
+      ],
+    },
+    {
+      name: "never Secrets or RBAC",
+      policy: NO_SECRETS,
+      isComplete: false,
+      permitted: [
+        add(object("apps/v1", "Deployment")),
+        status,
+        read("v1", "ConfigMap"),
+      ],
+      refused: [
+        add(object("v1", "Secret")),
+        remove(object("v1", "Secret")),
+        add(object("rbac.authorization.k8s.io/v1", "ClusterRoleBinding")),
+        modify(object("rbac.authorization.k8s.io/v1", "Role")),
+        read("v1", "secret"),
+        read("v1", "SecretList"),
+        read("rbac.authorization.k8s.io/v1", "Role"),
+      ],
+    },
+    {
+      name: "reads stay in the tenant's namespace",
+      policy: OWN_NAMESPACE,
+      isComplete: false,
+      permitted: [
+        read("v1", "ConfigMap", "team-a"),
+        read("v1", "Service", "team-a"),
+      ],
+      refused: ownReadsOnly,
+    },
+  ])("$name", ({ policy, isComplete, permitted, refused }) => {
+    it.each(permitted)("permits use %#", async (use) => {
+      expect(await refusalOf({ composition: policy, ...use })).toBe("");
+    });
+
+    it.each(refused)("refuses use %#", async (use) => {
+      expect(await refusalOf({ composition: policy, ...use })).toContain(
+        "which the compositionPolicy does not permit",
+      );
+    });
+
+    it("has no warning", async () => {
+      const { policy: compiled } = await engine.compile(policy);
+
+      expect(compiled.warnings).toEqual([]);
+      expect(compiled.responseRules.restricted.length === 4).toBe(isComplete);
+    });
+  });
+
+  it("the example operator policy grants only what its comments list", async () => {
+    const { policy } = await engine.compile(
+      textOf("examples/package/policy.cedar"),
+      "operator",
+    );
+    const allows = async (namespace: string, question: object) =>
+      (
+        await engine.decide(
+          policy,
+          { namespace, xrKind: "App", claimKind: "" },
+          question,
+        )
+      ).allowed;
+    const spend = (credential: string) => ({
+      action: "spendCredential",
+      credential,
+      repository: null,
+    });
+
+    expect(await allows("a", { action: "setEnv", keys: ["REGION"] })).toBe(
+      true,
+    );
+    expect(
+      await allows("a", { action: "setEnv", keys: ["REGION", "TOKEN"] }),
+    ).toBe(false);
+    expect(await allows("platform", spend("cmdb"))).toBe(true);
+    expect(await allows("platform", spend("other"))).toBe(false);
+    expect(await allows("a", spend("cmdb"))).toBe(false);
+    expect(await allows("platform", { action: "usePrivateTmp" })).toBe(false);
+  });
+});

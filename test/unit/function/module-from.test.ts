@@ -1,0 +1,349 @@
+import { fromBinary } from "@bufbuild/protobuf";
+import fc from "fast-check";
+import { afterAll, describe, expect, it } from "vitest";
+
+import { EngineError } from "../../../src/engine/index.js";
+import {
+  bytesField,
+  varintField,
+} from "../../../src/function/protobuf/wire.js";
+import { readTtlNanos } from "../../../src/function/response-ttl.js";
+import {
+  RunFunctionResponseSchema,
+  Severity,
+  Target,
+} from "../../../src/gen/run_function_pb.js";
+import { LoaderError } from "../../../src/loader/index.js";
+import { createTestPolicyEngine } from "../../support/policy-engine.js";
+import {
+  concat,
+  fakeEngine,
+  greeterInput,
+  openScope,
+  pipelineAround,
+  recordingLogger,
+  requestBytes,
+  responseBytes,
+  testAdmission,
+} from "./fixtures.js";
+
+const policies = createTestPolicyEngine();
+afterAll(() => policies.close());
+
+const fromInput = {
+  ...greeterInput,
+  module: { type: "Path", from: "spec.module" },
+};
+const claimRef = { kind: "AppClaim", name: "shop", namespace: "team-a" };
+
+/** A pipeline whose module returns `result`, or whose engine throws it. */
+function pipeline(result, options = {}, operatorPolicy = null) {
+  const run = pipelineAround(
+    fakeEngine(() =>
+      result instanceof Error
+        ? Promise.reject(result)
+        : Promise.resolve(responseBytes(result)),
+    ),
+    {
+      admission: testAdmission({
+        engine: policies,
+        operatorPolicy: () => operatorPolicy,
+      }),
+      ...options,
+    },
+  );
+  return async ({
+    input = fromInput,
+    spec = { module: "a.wasm" },
+    metadata = {},
+    resources = {},
+  } = {}) => {
+    const resource = {
+      apiVersion: "example.org/v1",
+      kind: "App",
+      metadata,
+      spec,
+    };
+    const observed = { composite: { resource }, resources };
+    const { bytes } = await run(requestBytes({ input, observed }), openScope());
+    return fromBinary(RunFunctionResponseSchema, bytes);
+  };
+}
+
+describe("function minimum TTL", () => {
+  const minModuleTtlNanos = 10_000_000_000n;
+  const ttl = (seconds: number, nanos = 0) => ({
+    seconds: BigInt(seconds),
+    nanos,
+  });
+
+  it.each([
+    { name: "raises 1 ms", own: ttl(0, 1_000_000), want: ttl(10) },
+    {
+      name: "raises a TTL just below",
+      own: ttl(9, 999_999_999),
+      want: ttl(10),
+    },
+    {
+      name: "raises seconds that negative nanos cancel",
+      own: ttl(10, -999_999_999),
+      want: ttl(10),
+    },
+    { name: "raises a negative TTL", own: ttl(-5), want: ttl(10) },
+    { name: "keeps a longer TTL", own: ttl(10, 1), want: ttl(10, 1) },
+    { name: "keeps 0", own: ttl(0), want: ttl(0) },
+    {
+      name: "keeps the TTL of a module that the Composition chose",
+      input: greeterInput,
+      own: ttl(1),
+      want: ttl(1),
+    },
+    { name: "is disabled by 0", minimum: 0n, own: ttl(1), want: ttl(1) },
+  ])("$name", async ({ own, want, input, minimum = minModuleTtlNanos }) => {
+    const call = pipeline(
+      { meta: { tag: "own", ttl: own } },
+      { minModuleTtlNanos: minimum },
+    );
+
+    expect((await call({ input })).meta).toMatchObject({
+      tag: "own",
+      ttl: want,
+    });
+  });
+
+  it("adds no TTL to a meta without one", async () => {
+    const call = pipeline({ meta: { tag: "own" } }, { minModuleTtlNanos });
+
+    expect((await call()).meta.ttl).toBeUndefined();
+  });
+
+  it("reads a TTL as a protobuf decoder does, however it is split", () => {
+    const whole = fc.record(
+      {
+        seconds: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
+        nanos: fc.integer(),
+      },
+      { requiredKeys: [] },
+    );
+    const piece = fc.oneof(
+      whole.map((each) => responseBytes({ meta: { ttl: each } })),
+      fc
+        .constantFrom(1, 2, 3)
+        .map((field) => bytesField(1, bytesField(2, varintField(field, 0)))),
+      fc.constant(responseBytes({ meta: { tag: "a" } })),
+    );
+
+    fc.assert(
+      fc.property(fc.array(piece), (pieces) => {
+        const bytes = concat(...pieces);
+        const { seconds = 0n, nanos = 0 } =
+          fromBinary(RunFunctionResponseSchema, bytes).meta?.ttl ?? {};
+
+        expect(readTtlNanos(bytes)).toBe(
+          seconds * 1_000_000_000n + BigInt(nanos),
+        );
+      }),
+    );
+  });
+});
+
+describe("function claim warning", () => {
+  const spec = { module: "a.wasm", claimRef };
+  const trap = new EngineError(
+    "run-trap",
+    "module Path greeter.wasm failed: unreachable",
+  );
+  const missing = {
+    resolve: () =>
+      Promise.reject(new LoaderError("module-not-found", "no module a.wasm")),
+  };
+  const withPolicy = (
+    compositionPolicy: string,
+    module = fromInput.module,
+  ) => ({ ...fromInput, module, compositionPolicy });
+  const ownFatal = {
+    results: [{ severity: Severity.FATAL, message: "bad region" }],
+  };
+
+  it.each([
+    {
+      name: "a refused module",
+      input: withPolicy(
+        'forbid (principal, action == Action::"pullModule", resource);',
+        { type: "OCI", from: "spec.module" },
+      ),
+      spec: {
+        claimRef,
+        module: { ref: `example.org/a@sha256:${"0".repeat(64)}` },
+      },
+      want: "(pullModule)",
+    },
+    {
+      name: "a missing module",
+      options: { loader: missing },
+      want: "no module a.wasm",
+    },
+    { name: "an unset field", spec: { claimRef }, want: "spec.module" },
+    { name: "a crash", result: trap, want: "unreachable" },
+    {
+      name: "a refused response",
+      input: withPolicy(
+        'forbid (principal, action == Action::"setContext", resource);',
+      ),
+      result: { context: { a: 1 } },
+      want: "(setContext)",
+    },
+    {
+      name: "a missing configFrom value",
+      input: { ...greeterInput, configFrom: "spec.config" },
+      want: "spec.config",
+    },
+  ])(
+    "precedes the fatal result of $name",
+    async ({ result = {}, options, want, ...request }) => {
+      const { results } = await pipeline(result, options)({ spec, ...request });
+
+      expect(results).toMatchObject([
+        {
+          severity: Severity.WARNING,
+          target: Target.COMPOSITE_AND_CLAIM,
+          message: results[1]?.message,
+        },
+        { severity: Severity.FATAL, message: expect.stringContaining(want) },
+      ]);
+    },
+  );
+
+  it.each([
+    { name: "an XR without a claim", result: trap, spec: { module: "a.wasm" } },
+    {
+      name: "a claimRef in a namespaced XR",
+      result: trap,
+      metadata: { namespace: "team-b" },
+    },
+    {
+      name: "a module that the Composition chose",
+      result: trap,
+      input: greeterInput,
+    },
+    { name: "its fatal result", result: ownFatal, input: greeterInput },
+    { name: "an invalid policy", input: withPolicy("permit") },
+    {
+      name: "an overloaded runtime",
+      result: new EngineError("slot-wait", "no slot"),
+    },
+    { name: "an internal error", result: new Error("a bug") },
+  ])("is not sent for $name", async ({ result = {}, ...request }) => {
+    const { results } = await pipeline(result)({ spec, ...request });
+
+    expect(results).toMatchObject([{ severity: Severity.FATAL }]);
+  });
+
+  it("repeats a chosen module's fatal result, unless the request has secrets", async () => {
+    const resources = {
+      db: { connectionDetails: { password: Buffer.from("hunter2") } },
+    };
+
+    const plain = await pipeline(ownFatal)({ spec });
+    const withSecrets = await pipeline(ownFatal)({ spec, resources });
+
+    const prefix = "module Path greeter.wasm returned a fatal result";
+    expect(plain.results).toMatchObject([
+      {
+        severity: Severity.WARNING,
+        target: Target.COMPOSITE_AND_CLAIM,
+        message: `${prefix}: bad region`,
+      },
+      ...ownFatal.results,
+    ]);
+    expect(withSecrets.results[0].message).toBe(
+      `${prefix}; its message is on the composite resource`,
+    );
+  });
+});
+
+describe("function unrestricted module.from steps", () => {
+  const rule = (effect: string, action: string, rest = "") =>
+    `${effect} (principal, action == Action::"${action}", resource) ${rest};`;
+  const ownNamespace = rule(
+    "permit",
+    "composeResource",
+    "when { context has objectNamespace && context.objectNamespace == principal.namespace }",
+  );
+  const [namespaces, required, conditions, context] = [
+    "namespaces",
+    "required resources",
+    "conditions",
+    "context",
+  ];
+  const logged = (lines) =>
+    lines
+      .filter(({ fields }) => fields.unrestricted)
+      .map(({ fields }) => fields.unrestricted);
+
+  it.each([
+    { name: "no policy", want: [[namespaces, required, conditions, context]] },
+    {
+      name: "an add-only policy",
+      policy:
+        rule(
+          "permit",
+          "composeResource",
+          'when { context.change == "add" } // objectNamespace\n',
+        ) + rule("forbid", "requireResource"),
+      want: [[namespaces, conditions, context]],
+    },
+    {
+      name: "permits that match everything",
+      policy:
+        ownNamespace +
+        rule("permit", "composeResource") +
+        rule("permit", "setContext") +
+        rule("forbid", "setCondition"),
+      want: [[namespaces, required, context]],
+    },
+    {
+      name: "rules in both layers",
+      policy: ownNamespace + rule("forbid", "requireResource"),
+      operator:
+        rule("forbid", "setCondition") +
+        rule("permit", "setContext", 'when { context.change == "add" }'),
+      want: [],
+    },
+  ])("logs what is left by $name", async ({ policy, operator, want }) => {
+    const { logger, lines } = recordingLogger();
+    const compiled = operator
+      ? (await policies.compile(operator, "operator")).policy
+      : null;
+
+    await pipeline(
+      {},
+      { logger },
+      compiled,
+    )({
+      input: { ...fromInput, ...(policy && { compositionPolicy: policy }) },
+    });
+
+    expect(logged(lines)).toEqual(want);
+  });
+
+  it("logs once per step, in whatever order Crossplane writes the Input", async () => {
+    const { logger, lines } = recordingLogger();
+    const call = pipeline({}, { logger });
+
+    await call();
+    await call({
+      input: Object.fromEntries(Object.entries(fromInput).reverse()),
+    });
+    await call({ input: greeterInput });
+    await call({
+      input: { ...fromInput, module: { type: "Path", from: "spec.other" } },
+      spec: { other: "a.wasm" },
+    });
+
+    expect(lines.map(({ level, fields }) => [level, fields.from])).toEqual([
+      ["warn", "spec.module"],
+      ["warn", "spec.other"],
+    ]);
+  });
+});
