@@ -66,10 +66,9 @@ export interface LocalAdmission {
 
 /** Stands for a policy that grants all, and demands nothing. To start Cedar for it would take seconds of a core. */
 const GRANTING: CompiledPolicy = {
-  ...{ text: "", hash: "", ruleCount: 0, warnings: [], readsNames: false },
+  ...{ text: "", hash: "", ruleCount: 0, warnings: [] },
   scopedActions: new Set(),
-  readsIdentity: [],
-  responseRules: { denyLists: {}, kinds: new Map(), restricted: [] },
+  responseRules: { denyLists: {}, reads: [], kinds: new Map(), restricted: [] },
   dialAddress: { permit: [], forbid: [] },
 };
 

@@ -73,20 +73,11 @@ export interface ComposeQuestion {
 }
 
 /** The context attributes of `composeResource` that identify the object in the cluster. */
-const identityAttributes = [
+export const identityAttributes = [
   "objectName",
   "objectNamespace",
   "nameGenerated",
 ] as const satisfies readonly (keyof ComposeQuestion)[];
-
-export type IdentityAttribute = (typeof identityAttributes)[number];
-
-/** The identity attributes that a policy may read. No false negatives: only an escape can hide a name. */
-export function identityAttributesIn(text: string): IdentityAttribute[] {
-  return identityAttributes.filter(
-    (name) => text.includes(name) || text.includes("\\"),
-  );
-}
 
 /** Whether a module may ask Crossplane for what one selector matches. */
 export interface RequireQuestion {

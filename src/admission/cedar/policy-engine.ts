@@ -17,11 +17,7 @@ import {
 } from "./job-queue.js";
 import { createMemory, type Remembered, type Work } from "./memory.js";
 import type { PolicyReport, PolicyRule } from "./messages.js";
-import {
-  identityAttributesIn,
-  type PolicyLayer,
-  type Question,
-} from "./actions.js";
+import { type PolicyLayer, type Question } from "./actions.js";
 import {
   maxPolicyBytes,
   type CompiledPolicy,
@@ -259,9 +255,6 @@ function compiledPolicy(
     ruleCount: rules.length,
     warnings: Object.freeze(warnings),
     scopedActions: new Set(scopedActions),
-    // Quick, and never wrong about no: only an escape can hide a name.
-    readsNames: /\bname\b|\\/u.test(text),
-    readsIdentity: identityAttributesIn(text),
     responseRules,
     dialAddress: Object.freeze({ permit, forbid }),
   });

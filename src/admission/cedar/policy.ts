@@ -1,10 +1,5 @@
 import type { DialRules, RequestScope } from "../../ports.js";
-import type {
-  ActionName,
-  IdentityAttribute,
-  PolicyLayer,
-  Question,
-} from "./actions.js";
+import type { ActionName, PolicyLayer, Question } from "./actions.js";
 import type { ResponseRules } from "./response-rules.js";
 
 /** How long a policy may be, in bytes of UTF-8. */
@@ -29,10 +24,6 @@ export interface CompiledPolicy {
   readonly warnings: readonly string[];
   /** Actions that at least one rule names as `action ==` or `action in`. */
   readonly scopedActions: ReadonlySet<ActionName>;
-  /** Whether a rule may look at `context.name`; without one, equal resources are one question. */
-  readonly readsNames: boolean;
-  /** The same for the attributes that identify a composed object. */
-  readonly readsIdentity: readonly IdentityAttribute[];
   readonly responseRules: ResponseRules;
   /** What its `dialAddress` rules say; `forbid` wins. */
   readonly dialAddress: DialRules;

@@ -1,6 +1,6 @@
 import type { PolicyJson } from "@cedar-policy/cedar-wasm";
 
-import { actionNamed, type ActionName } from "./actions.js";
+import { actionNamed, type ActionName, identityAttributes } from "./actions.js";
 import { entitiesIn } from "./literals.js";
 import { objectsIn } from "./rule-parts.js";
 import { actionsNamedBy, isForEveryAction } from "./structure.js";
@@ -25,6 +25,10 @@ export const exposures = [
 
 export type Exposure = (typeof exposures)[number];
 
+const resourceAttributes = ["name", ...identityAttributes] as const;
+
+type ResourceAttribute = (typeof resourceAttributes)[number];
+
 /** What a policy's rules specify about module responses. Plain data: it crosses a thread. */
 export interface ResponseRules {
   /**
@@ -32,6 +36,8 @@ export interface ResponseRules {
    * unconstrained action that mention it or its resource type. Only those rules can deny it.
    */
   readonly denyLists: Readonly<Partial<Record<ActionName, readonly number[]>>>;
+  /** Which of the attributes that differ for each resource a `composeResource` rule may read. */
+  readonly reads: readonly ResourceAttribute[];
   /** The `Kind` literals of the policy, by their lower-case form. */
   readonly kinds: ReadonlyMap<string, readonly string[]>;
   /** What the policy restricts at least in part. Used for warnings, never for a decision. */
@@ -56,6 +62,7 @@ export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
   };
   return {
     denyLists,
+    reads: attributesRead(rules),
     kinds: kindLiterals(rules),
     restricted: exposures.filter((exposure) => restricts[exposure]),
   };
@@ -78,6 +85,22 @@ function isGeneralForbidOf(rule: PolicyJson, action: ResponseAction): boolean {
     if (type === "Action" && id === action) return true;
   }
   return false;
+}
+
+function attributesRead(rules: readonly PolicyJson[]): ResourceAttribute[] {
+  const read = new Set<string>();
+  for (const rule of rules) {
+    if (!isForEveryAction(rule) && !names(rule, "composeResource")) continue;
+    for (const part of objectsIn(rule.conditions)) {
+      // `has` takes a path, too. A rule may compare the whole context with a record.
+      const { attr = [], Record: record = {} } = part as {
+        attr?: string | string[];
+        Record?: object;
+      };
+      for (const name of [attr, Object.keys(record)].flat()) read.add(name);
+    }
+  }
+  return resourceAttributes.filter((name) => read.has(name));
 }
 
 function kindLiterals(rules: readonly PolicyJson[]): Map<string, string[]> {

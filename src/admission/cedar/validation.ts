@@ -1,7 +1,7 @@
 import type { PolicyJson, ValidationError } from "@cedar-policy/cedar-wasm";
 
 import type { Parsed } from "../../ports.js";
-import { identityAttributesIn } from "./actions.js";
+import { identityAttributes } from "./actions.js";
 import type { Cedar } from "./cedar.js";
 import { cedarMessage } from "./cedar-message.js";
 import { jsonOf, objectsIn } from "./rule-parts.js";
@@ -42,7 +42,7 @@ export function validatePolicy(
   }
   const labelKeys = labelKeysIn(cedar, parts.policies);
   const checked = cedar.validate({
-    schema: policySchema(labelKeys, identityAttributesIn(text).length > 0),
+    schema: policySchema(labelKeys, mayReadIdentity(text)),
     policies: { staticPolicies: text },
     validationSettings: { mode: "strict" },
   });
@@ -102,6 +102,11 @@ function labelKeysIn(cedar: Cedar, rules: readonly string[]): string[] {
 /** Whether a rule may look at labels. Never wrong about no: only an escape can hide a name. */
 function mayReadLabels(rule: string): boolean {
   return rule.includes("labels") || rule.includes("\\");
+}
+
+/** The same for the attributes that identify a composed object. */
+function mayReadIdentity(text: string): boolean {
+  return [...identityAttributes, "\\"].some((name) => text.includes(name));
 }
 
 /**

@@ -107,8 +107,11 @@ export function createAnswerFence(module: string, layers: Layers): AnswerFence {
     const { action } = check;
     for (const [layer, author] of evaluatingLayers(layers, action)) {
       const permitted = new Set<string>();
+      let previous: ResponseQuestion | undefined;
       for (const part of parts) {
         const question = check.question(part, layer.policy);
+        if (previous && isRepeated(question, previous)) continue;
+        previous = question;
         const key = JSON.stringify(Object.values(question));
         if (permitted.has(key)) continue;
         permitted.add(key);
@@ -209,22 +212,32 @@ export function createAnswerFence(module: string, layers: Layers): AnswerFence {
   };
 }
 
+/** Cheaper than a key, and the common case: similar resources have adjacent names. */
+function isRepeated<Q extends ResponseQuestion>(
+  question: Q,
+  previous: Q,
+): boolean {
+  for (const part in question)
+    if (question[part] !== previous[part]) return false;
+  return true;
+}
+
 /** Has only what the policy reads, so that a hundred similar resources are one cached decision. */
 function composeQuestion(
   { change, name, object }: DesiredChange,
-  { readsNames, readsIdentity }: CompiledPolicy,
+  { responseRules: { reads } }: CompiledPolicy,
 ): ComposeQuestion {
-  const hasName = readsIdentity.includes("objectName") && !object.isNamePending;
-  const hasNamespace = readsIdentity.includes("objectNamespace");
+  const hasName = reads.includes("objectName") && !object.isNamePending;
+  const hasNamespace = reads.includes("objectNamespace");
   return {
     action: "composeResource",
     kind: object.kind ?? "",
     change,
-    name: readsNames ? (name ?? "") : "",
+    name: reads.includes("name") ? (name ?? "") : "",
     target: name === null ? "composite" : "composed",
     objectName: (hasName && object.name) || undefined,
     objectNamespace: (hasNamespace && object.namespace) || undefined,
-    nameGenerated: readsIdentity.includes("nameGenerated")
+    nameGenerated: reads.includes("nameGenerated")
       ? object.nameGenerated
       : undefined,
   };
@@ -233,11 +246,12 @@ function composeQuestion(
 /** The cause of a refusal that the composition resource name does not show; "" when there is none. */
 function identityHint(
   { name, object, through }: DesiredChange,
-  { readsIdentity }: CompiledPolicy,
+  { responseRules: { reads } }: CompiledPolicy,
 ): string {
   if (through !== undefined)
     return `: composed resource ${quoted(through, 253)} is the same object`;
-  if (name === null || readsIdentity.length === 0) return "";
+  if (name === null || reads.every((attribute) => attribute === "name"))
+    return "";
   const { namespace, nameGenerated } = object;
   const naming = nameGenerated
     ? "a generated name"

@@ -1,20 +1,18 @@
 import type { DesiredChange, ObjectIdentity } from "../../admission/index.js";
 
 /** An object of the request or response, with its pipeline name; null = the composite resource. */
-export type NamedObject = readonly [
-  name: string | null,
-  object: ObjectIdentity,
-];
+export type NamedObject = Pick<DesiredChange, "name" | "object">;
 
 /**
  * The `modify` changes that a response makes indirectly: Crossplane applies by object identity, so a
  * resource that is written under one pipeline name overwrites the same object under any other.
- * @param objects every desired and observed object; not read when nothing is written
+ * @param objects every desired and observed object, those of `changes` included
  */
 export function aliasedChanges(
   changes: readonly DesiredChange[],
-  objects: Iterable<NamedObject>,
+  objects: readonly NamedObject[],
 ): DesiredChange[] {
+  if (!hasSharedName(objects)) return [];
   const writers = new Map<string, Writers>();
   for (const { change, name, object } of changes) {
     if (change === "remove" || name === null || object.name === "") continue;
@@ -23,15 +21,25 @@ export function aliasedChanges(
     known.add(name, object.namespace);
     writers.set(key, known);
   }
-  if (writers.size === 0) return [];
   const aliased: DesiredChange[] = [];
-  for (const [name, object] of objects) {
+  for (const { name, object } of objects) {
     const through = writers.get(keyOf(object))?.other(name, object.namespace);
     if (through !== undefined)
       aliased.push({ change: "modify", name, object, through });
   }
   // Crossplane sends maps in random order, and the first refusal must always be the same.
   return aliased.sort(byName);
+}
+
+/** Whether two pipeline names have objects of one name. Usually none do, and this is quick to tell. */
+function hasSharedName(objects: readonly NamedObject[]): boolean {
+  const owners = new Map<string, string | null>();
+  for (const { name, object } of objects) {
+    const owner = owners.get(object.name);
+    if (owner === undefined) owners.set(object.name, name);
+    else if (owner !== name) return true;
+  }
+  return false;
 }
 
 function byName(a: DesiredChange, b: DesiredChange): number {

@@ -7,7 +7,7 @@ import { piecesOf, bytesValues } from "../protobuf/wire.js";
 import { aliasedChanges, type NamedObject } from "./aliases.js";
 import type { IdentityResolver } from "./identity.js";
 import { QuickCompare } from "./quick-compare.js";
-import { readHeader, sameResource } from "./resource.js";
+import { sameResource } from "./resource.js";
 import type { Part } from "./same-struct.js";
 
 /** Numbers of the fields of State. */
@@ -70,8 +70,6 @@ export function changesBetween(
       name: null,
       object: identities.composite,
     });
-  const objectOf = (name: string, resource: Part) =>
-    identities.desired(name, readHeader(resource));
   const unchanged: [string, Part][] = [];
   const names = [...after.resources.keys()];
   for (const name of before.resources.keys())
@@ -85,19 +83,22 @@ export function changesBetween(
       changes.push(
         ...changesOf(
           name,
-          old && objectOf(name, old),
-          now && objectOf(name, now),
+          old && identities.desired(name, old),
+          now && identities.desired(name, now),
         ),
       );
   }
-  function* allObjects(): Generator<NamedObject> {
-    yield [null, identities.composite];
-    yield* identities.allObserved();
-    for (const [name, resource] of unchanged)
-      yield [name, objectOf(name, resource)];
-    for (const { name, object } of changes) yield [name, object];
-  }
-  return [...changes, ...aliasedChanges(changes, allObjects())];
+  if (changes.length === 0) return changes;
+  const objects: NamedObject[] = [
+    { name: null, object: identities.composite },
+    ...identities.allObserved(),
+    ...unchanged.map(([name, part]) => ({
+      name,
+      object: identities.desired(name, part),
+    })),
+    ...changes,
+  ];
+  return [...changes, ...aliasedChanges(changes, objects)];
 }
 
 /** The changes under one pipeline name whose resource differs. */

@@ -10,7 +10,8 @@ import {
   isRandomName,
 } from "../generated-name.js";
 import { advertisesCapabilities, type ScannedRequest } from "../request.js";
-import { creationTimeOf, type ObjectHeader, readHeader } from "./resource.js";
+import type { NamedObject } from "./aliases.js";
+import { HeaderReader, type ObjectHeader, stringAt } from "./object-header.js";
 import type { Part } from "./same-struct.js";
 
 /**
@@ -22,6 +23,7 @@ export class IdentityResolver {
   readonly #xr: CompositeResource;
   readonly #observed: ReadonlyMap<string, Part>;
   readonly #observedObjects = new Map<string, ObjectIdentity>();
+  readonly #headers = new HeaderReader();
   readonly #uid: string;
   /** The `generateName` of a resource that specifies none. */
   readonly #defaultPrefix: string;
@@ -49,7 +51,8 @@ export class IdentityResolver {
   }
 
   /** The object that a desired resource with this pipeline name is applied to. */
-  desired(resourceName: string, header: ObjectHeader): ObjectIdentity {
+  desired(resourceName: string, resource: Part): ObjectIdentity {
+    const header = this.#headers.read(resource);
     const { kind } = header;
     // Crossplane keeps the observed name and namespace, also when the kind changes.
     const observed = this.#observedObject(resourceName);
@@ -70,11 +73,13 @@ export class IdentityResolver {
   }
 
   /** Every object that exists, with its pipeline name. */
-  *allObserved(): Generator<readonly [string, ObjectIdentity]> {
+  allObserved(): NamedObject[] {
+    const objects: NamedObject[] = [];
     for (const name of this.#observed.keys()) {
       const object = this.#observedObject(name);
-      if (object) yield [name, object];
+      if (object) objects.push({ name, object });
     }
+    return objects;
   }
 
   #observedObject(resourceName: string): ObjectIdentity | undefined {
@@ -82,7 +87,7 @@ export class IdentityResolver {
     if (known) return known;
     const part = this.#observed.get(resourceName);
     if (part === undefined) return undefined;
-    const header = readHeader(part);
+    const header = this.#headers.read(part);
     const object = {
       kind: header.kind,
       namespace: this.#xr.namespace || header.namespace,
@@ -110,7 +115,10 @@ export class IdentityResolver {
     if (!isRandomName(name, this.#defaultPrefix)) return false;
     if (advertisesCapabilities(this.#request)) return false;
     const xrCreatedAt = this.#xrMetadata("creationTimestamp");
-    return xrCreatedAt !== "" && creationTimeOf(part) >= xrCreatedAt;
+    return (
+      xrCreatedAt !== "" &&
+      stringAt(part, "metadata", "creationTimestamp") >= xrCreatedAt
+    );
   }
 
   #xrMetadata(...path: string[]): string {

@@ -10,7 +10,7 @@ const maxEntries = 64;
 const entryWidth = 4;
 
 /** Tags of what encoders write, in one byte. */
-const tag = {
+export const tag = {
   entry: 0x0a,
   key: 0x0a,
   value: 0x12,
@@ -23,7 +23,7 @@ const tag = {
 } as const;
 
 /** Bytes that are read from the front. */
-interface Cursor {
+export interface Cursor {
   readonly bytes: Uint8Array;
   at: number;
 }
@@ -224,7 +224,7 @@ function isUsual(value: Cursor, end: number): boolean {
 }
 
 /** Moves behind a length; -1 when it is longer than what there is up to `end`. */
-function readLength(cursor: Cursor, end: number): number {
+export function readLength(cursor: Cursor, end: number): number {
   let length = 0;
   for (let shift = 0; shift < 28; shift += 7) {
     const byte = cursor.bytes[cursor.at++] ?? 0;

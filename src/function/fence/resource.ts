@@ -1,9 +1,5 @@
-import { resourceKindOf, type ResourceKind } from "../../admission/index.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
-import { findValue, findValues } from "../protobuf/struct-path.js";
-import { contentOf } from "../protobuf/value-content.js";
 import {
-  decodeText,
   int32At,
   WireReader,
   wireType,
@@ -46,58 +42,12 @@ export function sameResource(a: Part, b: Part, quick: QuickCompare): boolean {
   );
 }
 
-/** The fields of a resource that identify it. A string is "" when it is absent or of another type. */
-export interface ObjectHeader {
-  /** Null = it has no valid `apiVersion` and `kind`. */
-  readonly kind: ResourceKind | null;
-  readonly namespace: string;
-  readonly name: string;
-  readonly generateName: string;
-}
-
-const utf8Keys = (...keys: string[]) => keys.map((key) => Buffer.from(key));
-const OBJECT_KEYS = utf8Keys("apiVersion", "kind", "metadata");
-const METADATA_KEYS = utf8Keys("namespace", "name", "generateName");
-
-/** @throws FunctionError wire-malformed */
-export function readHeader(resource: Part): ObjectHeader {
-  const { bytes, pieces } = bodyOf(resource);
-  const [apiVersion, kind, metadata] = findValues(bytes, pieces, OBJECT_KEYS);
-  const content = contentOf(bytes, metadata ?? []);
-  const [namespace, name, generateName] =
-    content.kind === "struct"
-      ? findValues(bytes, content.pieces, METADATA_KEYS)
-      : [];
-  return {
-    kind: resourceKindOf(textIn(bytes, apiVersion), textIn(bytes, kind)),
-    namespace: textIn(bytes, namespace),
-    name: textIn(bytes, name),
-    generateName: textIn(bytes, generateName),
-  };
-}
-
-/**
- * `metadata.creationTimestamp`, which sorts as a string; "" when there is none.
- * @throws FunctionError wire-malformed
- */
-export function creationTimeOf(resource: Part): string {
-  const { bytes, pieces } = bodyOf(resource);
-  const found = findValue(bytes, pieces, ["metadata", "creationTimestamp"]);
-  return found.kind === "found" ? textIn(bytes, found.pieces) : "";
-}
-
 /**
  * The Struct in a Resource.
  * @throws FunctionError wire-malformed
  */
 export function bodyOf(resource: Part): Part {
   return readResource(resource).body;
-}
-
-function textIn(bytes: Uint8Array, value?: readonly WireRange[]): string {
-  if (value === undefined) return "";
-  const content = contentOf(bytes, value);
-  return content.kind === "string" ? decodeText(bytes, content.scalar) : "";
 }
 
 function readResource({ bytes, pieces }: Part): ReadResource {

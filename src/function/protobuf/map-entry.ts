@@ -74,25 +74,21 @@ export function findEntryKey(
 }
 
 /**
- * Which of `keys`, in UTF-8, is what {@link readMapEntry} would read as the entry's; -1 when none is.
- * Decodes nothing: a key that is not UTF-8 is just another one.
+ * Whether `key`, in UTF-8, is what {@link readMapEntry} would read as the entry's. Decodes nothing:
+ * a key that is not UTF-8 is just another one.
  * @throws FunctionError wire-malformed
  */
-export function indexOfEntryKey(
+export function entryHasKey(
   bytes: Uint8Array,
   entry: WireRange,
-  keys: readonly Uint8Array[],
-): number {
-  // Cannot hold one: of millions of empty entries none is opened.
-  if (keys.every((key) => entry.end - entry.start < key.length)) return -1;
+  key: Uint8Array,
+): boolean {
+  // Cannot hold it: of millions of empty entries none is opened.
+  if (entry.end - entry.start < key.length) return false;
   const found = findEntryKey(bytes, entry, unbounded);
-  if (found === undefined) return -1;
-  return keys.findIndex((key) => isAt(bytes, found, key));
-}
-
-function isAt(bytes: Uint8Array, range: WireRange, key: Uint8Array): boolean {
-  if (range.end - range.start !== key.length) return false;
-  for (let at = 0; at < key.length; at++)
-    if (bytes[range.start + at] !== key[at]) return false;
+  if (found === undefined || found.end - found.start !== key.length)
+    return false;
+  for (const [at, byte] of key.entries())
+    if (bytes[found.start + at] !== byte) return false;
   return true;
 }

@@ -1,14 +1,8 @@
 import type { PathSegment } from "../../admission/index.js";
-import { entryValueNumber, indexOfEntryKey } from "./map-entry.js";
+import { entryHasKey, readMapEntry } from "./map-entry.js";
 import { listValuesNumber, structFieldsNumber } from "./struct.js";
 import { contentOf, type ValueContent } from "./value-content.js";
-import {
-  bytesValues,
-  piecesOf,
-  WireReader,
-  wireType,
-  type WireRange,
-} from "./wire.js";
+import { bytesValues, WireReader, wireType, type WireRange } from "./wire.js";
 
 /** Where a value lies in a Struct. */
 export type ValueLookup =
@@ -39,36 +33,6 @@ export function findValue(
   return { kind: "found", pieces };
 }
 
-/**
- * The pieces of the values at several keys of a Struct, found in one pass; undefined for a key that it
- * does not have.
- *
- * Values of one key do not merge across entries: the last entry counts. Keys are compared as bytes,
- * for decoding those of a large object takes longer than all else; so one that is not UTF-8 goes
- * unnoticed, as do the values that are stepped over.
- * @throws FunctionError wire-malformed
- */
-export function findValues(
-  bytes: Uint8Array,
-  struct: readonly WireRange[],
-  keys: readonly Uint8Array[],
-): (readonly WireRange[] | undefined)[] {
-  const entries: (WireRange | undefined)[] = keys.map(() => undefined);
-  for (const piece of struct) {
-    const reader = new WireReader(bytes, piece);
-    while (reader.next()) {
-      if (reader.fieldNumber !== structFieldsNumber) continue;
-      if (reader.wireType !== wireType.bytes) continue;
-      const entry = reader.value();
-      const index = indexOfEntryKey(bytes, entry, keys);
-      if (index !== -1) entries[index] = entry;
-    }
-  }
-  return entries.map(
-    (entry) => entry && piecesOf(bytes, [entry], entryValueNumber, "value"),
-  );
-}
-
 function child(
   bytes: Uint8Array,
   container: ValueContent,
@@ -81,6 +45,11 @@ function child(
   return undefined;
 }
 
+/**
+ * Values of one key do not merge across entries: the last entry counts. Keys are compared as bytes,
+ * for decoding those of a large object takes longer than all else; so one that is not UTF-8 goes
+ * unnoticed, as do the values that are stepped over.
+ */
 function entryAt(
   bytes: Uint8Array,
   struct: readonly WireRange[],
@@ -89,7 +58,16 @@ function entryAt(
   const key = Buffer.from(wanted);
   // Half a surrogate pair has no UTF-8: it would be taken for the character it is replaced by.
   if (key.toString() !== wanted) return undefined;
-  return findValues(bytes, struct, [key])[0];
+  let found: WireRange | undefined;
+  for (const piece of struct) {
+    const reader = new WireReader(bytes, piece);
+    while (reader.next()) {
+      if (reader.fieldNumber !== structFieldsNumber) continue;
+      if (reader.wireType !== wireType.bytes) continue;
+      if (entryHasKey(bytes, reader.value(), key)) found = reader.value();
+    }
+  }
+  return found && readMapEntry(bytes, found).values;
 }
 
 function elementAt(

@@ -31,7 +31,12 @@ describe("admission/cedar/judge", () => {
           { id: "policy1", effect: "forbid" },
         ],
         scopedActions: ["pullModule", "dialAddress"],
-        responseRules: { denyLists: {}, kinds: new Map(), restricted: [] },
+        responseRules: {
+          denyLists: {},
+          reads: [],
+          kinds: new Map(),
+          restricted: [],
+        },
         warnings: [],
         dialAddress: {
           permit: [],

@@ -62,9 +62,12 @@ describe("admission/cedar/policy-engine", () => {
         ruleCount: 2,
         warnings: [],
         scopedActions: new Set(["pullModule", "dialAddress"]),
-        readsNames: false,
-        readsIdentity: [],
-        responseRules: { denyLists: {}, kinds: new Map(), restricted: [] },
+        responseRules: {
+          denyLists: {},
+          reads: [],
+          kinds: new Map(),
+          restricted: [],
+        },
         dialAddress: {
           permit: [],
           forbid: [{ cidr: "10.0.0.0/8", rule: "policy1" }],
@@ -1257,7 +1260,12 @@ const COMPILED: JobReply = {
     scopedActions: [],
     warnings: [],
     dialAddress: { permit: [], forbid: [] },
-    responseRules: { denyLists: {}, kinds: new Map(), restricted: [] },
+    responseRules: {
+      denyLists: {},
+      reads: [],
+      kinds: new Map(),
+      restricted: [],
+    },
   },
 };
 

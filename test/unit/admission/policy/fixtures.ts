@@ -41,9 +41,12 @@ export function compiledPolicy(
     ruleCount: text === "" ? 0 : 1,
     warnings: [],
     scopedActions: new Set(scoped),
-    readsNames: true,
-    readsIdentity: [],
-    responseRules: { denyLists: {}, kinds: new Map(), restricted: [] },
+    responseRules: {
+      denyLists: {},
+      reads: [],
+      kinds: new Map(),
+      restricted: [],
+    },
     dialAddress: { permit: [], forbid: [] },
   };
 }

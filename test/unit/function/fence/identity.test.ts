@@ -2,14 +2,14 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { resourceKindOf } from "../../../../src/admission/index.js";
-import { readHeader } from "../../../../src/function/fence/resource.js";
+import { HeaderReader } from "../../../../src/function/fence/object-header.js";
 import { generatedName } from "../../../../src/function/index.js";
 import { decodeStruct } from "../../../../src/function/protobuf/struct.js";
 import {
   bytesField,
   varintField,
 } from "../../../../src/function/protobuf/wire.js";
-import { concat } from "../fixtures.js";
+import { concat, recordingLogger } from "../fixtures.js";
 import {
   claimedXr,
   clusterXr,
@@ -266,6 +266,36 @@ describe("function/fence object identity", () => {
     expect(refusal).toContain("an empty composition resource name");
   });
 
+  it.each([
+    [
+      permit("context.nameGenerated && context has objectNamespace") +
+        "// name objectName",
+      1,
+    ],
+    [
+      permit("true") +
+        'permit (principal, action == Action::"requireResource", resource) when { context has name };',
+      1,
+    ],
+    [permit('context["n\\u{61}me"] != ""'), 3],
+  ])(
+    "needs one decision for resources that differ in nothing it reads: %s",
+    async (composition, want) => {
+      const { logger, lines } = recordingLogger();
+      const resources = { a: configMap(), b: configMap(), c: configMap() };
+
+      await refusalOf({
+        composition,
+        logger,
+        response: { desired: { resources } },
+      });
+
+      expect(
+        lines.filter(({ message }) => message === "policy decision"),
+      ).toHaveLength(want);
+    },
+  );
+
   it("still loads a rule that compares the whole context", async () => {
     const composition = permit(
       'context == { change: "add", name: "a", target: "composed" }',
@@ -317,6 +347,8 @@ describe("function/fence object identity", () => {
     const body = struct(["apiVersion", "kind", "metadata", "kinD"], value);
     const string = (each: unknown) => (typeof each === "string" ? each : "");
 
+    const reader = new HeaderReader();
+
     fc.assert(
       fc.property(fc.array(body, { maxLength: 2 }), (pieces) => {
         const whole = concat(...pieces);
@@ -329,7 +361,7 @@ describe("function/fence object identity", () => {
         const bytes = concat(...pieces.map((piece) => bytesField(1, piece)));
 
         expect(
-          readHeader({ bytes, pieces: [{ start: 0, end: bytes.length }] }),
+          reader.read({ bytes, pieces: [{ start: 0, end: bytes.length }] }),
         ).toEqual({
           kind: resourceKindOf(string(json.apiVersion), string(json.kind)),
           name: string(json.metadata?.name),

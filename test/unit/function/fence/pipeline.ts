@@ -8,6 +8,7 @@ import {
   RunFunctionResponseSchema,
   Severity,
 } from "../../../../src/gen/run_function_pb.js";
+import type { Logger } from "../../../../src/ports.js";
 import { createTestPolicyEngine } from "../../../support/policy-engine.js";
 import {
   fakeEngine,
@@ -25,6 +26,7 @@ export type Response = MessageInitShape<typeof RunFunctionResponseSchema>;
 export interface Exchange {
   readonly composition?: string;
   readonly operator?: string;
+  readonly logger?: Logger;
   readonly request?: Request;
   readonly response: Response | Uint8Array;
 }
@@ -75,7 +77,7 @@ export const configMap = (metadata: object = {}) =>
 export function useRefusals(): (exchange: Exchange) => Promise<string> {
   const engine = createTestPolicyEngine();
   afterAll(() => engine.close());
-  return async ({ composition, operator, request, response }) => {
+  return async ({ composition, operator, logger, request, response }) => {
     const compiled =
       operator === undefined
         ? null
@@ -86,6 +88,7 @@ export function useRefusals(): (exchange: Exchange) => Promise<string> {
     const run = pipelineAround(
       fakeEngine(() => Promise.resolve(own)),
       {
+        ...(logger && { logger }),
         admission: testAdmission({
           engine,
           operatorPolicy: () => compiled?.policy ?? null,

@@ -2,8 +2,8 @@ import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 
 import {
+  entryHasKey,
   findEntryKey,
-  indexOfEntryKey,
   readMapEntry,
 } from "../../../../src/function/protobuf/map-entry.js";
 import { maxPieces } from "../../../../src/function/protobuf/wire.js";
@@ -141,13 +141,7 @@ describe("function/protobuf/map-entry", () => {
     });
   });
 
-  describe("indexOfEntryKey", () => {
-    const entryHasKey = (
-      bytes: Uint8Array,
-      entry: { start: number; end: number },
-      key: Uint8Array,
-    ) => indexOfEntryKey(bytes, entry, [key]) === 0;
-
+  describe("entryHasKey", () => {
     it.each([
       { name: "the key", fields: [text(1, "ä")], want: true },
       { name: "another key", fields: [text(1, "ö")], want: false },

@@ -195,7 +195,7 @@ describe("function/protobuf/struct-path", () => {
     expect(find(structs, path)).toEqual(want);
   });
 
-  it("decodes no key, however many there are", () => {
+  it("decodes the keys on the path and no other, however many there are", () => {
     const others = Array.from({ length: 1000 }, (_, i) => entry(`k${i}`));
     const inner = struct(...others, entry("b", str("x")), ...others);
     const bytes = join([...others, entry("a", inner), ...others]).wire;
@@ -204,7 +204,7 @@ describe("function/protobuf/struct-path", () => {
       const range = { start: 0, end: bytes.length };
 
       expect(findValue(bytes, [range], ["a", "b"]).kind).toBe("found");
-      expect(decode).toHaveBeenCalledTimes(0);
+      expect(decode).toHaveBeenCalledTimes(2);
     } finally {
       decode.mockRestore();
     }

@@ -1,0 +1,156 @@
+import { resourceKindOf, type ResourceKind } from "../../admission/index.js";
+import { findValue } from "../protobuf/struct-path.js";
+import { contentOf } from "../protobuf/value-content.js";
+import { decodeText } from "../protobuf/wire.js";
+import { type Cursor, isSame, readLength, tag } from "./quick-compare.js";
+import { bodyOf } from "./resource.js";
+import type { Part } from "./same-struct.js";
+
+/** The fields of a resource that identify it. A string is "" when it is absent or of another type. */
+export interface ObjectHeader {
+  /** Null = it has no valid `apiVersion` and `kind`. */
+  readonly kind: ResourceKind | null;
+  readonly namespace: string;
+  readonly name: string;
+  readonly generateName: string;
+}
+
+/**
+ * The string at a path of a resource's body; "" when there is none.
+ * @throws FunctionError wire-malformed
+ */
+export function stringAt(resource: Part, ...path: string[]): string {
+  const { bytes, pieces } = bodyOf(resource);
+  const found = findValue(bytes, pieces, path);
+  if (found.kind === "missing") return "";
+  const content = contentOf(bytes, found.pieces);
+  return content.kind === "string" ? decodeText(bytes, content.scalar) : "";
+}
+
+/**
+ * Reads the headers of many resources. The encoding that protobuf libraries write takes one pass;
+ * any other goes through {@link stringAt}, with the same result.
+ */
+export class HeaderReader {
+  readonly #apiVersion = new Field("apiVersion", tag.string);
+  readonly #kind = new Field("kind", tag.string);
+  readonly #metadata = new Field("metadata", tag.struct);
+  readonly #namespace = new Field("namespace", tag.string);
+  readonly #name = new Field("name", tag.string);
+  readonly #generateName = new Field("generateName", tag.string);
+  readonly #objectFields = [this.#apiVersion, this.#kind, this.#metadata];
+  readonly #metadataFields = [this.#namespace, this.#name, this.#generateName];
+  #lastType = {
+    apiVersion: "",
+    kind: "",
+    resourceKind: resourceKindOf("", ""),
+  };
+
+  /** @throws FunctionError wire-malformed */
+  read(resource: Part): ObjectHeader {
+    const { bytes, pieces } = bodyOf(resource);
+    const body = pieces.length === 1 ? pieces[0] : undefined;
+    const metadata = this.#metadata;
+    if (
+      body !== undefined &&
+      scan(bytes, body.start, body.end, this.#objectFields) &&
+      scan(bytes, metadata.start, metadata.end, this.#metadataFields)
+    ) {
+      return {
+        kind: this.#kindOf(
+          this.#apiVersion.text(bytes),
+          this.#kind.text(bytes),
+        ),
+        namespace: this.#namespace.text(bytes),
+        name: this.#name.text(bytes),
+        generateName: this.#generateName.text(bytes),
+      };
+    }
+    return {
+      kind: this.#kindOf(
+        stringAt(resource, "apiVersion"),
+        stringAt(resource, "kind"),
+      ),
+      namespace: stringAt(resource, "metadata", "namespace"),
+      name: stringAt(resource, "metadata", "name"),
+      generateName: stringAt(resource, "metadata", "generateName"),
+    };
+  }
+
+  #kindOf(apiVersion: string, kind: string): ResourceKind | null {
+    if (
+      apiVersion !== this.#lastType.apiVersion ||
+      kind !== this.#lastType.kind
+    )
+      this.#lastType = {
+        apiVersion,
+        kind,
+        resourceKind: resourceKindOf(apiVersion, kind),
+      };
+    return this.#lastType.resourceKind;
+  }
+}
+
+/** A key of a Struct, and where {@link scan} last found its content. */
+class Field {
+  readonly key: Uint8Array;
+  readonly valueTag: number;
+  start = 0;
+  end = 0;
+  #lastText = "";
+
+  constructor(key: string, valueTag: number) {
+    this.key = Buffer.from(key);
+    this.valueTag = valueTag;
+  }
+
+  /** Most resources repeat the previous one's value, which is cheaper to compare than to decode. */
+  text(bytes: Uint8Array): string {
+    const { start, end } = this;
+    if (start === end) return "";
+    const last = this.#lastText;
+    let isRepeated = last.length === end - start;
+    for (let at = last.length - 1; isRepeated && at >= 0; at--) {
+      const code = last.charCodeAt(at);
+      isRepeated = code < 0x80 && code === bytes[start + at];
+    }
+    if (!isRepeated) this.#lastText = decodeText(bytes, this);
+    return this.#lastText;
+  }
+}
+
+/** Finds `fields` in a Struct; false when an entry or one of their values is encoded unusually. */
+function scan(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  fields: readonly Field[],
+): boolean {
+  for (const field of fields) field.start = field.end = 0;
+  const cursor: Cursor = { bytes, at: start };
+  while (cursor.at < end) {
+    const entryEnd = enter(cursor, tag.entry, end);
+    const keyEnd = enter(cursor, tag.key, entryEnd);
+    if (keyEnd === -1) return false;
+    const keyStart = cursor.at;
+    cursor.at = keyEnd;
+    if (enter(cursor, tag.value, entryEnd) !== entryEnd) return false;
+    for (const field of fields) {
+      const { key } = field;
+      if (keyEnd - keyStart !== key.length) continue;
+      if (!isSame(bytes, keyStart, keyEnd, key, 0, key.length)) continue;
+      if (enter(cursor, field.valueTag, entryEnd) !== entryEnd) return false;
+      field.start = cursor.at;
+      field.end = entryEnd;
+    }
+    cursor.at = entryEnd;
+  }
+  return true;
+}
+
+/** Moves into a length-delimited field and returns its end; -1 when it is another field or too long. */
+function enter(cursor: Cursor, fieldTag: number, end: number): number {
+  if (cursor.at >= end || cursor.bytes[cursor.at++] !== fieldTag) return -1;
+  const length = readLength(cursor, end);
+  return length === -1 ? -1 : cursor.at + length;
+}
