@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-import { create, type JsonObject, toBinary } from "@bufbuild/protobuf";
+import { create, type JsonObject } from "@bufbuild/protobuf";
 import { build } from "esbuild";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parse, parseAllDocuments, stringify } from "yaml";
@@ -16,7 +16,7 @@ import {
   RunFunctionResponseSchema,
 } from "../../src/gen/run_function_pb.js";
 import { root, textOf } from "../repo/committed-files.js";
-import { assembleText } from "../support/guests.js";
+import { moduleAnswering } from "../support/fixed-response.js";
 
 const [intro = "", ...sections] = textOf("docs/cookbook.md").split(/^## /mu);
 const [hook, labels, gate, environment, teams] = sections.map(recipeOf) as [
@@ -245,18 +245,4 @@ function stateWithBucket(region: string) {
     spec: { forProvider: { region } },
   };
   return { resources: { bucket: { resource } } };
-}
-
-/** A module that gives the same answer to every request. */
-async function moduleAnswering(
-  response: RunFunctionResponse,
-): Promise<Uint8Array> {
-  const bytes = toBinary(RunFunctionResponseSchema, response);
-  const data = Buffer.from(bytes).toString("hex").replace(/../gu, "\\$&");
-  return await assembleText(`(module
-    (memory (export "memory") 2)
-    (data (i32.const 16) "${data}")
-    (func (export "wasmfn_alloc") (param i32) (result i32) (i32.const 65536))
-    (func (export "wasmfn_run") (param i32 i32) (result i64)
-      (i64.const 0x10_${bytes.length.toString(16).padStart(8, "0")})))`);
 }

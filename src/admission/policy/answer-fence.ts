@@ -165,12 +165,13 @@ export function createAnswerFence(module: string, layers: Layers): AnswerFence {
     async admitChanges(changes) {
       const action = "composeResource";
       for (const { change, name, object } of changes) {
-        const what = name === null ? "" : ` ${quoted(name, 253)}`;
-        if (object.kind === null)
+        if (object.kind === null) {
+          const what = name === null ? "" : ` ${quoted(name, 253)}`;
           throw cannotEvaluate(
             action,
             `composed resource${what} states no apiVersion or kind`,
           );
+        }
         // Crossplane then takes the name from an annotation, and generates another resource's name.
         if (name === "" && change !== "remove")
           throw cannotEvaluate(

@@ -20,6 +20,7 @@ import {
   RunFunctionResponseSchema,
   type RunFunctionResponse,
 } from "../../../src/gen/run_function_pb.js";
+import { moduleAnswering } from "../../support/fixed-response.js";
 import { guest } from "../../support/guests.js";
 
 const OPERATOR_POLICY = `
@@ -55,6 +56,11 @@ describe("integration/server/admission", () => {
       "http.wasm": await guest("v1/http"),
       "env-v1.wasm": await guest("wasi/environ-dump"),
       "env-v2.wasm": await guest("p2/environment-dump"),
+      "short-ttl.wasm": await moduleAnswering(
+        create(RunFunctionResponseSchema, {
+          meta: { ttl: { nanos: 1_000_000 } },
+        }),
+      ),
       "v1.yaml": MANIFEST,
       "v2.yaml": MANIFEST.replace("abi: 1", "abi: 2"),
       "tmp.yaml": "{abi: 1, requires: {filesystem: {privateTmp: true}}}",
@@ -223,6 +229,19 @@ describe("integration/server/admission", () => {
     expect(skipped.results).toEqual([]);
     expect(skipped.meta?.tag).toBe("c0ffee");
     expect(skipped.desired?.resources["kept"]?.ready).toBe(1);
+  });
+
+  it("raises a TTL of 1 ms to 10 s only when the XR chose the module", async () => {
+    const path = "short-ttl.wasm";
+
+    const chosen = await call(
+      { module: { type: "Path", from: "spec.path" } },
+      xr({ path }),
+    );
+    const fixed = await call({ module: { type: "Path", path } });
+
+    expect(chosen.meta?.ttl).toMatchObject({ seconds: 10n, nanos: 0 });
+    expect(fixed.meta?.ttl).toMatchObject({ seconds: 0n, nanos: 1_000_000 });
   });
 
   it("runs a step of an Operation, which has no composite resource to choose its module", async () => {
