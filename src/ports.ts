@@ -222,8 +222,10 @@ export interface SignatureDemand {
 
 /** Something to say beside an answer, once. */
 export interface Warning {
-  /** One line. */
+  /** One line, the same on every call and replica. */
   readonly text: string;
+  /** What varies, such as an age. For the CLI, never for a result. */
+  readonly detail?: string;
   /** To be called when it was said; until then the next one who asks is told, too. */
   said(): void;
 }

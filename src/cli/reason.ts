@@ -1,5 +1,6 @@
 import { errorText, escaped, WasmFunctionError } from "../errors.js";
 import { LoaderError } from "../loader/index.js";
+import type { Warning } from "../ports.js";
 
 /**
  * What a command says of an error: with what is not for the author of a composite resource, where a
@@ -17,4 +18,9 @@ export function failureText(thrown: unknown): string {
   return thrown instanceof WasmFunctionError
     ? reasonText(text, thrown)
     : escaped(text, 1000);
+}
+
+/** A loader's warning with the detail that results omit. */
+export function warningText({ text, detail }: Warning): string {
+  return detail === undefined ? text : `${text} (${detail})`;
 }

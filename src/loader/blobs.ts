@@ -12,9 +12,13 @@ import {
   LoaderError,
   refuse,
   naming,
+  textWithDetail,
+  withDetail,
+  withRedirect,
 } from "./error.js";
 import { createFlights, FAILURE_HOLDS_MS } from "./flights.js";
 import type { BlobStore, StoredBlob } from "./store/blob-store.js";
+import type { Received } from "./transport/delivered-bytes.js";
 
 /** How bytes that are not here can be had. */
 export interface BlobOrigin {
@@ -36,8 +40,8 @@ export interface Delivery {
   readonly chunks: AsyncIterable<Uint8Array>;
   /** The server that delivers in the stead of the one that was asked; null = that one does. Escaped. */
   readonly sentOnTo: string | null;
-  /** What the chunks were, for messages about a digest that does not fit; null = nothing is known. */
-  readonly whatCame?: () => string | null;
+  /** What the chunks were, for messages about a digest that does not fit. */
+  readonly whatCame?: () => Received;
   /** To be called once they have turned out to be those of the digest. */
   verified(): Promise<void>;
   /** Throws away what was not read. Never rejects. */
@@ -112,7 +116,7 @@ export function createBlobs(
       if (!isUnreachable(thrown) && !isUnwritable(thrown)) throw thrown;
       if (scope.deadlineAtMs <= clock.monotonicMs()) throw thrown;
       logger.warn(
-        { ...scope.logFields, digest, reason: thrown.message },
+        { ...scope.logFields, digest, reason: textWithDetail(thrown) },
         "fetching a blob again",
       );
       return await take(digest, await origin.fetch(scope));
@@ -158,12 +162,15 @@ export function manifestOrigin(origin: BlobOrigin, place: string): BlobOrigin {
 
 /** A failure to take what was delivered, as whoever asked for it may hear it. */
 export function explained(thrown: unknown, delivery: Delivery): unknown {
-  const what = delivery.whatCame?.() ?? null;
-  return what !== null &&
-    thrown instanceof LoaderError &&
-    thrown.code === "digest-mismatch"
-    ? refuse(thrown.code, `${thrown.message}: what came is ${what}`, thrown)
-    : withoutContent(thrown, delivery);
+  if (
+    delivery.whatCame === undefined ||
+    !(thrown instanceof LoaderError) ||
+    thrown.code !== "digest-mismatch"
+  )
+    return withoutContent(thrown, delivery);
+  const { kind, size } = delivery.whatCame();
+  const hint = kind === null ? "" : `: what came is ${kind}`;
+  return withDetail(refuse(thrown.code, thrown.message + hint, thrown), size);
 }
 
 /** What other bytes there are, and how many, is not for who had us led there. */
@@ -174,8 +181,11 @@ export function withoutContent(
   if (sentOnTo === null || !(thrown instanceof LoaderError)) return thrown;
   if (thrown.code !== "digest-mismatch" && thrown.code !== "answer-too-large")
     return thrown;
-  return refuse(
-    thrown.code,
-    `${sentOnTo}, where the registry sent on to, has not the bytes of the digest`,
+  return withRedirect(
+    refuse(
+      thrown.code,
+      "the registry redirected to another server, whose content does not match the digest",
+    ),
+    sentOnTo,
   );
 }

@@ -1,4 +1,4 @@
-import { WasmFunctionError } from "../errors.js";
+import { errorText, WasmFunctionError } from "../errors.js";
 
 /**
  * Why a module's bytes could not be found. `docs/errors.md` says what to do about each.
@@ -69,7 +69,11 @@ export type LoaderErrorCode =
   /** Nothing on this machine can be written. */
   | "cache-unwritable";
 
-/** Thrown by everything in `src/loader/`. */
+/**
+ * Thrown by everything in `src/loader/`. The message becomes a result, and a changed result triggers a
+ * reconcile, so it must be the same on every call and replica. Whatever can vary goes in `detail`: text
+ * from a server, times, redirect targets, and the state of this replica's cache.
+ */
 export class LoaderError extends WasmFunctionError<LoaderErrorCode> {
   override readonly name = "LoaderError";
 }
@@ -101,13 +105,70 @@ export function isWithoutModule(thrown: unknown): thrown is LoaderError {
   return thrown instanceof LoaderError && thrown.code === "artifact-invalid";
 }
 
-/** Makes the error from a code and the reason alone; whoever asked for the module puts its name before it. */
+/**
+ * Makes the error from a code and the reason alone; whoever asked for the module puts its name before it.
+ * The detail of a LoaderError `cause` is kept.
+ */
 export function refuse(
   code: LoaderErrorCode,
   reason: string,
   cause?: unknown,
 ): LoaderError {
-  return new LoaderError(code, reason, cause === undefined ? {} : { cause });
+  const detail = cause instanceof LoaderError ? cause.detail : undefined;
+  return new LoaderError(code, reason, {
+    cause,
+    ...(detail !== undefined && { detail }),
+  });
+}
+
+/** A copy of the error with more text for the log and the CLI. Empty strings are ignored. */
+export function withDetail(
+  error: LoaderError,
+  ...more: readonly string[]
+): LoaderError {
+  const { cause = error, code, message } = error;
+  const detail = [error.detail ?? "", ...more]
+    .filter((text) => text !== "")
+    .join("; ");
+  return new LoaderError(code, message, {
+    cause,
+    ...(detail !== "" && { detail }),
+  });
+}
+
+/** The message of anything thrown, followed by a LoaderError's detail. Never put it in a result. */
+export function textWithDetail(thrown: unknown): string {
+  const detail = thrown instanceof LoaderError ? thrown.detail : undefined;
+  return detail === undefined
+    ? errorText(thrown)
+    : `${errorText(thrown)} (${detail})`;
+}
+
+/**
+ * A server did not respond before a deadline. Several timers race to report that, so they share one message.
+ * @param detail which limit was reached
+ */
+export function timedOut(
+  host: string,
+  detail: string,
+  cause?: unknown,
+): LoaderError {
+  return withDetail(
+    refuse("registry-unreachable", `${host}: no response in time`, cause),
+    detail,
+  );
+}
+
+/**
+ * Adds the host that a request was redirected to. It stays out of the message because storage and CDN
+ * hosts differ between requests.
+ * @param host null = there was no redirect
+ */
+export function withRedirect(
+  error: LoaderError,
+  host: string | null,
+): LoaderError {
+  return host === null ? error : withDetail(error, `redirected to ${host}`);
 }
 
 /** Runs `work`; what it refuses becomes a refusal that names the module. */

@@ -1,7 +1,7 @@
 import { WasmFunctionError } from "../errors.js";
 import type { Clock, RequestScope } from "../ports.js";
 import { createRequestScope, untilOver } from "../request-scope.js";
-import { refuse } from "./error.js";
+import { refuse, withDetail } from "./error.js";
 
 /** Work that everybody who asks for the same thing at once shares. */
 export interface Flights<T> {
@@ -100,9 +100,12 @@ export function createFlights<T>(
         const seconds = Math.round((clock.monotonicMs() - startedAtMs) / 1000);
         throw why === "cancelled"
           ? refuse("resolve-cancelled", "the request was cancelled meanwhile")
-          : refuse(
-              "still-resolving",
-              `it is still being fetched (for ${seconds} s so far): the request's deadline came first, the fetch goes on`,
+          : withDetail(
+              refuse(
+                "still-resolving",
+                "it is still being fetched: the request's deadline came first, the fetch goes on",
+              ),
+              `fetching for ${seconds} s`,
             );
       });
     },

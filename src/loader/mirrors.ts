@@ -5,6 +5,8 @@ import {
   LoaderError,
   type LoaderErrorCode,
   refuse,
+  textWithDetail,
+  withDetail,
 } from "./error.js";
 import type { FoundInRegistry, OciModules, OciSource } from "./sources/oci.js";
 import { parseReference } from "./reference.js";
@@ -71,11 +73,15 @@ export function createMirroredModules(
     if (ref.digest !== null) passedOverAtMs.set(ref.text, clock.monotonicMs());
     // That a mirror lacks something is its everyday life.
     if (failure.code === "module-not-found") return;
-    const { code, message: reason } = failure;
+
     if (isRecent(saidAtMs.get(ref.registry), SAID_AGAIN_MS)) return;
     saidAtMs.set(ref.registry, clock.monotonicMs());
     logger.warn(
-      { mirror: ref.registry, code, reason },
+      {
+        mirror: ref.registry,
+        code: failure.code,
+        reason: textWithDetail(failure),
+      },
       "a mirror was of no use, the registry itself is asked",
     );
   }
@@ -219,10 +225,5 @@ function isMadeUpFor(thrown: unknown): thrown is LoaderError {
 /** The operator is told why the mirror did not help either. */
 function withMirror(thrown: unknown, failure: LoaderError | null): unknown {
   if (!(thrown instanceof LoaderError) || failure === null) return thrown;
-  const { code, detail, message } = thrown;
-  const ofMirror = `its mirror: ${failure.message}`;
-  return new LoaderError(code, message, {
-    cause: thrown,
-    detail: detail === undefined ? ofMirror : `${detail}; ${ofMirror}`,
-  });
+  return withDetail(thrown, `its mirror: ${textWithDetail(failure)}`);
 }

@@ -10,7 +10,7 @@ import { type BlobOrigin, type Delivery, explained } from "./blobs.js";
 import { chunksOf, collect, digestOf } from "./chunks.js";
 import { createFlights, FAILURE_HOLDS_MS } from "./flights.js";
 import { MAX_MODULE_MANIFEST_BYTES } from "./limits.js";
-import { refuse } from "./error.js";
+import { refuse, withDetail } from "./error.js";
 import { type BlobStore, storeIfPossible } from "./store/blob-store.js";
 
 /** Module manifests that come over the network, by digest: in memory, on disk, or fetched. */
@@ -78,9 +78,12 @@ export function createModuleManifestBlobs(
       const bytes = await collect(delivery.chunks);
       const got = digestOf(bytes);
       if (got === digest) return bytes;
-      throw refuse(
-        "digest-mismatch",
-        `its manifest: expected ${digest}, got ${got}`,
+      throw withDetail(
+        refuse(
+          "digest-mismatch",
+          `its manifest: digest mismatch, expected ${digest}`,
+        ),
+        `got ${got}`,
       );
     } catch (thrown) {
       throw explained(thrown, delivery);

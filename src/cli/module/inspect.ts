@@ -8,6 +8,7 @@ import { type FlagName } from "../../flags.js";
 import { LoaderError } from "../../loader/index.js";
 import type { OciReference } from "../../ports.js";
 import { createRequestScope } from "../../request-scope.js";
+import { failureText } from "../reason.js";
 import { readSettings, type Settings } from "../settings.js";
 import { refuseOptionWithItsNo } from "./exclusive-options.js";
 import type { ModuleHost } from "./host.js";
@@ -151,7 +152,7 @@ async function inspectReference(
       .catch((thrown: unknown) => {
         // Of the module itself all is known.
         if (!(thrown instanceof LoaderError)) throw thrown;
-        say(`cannot tell whether it has compiled code: ${thrown.message}`);
+        say(`cannot tell whether it has compiled code: ${failureText(thrown)}`);
         return [];
       });
     const kinds = code.length === 0 ? [] : codeKinds(config.moduleStackBytes);

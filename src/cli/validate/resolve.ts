@@ -36,7 +36,7 @@ import type {
   SignatureDemand,
 } from "../../ports.js";
 import { type Recording, requestOf } from "../files/recorded-requests.js";
-import { reasonText } from "../reason.js";
+import { reasonText, warningText } from "../reason.js";
 import { replay, unmetBy } from "../replay.js";
 import type { Findings } from "./finding.js";
 import { thrownBy } from "./mistakes.js";
@@ -101,7 +101,10 @@ export async function resolveModule(
   }
   const { module, warning } = found;
   if (warning !== null)
-    findings.warnings.push({ code: "tag-not-answered", message: warning.text });
+    findings.warnings.push({
+      code: "tag-not-answered",
+      message: warningText(warning),
+    });
   if (findings.module !== null)
     findings.module = { ...findings.module, digest: digestOf(source, found) };
   try {

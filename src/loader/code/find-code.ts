@@ -1,7 +1,7 @@
 import { createWriteStream } from "node:fs";
 import { pipeline } from "node:stream/promises";
 
-import { errorText, escaped } from "../../errors.js";
+import { escaped } from "../../errors.js";
 import type {
   Clock,
   CodeSearch,
@@ -10,7 +10,7 @@ import type {
   RequestScope,
 } from "../../ports.js";
 import { createRequestScope } from "../../request-scope.js";
-import { LoaderError } from "../error.js";
+import { LoaderError, textWithDetail } from "../error.js";
 import type { Descriptor } from "../oci/images/descriptor.js";
 import {
   isNothingThere,
@@ -136,7 +136,7 @@ export function createCodeFinder(
           if (found.kind === "found") return found;
           if (last.kind !== "refused") last = found;
         } catch (thrown) {
-          if (last.kind !== "refused") last = none(errorText(thrown));
+          if (last.kind !== "refused") last = none(textWithDetail(thrown));
         }
       }
       return last;

@@ -10,7 +10,7 @@ const MAX_MESSAGE_CHARS = 160;
 const MAX_MARK_CHARS = 16;
 
 /**
- * What the body of an error answer says, fit for a message: the codes and messages of its first two
+ * What the body of an error answer says, fit for an error's detail: the codes and messages of its first two
  * errors, as the OCI distribution specification has them, or what Docker Hub's token server calls
  * details. Looks at 4 KiB; "" for everything else: it may be any server that answers.
  */

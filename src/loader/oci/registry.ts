@@ -2,11 +2,11 @@ import { escaped } from "../../errors.js";
 import type { Digest, OciReference, RequestScope } from "../../ports.js";
 import { withoutContent } from "../blobs.js";
 import { readBounded, streamBounded } from "../transport/bounded-body.js";
-import { refusalOf } from "../transport/status.js";
+import { refusalAfterRedirects } from "../transport/status.js";
 import type { HttpResponse } from "../transport/transport.js";
 import { whatIs } from "../transport/delivered-bytes.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../limits.js";
-import { refuse } from "../error.js";
+import { refuse, withDetail, withRedirect } from "../error.js";
 import type { Authorizer } from "./sign-in/authorizer.js";
 import type { Credential } from "./credentials/credential.js";
 import {
@@ -133,15 +133,11 @@ export function createRegistry(
     const sentOnTo =
       response.url.origin === url.origin ? null : escaped(response.url.host);
     if (isYes(response, method)) return { response, usedCredential, sentOnTo };
-    const who = escaped(url.host);
-    // A registry may send us anywhere: what is said there is not for whoever chose the registry.
-    throw sentOnTo === null
-      ? await refusalOf(
-          response,
-          who,
-          (start) => wordsOf(start) || pageWords(response, start),
-        )
-      : await refusalOf(response, `${who} sent on to ${sentOnTo}`, () => "");
+    throw await refusalAfterRedirects(
+      response,
+      url,
+      (start) => wordsOf(start) || pageWords(response, start),
+    );
   }
 
   return {
@@ -279,10 +275,18 @@ export function checkClaim(
 ): void {
   // Other algorithms are no contradiction; sha256 is what everything here goes by.
   if (!claimedDigest?.startsWith("sha256:") || claimedDigest === actual) return;
-  throw refuse(
-    "digest-mismatch",
+  const who =
     sentOnTo === null
-      ? `${at.registry} calls the manifest ${escaped(claimedDigest)}, its bytes are ${actual}`
-      : `${at.registry} sent on to ${sentOnTo}, which calls the manifest by another digest than its bytes have`,
+      ? at.registry
+      : `${at.registry} redirected to another server, which`;
+  const error = refuse(
+    "digest-mismatch",
+    `${who} sent a manifest that does not match its Docker-Content-Digest header`,
   );
+  throw sentOnTo === null
+    ? withDetail(
+        error,
+        `the header has ${escaped(claimedDigest)}, the content is ${actual}`,
+      )
+    : withRedirect(error, sentOnTo);
 }

@@ -14,6 +14,9 @@ import {
   isWithoutModule,
   type LoaderError,
   refuse,
+  textWithDetail,
+  withDetail,
+  withRedirect,
 } from "../error.js";
 import { createFlights, FAILURE_HOLDS_MS } from "../flights.js";
 import type { Proofs, Refusable } from "../proofs.js";
@@ -141,24 +144,30 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
     puller: Puller,
   ): Promise<LoaderError> {
     const { digest, sentOnTo } = answer;
-    return refuse(
-      "expected-digest-mismatch",
-      sentOnTo === null
-        ? `the tag leads to ${digest}, module.oci.expectedDigest is ${expected}${await whyOther(answer, expected, puller)}`
-        : `the tag leads to what is not that, on ${sentOnTo}, module.oci.expectedDigest is ${expected}`,
-    );
-  }
-
-  async function whyOther(
-    answer: TagAnswer,
-    expected: Digest,
-    puller: Puller,
-  ): Promise<string> {
+    const mismatch = (actual: string) =>
+      refuse(
+        "expected-digest-mismatch",
+        `${actual}, module.oci.expectedDigest is ${expected}`,
+      );
+    if (sentOnTo !== null)
+      return withRedirect(
+        mismatch("the tag resolves to other content on another server"),
+        sentOnTo,
+      );
+    // The digest of a generated page changes with every response.
     const page =
       answer.kind === "manifest" ? whatIs(answer.manifest.bytes) : null;
-    if (page !== null) return `: what came is ${page}`;
+    if (page !== null)
+      return withDetail(
+        mismatch(`the response for the tag is ${page}`),
+        `got ${digest}`,
+      );
+    // Whether the part is known depends on this replica's cache.
     const part = await partOf(answer, expected, puller);
-    return part === null ? "" : misnaming(part);
+    return withDetail(
+      mismatch(`the tag leads to ${digest}`),
+      part === null ? "" : misnaming(part),
+    );
   }
 
   async function partOf(
@@ -302,10 +311,9 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
   ): Promise<ResolvedTag> {
     const image = await images.cached(expected, puller);
     if (image === null) {
-      throw refuse(
-        "registry-unreachable",
-        `${cause.message}; module.oci.expectedDigest ${expected} is not in the cache for this step${await whatElse(ref, expected)}`,
+      throw withDetail(
         cause,
+        `module.oci.expectedDigest ${expected} is not in the cache for this step${await whatElse(ref, expected)}`,
       );
     }
     metrics.tagResolved("cache");
@@ -317,7 +325,7 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
           ...logFields,
           ref: pointerKey(ref),
           digest: expected,
-          reason: cause.message,
+          reason: textWithDetail(cause),
         },
         "the registry gives no answer, the expected digest is in the cache",
       );
@@ -343,8 +351,8 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
     { logFields }: RequestScope,
   ): Promise<ResolvedTag> {
     const key = pointerKey(ref);
-    const unreachable = (why: string) =>
-      refuse("registry-unreachable", `${cause.message}; ${why}`, cause);
+    // Why the cache cannot help differs between replicas, and with time.
+    const unreachable = (why: string) => withDetail(cause, why);
     if (options.maxStalenessMs === null) throw cause;
     if (options.maxStalenessMs === 0)
       throw unreachable("--max-tag-staleness 0 allows no earlier resolution");
@@ -371,14 +379,16 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
     const outage = outageOf(key, digest, {
       ...logFields,
       ageMs,
-      reason: cause.message,
+      reason: textWithDetail(cause),
     });
     if (outage.isSaid) return { image, warning: null };
-    const text = `${key}: ${cause.message}; using ${digest}, which the tag led to ${age} ago`;
+    const text = `${key}: ${cause.message}; using ${digest}, which the tag last resolved to`;
+    const { detail = "" } = withDetail(cause, `resolved ${age} ago`);
     return {
       image,
       warning: {
         text,
+        detail,
         said() {
           outage.isSaid = true;
         },
@@ -429,7 +439,7 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
         if (options.usesEarlier === false) throw thrown;
         // What the registry refused before an outage, the cache does not give during it.
         if (await proofs.wasRefused(tagOf(ref, puller)))
-          throw stillRefused(thrown);
+          throw withDetail(thrown, "when it last answered, it refused");
         return expected === null
           ? await fallBackToPointer(ref, thrown, puller, scope)
           : await fallBackToExpected(ref, expected, thrown, puller, scope);
@@ -439,7 +449,7 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
 }
 
 function misnaming({ name, whole }: NamedPart): string {
-  return `, the digest of ${name} in that ${whole}: expected the ${whole}'s own`;
+  return `that is the digest of ${name} in that ${whole}: expected the ${whole}'s own`;
 }
 
 /** The key of an outage for steps that expect a digest. For all others it is the tag's own. */
@@ -449,12 +459,4 @@ function expectedKey(ref: TagReference): string {
 
 function tagOf(ref: TagReference, { identity }: Puller): Refusable {
   return { place: pointerKey(ref), identity };
-}
-
-function stillRefused(cause: LoaderError): LoaderError {
-  return refuse(
-    "registry-unreachable",
-    `${cause.message}; when it last answered, it refused`,
-    cause,
-  );
 }

@@ -30,7 +30,7 @@ export type Found =
   /** What should be evidence and is none. */
   | { readonly kind: "useless"; readonly reason: string }
   /** The registry did not answer, or not this puller: there may be more. */
-  | { readonly kind: "unanswered"; readonly reason: string };
+  | { readonly kind: "unanswered"; readonly error: LoaderError };
 
 /** A hundred may lie beside the one that counts. */
 const MAX_BUNDLES = 101;
@@ -170,10 +170,10 @@ async function attempt(
   } catch (thrown) {
     if (!(thrown instanceof LoaderError)) throw thrown;
     if (isNothingThere(thrown)) return [];
-    const { code, message } = thrown;
-    return unreadable !== null && NO_GOOD.includes(code)
+
+    return unreadable !== null && NO_GOOD.includes(thrown.code)
       ? [useless(unreadable)]
-      : [{ kind: "unanswered", reason: message }];
+      : [{ kind: "unanswered", error: thrown }];
   }
 }
 

@@ -110,13 +110,13 @@ export function createSignatures(parts: SignaturesParts): Signatures {
   ): Promise<undefined> {
     const { digest } = one;
     const reasons = new Set<string>();
-    let unanswered: string | null = null;
+    let unanswered: LoaderError | null = null;
     if (await keptIsGood(one, scope)) return undefined;
     for await (const found of findEvidence(
       { registry, puller, scope },
       digest,
     )) {
-      if (found.kind === "unanswered") unanswered ??= found.reason;
+      if (found.kind === "unanswered") unanswered ??= found.error;
       if (found.kind === "useless") reasons.add(found.reason);
       if (found.kind !== "evidence") continue;
       const judged = await judge(found.evidence, one);
@@ -181,12 +181,13 @@ export function createSignatures(parts: SignaturesParts): Signatures {
 
 function refusalFor(
   reasons: ReadonlySet<string>,
-  unanswered: string | null,
+  unanswered: LoaderError | null,
 ): LoaderError {
   if (unanswered !== null)
     return refuse(
       "signature-unchecked",
-      `its signature could not be checked: ${unanswered}`,
+      `its signature could not be checked: ${unanswered.message}`,
+      unanswered,
     );
   if (reasons.size === 0)
     return refuse(

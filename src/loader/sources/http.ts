@@ -23,10 +23,12 @@ import {
   type LoaderErrorCode,
   refuse,
   namingSource,
+  withDetail,
+  withRedirect,
 } from "../error.js";
 import { streamBounded } from "../transport/bounded-body.js";
 import { following } from "../transport/redirects.js";
-import { refusalOf } from "../transport/status.js";
+import { refusalAfterRedirects } from "../transport/status.js";
 import type { HttpResponse, Send } from "../transport/transport.js";
 import { watched } from "../transport/delivered-bytes.js";
 import { MAX_MODULE_MANIFEST_BYTES } from "../limits.js";
@@ -126,23 +128,24 @@ export function createHttpModules(parts: HttpModulesParts): HttpModules {
     fence: RedirectFence | null,
     scope: RequestScope,
   ): Promise<Delivery> {
+    const first = new URL(target.url.href);
     const hops: Hop[] = [];
     const get = following(send, async (url) => {
       const hop = parts.parseUrl(url.href);
       hops.push(hop.kind === "ok" ? hop.value : null);
       if (fence === null) return url;
-      if (hop.kind === "error") throw noModuleUrl(url, hop.message);
+      if (hop.kind === "error") throw noModuleUrl(first, url, hop.message);
       await fence.admit(hop.value);
       // What was judged is what is asked.
       return new URL(hop.value.href);
     });
-    const url = new URL(target.url.href);
+
     const response = await get(
-      { method: "GET", url, headers: {}, body: null, isBulk: true },
+      { method: "GET", url: first, headers: {}, body: null, isBulk: true },
       scope,
     );
     if (response.status !== 200)
-      throw await refusalOf(response, escaped(response.url.host), () => "");
+      throw await refusalAfterRedirects(response, first, () => "");
     return {
       ...watched(bounded(response, bound)),
       sentOnTo: null,
@@ -230,11 +233,12 @@ async function* bounded(
   }
 }
 
-function noModuleUrl(url: URL, reason: string): LoaderError {
-  return refuse(
+function noModuleUrl(first: URL, target: URL, reason: string): LoaderError {
+  const error = refuse(
     "redirect-refused",
-    `${escaped(url.host)}: redirect to what is no module's URL: ${reason}`,
+    `${escaped(first.host)}: redirect to a URL that is not a valid module URL`,
   );
+  return withDetail(withRedirect(error, escaped(target.host)), reason);
 }
 
 function keyOf({ url, digest }: Target): string {

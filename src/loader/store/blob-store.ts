@@ -5,7 +5,13 @@ import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import type { Clock, Digest, Logger } from "../../ports.js";
 import { errnoOf } from "../../errors.js";
-import { type LoaderError, refuse, isUnwritable } from "../error.js";
+import {
+  type LoaderError,
+  refuse,
+  isUnwritable,
+  textWithDetail,
+  withDetail,
+} from "../error.js";
 import { openCacheDir } from "./cache-dir.js";
 import {
   createTemporaryFile,
@@ -184,7 +190,10 @@ export function createBlobStore(
         }
         const digest: Digest = `sha256:${hash.digest("hex")}`;
         if (wanted !== null && digest !== wanted)
-          throw refuse("digest-mismatch", `expected ${wanted}, got ${digest}`);
+          throw withDetail(
+            refuse("digest-mismatch", `digest mismatch, expected ${wanted}`),
+            `got ${digest}`,
+          );
         if (sizeBytes === 0 && kind === "blobs")
           throw refuse("module-empty", "the module has no bytes");
         const filePath = path.join(where, fileNameOf(digest));
@@ -230,10 +239,13 @@ function fileNameOf(digest: Digest): string {
 }
 
 function unwritable(reason: string, cause: unknown): LoaderError {
-  return refuse(
-    "cache-unwritable",
-    `what was fetched cannot be stored on this machine (${reason})`,
-    cause,
+  return withDetail(
+    refuse(
+      "cache-unwritable",
+      "what was fetched cannot be stored on this machine",
+      cause,
+    ),
+    reason,
   );
 }
 
@@ -268,7 +280,7 @@ export async function storeIfPossible(
   } catch (thrown) {
     if (!isUnwritable(thrown)) throw thrown;
     logger.warn(
-      { digest, reason: thrown.message },
+      { digest, reason: textWithDetail(thrown) },
       "cannot keep what was fetched",
     );
   }

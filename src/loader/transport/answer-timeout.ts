@@ -1,6 +1,6 @@
 import type { Clock, RequestScope } from "../../ports.js";
 import { createRequestScope, startTimer } from "../../request-scope.js";
-import { LoaderError, refuse } from "../error.js";
+import { LoaderError, timedOut } from "../error.js";
 import type { Send } from "./transport.js";
 
 /**
@@ -33,11 +33,7 @@ export function answeringWithin(
         thrown instanceof LoaderError &&
         thrown.code === "resolve-cancelled";
       if (!isOurs) throw thrown;
-      throw refuse(
-        "registry-unreachable",
-        `${request.url.host}: no answer within ${answerMs / 1000} s`,
-        thrown,
-      );
+      throw timedOut(request.url.host, `waited ${answerMs / 1000} s`, thrown);
     } finally {
       stopTimer();
     }

@@ -1,4 +1,4 @@
-import { refuse } from "../error.js";
+import { refuse, withDetail } from "../error.js";
 import type { HttpResponse } from "./transport.js";
 
 const FIRST_BYTES = 64 * 1024;
@@ -89,8 +89,6 @@ export function contentLengthOf(
 }
 
 function tooLarge(what: string, got: string, maxBytes: number) {
-  return refuse(
-    "answer-too-large",
-    `${what} is too large, expected at most ${maxBytes} bytes, got ${got}`,
-  );
+  const reason = `${what} is too large, expected at most ${maxBytes} bytes`;
+  return withDetail(refuse("answer-too-large", reason), `got ${got}`);
 }

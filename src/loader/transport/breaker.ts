@@ -1,6 +1,6 @@
 import { LRUCache } from "lru-cache";
 import type { Clock } from "../../ports.js";
-import { isUnreachable, type LoaderError, refuse } from "../error.js";
+import { isUnreachable, type LoaderError, withDetail } from "../error.js";
 import type { Send } from "./transport.js";
 
 /** How long a server that gave no answer is left alone. */
@@ -39,10 +39,9 @@ export function breaking(send: Send, clock: Clock): Send {
       silent.delete(name);
       return;
     }
-    throw refuse(
-      "registry-unreachable",
-      `${known.error.message} (${Math.round(ageMs / 1000)} s ago, asked again after ${OPEN_MS / 1000} s)`,
+    throw withDetail(
       known.error,
+      `circuit breaker open: failed ${Math.round(ageMs / 1000)} s ago, retrying after ${OPEN_MS / 1000} s`,
     );
   }
 

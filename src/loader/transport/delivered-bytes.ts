@@ -1,16 +1,23 @@
 /** Bytes on their way, and what can be said of them once they turn out to be others than expected. */
 export interface Watched {
   readonly chunks: AsyncIterable<Uint8Array>;
-  /** What came so far, such as `a page of HTML or XML (512 bytes)`; null = nothing that is known. */
-  readonly whatCame: () => string | null;
+  /** Describes the bytes received so far. */
+  readonly whatCame: () => Received;
+}
+
+/** Unexpected content. */
+export interface Received {
+  /** Such as `a page of HTML or XML`; null = not recognised. */
+  readonly kind: string | null;
+  /** Such as `received 512 bytes`. For an error's detail: the size of a generated page varies. */
+  readonly size: string;
 }
 
 const HEAD_BYTES = 64;
 
-/** What an answer is whose first bytes tell, and how long it is; null = nothing that is known. */
+/** What an answer is whose first bytes tell; null = nothing that is known. */
 export function whatIs(bytes: Uint8Array): string | null {
-  const head = Buffer.from(bytes.subarray(0, HEAD_BYTES));
-  return described(head, `${bytes.length} bytes`);
+  return kindOf(Buffer.from(bytes.subarray(0, HEAD_BYTES)));
 }
 
 /** @param wantedBytes how many there should be; null = nobody knows */
@@ -33,18 +40,19 @@ export function watched(
   return {
     chunks: pass(),
     whatCame() {
-      const known = head.subarray(0, sizeBytes);
-      if (wantedBytes === null) return described(known, `${sizeBytes} bytes`);
-      if (sizeBytes === wantedBytes) return null;
-      const size = `${sizeBytes} bytes of ${wantedBytes}`;
-      return described(known, size) ?? size;
+      const expected =
+        wantedBytes === null || wantedBytes === sizeBytes
+          ? ""
+          : ` of ${wantedBytes}`;
+      return {
+        kind:
+          sizeBytes === wantedBytes
+            ? null
+            : kindOf(head.subarray(0, sizeBytes)),
+        size: `received ${sizeBytes}${expected} bytes`,
+      };
     },
   };
-}
-
-function described(head: Buffer, size: string): string | null {
-  const kind = kindOf(head);
-  return kind === null ? null : `${kind} (${size})`;
 }
 
 function kindOf(head: Buffer): string | null {

@@ -1,6 +1,6 @@
 import type { Clock, RequestScope } from "../../ports.js";
 import { whenOver } from "../../request-scope.js";
-import { type LoaderError, refuse } from "../error.js";
+import { type LoaderError, refuse, timedOut } from "../error.js";
 import type { Phase } from "./failure.js";
 
 /** Ends an exchange when its scope does. */
@@ -27,7 +27,7 @@ export function watchScope(
   if (scope.cancelled) throw cancelled(host);
   const leftMs = scope.deadlineAtMs - clock.monotonicMs();
   if (leftMs <= 0)
-    throw refuse("registry-unreachable", `${host}: no time is left to ask`);
+    throw timedOut(host, "the deadline passed before the request was sent");
   const controller = new AbortController();
   const watch: ExchangeWatch = {
     signal: controller.signal,
@@ -48,10 +48,10 @@ function cancelled(host: string): LoaderError {
 
 function late(host: string, phase: Phase, afterMs: number): LoaderError {
   const seconds = Math.round(afterMs / 100) / 10;
-  return refuse(
-    "registry-unreachable",
+  return timedOut(
+    host,
     phase === "headers"
-      ? `${host}: no answer within ${seconds} s`
-      : `${host}: the answer did not end within ${seconds} s`,
+      ? `waited ${seconds} s`
+      : `the response did not end within ${seconds} s`,
   );
 }

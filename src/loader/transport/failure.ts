@@ -1,4 +1,9 @@
-import { LoaderError, type LoaderErrorCode, refuse } from "../error.js";
+import {
+  LoaderError,
+  type LoaderErrorCode,
+  refuse,
+  withDetail,
+} from "../error.js";
 
 /** How far an exchange got: the answer's headers had come, or had not. */
 export type Phase = "headers" | "body";
@@ -6,6 +11,8 @@ export type Phase = "headers" | "body";
 interface Explanation {
   readonly code: LoaderErrorCode;
   readonly reason: string;
+  /** Whether the error's name depends on timing, and so belongs in the detail. */
+  readonly nameVaries?: boolean;
 }
 
 const NAME_ERRORS = /^(?:ENOTFOUND|EAI_[A-Z]+)$/u;
@@ -39,7 +46,9 @@ export function failureOf(
 ): LoaderError {
   if (error instanceof LoaderError) return error;
   const name = nameOf(error);
-  const { code, reason } = explain(name, phase);
+  const { code, reason, nameVaries = false } = explain(name, phase);
+  if (nameVaries)
+    return withDetail(refuse(code, `${host}: ${reason}`, error), name);
   const hint = isAnsweredPlainly(error, name) ? PLAIN_HTTP_HINT : "";
   return refuse(code, `${host}: ${reason} (${name})${hint}`, error);
 }
@@ -87,18 +96,14 @@ function explain(code: string, phase: Phase): Explanation {
     case "UND_ERR_SOCKET":
     case "ECONNRESET":
     case "EPIPE":
-      return unreachable(
-        phase === "headers"
-          ? "the connection was closed before an answer came"
-          : "the answer ended early",
-      );
+      return closedEarly(phase);
     case "UND_ERR_DESTROYED":
     case "UND_ERR_CLOSED":
       return { code: "resolve-cancelled", reason: "the client was closed" };
     case "UND_ERR_RES_CONTENT_LENGTH_MISMATCH":
     case INVALID_EOF:
       // Before the headers have all come, lengths can only contradict each other.
-      if (phase === "body") return unreachable("the answer ended early");
+      if (phase === "body") return closedEarly(phase);
       break;
     default:
       if (SYSTEM_ERROR.test(code)) return unreachable("connection failed");
@@ -108,6 +113,15 @@ function explain(code: string, phase: Phase): Explanation {
 
 function unreachable(reason: string): Explanation {
   return { code: "registry-unreachable", reason };
+}
+
+/** A closed connection is a reset, a broken pipe or an early end, whichever is noticed first. */
+function closedEarly(phase: Phase): Explanation {
+  const reason =
+    phase === "headers"
+      ? "the connection was closed before an answer came"
+      : "the answer ended early";
+  return { code: "registry-unreachable", reason, nameVaries: true };
 }
 
 function tlsFailed(reason: string): Explanation {

@@ -1,6 +1,12 @@
 import { escaped } from "../../errors.js";
 import type { RequestScope } from "../../ports.js";
-import { LoaderError, refuse } from "../error.js";
+import {
+  LoaderError,
+  refuse,
+  textWithDetail,
+  withDetail,
+  withRedirect,
+} from "../error.js";
 import { hostOf, parseHost } from "../host.js";
 import type { HttpRequest, HttpResponse, Send } from "./transport.js";
 
@@ -31,15 +37,14 @@ export function following(
     let request = first;
     for (let hops = 0; ; hops++) {
       const response = await sendHop(send, request, first, scope);
-      if (!isToBeFollowed(request, response)) return response;
+      if (!isToBeFollowed(request, response))
+        return request.url.origin === first.url.origin
+          ? response
+          : { ...response, body: redirectedBody(response, first) };
       await response.discard();
-      const target = targetOf(request.url, response);
-      if (hops === MAX_HOPS) {
-        throw refused(
-          request.url,
-          `more than ${MAX_HOPS} redirects, the last one to ${locationOf(target)}`,
-        );
-      }
+      const target = targetOf(request.url, response, first.url);
+      if (hops === MAX_HOPS)
+        throw refused(first.url, `more than ${MAX_HOPS} redirects`, target);
       const url = (await admit(target)) ?? target;
       request = { ...request, url, headers: headersFor(url, request) };
     }
@@ -59,17 +64,39 @@ async function sendHop(
   try {
     return await send(request, scope);
   } catch (thrown) {
-    const isElsewhere = request.url.origin !== first.url.origin;
-    if (!isElsewhere || !(thrown instanceof LoaderError)) throw thrown;
-    // Nothing of that was learnt there.
-    if (thrown.code === "resolve-cancelled") throw thrown;
-    if (thrown.code === "plain-http-refused") throw thrown;
-    throw new LoaderError(
-      thrown.code,
-      `${hostOf(first.url)} sent on to ${hostOf(request.url)}, which could not be asked`,
-      { cause: thrown, detail: thrown.message },
-    );
+    throw request.url.origin === first.url.origin
+      ? thrown
+      : failedElsewhere(thrown, first);
   }
+}
+
+/** The body of a response from another origin, whose failures name that server in the detail only. */
+async function* redirectedBody(
+  response: HttpResponse,
+  first: HttpRequest,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  try {
+    yield* response.body;
+  } catch (thrown) {
+    throw failedElsewhere(thrown, first);
+  }
+}
+
+function failedElsewhere(thrown: unknown, first: HttpRequest): unknown {
+  if (!(thrown instanceof LoaderError) || thrown.code === "resolve-cancelled")
+    return thrown;
+  const outcome =
+    thrown.code === "plain-http-refused"
+      ? " over http, which --insecure-registry does not allow"
+      : ", and that request failed";
+  return new LoaderError(
+    thrown.code,
+    `${hostOf(first.url)} redirected to another server${outcome}`,
+    {
+      cause: thrown,
+      detail: textWithDetail(thrown),
+    },
+  );
 }
 
 function isToBeFollowed(request: HttpRequest, response: HttpResponse): boolean {
@@ -80,32 +107,41 @@ function isToBeFollowed(request: HttpRequest, response: HttpResponse): boolean {
 }
 
 /** Where a redirect leads, written in the one way that fences see and that is dialled. */
-function targetOf(from: URL, response: HttpResponse): URL {
+function targetOf(from: URL, response: HttpResponse, first: URL): URL {
   const [text, ...others] = response.headers("location");
   if (
     text === undefined ||
     others.length > 0 ||
     !URL.canParse(text, from.href)
   ) {
-    throw refuse(
-      "answer-invalid",
-      `${hostOf(from)}: HTTP ${response.status} without a location that can be read`,
+    throw withRedirect(
+      refuse(
+        "answer-invalid",
+        `${hostOf(first)}: HTTP ${response.status} without a location that can be read`,
+      ),
+      from.origin === first.origin ? null : hostOf(from),
     );
   }
   const target = new URL(text, from);
   if (target.protocol !== "https:" && target.protocol !== "http:")
-    throw refused(from, `redirect to ${escaped(target.protocol)}`);
-  const shown = locationOf(target);
+    throw refuse(
+      "redirect-refused",
+      `${hostOf(first)}: redirect to ${escaped(target.protocol)}`,
+    );
   if (target.username !== "" || target.password !== "")
-    throw refused(from, `redirect with a user name or password to ${shown}`);
+    throw refused(first, "redirect with a user name or password", target);
   if (from.protocol === "https:" && target.protocol === "http:")
     throw refused(
-      from,
-      `redirect from https to ${shown}${target.host === from.host ? ": a proxy in front of the server has to set X-Forwarded-Proto" : ""}`,
+      first,
+      `redirect from https to http${target.host === from.host ? ": a proxy in front of the server has to set X-Forwarded-Proto" : ""}`,
+      target,
     );
   const host = parseHost(target.hostname);
   if (host.kind === "error")
-    throw refused(from, `redirect to ${shown}: ${host.message}`);
+    throw withDetail(
+      refused(first, "redirect to an invalid host", target),
+      host.message,
+    );
   target.hostname = host.value;
   target.hash = "";
   return target;
@@ -123,6 +159,9 @@ function locationOf(url: URL): string {
   return escaped(`${url.origin}${url.pathname}`);
 }
 
-function refused(from: URL, reason: string): LoaderError {
-  return refuse("redirect-refused", `${hostOf(from)}: ${reason}`);
+function refused(first: URL, reason: string, target: URL): LoaderError {
+  return withRedirect(
+    refuse("redirect-refused", `${hostOf(first)}: ${reason}`),
+    locationOf(target),
+  );
 }

@@ -1,4 +1,11 @@
-import { type LoaderError, type LoaderErrorCode, refuse } from "../error.js";
+import { escaped } from "../../errors.js";
+import {
+  type LoaderError,
+  type LoaderErrorCode,
+  refuse,
+  withDetail,
+  withRedirect,
+} from "../error.js";
 import { readStart } from "./bounded-body.js";
 import { retryAfterOf } from "./retry-after.js";
 import type { HttpResponse } from "./transport.js";
@@ -27,7 +34,7 @@ const NAMES: ReadonlyMap<number, string> = new Map([
  * module-not-found for 404, registry-unreachable for 408, 429 and 5xx, else registry-refused. Takes
  * at most 4 KiB of the body and throws away the rest; a body that fails is not quoted.
  * @param who what the message begins with, such as the host
- * @param quoteBody what to quote of the body's start, made safe to show; "" = nothing
+ * @param quoteBody what to quote of the body's start in the error's detail, made safe to show; "" = nothing
  */
 export async function refusalOf(
   response: HttpResponse,
@@ -38,13 +45,27 @@ export async function refusalOf(
   const quote = quoteBody(await startOf(response));
   const code = codeOf(status);
   const name = NAMES.get(status);
-  const parts = [
-    `${who}: HTTP ${status}`,
-    name === undefined ? "" : ` ${name}`,
-    code === "registry-unreachable" ? waitAskedBy(response) : "",
-    quote === "" ? "" : `: ${quote}`,
-  ];
-  return refuse(code, parts.join(""));
+  const reason = `${who}: HTTP ${status}${name === undefined ? "" : ` ${name}`}`;
+  const wait = code === "registry-unreachable" ? waitAskedBy(response) : "";
+  return withDetail(refuse(code, reason), quote, wait);
+}
+
+/**
+ * As {@link refusalOf}, for a request to `asked` that may have been redirected. The body of another
+ * origin is never quoted: it may be a server that only this machine can reach.
+ */
+export async function refusalAfterRedirects(
+  response: HttpResponse,
+  asked: URL,
+  quoteBody: (start: Uint8Array) => string,
+): Promise<LoaderError> {
+  const who = escaped(asked.host);
+  if (response.url.origin === asked.origin)
+    return await refusalOf(response, who, quoteBody);
+  return withRedirect(
+    await refusalOf(response, `${who} redirected to another server`, () => ""),
+    escaped(response.url.host),
+  );
 }
 
 async function startOf(response: HttpResponse): Promise<Uint8Array> {
@@ -69,6 +90,6 @@ function waitAskedBy(response: HttpResponse): string {
   const asked = retryAfterOf(response);
   if (asked === null) return "";
   return asked.kind === "delay"
-    ? `, asks to wait ${asked.delayMs / 1_000} s`
-    : `, asks to wait until ${new Date(asked.atMs).toISOString()}`;
+    ? `Retry-After: ${asked.delayMs / 1_000} s`
+    : `Retry-After: ${new Date(asked.atMs).toISOString()}`;
 }

@@ -8,7 +8,12 @@ import {
 import { Agent, type Dispatcher } from "undici";
 import type { Clock, RequestScope } from "../../ports.js";
 import { errnoOf } from "../../errors.js";
-import { isUnreachable, type LoaderError, refuse } from "../error.js";
+import {
+  isUnreachable,
+  type LoaderError,
+  refuse,
+  withDetail,
+} from "../error.js";
 import { allowsPlainHttp, hostOf, settingFor } from "../host.js";
 import { contentLengthOf } from "./bounded-body.js";
 import { type ExchangeWatch, watchScope } from "./exchange-watch.js";
@@ -334,10 +339,9 @@ async function* chunksOf(
     if (!isUnreachable(failure) || announcedBytes === 0) throw failure;
     // A stream that fails keeps to itself what nobody has read yet.
     const cameBytes = readBytes + body.readableLength;
-    throw refuse(
-      failure.code,
-      `${failure.message}: ${cameBytes} of ${announcedBytes} bytes came`,
+    throw withDetail(
       failure,
+      `received ${cameBytes} of ${announcedBytes} bytes`,
     );
   }
 }

@@ -78,6 +78,8 @@ func answer(request []byte) []byte {
 			composed("login", object{"kind": "Secret", "stringData": object{"password": "hunter2-" + version}})
 	case "fail":
 		return fatal("no way")
+	case "panic":
+		panic("version " + version)
 	case "fail-old":
 		if !isNew {
 			return fatal("no way")

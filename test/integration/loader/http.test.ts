@@ -135,7 +135,7 @@ describe("integration/loader/http", () => {
     const message = await runNamed(http);
 
     expect(message).toBe(
-      `FATAL: cannot resolve module: module HTTP ${urlOf("/modules/hello.wasm")}: expected ${digestOf(Buffer.from("other"))}, got ${digestOf(files.get(`${root}/modules/hello.wasm`))}`,
+      `FATAL: cannot resolve module: module HTTP ${urlOf("/modules/hello.wasm")}: digest mismatch, expected ${digestOf(Buffer.from("other"))}`,
     );
   });
 

@@ -229,6 +229,15 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
+      name: "two panics apart when the request has secrets",
+      recorded: { ...WITH_SECRETS, spec: { does: "panic" }, outcome: "failed" },
+      code: 1,
+      want: [
+        "fails for another reason than before",
+        expect.stringMatching(/^results \| /u) as string,
+      ],
+    },
+    {
       name: "a failure that is mended",
       recorded: { spec: { does: "fail-old" }, outcome: "fatal" },
       code: 1,

@@ -211,6 +211,30 @@ describe("integration/server/bad-input", () => {
     expect(message).toMatch(row.want);
   });
 
+  it.each(["v1/abort", "v2/error"])(
+    "withholds the text of %s when the request has connection details",
+    async (name) => {
+      await place("module.wasm", await guest(name));
+      const request = create(RunFunctionRequestSchema, {
+        meta: { tag: "c0ffee" },
+        input: inputFor("module.wasm"),
+        observed: {
+          resources: {
+            db: { connectionDetails: { password: Buffer.from("hunter2") } },
+          },
+        },
+      });
+
+      const message = await fatalOf(
+        toBinary(RunFunctionRequestSchema, request),
+      );
+
+      expect(message).toMatch(
+        /failed: (the module called abort|run returned an error); what it said is in the runtime's log$/,
+      );
+    },
+  );
+
   it.each([
     {
       name: "garbage",

@@ -104,7 +104,7 @@ describe.skipIf(missingTool("go"))(
           type: "HTTP",
           http: { url: `${silentUrl()}/a.wasm`, digest: DIGEST },
         }),
-        want: /still being fetched .* the request's deadline came first/,
+        want: /still being fetched.* the request's deadline came first/,
         code: "still-resolving",
       },
       {
@@ -113,7 +113,7 @@ describe.skipIf(missingTool("go"))(
           type: "OCI",
           oci: { ref: `${silentUrl().slice("http://".length)}/team/module:v1` },
         }),
-        want: /still being fetched .* the request's deadline came first/,
+        want: /still being fetched.* the request's deadline came first/,
         code: "still-resolving",
       },
     ])("says what it was that took too long: $name", async (row) => {

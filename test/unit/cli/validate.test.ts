@@ -1550,7 +1550,9 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         code: 1,
         verdict: {
           code: "digest-mismatch",
-          message: `cannot resolve module: module HTTP ${url}: expected sha256:${zeros}, got ${layerDigest}`,
+          message: expect.stringContaining(
+            `cannot resolve module: module HTTP ${url}: digest mismatch, expected sha256:${zeros} (got ${layerDigest};`,
+          ) as string,
         },
       });
     });
@@ -1655,7 +1657,9 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
             {
               code: "tag-not-answered",
               message: expect.stringMatching(
-                new RegExp(`; using ${manifestDigest}, which the tag led to `),
+                new RegExp(
+                  `; using ${manifestDigest}, which the tag last resolved to \\(resolved \\d+ s ago\\)$`,
+                ),
               ) as string,
             },
           ],
@@ -1664,7 +1668,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       expect(late).toMatchObject({ code: 2, verdict: undefined });
       expect(late.stderr).toMatch(
         new RegExp(
-          `: connection refused \\(ECONNREFUSED\\); the tag led to ${manifestDigest} 720\\d s ago, too long ago to go by \\(at most 3600 s\\): try again when the registry answers, or pin a digest\n$`,
+          `: connection refused \\(ECONNREFUSED\\) \\(the tag led to ${manifestDigest} 720\\d s ago, too long ago to go by \\(at most 3600 s\\): try again when the registry answers, or pin a digest\\)\n$`,
         ),
       );
       expect(late.stderr).not.toContain("--");

@@ -209,7 +209,8 @@ describe("loader/blobs", () => {
       once: { chunks: ["other"] },
       want: {
         code: "digest-mismatch",
-        message: `expected ${DIGEST}, got ${digestOf("other")}`,
+        message: `digest mismatch, expected ${DIGEST}`,
+        detail: `got ${digestOf("other")}`,
       },
     },
     {
@@ -301,7 +302,8 @@ describe("loader/blobs", () => {
       {
         code: "digest-mismatch",
         message:
-          "inside.test, where the registry sent on to, has not the bytes of the digest",
+          "the registry redirected to another server, whose content does not match the digest",
+        detail: "redirected to inside.test",
       },
     );
   });

@@ -66,7 +66,8 @@ describe("loader/flights", () => {
       name: "LoaderError",
       code: "still-resolving",
       message:
-        "it is still being fetched (for 3 s so far): the request's deadline came first, the fetch goes on",
+        "it is still being fetched: the request's deadline came first, the fetch goes on",
+      detail: "fetching for 3 s",
     });
     works[0]?.land("brought");
     expect(await patient).toBe("brought");

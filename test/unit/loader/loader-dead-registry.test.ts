@@ -74,7 +74,7 @@ describe("loader: a server that stalls", () => {
       const error = await failureOf(pull(loading, source));
 
       expect(error.code).toBe("registry-unreachable");
-      expect(error.message).toMatch(/the answer did not end within 0\.\d s$/u);
+      expect(error.detail).toMatch(/^the response did not end within 0\.\d s/u);
     },
   );
 
@@ -97,7 +97,7 @@ describe("loader: a server that stalls", () => {
       );
 
       expect(error.code).toBe("registry-unreachable");
-      expect(error.message).toMatch(/the answer did not end within 0\.\d s$/u);
+      expect(error.detail).toMatch(/^the response did not end within 0\.\d s/u);
     },
   );
 });
@@ -179,7 +179,7 @@ describe("loader: a registry that gives no answer", () => {
 
     expect(before).toBeGreaterThan(0);
     expect(error.code).toBe("registry-unreachable");
-    expect(error.message).toMatch(/ s ago, asked again after 5 s\)$/u);
+    expect(error.detail).toMatch(/ s ago, retrying after 5 s$/u);
     expect(registry.requests).toHaveLength(before);
     isDown = false;
     loading.advance(5_001);
@@ -196,7 +196,8 @@ describe("loader: a registry that gives no answer", () => {
     const error = await failureOf(pull(rig.loader(), source));
 
     expect(error.code).toBe("registry-unreachable");
-    expect(error.message).toMatch(/: no answer within 5 s$/u);
+    expect(error.message).toMatch(/: no response in time$/u);
+    expect(error.detail).toBe("waited 5 s");
   }, 20_000);
 });
 

@@ -118,7 +118,8 @@ describe("loader/module-manifest-blobs", () => {
 
     await expect(textFrom(from)).rejects.toMatchObject({
       code: "digest-mismatch",
-      message: `its manifest: expected ${DIGEST}, got ${digestOf("{}")}`,
+      message: `its manifest: digest mismatch, expected ${DIGEST}`,
+      detail: `got ${digestOf("{}")}`,
     });
 
     expect(from.seen).toEqual(["fetch"]);

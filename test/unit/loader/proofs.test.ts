@@ -494,7 +494,9 @@ describe("loader/proofs, through the loader", () => {
 
     await expect(load(test, source, OWNER)).rejects.toMatchObject({
       code: "access-unproven",
-      message: `cannot resolve module: module OCI ${source.ref.text}: it is in the cache, but nothing shows that this step may pull it: ${registry.authority}: HTTP 503 Service Unavailable, asks to wait 61 s`,
+      message: `cannot resolve module: module OCI ${source.ref.text}: ${registry.authority}: HTTP 503 Service Unavailable`,
+      detail:
+        "Retry-After: 61 s; it is in the cache, but nothing shows that this step may pull it",
     });
   });
 

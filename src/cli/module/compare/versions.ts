@@ -12,6 +12,7 @@ import type { ModuleManifestBytes, OciReference } from "../../../ports.js";
 import { createRequestScope } from "../../../request-scope.js";
 import { readFileText } from "../../files/text.js";
 import type { FunctionParts } from "../../local-function.js";
+import { warningText } from "../../reason.js";
 import type { Settings } from "../../settings.js";
 import { exists, MANIFEST_NAME } from "../manifest-file.js";
 import { isFile, readSubject } from "../references.js";
@@ -66,7 +67,7 @@ export async function findVersion(
   return {
     name: ref?.text ?? escaped(text, 1_000),
     ref,
-    remarks: found.warning === null ? [] : [found.warning.text],
+    remarks: found.warning === null ? [] : [warningText(found.warning)],
     found: {
       ...found,
       warning: null,

@@ -17,7 +17,12 @@ export type HelperAnswer =
   | { readonly kind: "none" }
   /** There is no such program. */
   | { readonly kind: "missing"; readonly message: string }
-  | { readonly kind: "failed"; readonly message: string };
+  | {
+      readonly kind: "failed";
+      readonly message: string;
+      /** What the helper printed, which often has timestamps and request IDs. */
+      readonly detail?: string;
+    };
 
 export type HelperEnv = Readonly<Record<string, string | undefined>>;
 
@@ -34,7 +39,7 @@ const TOKEN_USER = "<token>";
 
 /**
  * Asks the program `docker-credential-<name>` in `env`'s PATH for the credential of a registry, as
- * Docker does. It has 10 seconds. Never rejects; a message quotes why the program failed, never an
+ * Docker does. It has 10 seconds. Never rejects; `detail` quotes why the program failed, never an
  * answer, where the secrets are.
  * @param serverUrl what the program calls the registry
  */
@@ -179,9 +184,10 @@ function answerOf(
   const reasons = [stderr.toString().trim(), errorIn(stdout)]
     .filter((text) => text !== "")
     .map((text) => quoted(text, MAX_STDERR_BYTES));
-  return failed(
-    `${helper} failed (${code})${reasons.length === 0 ? "" : `: ${reasons.join(", ")}`}`,
-  );
+  const message = `${helper} failed (${code})`;
+  return reasons.length === 0
+    ? failed(message)
+    : { kind: "failed", message, detail: reasons.join(", ") };
 }
 
 /** Docker's own helpers print errors where answers go. Half an answer has a secret, and a brace. */

@@ -1,5 +1,5 @@
 import type { Parsed, RequestScope } from "../../../ports.js";
-import { type LoaderError, refuse } from "../../error.js";
+import { type LoaderError, refuse, withDetail } from "../../error.js";
 import type { CredentialHelpers } from "./credential-helpers.js";
 import type { Credential } from "./credential.js";
 import type {
@@ -122,7 +122,7 @@ export function createRuntimeCredentials({
         warnOnce({ helper: name }, "the Docker config's credsStore is missing");
         return ofEntry();
       case "failed":
-        throw unusable(answer.message);
+        throw withDetail(unusable(answer.message), answer.detail ?? "");
     }
   }
 }

@@ -1,7 +1,7 @@
 import { escaped, quoted } from "../../../errors.js";
 import type { Digest } from "../../../ports.js";
 import { parseDigest } from "../../digest.js";
-import { type LoaderError, refuse } from "../../error.js";
+import { type LoaderError, refuse, withDetail } from "../../error.js";
 import {
   type Descriptor,
   readAnnotations,
@@ -125,7 +125,10 @@ function readDocument(bytes: Uint8Array): JsonObject {
   if (head.startsWith("<")) throw notAManifest("a page of HTML or XML");
   const parsed = parseStrictJson(bytes);
   if (parsed.kind === "error")
-    throw refuse("artifact-invalid", `the manifest is bad: ${parsed.message}`);
+    throw withDetail(
+      refuse("artifact-invalid", `the manifest is bad: ${parsed.message}`),
+      parsed.detail ?? "",
+    );
   if (!isJsonObject(parsed.value))
     throw unexpected("manifest", "an object", parsed.value);
   return parsed.value;

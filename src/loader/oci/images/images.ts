@@ -2,7 +2,14 @@ import { LRUCache } from "lru-cache";
 import type { Clock, Digest, Logger, RequestScope } from "../../../ports.js";
 import { claimKey, type Proofs, type Claim } from "../../proofs.js";
 import { chunksOf, digestOf } from "../../chunks.js";
-import { isRefusal, LoaderError, refuse } from "../../error.js";
+import {
+  isRefusal,
+  LoaderError,
+  refuse,
+  textWithDetail,
+  withDetail,
+  withRedirect,
+} from "../../error.js";
 import { createFlights, FAILURE_HOLDS_MS } from "../../flights.js";
 import { whatIs } from "../../transport/delivered-bytes.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../../limits.js";
@@ -130,9 +137,12 @@ export function createImages(parts: ImagesParts): Images {
       if (thrown instanceof LoaderError) unreadable.set(key, thrown);
       if (sentOnTo === null) throw thrown;
       // What is wrong with it would tell what is there, where perhaps only this machine can look.
-      throw refuse(
-        "artifact-invalid",
-        `${at.registry} sent on to ${sentOnTo}, and what is there is no image manifest with a module`,
+      throw withRedirect(
+        refuse(
+          "artifact-invalid",
+          `${at.registry} redirected to another server, which did not send an image manifest with a module`,
+        ),
+        sentOnTo,
       );
     }
   }
@@ -234,15 +244,15 @@ export function createImages(parts: ImagesParts): Images {
       if (standing === "stale") {
         excusedUntilMs.set(claimKey(claim), clock.monotonicMs() + EXCUSED_MS);
         logger.warn(
-          { ...scope.logFields, digest, reason: thrown.message },
+          { ...scope.logFields, digest, reason: textWithDetail(thrown) },
           "cannot check access again, an earlier proof is used",
         );
         return here;
       }
-      throw refuse(
-        "access-unproven",
-        `it is in the cache, but nothing shows that this step may pull it: ${thrown.message}`,
-        thrown,
+      // A replica without the module reports the same message.
+      throw withDetail(
+        refuse("access-unproven", thrown.message, thrown),
+        "it is in the cache, but nothing shows that this step may pull it",
       );
     }
   }
@@ -378,12 +388,12 @@ export function otherManifest(
 ): LoaderError {
   const what = whatIs(bytes);
   const came = what === null ? "" : `: what came is ${what}`;
-  return refuse(
-    "digest-mismatch",
-    sentOnTo === null
-      ? `the registry delivered a manifest with digest ${digest}, expected ${expected}${came}`
-      : `${sentOnTo}, where the registry sent on to, has not the manifest with digest ${expected}`,
-  );
+  if (sentOnTo !== null) {
+    const reason = `the registry redirected to another server, whose manifest does not match ${expected}`;
+    return withRedirect(refuse("digest-mismatch", reason), sentOnTo);
+  }
+  const reason = `the registry delivered a manifest that does not match ${expected}${came}`;
+  return withDetail(refuse("digest-mismatch", reason), `got ${digest}`);
 }
 
 function claimOf(digest: Digest, { at, identity }: Puller): Claim {

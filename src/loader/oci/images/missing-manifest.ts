@@ -1,6 +1,6 @@
 import type { Digest, RequestScope } from "../../../ports.js";
 import { escaped } from "../../../errors.js";
-import { LoaderError, refuse } from "../../error.js";
+import { LoaderError, refuse, withDetail } from "../../error.js";
 import type { NamedPart } from "./named-part.js";
 import type { Puller, Registry } from "../registry.js";
 
@@ -30,12 +30,6 @@ export async function explainMissing(
     words.length === 0
       ? thrown
       : refuse(thrown.code, [thrown.message, ...words].join("; "), thrown);
-  if (owner !== null) {
-    const { name, whole } = owner.part;
-    return told(
-      `${digest} is the digest of ${name} in the ${whole} ${owner.digest}: pin that one's`,
-    );
-  }
   const claimed = async (what: "manifests" | "blobs", reference: string) =>
     await registry.check(what, reference, puller, scope).then(
       ({ claimedDigest }) => claimedDigest,
@@ -47,7 +41,7 @@ export async function explainMissing(
     claimed("blobs", digest),
     tag === null ? null : claimed("manifests", tag),
   ]);
-  return told(
+  const error = told(
     ...(blob === digest
       ? [
           `${digest} is there as a layer or a config: pin the digest of the manifest that names it`,
@@ -56,5 +50,12 @@ export async function explainMissing(
     ...(tagged === null
       ? []
       : [`the tag ${tag ?? ""} leads to ${escaped(tagged)}`]),
+  );
+  if (owner === null) return error;
+  // Only a replica that has the owner in its cache knows this.
+  const { name, whole } = owner.part;
+  return withDetail(
+    error,
+    `${digest} is the digest of ${name} in the ${whole} ${owner.digest}: pin that one's`,
   );
 }

@@ -19,7 +19,9 @@ const MAX_MARKS = 10_000;
  * object that has a name twice is refused wherever it is: two readers of the same bytes would see
  * different artifacts.
  */
-export function parseStrictJson(bytes: Uint8Array): Parsed<JsonValue> {
+export function parseStrictJson(
+  bytes: Uint8Array,
+): Parsed<JsonValue> & { readonly detail?: string } {
   if (hasTooManyMarks(bytes))
     return {
       kind: "error",
@@ -38,8 +40,12 @@ export function parseStrictJson(bytes: Uint8Array): Parsed<JsonValue> {
     // Deep nesting costs it no stack.
     value = JSON.parse(text) as JsonValue;
   } catch (thrown) {
-    const message = `it is not JSON: ${escaped(errorText(thrown))}`;
-    return { kind: "error", message };
+    // The parser quotes the text, which may be an error page with a request ID.
+    return {
+      kind: "error",
+      message: "it is not JSON",
+      detail: escaped(errorText(thrown)),
+    };
   }
   const message = hazardIn(text);
   return message === null ? { kind: "ok", value } : { kind: "error", message };

@@ -46,5 +46,7 @@ export async function expectStatus(
     isRegistry ? wordsOf(response, start) : "";
   const refusal = await refusalOf(response, from, words);
   // No module is missing: it is the repository, or what was pushed to it.
-  throw status === 404 ? refuse("registry-refused", refusal.message) : refusal;
+  throw status === 404
+    ? refuse("registry-refused", refusal.message, refusal)
+    : refusal;
 }

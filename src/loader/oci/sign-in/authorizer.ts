@@ -1,7 +1,7 @@
 import { escaped } from "../../../errors.js";
 import type { Clock, RequestScope } from "../../../ports.js";
 import { createRequestScope } from "../../../request-scope.js";
-import { type LoaderError, refuse } from "../../error.js";
+import { type LoaderError, refuse, withDetail } from "../../error.js";
 import type {
   HttpRequest,
   HttpResponse,
@@ -176,8 +176,8 @@ export function createAuthorizer(
     // Another request has got it while this one was on its way.
     const newer = memory.recall(key);
     if (newer?.source === source) return newer;
-    const waitingFor = `a token from ${escaped(realm.host, 200)}`;
-    return await memory.share(source, waitingFor, scope, async () => {
+    const tokenServer = escaped(realm.host, 200);
+    return await memory.share(source, tokenServer, scope, async () => {
       const startedAtMs = clock.monotonicMs();
       const own = createRequestScope({
         deadlineAtMs: startedAtMs + 2 * answerBudgetMs,
@@ -210,10 +210,12 @@ export function createAuthorizer(
         grant !== undefined && grant.source !== DIRECT,
       );
     // Its words are left out: it may be a server that only this machine can reach.
-    const server = escaped(response.url.origin, 200);
-    return refuse(
-      "registry-auth-failed",
-      `${server} wants a credential, and those for ${errand.registry} do not go there`,
+    return withDetail(
+      refuse(
+        "registry-auth-failed",
+        `another server wants a credential, and those for ${errand.registry} do not go there`,
+      ),
+      `HTTP 401 from ${escaped(response.url.origin, 200)}`,
     );
   }
 

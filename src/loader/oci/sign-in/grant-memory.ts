@@ -1,7 +1,7 @@
 import { LRUCache } from "lru-cache";
 import type { Clock, RequestScope } from "../../../ports.js";
 import { untilOver } from "../../../request-scope.js";
-import { refuse } from "../../error.js";
+import { refuse, timedOut } from "../../error.js";
 
 /** What is sent along after a registry has asked for it. */
 export interface Grant {
@@ -25,12 +25,12 @@ export interface GrantMemory {
   /**
    * What `start` makes, which is not called while what it made for the same `source` is on its way.
    * The wait ends with the caller's scope, and the work goes on for the others.
-   * @param waitingFor names it in messages
+   * @param tokenServer its host, for messages
    * @throws LoaderError resolve-cancelled, registry-unreachable, and what `start` throws
    */
   share(
     source: string,
-    waitingFor: string,
+    tokenServer: string,
     scope: RequestScope,
     start: () => Promise<Grant>,
   ): Promise<Grant>;
@@ -55,7 +55,7 @@ export function createGrantMemory(clock: Clock): GrantMemory {
     forget(key, grant) {
       if (known.peek(key) === grant) known.delete(key);
     },
-    share(source, waitingFor, scope, start) {
+    share(source, tokenServer, scope, start) {
       let flight = flights.get(source);
       if (flight === undefined) {
         flight = start().finally(() => flights.delete(source));
@@ -65,11 +65,11 @@ export function createGrantMemory(clock: Clock): GrantMemory {
         throw why === "cancelled"
           ? refuse(
               "resolve-cancelled",
-              `the request ended while it waited for ${waitingFor}`,
+              `the request ended while it waited for a token from ${tokenServer}`,
             )
-          : refuse(
-              "registry-unreachable",
-              `the request's deadline came while it waited for ${waitingFor}`,
+          : timedOut(
+              tokenServer,
+              "the deadline passed while waiting for a token",
             );
       });
     },

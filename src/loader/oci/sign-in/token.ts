@@ -1,6 +1,6 @@
 import { escaped } from "../../../errors.js";
 import type { RequestScope } from "../../../ports.js";
-import { LoaderError, refuse } from "../../error.js";
+import { refuse, type LoaderError, withDetail } from "../../error.js";
 import { readBounded } from "../../transport/bounded-body.js";
 import type {
   HttpRequest,
@@ -110,18 +110,19 @@ export function authFailed(
   const code = "registry-auth-failed";
   const or = hadToken ? ", or there is no such repository" : "";
   if (credential !== null)
-    return refuse(
-      code,
-      `${registry} refused the credential${or}${suffix(words)}`,
+    return withDetail(
+      refuse(code, `${registry} refused the credential${or}`),
+      words,
     );
-  return new LoaderError(
-    code,
-    `${registry}: the registry wants a credential and there is none for it${or}${suffix(words)}`,
+  return withDetail(
+    refuse(
+      code,
+      `${registry}: the registry wants a credential and there is none for it${or}`,
+    ),
+    words,
     credentialFiles.length === 0
-      ? {}
-      : {
-          detail: `the runtime looks for credentials in ${credentialFiles.join(", ")}`,
-        },
+      ? ""
+      : `the runtime looks for credentials in ${credentialFiles.join(", ")}`,
   );
 }
 
@@ -175,18 +176,17 @@ async function refusal(
     status === 408 || status === 429 || status >= 500
       ? "registry-unreachable"
       : "registry-refused";
-  return refuse(
-    code,
-    `${serverOf(request)} answers ${status} to the request for a token${suffix(said)}`,
+  return withDetail(
+    refuse(
+      code,
+      `${serverOf(request)} answers ${status} to the request for a token`,
+    ),
+    said,
   );
 }
 
 function serverOf({ realm }: TokenRequest): string {
   return escaped(realm.host, 200);
-}
-
-function suffix(words: string): string {
-  return words === "" ? "" : `: ${words}`;
 }
 
 function parseToken(bytes: Uint8Array): Token | undefined {

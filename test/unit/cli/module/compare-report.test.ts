@@ -131,3 +131,19 @@ describe("cli/module/compare/report", () => {
     );
   });
 });
+
+describe("cli/module/compare/report Secret spellings", () => {
+  it.each([
+    { kind: "secret", field: "data" },
+    { kind: "secret", field: "stringData" },
+    { kind: "secretList", field: "items" },
+    { kind: "SecretList", field: "data" },
+  ])("redacts $field of a $kind", ({ kind, field }) => {
+    const version = (password: string) =>
+      answer({ apiVersion: "/v1", kind, [field]: { password } });
+
+    const text = report("text", [version("hunter2-a"), version("hunter2-b")]);
+
+    expect(text).toContain("(secret) → (secret)");
+  });
+});

@@ -87,6 +87,17 @@ compositionPolicy: |
   permit (principal, action == Action::"requireResource",
           resource == Kind::"core/ConfigMap")
   when { context has name };
+
+  forbid (principal, action == Action::"usePrivateTmp", resource);
+  forbid (principal, action == Action::"grantEgress", resource);
+  forbid (principal, action == Action::"setEnv", resource);
+  forbid (principal, action == Action::"spendCredential", resource)
+  unless { context has repository };
+
+  // Not restricted by this policy:
+  // - the namespaces and names of objects
+  // - conditions (setCondition)
+  // - the pipeline context (setContext)
 `);
   });
 
@@ -107,7 +118,7 @@ compositionPolicy: |
     expect(loggedIn).toMatchObject({ code: 0, stderr: "" });
     expect(nobody).toMatchObject({ code: 2, stdout: "" });
     expect(nobody.stderr).toContain(
-      `there is none for it: UNAUTHORIZED: unauthorized (the runtime looks for credentials in ${join(dir, "config.json")}, ${join(dir, "no")})\n`,
+      `there is none for it (UNAUTHORIZED: unauthorized; the runtime looks for credentials in ${join(dir, "config.json")}, ${join(dir, "no")})\n`,
     );
   });
 
@@ -178,7 +189,7 @@ compositionPolicy: |
 
     expect(code).toBe(2);
     expect(stderr).toContain(
-      `; ${layerDigest} is there as a layer or a config: pin the digest of the manifest that names it; the tag v1 leads to ${manifestDigest}\n`,
+      `; ${layerDigest} is there as a layer or a config: pin the digest of the manifest that names it; the tag v1 leads to ${manifestDigest} (`,
     );
   });
 
@@ -397,7 +408,7 @@ compositionPolicy: |
       name: "a manifest of another digest",
       ref: () => `@sha256:${"0".repeat(64)}`,
       intercept: "manifests",
-      want: /^module inspect: cannot inspect .*: the registry delivered a manifest with digest sha256:/,
+      want: /^module inspect: cannot inspect .*: the registry delivered a manifest that does not match sha256:/,
     },
     {
       name: "a module's manifest of another digest",

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { textWithDetail } from "../../../../src/loader/error.js";
 import type { LoaderOptions } from "../../../../src/loader/index.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import { pinned, tagged } from "../loading.js";
@@ -301,13 +302,13 @@ describe("loader/oci/registry: who is shown which credential", () => {
     const circled = await failureOf(pull(rig.loader(), circle));
 
     expect(chained.code).toBe("redirect-refused");
-    expect(chained.message).toMatch(
+    expect(textWithDetail(chained)).toMatch(
       new RegExp(
-        `: ${registry.authority}: more than 5 redirects, the last one to ${registry.url}/hop6$`,
+        `: ${registry.authority}: more than 5 redirects \\(redirected to ${registry.url}/hop6\\)$`,
       ),
     );
     expect(circled.code).toBe("redirect-refused");
-    expect(circled.message).toContain("more than 5 redirects, the last one to");
+    expect(circled.message).toContain("more than 5 redirects");
     const gets = registry.requests.filter(
       ({ method, path: asks }) =>
         method === "GET" && !asks.includes("/manifests/"),
@@ -318,17 +319,17 @@ describe("loader/oci/registry: who is shown which credential", () => {
   it.each([
     {
       location: "http://storage.test/blob",
-      want: "storage.test: http is for localhost, 127.0.0.0/8, [::1] and the hosts in --insecure-registry only",
+      want: "HOST redirected to another server over http, which --insecure-registry does not allow (storage.test: http is for localhost, 127.0.0.0/8, [::1] and the hosts in --insecure-registry only)",
     },
     { location: "file:///etc/passwd", want: "HOST: redirect to file:" },
     { location: "gopher://storage.test/", want: "HOST: redirect to gopher:" },
     {
       location: "http://u:hunter2@127.0.0.1:1/blob",
-      want: "HOST: redirect with a user name or password to http://127.0.0.1:1/blob",
+      want: "HOST: redirect with a user name or password (redirected to http://127.0.0.1:1/blob)",
     },
     {
       location: "http://[::ffff:7f00:1]:1/blob",
-      want: 'HOST: redirect to http://[::ffff:7f00:1]:1/blob: host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address',
+      want: 'HOST: redirect to an invalid host (redirected to http://[::ffff:7f00:1]:1/blob; host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address)',
     },
   ])("names the hop that is refused: $location", async (row) => {
     const source = publicModule();
@@ -338,7 +339,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
         : "pass",
     );
 
-    const { message } = await failureOf(pull(rig.loader(), source));
+    const message = textWithDetail(await failureOf(pull(rig.loader(), source)));
 
     const want = row.want.replace("HOST", registry.authority);
     expect(message.endsWith(`: ${want}`), message).toBe(true);

@@ -10,6 +10,7 @@ import {
   expect,
   it,
 } from "vitest";
+import { textWithDetail } from "../../../../src/loader/error.js";
 import type { Digest } from "../../../../src/ports.js";
 import type { Answer } from "../../../support/registry-exchange.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
@@ -174,8 +175,8 @@ describe("loader/oci/registry: the protocol", () => {
       const error = await failureOf(pull(rig.loader(), source));
 
       expect(error.code).toBe("registry-unreachable");
-      expect(error.message).toContain(
-        `: ${registry.authority}: HTTP 429 Too Many Requests, asks to wait 30 s`,
+      expect(textWithDetail(error)).toContain(
+        `: ${registry.authority}: HTTP 429 Too Many Requests (Retry-After: 30 s`,
       );
       expect(count("GET manifests")).toBe(1);
     },
@@ -201,8 +202,8 @@ describe("loader/oci/registry: the protocol", () => {
 
     const error = await failureOf(pull(rig.loader(), source));
 
-    expect(error.message).toContain(
-      `: ${registry.authority}: HTTP 503 Service Unavailable: TOOMANYREQUESTS: busy`,
+    expect(textWithDetail(error)).toContain(
+      `: ${registry.authority}: HTTP 503 Service Unavailable (TOOMANYREQUESTS: busy`,
     );
     expect(count("GET manifests")).toBe(3);
   });
@@ -261,7 +262,7 @@ describe("loader/oci/registry: the protocol", () => {
 
     expect(error.code).toBe("digest-mismatch");
     expect(error.message.startsWith(names(manifestDigest))).toBe(true);
-    expect(error.message).toContain(digestOf(body));
+    expect(textWithDetail(error)).toContain(digestOf(body));
     expect(await stored()).toEqual([]);
     expect(asked(registry)).toEqual(["GET manifests"]);
   });
@@ -278,8 +279,8 @@ describe("loader/oci/registry: the protocol", () => {
     const error = await failureOf(pull(rig.loader(), source));
 
     expect(error.code).toBe("digest-mismatch");
-    expect(error.message).toContain(
-      `: ${registry.authority} calls the manifest ${claimed}, its bytes are ${manifestDigest}`,
+    expect(textWithDetail(error)).toContain(
+      `: ${registry.authority} sent a manifest that does not match its Docker-Content-Digest header (the header has ${claimed}, the content is ${manifestDigest})`,
     );
     expect(await stored()).toEqual([]);
   });
@@ -293,8 +294,8 @@ describe("loader/oci/registry: the protocol", () => {
     const error = await failureOf(pull(rig.loader(), source));
 
     expect(error.code).toBe("digest-mismatch");
-    expect(error.message).toBe(
-      `${names(manifestDigest)}expected ${digestOf(WASM)}, got ${digestOf(body)}`,
+    expect(textWithDetail(error)).toBe(
+      `${names(manifestDigest)}digest mismatch, expected ${digestOf(WASM)} (got ${digestOf(body)}; received ${body.length} bytes)`,
     );
     expect(count("GET blobs")).toBe(1);
     const files = await stored();
@@ -312,8 +313,8 @@ describe("loader/oci/registry: the protocol", () => {
     const error = await failureOf(pull(rig.loader(), source));
 
     expect(error.code).toBe("digest-mismatch");
-    expect(error.message).toContain(
-      `: its manifest: expected ${digestOf(Buffer.from("{}"))}, got ${digestOf(Buffer.from("[]"))}`,
+    expect(textWithDetail(error)).toContain(
+      `: its manifest: digest mismatch, expected ${digestOf(Buffer.from("{}"))} (got ${digestOf(Buffer.from("[]"))};`,
     );
     const files = [...(await filesIn(rig.cacheDir)).values()];
     expect(files.map(String)).not.toContain("[]");
@@ -323,22 +324,22 @@ describe("loader/oci/registry: the protocol", () => {
     {
       kind: "manifests" as const,
       answer: { status: 200, body: "<html>" },
-      want: ": what came is a page of HTML or XML (6 bytes)",
+      want: ": what came is a page of HTML or XML (got sha256:",
     },
     {
       kind: "manifests" as const,
       answer: { status: 404, body: "<html>" },
-      want: ": HTTP 404 Not Found: a page of HTML or XML, so that this may be no registry",
+      want: ": HTTP 404 Not Found (a page of HTML or XML, so that this may be no registry)",
     },
     {
       kind: "blobs" as const,
       answer: { status: 200, body: "<html>" },
-      want: `: what came is a page of HTML or XML (6 bytes of ${WASM.length})`,
+      want: `: what came is a page of HTML or XML (got ${digestOf(Buffer.from("<html>"))}; received 6 of ${WASM.length} bytes)`,
     },
     {
       kind: "blobs" as const,
       answer: { status: 200, body: WASM.subarray(0, 9) },
-      want: `: what came is 9 bytes of ${WASM.length}`,
+      want: `; received 9 of ${WASM.length} bytes)`,
     },
   ])("says what came in the stead of $kind$want", async (row) => {
     const { pinned: source } = publish();
@@ -346,7 +347,7 @@ describe("loader/oci/registry: the protocol", () => {
 
     const error = await failureOf(pull(rig.loader(), source));
 
-    expect(error.message.endsWith(row.want), error.message).toBe(true);
+    expect(textWithDetail(error)).toContain(row.want);
   });
 
   it("says what came in the stead of a tag's manifest", async () => {
@@ -357,7 +358,7 @@ describe("loader/oci/registry: the protocol", () => {
     const error = await failureOf(pull(rig.loader(), source));
 
     expect(error.message).toContain(
-      `is ${expectedDigest}: what came is a page of HTML or XML (6 bytes)`,
+      `the response for the tag is a page of HTML or XML, module.oci.expectedDigest is ${expectedDigest}`,
     );
   });
 
@@ -382,8 +383,8 @@ describe("loader/oci/registry: the protocol", () => {
       const error = await failureOf(pull(rig.loader(), source));
 
       expect(error.code).toBe("answer-too-large");
-      expect(error.message).toContain(
-        `: the manifest of ${registry.authority}/a/b is too large, expected at most ${256 * 1024} bytes, got more`,
+      expect(textWithDetail(error)).toContain(
+        `: the manifest of ${registry.authority}/a/b is too large, expected at most ${256 * 1024} bytes (got more`,
       );
       expect(sent.bytes).toBeLessThan(32 * MIB);
       expect(await stored()).toEqual([]);
@@ -400,8 +401,8 @@ describe("loader/oci/registry: the protocol", () => {
 
       const error = await failureOf(pull(rig.loader(), source));
 
-      expect(error.message).toContain(
-        `expected at most ${256 * 1024} bytes, got ${5 * MIB} bytes`,
+      expect(textWithDetail(error)).toContain(
+        `expected at most ${256 * 1024} bytes (got ${5 * MIB} bytes`,
       );
     });
 
@@ -426,8 +427,8 @@ describe("loader/oci/registry: the protocol", () => {
       const error = await failureOf(pull(rig.loader(), source));
 
       expect(error.code).toBe("answer-too-large");
-      expect(error.message).toContain(
-        `: ${registry.authority}: the answer to the request for a token is too large, expected at most ${64 * 1024} bytes, got more`,
+      expect(textWithDetail(error)).toContain(
+        `: ${registry.authority}: the answer to the request for a token is too large, expected at most ${64 * 1024} bytes (got more`,
       );
       expect(sent.bytes).toBeLessThan(16 * MIB);
     });
@@ -440,8 +441,8 @@ describe("loader/oci/registry: the protocol", () => {
       const error = await failureOf(pull(rig.loader(), source));
 
       expect(error.code).toBe("answer-too-large");
-      expect(error.message).toContain(
-        `: the blob ${digestOf(WASM)} is too large, expected at most ${WASM.length} bytes, got more`,
+      expect(textWithDetail(error)).toContain(
+        `: the blob ${digestOf(WASM)} is too large, expected at most ${WASM.length} bytes (got more`,
       );
       expect(sent.bytes).toBeLessThan(16 * MIB);
     });
@@ -919,9 +920,7 @@ describe("loader/oci/registry: TLS", () => {
 
     expect(error.code).toBe("redirect-refused");
     expect(
-      error.message.endsWith(
-        `: ${own.authority}: redirect from https to ${registry.url}/blob`,
-      ),
+      error.message.endsWith(`: ${own.authority}: redirect from https to http`),
       error.message,
     ).toBe(true);
     expect(registry.requests).toEqual([]);

@@ -1,5 +1,6 @@
 import { inspect } from "node:util";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { textWithDetail } from "../../../../src/loader/error.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import type { Digest, ModuleSource } from "../../../../src/ports.js";
 import { pinned, tagged, type TestLoader } from "../loading.js";
@@ -49,7 +50,7 @@ describe("loader/oci/registry: what is said", () => {
         body: '{"errors":[{"code":"MANIFEST_UNKNOWN","message":"manifest unknown","detail":{"Tag":"v1"}}]}',
       },
       code: "module-not-found",
-      want: "HOST: HTTP 404 Not Found: MANIFEST_UNKNOWN: manifest unknown",
+      want: "HOST: HTTP 404 Not Found (MANIFEST_UNKNOWN: manifest unknown)",
     },
     {
       name: "no access",
@@ -58,7 +59,7 @@ describe("loader/oci/registry: what is said", () => {
         body: '{"errors":[{"code":"DENIED","message":"requested access\\nto the resource is denied"}]}',
       },
       code: "registry-auth-failed",
-      want: "HOST: HTTP 403 Forbidden: DENIED: requested access to the resource is denied",
+      want: "HOST: HTTP 403 Forbidden (DENIED: requested access to the resource is denied)",
     },
     {
       name: "no login",
@@ -67,7 +68,7 @@ describe("loader/oci/registry: what is said", () => {
         body: '{"errors":[{"code":"UNAUTHORIZED","message":"login"}]}',
       },
       code: "registry-auth-failed",
-      want: "HOST: the registry wants a credential and there is none for it: UNAUTHORIZED: login",
+      want: "HOST: the registry wants a credential and there is none for it (UNAUTHORIZED: login",
     },
     {
       name: "none that are no registry's",
@@ -81,7 +82,7 @@ describe("loader/oci/registry: what is said", () => {
     const error = await failureOf(pull(rig.loader(), publicModule()));
 
     expect(error.code).toBe(row.code);
-    expect(error.message).toBe(
+    expect(textWithDetail(error)).toContain(
       `cannot resolve module: module OCI ${registry.authority}/a/b:v1: ${row.want.replace("HOST", registry.authority)}`,
     );
   });
@@ -106,9 +107,7 @@ describe("loader/oci/registry: what is said", () => {
     const error = await failureOf(pull(rig.loader(), source, credentialOf));
 
     expect(error.code).toBe("registry-auth-failed");
-    expect(error.message).toMatch(
-      /: DENIED: somebody may not read somebody\/greeter$/u,
-    );
+    expect(error.detail).toBe("DENIED: somebody may not read somebody/greeter");
   });
 
   it.each([
@@ -139,9 +138,10 @@ describe("loader/oci/registry: what is said", () => {
       sendOn("/manifests/");
       const ofManifest = await failureOf(pull(rig.loader(), publicModule()));
 
-      const sentOn = `${registry.authority} sent on to ${internal.authority}: ${want}`;
+      const sentOn = `${registry.authority} redirected to another server: ${want}`;
       for (const error of [ofBlob, ofManifest]) {
         expect(error.message.endsWith(`: ${sentOn}`), error.message).toBe(true);
+        expect(error.detail).toBe(`redirected to ${internal.authority}`);
         expectNothingOf(["crown", "INTERNAL", "hunter2-sig"], error);
       }
     },
@@ -169,7 +169,7 @@ describe("loader/oci/registry: what is said", () => {
     const error = await failureOf(pull(rig.loader(), source, credentialOf));
 
     expect(error.message).toContain(
-      `: ${internal.url} wants a credential, and those for ${registry.authority} do not go there`,
+      `: another server wants a credential, and those for ${registry.authority} do not go there`,
     );
     expectNothingOf(["crown"], error);
     expect(internal.requests.map((each) => each.hasAuthorization)).toEqual([

@@ -67,7 +67,7 @@ describe("loader/oci/registry: a large manifest", () => {
 
     expect(error.code).toBe("answer-too-large");
     expect(error.message).toMatch(
-      /is too large, expected at most 262144 bytes, got 262145 bytes$/u,
+      /is too large, expected at most 262144 bytes$/u,
     );
   });
 
@@ -83,7 +83,7 @@ describe("loader/oci/registry: a large manifest", () => {
     );
 
     expect(error.code).toBe("answer-too-large");
-    expect(error.message).toMatch(/at most 262144 bytes, got more$/u);
+    expect(error.message).toMatch(/at most 262144 bytes$/u);
   });
 
   /** A module whose manifest has so many bytes. */

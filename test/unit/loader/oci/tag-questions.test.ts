@@ -116,11 +116,11 @@ describe("loader/oci/tag-questions: questions about tags", () => {
     // Nor is the pointer, which tells where tags lead and not who may have it.
     world.registry.intercept(() => status(503));
     const offline = await refusalOf(loader.load({ user: "mallory" }));
-    expect(offline.message).toMatch(/; when it last answered, it refused$/u);
+    expect(offline.detail).toMatch(/; when it last answered, it refused$/u);
     const expectedDigest = manifestDigest ?? NOWHERE;
     expect(
       (await refusalOf(loader.load({ user: "mallory", expectedDigest })))
-        .message,
+        .detail,
     ).toMatch(/; when it last answered, it refused$/u);
     expect((await loader.load({ user: "alice" })).content).toBe("one");
     expect((await loader.load({ user: "alice", expectedDigest })).content).toBe(

@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, it } from "vitest";
+import { textWithDetail } from "../../../../src/loader/error.js";
 import type { Digest } from "../../../../src/ports.js";
 import { sourceParsers } from "../../../support/source-parsers.js";
 import { openScope } from "../loading.js";
@@ -46,7 +47,7 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
     expect(world.cached()).toEqual(before);
     // What was not written down is nothing to fall back to either.
     answerTag(world, () => status(503));
-    expect((await refusalOf(loader.load())).message).toMatch(
+    expect((await refusalOf(loader.load())).detail).toMatch(
       /no earlier resolution of the tag is known$/u,
     );
   });
@@ -56,9 +57,9 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
     const { manifestDigest, layerDigest } = world.publish("one");
     const configDigest = world.registry.addBlob(Buffer.from("{}"));
     const messageFor = async (loader: TagLoader, expectedDigest: Digest) =>
-      (await refusalOf(loader.load({ expectedDigest }))).message;
+      textWithDetail(await refusalOf(loader.load({ expectedDigest })));
     const wantFor = (digest: Digest, part: string) =>
-      `cannot resolve module: module OCI ${world.ref}: the tag leads to ${manifestDigest}, module.oci.expectedDigest is ${digest}, the digest of ${part} in that manifest: expected the manifest's own`;
+      `cannot resolve module: module OCI ${world.ref}: the tag leads to ${manifestDigest}, module.oci.expectedDigest is ${digest} (that is the digest of ${part} in that manifest: expected the manifest's own)`;
     const loader = world.open();
 
     // By the manifest's bytes, by what was found in them, and by what is in the cache.
@@ -93,13 +94,13 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
     await loader.load();
     const after = await ask();
 
-    expect(before.message).toMatch(
+    expect(textWithDetail(before)).toMatch(
       new RegExp(
-        `leads to ${index}, .* is ${manifestDigest}, the digest of a manifest in that index: expected the index's own$`,
+        `leads to ${index}, .* is ${manifestDigest} \\(that is the digest of a manifest in that index: expected the index's own\\)$`,
         "u",
       ),
     );
-    expect(after.message).toBe(before.message);
+    expect(textWithDetail(after)).toBe(textWithDetail(before));
   });
 
   it("is refused though the expected module is in the cache and in the registry", async () => {
@@ -218,17 +219,17 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
       await loader.load();
       const load = async (digest: Digest) => {
         const ref = `${world.registry.authority}/a/b@${digest}`;
-        return (await refusalOf(loader.load({}, ref))).message;
+        return textWithDetail(await refusalOf(loader.load({}, ref)));
       };
 
       const messages = [await load(layerDigest), await load(configDigest)];
 
       expect(messages).toEqual([
         expect.stringMatching(
-          `; ${layerDigest} is the digest of a layer in the manifest ${manifestDigest}: pin that one's$`,
+          `${layerDigest} is the digest of a layer in the manifest ${manifestDigest}: pin that one's\\)$`,
         ),
         expect.stringMatching(
-          `; ${configDigest} is the digest of the config in the manifest ${manifestDigest}: pin that one's$`,
+          `${configDigest} is the digest of the config in the manifest ${manifestDigest}: pin that one's\\)$`,
         ),
       ]);
     });
@@ -245,7 +246,7 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
       const ref = `${world.registry.authority}/a/b@${layerDigest}`;
 
       const load = async (user: string) =>
-        (await refusalOf(loader.load({ user }, ref))).message;
+        textWithDetail(await refusalOf(loader.load({ user }, ref)));
 
       expect(await load("alice")).toContain(manifestDigest);
       expect(await load("bob")).not.toContain(manifestDigest);
@@ -294,7 +295,7 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
       await loader.load({ expectedDigest: manifestDigest });
       answerTag(world, () => status(503));
 
-      expect((await refusalOf(loader.load())).message).toMatch(
+      expect((await refusalOf(loader.load())).detail).toMatch(
         /no earlier resolution of the tag is known$/u,
       );
     });
@@ -302,13 +303,13 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
     it("what the pointer says is told, and so is the outage", async () => {
       const { world, digest, loader } = await openWarmWorld();
       answerTag(world, () => status(503));
-      const outage = `${world.registry.authority}: HTTP 503 Service Unavailable, asks to wait 60 s`;
+      const outage = `${world.registry.authority}: HTTP 503 Service Unavailable`;
 
       const refusal = await refusalOf(loader.load({ expectedDigest: NOWHERE }));
 
       expect(refusal.code).toBe("registry-unreachable");
-      expect(refusal.message).toBe(
-        `cannot resolve module: module OCI ${world.ref}: ${outage}; module.oci.expectedDigest ${NOWHERE} is not in the cache for this step, and the tag led to ${digest} when it was last resolved`,
+      expect(textWithDetail(refusal)).toBe(
+        `cannot resolve module: module OCI ${world.ref}: ${outage} (Retry-After: 60 s; module.oci.expectedDigest ${NOWHERE} is not in the cache for this step, and the tag led to ${digest} when it was last resolved)`,
       );
       expect(refusal.cause).toMatchObject({ message: outage });
     });

@@ -56,13 +56,13 @@ describe("loader/oci/tags: when it falls back", () => {
       {
         name: "no answer within 5 s",
         fail: (warm) => answerLate(warm, "hang"),
-        want: /no answer within 0\.\d s|no time is left to ask/u,
+        want: /no response in time/u,
       },
       {
         name: "answer stalls until 5 s are over",
         fail: (warm) =>
           answerLate(warm, { status: 200, body: "{", ending: "hang" }),
-        want: /the answer did not end within 0\.\d s|no time is left to ask/u,
+        want: /no response in time/u,
       },
       {
         name: "token service down",

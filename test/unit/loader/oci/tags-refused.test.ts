@@ -148,7 +148,7 @@ describe("loader/oci/tags: a tag that was refused", () => {
 
       for (const error of [ofFirst, ofSecond, ofExpecting]) {
         expect(error.code).toBe("registry-unreachable");
-        expect(error.message).toMatch(/; when it last answered, it refused$/u);
+        expect(error.detail).toMatch(/when it last answered, it refused$/u);
       }
       state = "up";
       second.advance(FORGOTTEN_MS);

@@ -1,6 +1,7 @@
 import { rmSync } from "node:fs";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { textWithDetail } from "../../../../src/loader/error.js";
 import {
   answerTag,
   NOWHERE,
@@ -30,11 +31,11 @@ describe("loader/oci/tags: what it falls back to", () => {
       ]);
 
       expect(unpinned.code).toBe("registry-unreachable");
-      expect(unpinned.message).toBe(
-        `cannot resolve module: module OCI ${world.ref}: ${world.registry.authority}: connection refused (ECONNREFUSED); no earlier resolution of the tag is known`,
+      expect(textWithDetail(unpinned)).toBe(
+        `cannot resolve module: module OCI ${world.ref}: ${world.registry.authority}: connection refused (ECONNREFUSED) (no earlier resolution of the tag is known)`,
       );
       expect(expecting.code).toBe("registry-unreachable");
-      expect(expecting.message).toMatch(
+      expect(expecting.detail).toMatch(
         new RegExp(
           `module.oci.expectedDigest ${NOWHERE} is not in the cache for this step$`,
         ),
@@ -53,11 +54,11 @@ describe("loader/oci/tags: what it falls back to", () => {
       );
 
       expect(unpinned.code).toBe("registry-unreachable");
-      expect(unpinned.message).toMatch(
+      expect(unpinned.detail).toMatch(
         new RegExp(`the tag led to ${digest} \\d s ago, which is not in`),
       );
       expect(expecting.code).toBe("registry-unreachable");
-      expect(expecting.message).toMatch(/ is not in the cache for this step$/u);
+      expect(expecting.detail).toMatch(/ is not in the cache for this step$/u);
     });
 
     it.each([
@@ -80,7 +81,7 @@ describe("loader/oci/tags: what it falls back to", () => {
         loader.load({}, at(world.registry.authority)),
       );
 
-      expect(refusal.message).toMatch(
+      expect(refusal.detail).toMatch(
         /no earlier resolution of the tag is known$/u,
       );
     });
@@ -93,16 +94,16 @@ describe("loader/oci/tags: what it falls back to", () => {
 
       loader.advance(HOUR_MS - 60_000);
       expect((await loader.load()).warning).toMatch(
-        new RegExp(`using ${digest}, which the tag led to 354\\d s ago$`, "u"),
+        new RegExp(`using ${digest}, which the tag last resolved to$`, "u"),
       );
       loader.advance(61_000);
       const refusal = await refusalOf(loader.load());
       const expecting = await loader.load({ expectedDigest: digest });
 
       expect(refusal.code).toBe("registry-unreachable");
-      expect(refusal.message).toMatch(
+      expect(refusal.detail).toMatch(
         new RegExp(
-          `HTTP 503 .*; the tag led to ${digest} 360\\d s ago, --max-tag-staleness allows 3600 s$`,
+          `; the tag led to ${digest} 360\\d s ago, --max-tag-staleness allows 3600 s$`,
           "u",
         ),
       );
@@ -120,7 +121,7 @@ describe("loader/oci/tags: what it falls back to", () => {
       const expecting = await loader.load({ expectedDigest: digest });
 
       expect(refusal.code).toBe("registry-unreachable");
-      expect(refusal.message).toMatch(
+      expect(refusal.detail).toMatch(
         /; --max-tag-staleness 0 allows no earlier resolution$/u,
       );
       expect(expecting.content).toBe("one");
@@ -137,7 +138,7 @@ describe("loader/oci/tags: what it falls back to", () => {
       const expecting = await loader.load({ expectedDigest: digest });
 
       expect(refusal.code).toBe("registry-unreachable");
-      expect(refusal.message).toMatch(/: HTTP 503 [^;]*$/u);
+      expect(refusal.detail).toBe("Retry-After: 60 s");
       expect(expecting.content).toBe("one");
     });
   });
@@ -180,7 +181,7 @@ describe("loader/oci/tags: what it falls back to", () => {
       message:
         "the registry gives no answer, a tag's last known digest is used",
     };
-    const reason = `${world.registry.authority}: HTTP 503 Service Unavailable, asks to wait 60 s`;
+    const reason = `${world.registry.authority}: HTTP 503 Service Unavailable (Retry-After: 60 s)`;
     const ageMs = expect.any(Number) as number;
     expect(loader.lines).toEqual([
       { ...stale, fields: { ref: key, digest, ageMs, reason } },

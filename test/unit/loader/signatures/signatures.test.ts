@@ -256,7 +256,7 @@ describe("loader/signatures: a module is refused", () => {
     {
       name: "500",
       spoil: () => answer({ status: 500, headers: { "retry-after": 61 } }),
-      said: "HTTP 500 Internal Server Error, asks to wait 61 s",
+      said: "HTTP 500 Internal Server Error",
     },
     {
       name: "nothing",
@@ -266,7 +266,7 @@ describe("loader/signatures: a module is refused", () => {
     {
       name: "nothing for ever",
       spoil: () => registry.intercept(() => "hang"),
-      said: "no answer within 0.1 s",
+      said: "no response in time",
       answerMs: 100,
     },
   ])("as unchecked when its registry says $name", async (row) => {

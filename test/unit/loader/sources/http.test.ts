@@ -113,7 +113,8 @@ describe("loader/sources/http", () => {
       await expect(load(test, at("/m"))).rejects.toMatchObject({
         name: "LoaderError",
         code: "digest-mismatch",
-        message: `cannot resolve module: module HTTP ${server.url}/m: expected ${DIGEST}, got ${digestOf(OTHER)}`,
+        message: `cannot resolve module: module HTTP ${server.url}/m: digest mismatch, expected ${DIGEST}`,
+        detail: `got ${digestOf(OTHER)}; received ${OTHER.length} bytes`,
       });
 
       expect(kept()).toEqual([]);
@@ -124,25 +125,26 @@ describe("loader/sources/http", () => {
       {
         name: "a page",
         body: "\n<!doctype html><title>Sign in</title>",
-        says: "a page of HTML or XML (38 bytes)",
+        says: "a page of HTML or XML",
       },
       {
         name: "a compressed file",
         body: gzipSync(WASM),
-        says: `compressed by gzip (${gzipSync(WASM).length} bytes)`,
+        says: "compressed by gzip",
       },
       {
         name: "a pointer of Git LFS",
         body: "version https://git-lfs.github.com/spec/v1\n",
-        says: "a pointer of Git LFS, not the file it stands for (43 bytes)",
+        says: "a pointer of Git LFS, not the file it stands for",
       },
-      { name: "nothing", body: "", says: "an empty answer (0 bytes)" },
+      { name: "nothing", body: "", says: "an empty answer" },
     ])("says so when it delivers $name", async ({ body, says }) => {
       serve("/m", { status: 200, body });
 
       await expect(load(open(), at("/m"))).rejects.toMatchObject({
         code: "digest-mismatch",
-        message: `cannot resolve module: module HTTP ${server.url}/m: expected ${DIGEST}, got ${digestOf(body)}: what came is ${says}`,
+        message: `cannot resolve module: module HTTP ${server.url}/m: digest mismatch, expected ${DIGEST}: what came is ${says}`,
+        detail: `got ${digestOf(body)}; received ${body.length} bytes`,
       });
     });
 
@@ -154,12 +156,12 @@ describe("loader/sources/http", () => {
         ending: "drop",
       });
 
-      await expect(load(open(), at("/m"))).rejects.toThrow(
-        new RegExp(
-          `the answer ended early .*: 10 of ${WASM.length} bytes came$`,
-          "u",
-        ),
-      );
+      await expect(load(open(), at("/m"))).rejects.toMatchObject({
+        message: expect.stringMatching(/the answer ended early$/u) as string,
+        detail: expect.stringContaining(
+          `received 10 of ${WASM.length} bytes`,
+        ) as string,
+      });
     });
 
     it("is asked again some seconds after it failed, not before", async () => {
@@ -203,7 +205,8 @@ describe("loader/sources/http", () => {
         load(open({ maxModuleBytes }), at("/m?hunter2")),
       ).rejects.toMatchObject({
         code: "module-too-large",
-        message: `cannot resolve module: module HTTP ${server.url}/m: the file, by --max-module-size, is too large, expected at most ${maxModuleBytes} bytes, got ${got}`,
+        message: `cannot resolve module: module HTTP ${server.url}/m: the file, by --max-module-size, is too large, expected at most ${maxModuleBytes} bytes`,
+        detail: expect.stringContaining(`got ${got}`) as string,
       });
       expect(kept()).toEqual([]);
     });
@@ -384,7 +387,7 @@ describe("loader/sources/http", () => {
         ),
       ).rejects.toMatchObject({
         code: "still-resolving",
-        message: `cannot resolve module: module HTTP ${server.url}/m: it is still being fetched (for 0 s so far): the request's deadline came first, the fetch goes on`,
+        message: `cannot resolve module: module HTTP ${server.url}/m: it is still being fetched: the request's deadline came first, the fetch goes on`,
       });
       gate.open();
       await vi.waitFor(() => {
@@ -434,8 +437,7 @@ describe("loader/sources/http", () => {
         name: "one byte more than 64 KiB",
         body: Buffer.alloc(64 * 1024 + 1, "#"),
         code: "module-too-large",
-        says: () =>
-          "its manifest is too large, expected at most 65536 bytes, got 65537 bytes",
+        says: () => "its manifest is too large, expected at most 65536 bytes",
       },
       {
         name: "another digest",
@@ -443,7 +445,7 @@ describe("loader/sources/http", () => {
         digest: digestOf("another"),
         code: "digest-mismatch",
         says: () =>
-          `its manifest: expected ${digestOf("another")}, got ${digestOf(MANIFEST)}`,
+          `its manifest: digest mismatch, expected ${digestOf("another")}`,
       },
     ])("may not have $name; nothing is kept", async (row) => {
       await expect(readManifest(row.body, row.digest)).rejects.toMatchObject({
@@ -535,7 +537,8 @@ describe("loader/sources/http", () => {
       expect(await load(open(), at("/0"))).toEqual(WASM);
       await expect(load(open(), at("/six"))).rejects.toMatchObject({
         code: "redirect-refused",
-        message: `cannot resolve module: module HTTP ${server.url}/six: ${server.authority}: more than 5 redirects, the last one to ${server.url}/5`,
+        message: `cannot resolve module: module HTTP ${server.url}/six: ${server.authority}: more than 5 redirects`,
+        detail: `redirected to ${server.url}/5`,
       });
     });
 
@@ -561,7 +564,8 @@ describe("loader/sources/http", () => {
         load(test, atUrl(`${secure.url}/m`, DIGEST)),
       ).rejects.toMatchObject({
         code: "redirect-refused",
-        message: `cannot resolve module: module HTTP ${secure.url}/m: ${secure.authority}: redirect from https to ${server.url}/m`,
+        message: `cannot resolve module: module HTTP ${secure.url}/m: ${secure.authority}: redirect from https to http`,
+        detail: `redirected to ${server.url}/m`,
       });
       expect(server.requests).toEqual([]);
       expect(await load(test, atUrl(`${secure.url}/ok`, DIGEST))).toEqual(WASM);

@@ -89,7 +89,8 @@ describe("loader/store/blob-store writes", () => {
   ])("keeps nothing of $name", async ({ got }) => {
     await expect(open().write(digest, chunksOf(got))).rejects.toMatchObject({
       code: "digest-mismatch",
-      message: `expected ${digest}, got ${digestOf(got)}`,
+      message: `digest mismatch, expected ${digest}`,
+      detail: `got ${digestOf(got)}`,
     });
     expect(kept()).toEqual([]);
   });
@@ -203,9 +204,7 @@ describe("loader/store/blob-store on a disk that cannot be written", () => {
 
     await expect(store.write(null, chunksOf("other"))).rejects.toMatchObject({
       code: "cache-unwritable",
-      message: expect.stringMatching(
-        /\((EISDIR|ENOTEMPTY|EEXIST)\)$/,
-      ) as string,
+      detail: expect.stringMatching(/^(EISDIR|ENOTEMPTY|EEXIST)$/) as string,
     });
     const again = await store.write(null, chunksOf("other"));
 
@@ -281,8 +280,8 @@ describe("loader/store/blob-store on a disk that cannot be written", () => {
 
     await expect(store.write(digest, chunks)).rejects.toMatchObject({
       code: "cache-unwritable",
-      message:
-        "what was fetched cannot be stored on this machine (ENOTDIR; in the temporary directory ENOENT)",
+      message: "what was fetched cannot be stored on this machine",
+      detail: "ENOTDIR; in the temporary directory ENOENT",
     });
     expect(await chunks.next()).toMatchObject({ done: false });
     expect(await store.find(digest, null)).toBeNull();

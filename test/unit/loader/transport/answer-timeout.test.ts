@@ -29,7 +29,8 @@ describe("loader/transport/answer-timeout", () => {
     expect(outcome.error).toMatchObject({
       name: "LoaderError",
       code: "registry-unreachable",
-      message: "h.test:8443: no answer within 30 s",
+      message: "h.test:8443: no response in time",
+      detail: "waited 30 s",
       cause: { code: "resolve-cancelled" },
     });
   });

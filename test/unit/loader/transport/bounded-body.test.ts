@@ -40,8 +40,8 @@ describe("loader/transport/bounded-body", () => {
       readBounded(response, 4, "h.test: the token"),
     ).rejects.toMatchObject({
       code: "answer-too-large",
-      message:
-        "h.test: the token is too large, expected at most 4 bytes, got more",
+      message: "h.test: the token is too large, expected at most 4 bytes",
+      detail: "got more",
     });
     expect(response).toMatchObject({ isBrokenOff: true, taken: 2 });
   });
@@ -59,7 +59,7 @@ describe("loader/transport/bounded-body", () => {
 
       await expect(readBounded(response, 4, "x")).rejects.toMatchObject({
         code: "answer-too-large",
-        message: expect.stringContaining(want) as string,
+        detail: want,
       });
       expect(response).toMatchObject({ discards: 1, taken: 0 });
     },

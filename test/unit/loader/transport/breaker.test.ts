@@ -27,7 +27,8 @@ describe("loader/transport/breaker", () => {
     await expect(ask("https://h.test/b")).rejects.toMatchObject({
       name: "LoaderError",
       code: "registry-unreachable",
-      message: "h.test: reset (5 s ago, asked again after 5 s)",
+      message: "h.test: reset",
+      detail: "circuit breaker open: failed 5 s ago, retrying after 5 s",
       cause: silence,
     });
     expect(asked).toHaveLength(1);
@@ -39,7 +40,9 @@ describe("loader/transport/breaker", () => {
     await expect(ask("https://h.test/a")).rejects.toBe(silence);
     clock.advance(1_400);
 
-    await expect(ask("https://h.test/a")).rejects.toThrow("(1 s ago,");
+    await expect(ask("https://h.test/a")).rejects.toMatchObject(
+      openSince("1 s ago"),
+    );
   });
 
   it("does not begin the 5 s anew with each request that it turns away", async () => {
@@ -48,7 +51,9 @@ describe("loader/transport/breaker", () => {
 
     await expect(ask("https://h.test/a")).rejects.toBe(silence);
     clock.advance(4_000);
-    await expect(ask("https://h.test/a")).rejects.toThrow("(4 s ago,");
+    await expect(ask("https://h.test/a")).rejects.toMatchObject(
+      openSince("4 s ago"),
+    );
     clock.advance(1_000);
 
     expect(await ask("https://h.test/a")).toBe(last);
@@ -73,7 +78,8 @@ describe("loader/transport/breaker", () => {
     clock.advance(5_000);
     await expect(ask("https://h.test/a")).rejects.toBe(again);
     await expect(ask("https://h.test/a")).rejects.toMatchObject({
-      message: "h.test: refused (0 s ago, asked again after 5 s)",
+      message: "h.test: refused",
+      detail: "circuit breaker open: failed 0 s ago, retrying after 5 s",
       cause: again,
     });
 
@@ -165,7 +171,9 @@ describe("loader/transport/breaker", () => {
 
       await expect(ask("https://h.test/hangs")).rejects.toBe(silence);
 
-      await expect(ask("https://h.test/hangs?x=1")).rejects.toThrow("s ago");
+      await expect(ask("https://h.test/hangs?x=1")).rejects.toMatchObject(
+        openSince("s ago"),
+      );
       expect(await ask("https://h.test/a")).toBe(others);
       clock.advance(5_000);
       await ask("https://h.test/hangs");
@@ -196,7 +204,9 @@ describe("loader/transport/breaker", () => {
 
       await expect(ask("https://h.test/hangs")).rejects.toBe(silence);
 
-      await expect(ask("https://h.test/a")).rejects.toThrow("s ago");
+      await expect(ask("https://h.test/a")).rejects.toMatchObject(
+        openSince("s ago"),
+      );
     });
 
     it("takes no other server's answer for one of its own", async () => {
@@ -205,7 +215,9 @@ describe("loader/transport/breaker", () => {
 
       await expect(ask("https://h.test/hangs")).rejects.toBe(silence);
 
-      await expect(ask("https://h.test/a")).rejects.toThrow("s ago");
+      await expect(ask("https://h.test/a")).rejects.toMatchObject(
+        openSince("s ago"),
+      );
     });
   });
 
@@ -217,7 +229,7 @@ describe("loader/transport/breaker", () => {
 
     await expect(
       ask("https://h.test/a", createRequestScope({ deadlineAtMs: 5_000 })),
-    ).rejects.toThrow("s ago");
+    ).rejects.toMatchObject(openSince("s ago"));
 
     expect(asked).toHaveLength(1);
   });
@@ -229,8 +241,12 @@ describe("loader/transport/breaker", () => {
     for (const at of failures.keys())
       await expect(ask(`https://h${at}.test/`)).rejects.toBe(silence);
 
-    await expect(ask("https://h1.test/")).rejects.toThrow("s ago");
-    await expect(ask("https://h1000.test/")).rejects.toThrow("s ago");
+    await expect(ask("https://h1.test/")).rejects.toMatchObject(
+      openSince("s ago"),
+    );
+    await expect(ask("https://h1000.test/")).rejects.toMatchObject(
+      openSince("s ago"),
+    );
     await ask("https://h0.test/");
     expect(asked).toHaveLength(1_002);
   });
@@ -320,3 +336,8 @@ describe("loader/transport/breaker, through the loader", () => {
     );
   });
 });
+
+/** Matches the error of an open circuit. */
+function openSince(age: string) {
+  return { detail: expect.stringContaining(age) as string };
+}

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { LoaderError } from "../../../../src/loader/error.js";
+import { LoaderError, textWithDetail } from "../../../../src/loader/error.js";
 import { failureOf } from "../../../../src/loader/transport/failure.js";
 
 const UNTRUSTED =
@@ -95,11 +95,8 @@ describe("loader/transport/failure", () => {
 
     const failure = failureOf(error, "h.test", "headers");
 
-    expect(failure).toMatchObject({
-      code,
-      message: `h.test: ${want} (${name})`,
-      cause: error,
-    });
+    expect(failure).toMatchObject({ code, cause: error });
+    expect(textWithDetail(failure)).toBe(`h.test: ${want} (${name})`);
   });
 
   it.each([

@@ -13,6 +13,7 @@ import {
 import {
   LoaderError,
   type LoaderErrorCode,
+  textWithDetail,
 } from "../../../../src/loader/error.js";
 import { following } from "../../../../src/loader/transport/redirects.js";
 import type { HttpResponse } from "../../../../src/loader/transport/transport.js";
@@ -54,7 +55,7 @@ describe("loader/transport/redirects", () => {
       endless(),
     );
 
-    expect(got).toBe(last);
+    expect(got).toMatchObject({ status: last.status, url: last.url });
     expect(moved.discards).toBe(1);
     expect(send.requests[1]).toEqual(get("https://other.test/b?sig=hunter2"));
   });
@@ -188,8 +189,8 @@ describe("loader/transport/redirects", () => {
       following(six, admit)(get("https://h.test/a"), endless()),
     ).rejects.toMatchObject({
       code: "redirect-refused",
-      message:
-        "h.test: more than 5 redirects, the last one to https://h.test/a",
+      message: "h.test: more than 5 redirects",
+      detail: "redirected to https://h.test/a",
     });
     expect(six.requests).toHaveLength(6);
     expect(admitted).toHaveLength(10);
@@ -224,36 +225,39 @@ describe("loader/transport/redirects", () => {
   it.each([
     {
       location: "http://h.test/a?s",
-      want: "h.test: redirect from https to http://h.test/a: a proxy in front of the server has to set X-Forwarded-Proto",
+      want: "h.test: redirect from https to http: a proxy in front of the server has to set X-Forwarded-Proto (redirected to http://h.test/a)",
     },
     {
       location: "http://localhost:1/a",
-      want: "h.test: redirect from https to http://localhost:1/a",
+      want: "h.test: redirect from https to http (redirected to http://localhost:1/a)",
     },
     {
       location: "https://user:hunter2@h.test/a?s",
-      want: "h.test: redirect with a user name or password to https://h.test/a",
+      want: "h.test: redirect with a user name or password (redirected to https://h.test/a)",
     },
     {
       location: "https://user@h.test/a",
-      want: "h.test: redirect with a user name or password to https://h.test/a",
+      want: "h.test: redirect with a user name or password (redirected to https://h.test/a)",
     },
     { location: "file:///etc/passwd", want: "h.test: redirect to file:" },
     { location: "data:,x", want: "h.test: redirect to data:" },
     {
       location: "https://[::ffff:127.0.0.1]/a",
-      want: 'h.test: redirect to https://[::ffff:7f00:1]/a: host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address',
+      want: 'h.test: redirect to an invalid host (redirected to https://[::ffff:7f00:1]/a; host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address)',
     },
   ])("refuses $location", async ({ location, want }) => {
     const moved = redirect(location);
     const admitted: URL[] = [];
 
-    await expect(
+    const error = await failureOf(
       following(scripted(moved), (url) => {
         admitted.push(url);
         return undefined;
       })(get("https://h.test/a"), endless()),
-    ).rejects.toMatchObject({ code: "redirect-refused", message: want });
+    );
+
+    expect(error.code).toBe("redirect-refused");
+    expect(textWithDetail(error)).toBe(want);
     expect(admitted).toEqual([]);
     expect(moved.discards).toBe(1);
   });
@@ -295,7 +299,7 @@ describe("loader/transport/redirects", () => {
     ];
 
     it.each(failures)(
-      "tells no more than its name of one that was sent on to: %s",
+      "describes the failure of a redirect target in the detail only: %s",
       async (code, text) => {
         const failure = new LoaderError(code, text);
         const send = scripted(
@@ -308,7 +312,8 @@ describe("loader/transport/redirects", () => {
         ).rejects.toMatchObject({
           code,
           message:
-            "h.test:5000 sent on to in.test:81, which could not be asked",
+            "h.test:5000 redirected to another server, and that request failed",
+          detail: text,
           cause: failure,
         });
       },
@@ -328,7 +333,6 @@ describe("loader/transport/redirects", () => {
 
     it.each([
       new LoaderError("resolve-cancelled", "in.test: the request ended"),
-      new LoaderError("plain-http-refused", "in.test: http is for localhost"),
       new TypeError("a fault of ours"),
     ])("passes on what was not learnt there: %s", async (thrown) => {
       const send = scripted(redirect("https://in.test/x"), thrown);
@@ -422,7 +426,7 @@ describe("loader/transport/redirects, through the loader: a server that gives no
       const error = await failureOf(pull(loading, source));
 
       expect(error.message).toBe(
-        `cannot resolve module: module OCI ${source.ref.text}: ${registry.authority} sent on to ${target.authority}, which could not be asked`,
+        `cannot resolve module: module OCI ${source.ref.text}: ${registry.authority} redirected to another server, and that request failed`,
       );
     },
   );
@@ -445,7 +449,7 @@ describe("loader/transport/redirects, through the loader: a server that gives no
 
     for (const message of messages)
       expect(message).toMatch(
-        new RegExp(`sent on to ${gone.authority}, which could not be asked$`),
+        /redirected to another server, and that request failed$/u,
       );
   });
 

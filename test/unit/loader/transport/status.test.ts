@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { LoaderError } from "../../../../src/loader/error.js";
+import { LoaderError, textWithDetail } from "../../../../src/loader/error.js";
 import { refusalOf } from "../../../../src/loader/transport/status.js";
 import { answer } from "./doubles.js";
 
@@ -62,12 +62,12 @@ describe("loader/transport/status", () => {
     ];
     const response = answer({ status: 403, chunks });
 
-    const { message } = await refusalOf(response, "h.test", (start) => {
+    const { detail } = await refusalOf(response, "h.test", (start) => {
       const text = Buffer.from(start).toString();
       return `${text.length} ${text.slice(-2)}`;
     });
 
-    expect(message).toBe("h.test: HTTP 403 Forbidden: 4096 ab");
+    expect(detail).toBe("4096 ab");
     expect(response).toMatchObject({
       isBrokenOff: true,
       taken: 2,
@@ -79,19 +79,19 @@ describe("loader/transport/status", () => {
     {
       status: 429,
       retryAfter: "30",
-      want: "HTTP 429 Too Many Requests, asks to wait 30 s: busy",
+      want: "HTTP 429 Too Many Requests (busy; Retry-After: 30 s)",
     },
     {
       status: 503,
       retryAfter: "Fri, 31 Dec 1999 23:59:59 GMT",
-      want: "HTTP 503 Service Unavailable, asks to wait until 1999-12-31T23:59:59.000Z: busy",
+      want: "HTTP 503 Service Unavailable (busy; Retry-After: 1999-12-31T23:59:59.000Z)",
     },
     {
       status: 429,
       retryAfter: "\u001b[31m",
-      want: "HTTP 429 Too Many Requests: busy",
+      want: "HTTP 429 Too Many Requests (busy)",
     },
-    { status: 403, retryAfter: "30", want: "HTTP 403 Forbidden: busy" },
+    { status: 403, retryAfter: "30", want: "HTTP 403 Forbidden (busy)" },
   ])(
     "says how long $status asks to wait: $retryAfter",
     async ({ status, retryAfter, want }) => {
@@ -100,9 +100,9 @@ describe("loader/transport/status", () => {
         headers: { "retry-after": [retryAfter] },
       });
 
-      const { message } = await refusalOf(response, "h.test", () => "busy");
+      const error = await refusalOf(response, "h.test", () => "busy");
 
-      expect(message).toBe(`h.test: ${want}`);
+      expect(textWithDetail(error)).toBe(`h.test: ${want}`);
     },
   );
 
@@ -119,7 +119,8 @@ describe("loader/transport/status", () => {
 
     expect(error).toMatchObject({
       code: "registry-unreachable",
-      message: "h.test: HTTP 500 Internal Server Error: 0",
+      message: "h.test: HTTP 500 Internal Server Error",
+      detail: "0",
     });
     expect(response.discards).toBe(1);
   });

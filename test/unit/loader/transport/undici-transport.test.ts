@@ -473,7 +473,8 @@ describe("loader/transport/undici-transport", () => {
 
       await expect(ask(port)).rejects.toMatchObject({
         code: "registry-unreachable",
-        message: `127.0.0.1:${port}: the connection was closed before an answer came (UND_ERR_SOCKET)`,
+        message: `127.0.0.1:${port}: the connection was closed before an answer came`,
+        detail: "UND_ERR_SOCKET",
       });
     });
 
@@ -484,7 +485,8 @@ describe("loader/transport/undici-transport", () => {
 
       await expect(ask(port)).rejects.toMatchObject({
         code: "registry-unreachable",
-        message: `127.0.0.1:${port}: the connection was closed before an answer came (ECONNRESET)`,
+        message: `127.0.0.1:${port}: the connection was closed before an answer came`,
+        detail: "ECONNRESET",
       });
     });
 
@@ -512,7 +514,7 @@ describe("loader/transport/undici-transport", () => {
       expect(failure).toMatchObject({
         code: "registry-unreachable",
         message: expect.stringContaining(
-          `127.0.0.1:${port}: the answer ended early (`,
+          `127.0.0.1:${port}: the answer ended early`,
         ) as string,
       });
     });
@@ -532,7 +534,8 @@ describe("loader/transport/undici-transport", () => {
 
       expect((await readAll(response)).failure).toMatchObject({
         code: "registry-unreachable",
-        message: `127.0.0.1:${port}: the answer ended early (ECONNRESET): 2 of 9 bytes came`,
+        message: `127.0.0.1:${port}: the answer ended early`,
+        detail: "ECONNRESET; received 2 of 9 bytes",
       });
     });
 
@@ -621,7 +624,8 @@ describe("loader/transport/undici-transport", () => {
         },
         {
           code: "registry-unreachable",
-          message: `127.0.0.1:${stalling}: the answer stalled (UND_ERR_BODY_TIMEOUT): 2 of 9 bytes came`,
+          message: `127.0.0.1:${stalling}: the answer stalled (UND_ERR_BODY_TIMEOUT)`,
+          detail: "received 2 of 9 bytes",
         },
       ]);
     });
@@ -639,7 +643,8 @@ describe("loader/transport/undici-transport", () => {
 
       await expect(send).rejects.toMatchObject({
         code: "registry-unreachable",
-        message: `127.0.0.1:${port}: no answer within 0.1 s`,
+        message: `127.0.0.1:${port}: no response in time`,
+        detail: "waited 0.1 s",
       });
     });
 
@@ -656,7 +661,8 @@ describe("loader/transport/undici-transport", () => {
       expect(got).toMatch(/^a+$/u);
       expect(failure).toMatchObject({
         code: "registry-unreachable",
-        message: `127.0.0.1:${port}: the answer did not end within 0.4 s`,
+        message: `127.0.0.1:${port}: no response in time`,
+        detail: "the response did not end within 0.4 s",
       });
       await untilClosed();
     });

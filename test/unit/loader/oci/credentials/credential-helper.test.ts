@@ -147,12 +147,14 @@ describe("loader/oci/credentials/credential-helper", () => {
         "echo error getting credentials - err: exit status 2, out: locked",
         "exit 1",
       ],
-      want: 'failed (1): "error getting credentials - err: exit status 2, out: locked"',
+      want: "failed (1)",
+      detail: '"error getting credentials - err: exit status 2, out: locked"',
     },
     {
       name: "reasons in both places",
       lines: ["echo locked", "echo no key ring >&2", "exit 1"],
-      want: 'failed (1): "no key ring", "locked"',
+      want: "failed (1)",
+      detail: '"no key ring", "locked"',
     },
     {
       name: "a reason on standard error, escaped",
@@ -161,7 +163,8 @@ describe("loader/oci/credentials/credential-helper", () => {
         `printf 'no \\033[31mkey"\\nring\\n' >&2`,
         "exit 3",
       ],
-      want: 'failed (3): "no \\u001b[31mkey\\"\\u000aring"',
+      want: "failed (3)",
+      detail: '"no \\u001b[31mkey\\"\\u000aring"',
     },
     {
       name: "no reason beside half an answer",
@@ -169,21 +172,26 @@ describe("loader/oci/credentials/credential-helper", () => {
       want: "failed (1)",
     },
     { name: "a signal", lines: ["kill -TERM $$"], want: "failed (SIGTERM)" },
-  ])("fails with $name when the helper fails", async ({ lines, want }) => {
-    helper(...lines);
+  ])(
+    "fails with $name when the helper fails",
+    async ({ lines, want, detail }) => {
+      helper(...lines);
 
-    expect(await run()).toEqual({
-      kind: "failed",
-      message: `the credential helper docker-credential-x ${want}`,
-    });
-  });
+      expect(await run()).toEqual({
+        kind: "failed",
+        message: `the credential helper docker-credential-x ${want}`,
+        detail,
+      });
+    },
+  );
 
   it("quotes the first 4 KiB of standard error", async () => {
     helper("head -c 100000 /dev/zero | tr '\\0' e >&2", "exit 1");
 
     expect(await run()).toEqual({
       kind: "failed",
-      message: `the credential helper docker-credential-x failed (1): "${"e".repeat(4096)}"`,
+      message: "the credential helper docker-credential-x failed (1)",
+      detail: `"${"e".repeat(4096)}"`,
     });
   });
 

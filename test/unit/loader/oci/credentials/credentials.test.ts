@@ -203,12 +203,14 @@ describe("loader/oci/credentials/credentials", () => {
       {
         name: "the store fails",
         config: { credsStore: "broken" },
-        want: 'the credential helper docker-credential-broken failed (1): "locked"',
+        want: "the credential helper docker-credential-broken failed (1)",
+        detail: '"locked"',
       },
       {
         name: "the helper of the registry fails",
         config: { credHelpers: { "a.io": "broken" } },
-        want: 'the credential helper docker-credential-broken failed (1): "locked"',
+        want: "the credential helper docker-credential-broken failed (1)",
+        detail: '"locked"',
       },
       {
         name: "the helper's name is no name",
@@ -220,15 +222,19 @@ describe("loader/oci/credentials/credentials", () => {
         config: { credHelpers: { "a.io": 5 } },
         want: "the helper for a.io is no string",
       },
-    ])("fails when $name, whatever the entry", async ({ config, want }) => {
-      writeExecutable("broken", "echo '{hunter2'; echo locked >&2; exit 1");
-      writeConfig({ auths: { "a.io": { auth: U_P_AUTH } }, ...config });
+    ])(
+      "fails when $name, whatever the entry",
+      async ({ config, want, detail }) => {
+        writeExecutable("broken", "echo '{hunter2'; echo locked >&2; exit 1");
+        writeConfig({ auths: { "a.io": { auth: U_P_AUTH } }, ...config });
 
-      await expect(create()("a.io/x")).rejects.toMatchObject({
-        code: "pull-credential-invalid",
-        message: `a.io: ${CONFIG}: ${want}`,
-      });
-    });
+        await expect(create()("a.io/x")).rejects.toMatchObject({
+          code: "pull-credential-invalid",
+          message: `a.io: ${CONFIG}: ${want}`,
+          detail,
+        });
+      },
+    );
 
     it("asks a helper once for many pulls", async () => {
       writeHelper("store", "u", "hunter2");

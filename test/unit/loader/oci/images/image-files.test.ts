@@ -1,5 +1,6 @@
 import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { textWithDetail } from "../../../../../src/loader/error.js";
 import type { Digest } from "../../../../../src/ports.js";
 import type { ScriptedRegistry } from "../../../../support/scripted-registry.js";
 import { pinned, tagged } from "../../loading.js";
@@ -91,7 +92,7 @@ describe("loader/oci/images/image-files: an image made from a Dockerfile", () =>
     const loading = rig.loader();
     const { digest, manifestDigest } = await pull(loading, source);
     const messageOf = async (wrong: Parameters<typeof pull>[1]) =>
-      (await failureOf(pull(loading, wrong))).message;
+      textWithDetail(await failureOf(pull(loading, wrong)));
 
     expect(await messageOf(pinned(ref, digest))).toMatch(
       `; ${digest} is the digest of the module's file in the manifest ${manifestDigest}: pin that one's`,
@@ -99,7 +100,7 @@ describe("loader/oci/images/image-files: an image made from a Dockerfile", () =>
     expect(
       await messageOf(tagged(`${ref}:v1`, { expectedDigest: digest })),
     ).toMatch(
-      `leads to ${manifestDigest}, module.oci.expectedDigest is ${digest}, the digest of the module's file in that manifest: expected the manifest's own`,
+      `leads to ${manifestDigest}, module.oci.expectedDigest is ${digest} (that is the digest of the module's file in that manifest: expected the manifest's own`,
     );
   });
 

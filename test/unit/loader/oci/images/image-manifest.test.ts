@@ -212,7 +212,7 @@ describe("loader/oci/images/image-manifest", () => {
       {
         name: "no JSON",
         text: "404 page not found\u202e",
-        want: "the manifest is bad: it is not JSON: ",
+        want: "the manifest is bad: it is not JSON",
       },
       {
         name: "JSON of another kind",

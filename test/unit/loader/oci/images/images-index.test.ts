@@ -1,4 +1,5 @@
 import { describe, expect, it, onTestFinished } from "vitest";
+import { textWithDetail } from "../../../../../src/loader/error.js";
 import type { Digest } from "../../../../../src/ports.js";
 import {
   NOWHERE,
@@ -26,9 +27,9 @@ describe("loader/oci/images: an index around an image, as docker build pushes it
     const refusal = await refusalOf(
       world.open().load({ expectedDigest: image }),
     );
-    expect(refusal.message).toMatch(
+    expect(textWithDetail(refusal)).toMatch(
       new RegExp(
-        `the tag leads to ${digest}, .* is ${image}, the digest of a manifest in that index: `,
+        `the tag leads to ${digest}, .* is ${image} \\(that is the digest of a manifest in that index: `,
         "u",
       ),
     );

@@ -130,7 +130,8 @@ describe("loader/oci/images/images", () => {
     expect(refusal).toMatchObject({
       code: "artifact-invalid",
       message:
-        "h.test sent on to in.test, and what is there is no image manifest with a module",
+        "h.test redirected to another server, which did not send an image manifest with a module",
+      detail: "redirected to in.test",
     });
   });
 });

@@ -39,14 +39,14 @@ describe("loader/oci/images/strict-json", () => {
       want: 'an object has the field "__proto__" twice',
     },
     { text: nested(33), want: "it has more than 32 levels" },
-    { text: "", want: "it is not JSON: " },
-    { text: "{'a': 1}", want: "it is not JSON: " },
-    { text: "{} {}", want: "it is not JSON: " },
-    { text: '{"a": 1,}', want: "it is not JSON: " },
-    { text: "\u{feff}{}", want: "it is not JSON: " },
-    { text: "[".repeat(10_000), want: "it is not JSON: " },
+    { text: "", want: "it is not JSON" },
+    { text: "{'a': 1}", want: "it is not JSON" },
+    { text: "{} {}", want: "it is not JSON" },
+    { text: '{"a": 1,}', want: "it is not JSON" },
+    { text: "\u{feff}{}", want: "it is not JSON" },
+    { text: "[".repeat(10_000), want: "it is not JSON" },
   ])("refuses $text", ({ text, want }) => {
-    expect(parseStrictJson(Buffer.from(text))).toEqual({
+    expect(parseStrictJson(Buffer.from(text))).toMatchObject({
       kind: "error",
       message: expect.stringContaining(want) as unknown,
     });

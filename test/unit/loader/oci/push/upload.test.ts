@@ -430,9 +430,10 @@ describe("loader/oci/push/upload", () => {
       await expect(push({})).rejects.toMatchObject({
         name: "LoaderError",
         code,
+        detail: "DENIED: no way",
         message: expect.stringMatching(
           new RegExp(
-            `^${registry.host}/${REPOSITORY}: HTTP ${status}( [A-Za-z ]+)?: DENIED: no way$`,
+            `^${registry.host}/${REPOSITORY}: HTTP ${status}( [A-Za-z ]+)?$`,
             "u",
           ),
         ) as string,
@@ -490,7 +491,8 @@ describe("loader/oci/push/upload", () => {
 
       await expect(push({})).rejects.toMatchObject({
         code: "registry-refused",
-        message: `${registry.host}/${REPOSITORY}: HTTP 400 Bad Request: DIGEST_INVALID: said DIGEST_INVALID`,
+        message: `${registry.host}/${REPOSITORY}: HTTP 400 Bad Request`,
+        detail: "DIGEST_INVALID: said DIGEST_INVALID",
       });
 
       expect(store.manifests.size).toBe(0);

@@ -2,7 +2,10 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { beforeEach, describe, expect, it } from "vitest";
-import { LoaderError } from "../../../../../src/loader/error.js";
+import {
+  LoaderError,
+  textWithDetail,
+} from "../../../../../src/loader/error.js";
 import type { HttpRequest } from "../../../../../src/loader/transport/transport.js";
 import {
   type Authorized,
@@ -295,7 +298,7 @@ describe("loader/oci/sign-in/authorizer", () => {
     expect(failure).toEqual({
       code: "registry-auth-failed",
       message:
-        "ghcr.io refused the credential, or there is no such repository: UNAUTHORIZED: sign in",
+        "ghcr.io refused the credential, or there is no such repository (UNAUTHORIZED: sign in)",
     });
     expect(seen().slice(3)).toEqual([
       "GET ghcr.io/v2/ Bearer hunter2-t1",
@@ -323,7 +326,7 @@ describe("loader/oci/sign-in/authorizer", () => {
 
     expect(failure).toEqual({
       code: "registry-auth-failed",
-      message: "ghcr.io refused the credential: UNAUTHORIZED: sign in",
+      message: "ghcr.io refused the credential (UNAUTHORIZED: sign in)",
     });
     expect(seen().slice(2)).toEqual([
       `GET ghcr.io/v2/ ${BASIC_HEADER}`,
@@ -338,19 +341,19 @@ describe("loader/oci/sign-in/authorizer", () => {
       name: "nobody, asked for a user name and password",
       challenges: ["Basic"],
       credential: null,
-      want: "ghcr.io: the registry wants a credential and there is none for it: UNAUTHORIZED: sign in",
+      want: "ghcr.io: the registry wants a credential and there is none for it (UNAUTHORIZED: sign in)",
     },
     {
       name: "nobody, whose token is refused",
       challenges: [BEARER],
       credential: null,
-      want: "ghcr.io: the registry wants a credential and there is none for it, or there is no such repository: UNAUTHORIZED: sign in",
+      want: "ghcr.io: the registry wants a credential and there is none for it, or there is no such repository (UNAUTHORIZED: sign in)",
     },
     {
       name: "a credential whose token is refused",
       challenges: [BEARER],
       credential: BASIC,
-      want: "ghcr.io refused the credential, or there is no such repository: UNAUTHORIZED: sign in",
+      want: "ghcr.io refused the credential, or there is no such repository (UNAUTHORIZED: sign in)",
     },
     {
       name: "an identity token, where a user name and password are wanted",
@@ -374,7 +377,7 @@ describe("loader/oci/sign-in/authorizer", () => {
       name: "a registry token that is refused",
       challenges: [BEARER],
       credential: REGISTRY_TOKEN,
-      want: "ghcr.io refused the credential: UNAUTHORIZED: sign in",
+      want: "ghcr.io refused the credential (UNAUTHORIZED: sign in)",
     },
   ])("refuses $name", async ({ challenges, credential, want }) => {
     const { authorizer, unfinished } = setUp(({ url }) =>
@@ -542,7 +545,7 @@ describe("loader/oci/sign-in/authorizer", () => {
     const { host, origin } = new URL(url);
     expect(failure).toEqual({
       code: "registry-auth-failed",
-      message: `${origin} wants a credential, and those for ghcr.io do not go there`,
+      message: `another server wants a credential, and those for ghcr.io do not go there (HTTP 401 from ${origin})`,
     });
     expect(requests).toHaveLength(3);
     expect(seen()[2]).toBe(`GET ${host}/upload -`);
@@ -560,7 +563,7 @@ describe("loader/oci/sign-in/authorizer", () => {
     expect(failure).toEqual({
       code: "registry-auth-failed",
       message:
-        "https://storage.example wants a credential, and those for ghcr.io do not go there",
+        "another server wants a credential, and those for ghcr.io do not go there (HTTP 401 from https://storage.example)",
     });
     expect(seen()).toEqual(["GET ghcr.io/v2/ -"]);
   });
@@ -772,8 +775,10 @@ async function discarded(answer: Promise<Authorized>): Promise<void> {
 async function failureOf(answer: Promise<Authorized>) {
   const error: unknown = await answer.catch((thrown: unknown) => thrown);
   if (!(error instanceof LoaderError)) throw new Error("it did not fail");
-  expect(`${error.stack ?? ""}${String(error.cause)}`).not.toMatch(SECRETS);
-  return { code: error.code, message: error.message };
+  expect(
+    `${error.stack ?? ""}${String(error.cause)}${error.detail ?? ""}`,
+  ).not.toMatch(SECRETS);
+  return { code: error.code, message: textWithDetail(error) };
 }
 
 function deferred() {

@@ -7,7 +7,7 @@ import {
 import { refuse } from "../../../../../src/loader/error.js";
 import { createRequestScope } from "../../../../../src/request-scope.js";
 
-const WAITING_FOR = "a token from ghcr.io";
+const TOKEN_SERVER = "ghcr.io";
 
 let nowMs: number;
 let memory: GrantMemory;
@@ -51,7 +51,7 @@ describe("loader/oci/sign-in/grant-memory", () => {
   it("shares what is on its way for the same source, and nothing else", async () => {
     const starts: string[] = [];
     const share = (source: string) =>
-      memory.share(source, WAITING_FOR, caller(), () => {
+      memory.share(source, TOKEN_SERVER, caller(), () => {
         starts.push(source);
         return Promise.resolve(grantOf(source));
       });
@@ -71,10 +71,10 @@ describe("loader/oci/sign-in/grant-memory", () => {
   it("fails for all who wait, and starts anew for the next", async () => {
     const failure = refuse("registry-unreachable", "gone");
     const failing = () =>
-      memory.share("s", WAITING_FOR, caller(), () => Promise.reject(failure));
+      memory.share("s", TOKEN_SERVER, caller(), () => Promise.reject(failure));
 
     const failed = await Promise.allSettled([failing(), failing()]);
-    const next = await memory.share("s", WAITING_FOR, caller(), () =>
+    const next = await memory.share("s", TOKEN_SERVER, caller(), () =>
       Promise.resolve(grantOf("s")),
     );
 
@@ -88,8 +88,8 @@ describe("loader/oci/sign-in/grant-memory", () => {
   it("goes on for the others when one goes away", async () => {
     const { promise, resolve } = deferred();
     const gone = caller();
-    const leaving = memory.share("s", WAITING_FOR, gone, () => promise);
-    const staying = memory.share("s", WAITING_FOR, caller(), notCalled);
+    const leaving = memory.share("s", TOKEN_SERVER, gone, () => promise);
+    const staying = memory.share("s", TOKEN_SERVER, caller(), notCalled);
 
     gone.cancel();
 
@@ -108,14 +108,13 @@ describe("loader/oci/sign-in/grant-memory", () => {
     const late = createRequestScope({ deadlineAtMs: nowMs });
 
     await expect(
-      memory.share("s", WAITING_FOR, gone, () => promise),
+      memory.share("s", TOKEN_SERVER, gone, () => promise),
     ).rejects.toMatchObject({ code: "resolve-cancelled" });
     await expect(
-      memory.share("s", WAITING_FOR, late, notCalled),
+      memory.share("s", TOKEN_SERVER, late, notCalled),
     ).rejects.toMatchObject({
       code: "registry-unreachable",
-      message:
-        "the request's deadline came while it waited for a token from ghcr.io",
+      message: "ghcr.io: no response in time",
     });
   });
 });

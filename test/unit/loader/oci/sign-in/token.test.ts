@@ -1,5 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { LoaderError } from "../../../../../src/loader/error.js";
+import {
+  LoaderError,
+  textWithDetail,
+} from "../../../../../src/loader/error.js";
 import type { HttpRequest } from "../../../../../src/loader/transport/transport.js";
 import {
   requestToken,
@@ -196,7 +199,7 @@ describe("loader/oci/sign-in/token", () => {
     {
       name: "no JSON",
       body: "<html>",
-      got: ", got a page of HTML or XML (6 bytes)",
+      got: ", got a page of HTML or XML",
     },
     { name: "JSON cut off", body: `{"token":"hunter2"` },
     { name: "no object", body: `"token"` },
@@ -235,7 +238,7 @@ describe("loader/oci/sign-in/token", () => {
     expect(await failureOf(result)).toEqual({
       code: "answer-too-large",
       message:
-        "ghcr.io: the answer to the request for a token is too large, expected at most 65536 bytes, got more",
+        "ghcr.io: the answer to the request for a token is too large, expected at most 65536 bytes (got more)",
     });
     expect(unfinished()).toBe(0);
   });
@@ -247,37 +250,37 @@ describe("loader/oci/sign-in/token", () => {
       credential: null,
       code: "registry-auth-failed",
       message:
-        "ghcr.io: the registry wants a credential and there is none for it: DENIED: not yours",
+        "ghcr.io: the registry wants a credential and there is none for it (DENIED: not yours)",
     },
     {
       status: 401,
       credential: BASIC,
       code: "registry-auth-failed",
-      message: "ghcr.io refused the credential: DENIED: not yours",
+      message: "ghcr.io refused the credential (DENIED: not yours)",
     },
     {
       status: 403,
       credential: BASIC,
       code: "registry-auth-failed",
-      message: "ghcr.io refused the credential: DENIED: not yours",
+      message: "ghcr.io refused the credential (DENIED: not yours)",
     },
     {
       status: 400,
       credential: IDENTITY,
       code: "registry-auth-failed",
-      message: "ghcr.io refused the credential: DENIED: not yours",
+      message: "ghcr.io refused the credential (DENIED: not yours)",
     },
     ...[408, 429, 500, 503].map((status) => ({
       status,
       credential: BASIC,
       code: "registry-unreachable",
-      message: `ghcr.io answers ${status} to the request for a token: DENIED: not yours`,
+      message: `ghcr.io answers ${status} to the request for a token (DENIED: not yours)`,
     })),
     ...[204, 307, 404, 405].map((status) => ({
       status,
       credential: BASIC,
       code: "registry-refused",
-      message: `ghcr.io answers ${status} to the request for a token: DENIED: not yours`,
+      message: `ghcr.io answers ${status} to the request for a token (DENIED: not yours)`,
     })),
   ])(
     "makes $code of $status",
@@ -375,6 +378,8 @@ function formOf(request: HttpRequest | undefined): Record<string, string> {
 async function failureOf(result: Promise<Token>) {
   const error: unknown = await result.catch((thrown: unknown) => thrown);
   if (!(error instanceof LoaderError)) throw new Error("it did not fail");
-  expect(`${error.stack ?? ""}${String(error.cause)}`).not.toMatch(SECRETS);
-  return { code: error.code, message: error.message };
+  expect(
+    `${error.stack ?? ""}${String(error.cause)}${error.detail ?? ""}`,
+  ).not.toMatch(SECRETS);
+  return { code: error.code, message: textWithDetail(error) };
 }
