@@ -1,12 +1,11 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import type { ModuleManifest } from "../../admission/index.js";
-import { permitRule } from "./permit-rule.js";
-
-type Declares = ModuleManifest["declares"];
+import { compositionPolicyFor } from "./composition-policy.js";
 
 /** What a manifest declares that the module writes and asks for, with a policy that permits it. */
-export function declaredFields({ declares }: ModuleManifest): JsonObject {
+export function declaredFields(manifest: ModuleManifest): JsonObject {
+  const { declares } = manifest;
   return {
     composes: declares.composes.map(({ kind, changes }) => ({
       kind,
@@ -16,15 +15,15 @@ export function declaredFields({ declares }: ModuleManifest): JsonObject {
       kind,
       by: [...by],
     })),
-    compositionPolicy: policySkeleton(declares),
+    compositionPolicy: policySkeleton(manifest),
   };
 }
 
 /** The same as lines, and as a block to paste into an Input; none where nothing is declared. */
-export function declaredLines({ declares }: ModuleManifest): readonly string[] {
-  const policy = policySkeleton(declares);
+export function declaredLines(manifest: ModuleManifest): readonly string[] {
+  const policy = policySkeleton(manifest);
   if (policy === null) return [];
-  const { composes, resources } = declares;
+  const { composes, resources } = manifest.declares;
   return [
     ...composes.map(
       ({ kind, changes }) => `composes: ${kind} (${changes.join(", ")})`,
@@ -36,36 +35,10 @@ export function declaredLines({ declares }: ModuleManifest): readonly string[] {
   ];
 }
 
-/** The rules as a whole policy; null = nothing is declared. */
-function policySkeleton(declares: Declares): string | null {
-  const rules = declaredRules({ declares });
-  return rules.length === 0 ? null : rules.join("\n");
-}
-
-/** Cedar rules that permit what a manifest declares and nothing else of its kind. */
-export function declaredRules({
-  declares: { composes, resources },
-}: Pick<ModuleManifest, "declares">): readonly string[] {
-  return [
-    ...composes.map(({ kind, changes }) => {
-      const words = changes.map((change) => JSON.stringify(change)).join(", ");
-      return rule(
-        "composeResource",
-        kind,
-        `[${words}].contains(context.change)`,
-      );
-    }),
-    ...resources.map(({ kind, by }) =>
-      rule(
-        "requireResource",
-        kind,
-        by.map((way) => `context has ${way}`).join(" || "),
-      ),
-    ),
-  ];
-}
-
-/** A manifest's kinds have no character that ends a string. */
-function rule(action: string, kind: string, condition: string): string {
-  return permitRule(action, `Kind::"${kind}"`, `when { ${condition} }`);
+/** Null when the manifest lists no resources. */
+function policySkeleton(manifest: ModuleManifest): string | null {
+  const { composes, resources } = manifest.declares;
+  return composes.length + resources.length === 0
+    ? null
+    : compositionPolicyFor(manifest);
 }

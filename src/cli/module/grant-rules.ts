@@ -13,6 +13,19 @@ export function grantRules({
   return Object.values(rulesFor).flatMap((rules) => rules(requires));
 }
 
+/**
+ * Cedar rules that forbid each capability that a manifest does not require. A compositionPolicy restricts
+ * only the actions that it names, so without them a later version could add any of these. They are not
+ * for the operator policy, which denies by default and applies to every module.
+ */
+export function forbidRules({
+  requires,
+}: Pick<ModuleManifest, "requires">): readonly string[] {
+  return (Object.keys(rulesFor) as (keyof Requires)[])
+    .filter((field) => rulesFor[field](requires).length === 0)
+    .map((field) => FORBID_RULES[field]);
+}
+
 /** The step credentials that a module's request has to carry, each once. */
 export function requiredCredentials({
   requires,
@@ -58,6 +71,21 @@ const rulesFor = {
       ),
     ),
 } satisfies Record<keyof Requires, (requires: Requires) => string[]>;
+
+const FORBID_RULES: Readonly<Record<keyof Requires, string>> = {
+  privateTmp: forbidRule("usePrivateTmp"),
+  egress: forbidRule("grantEgress"),
+  env: forbidRule("setEnv"),
+  // A pull credential is not a capability of the module.
+  credentials: forbidRule(
+    "spendCredential",
+    "\nunless { context has repository }",
+  ),
+};
+
+function forbidRule(action: string, condition = ""): string {
+  return `forbid (principal, action == Action::"${action}", resource)${condition};\n`;
+}
 
 function setOf(texts: readonly string[]): string {
   return `[${texts.map(literal).join(", ")}]`;

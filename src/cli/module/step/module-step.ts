@@ -1,7 +1,7 @@
 import type { JsonObject } from "../../../admission/index.js";
 import type { OciReference } from "../../../ports.js";
 import { moduleObject } from "../blocks.js";
-import { declaredRules } from "../declared.js";
+import { compositionPolicyFor } from "../composition-policy.js";
 import { grantRules, requiredCredentials } from "../grant-rules.js";
 import type { ArtifactOfModule } from "../read-artifact.js";
 import { pinnedText } from "../references.js";
@@ -16,8 +16,8 @@ export interface ModuleStep {
   readonly name: string;
   /** The module's reference, with its digest. */
   readonly ref: string;
-  /** What the module may have and do in this step; null = there is nothing to say. */
-  readonly compositionPolicy: string | null;
+  /** What the module may have and do in this step. */
+  readonly compositionPolicy: string;
   /** What it requires of the operator's policy; null = nothing. */
   readonly operatorPolicy: string | null;
   /** Those that the module's request carries. */
@@ -46,7 +46,6 @@ export function stepFor(
   { artifact, configSchema, manifest }: ArtifactOfModule,
 ): ModuleStep {
   const granted = manifest === null ? [] : grantRules(manifest);
-  const declared = manifest === null ? [] : declaredRules(manifest);
   const names = manifest === null ? [] : requiredCredentials(manifest);
   const fields = configSchema === null ? null : configFields(configSchema);
   const config = requiredValues(fields ?? []);
@@ -57,9 +56,9 @@ export function stepFor(
   return {
     name: ref.location.split("/").at(-1) ?? "",
     ref: pinnedText(ref, artifact.digest),
-    compositionPolicy: policyOf([...granted, ...declared]),
+    compositionPolicy: compositionPolicyFor(manifest),
     // A rule about what modules write would hold all others to it, too.
-    operatorPolicy: policyOf(granted),
+    operatorPolicy: granted.length === 0 ? null : granted.join("\n"),
     credentials: names.map((name) => credentialOf(name, keysOf(name))),
     pullCredential: credentialOf(freeName("registry", names), []),
     configFields: fields,
@@ -79,7 +78,7 @@ export function stepObject(step: ModuleStep) {
       apiVersion: "wasm.fn.crossplane.io/v1",
       kind: "Input",
       module: moduleObject(ref),
-      ...(compositionPolicy !== null && { compositionPolicy }),
+      compositionPolicy,
       ...(config !== null && { config }),
     },
     ...(credentials.length > 0 && {
@@ -98,10 +97,6 @@ export function credentialObject({
 }
 
 const SECRET_NAMESPACE = "crossplane-system";
-
-function policyOf(rules: readonly string[]): string | null {
-  return rules.length === 0 ? null : rules.join("\n");
-}
 
 function credentialOf(name: string, keys: readonly string[]): StepCredential {
   // A module may call its credential what Kubernetes calls no Secret.

@@ -39,9 +39,8 @@ function pullLines({ name }: StepCredential): readonly string[] {
 }
 
 function policyLines({ compositionPolicy }: ModuleStep): readonly string[] {
-  if (compositionPolicy === null) return [];
   return [
-    "# What the module may have and do here: what its manifest says, and no more.",
+    "# Permits what the module's manifest declares and forbids other capabilities.",
     ...linesOf(writeYaml({ compositionPolicy })),
   ];
 }

@@ -157,6 +157,128 @@ describe("cli/module/step", () => {
     },
   );
 
+  describe("when the step is moved to a later version", () => {
+    const rule = {
+      host: "api.example.com",
+      methods: ["GET"],
+      pathPrefix: "/v1/",
+    };
+    const variable = (name: string, credential = "db") => ({
+      name,
+      fromCredential: { name: credential, key: "a" },
+    });
+    const base = {
+      egress: { http: [rule] },
+      env: [variable("URL")],
+      credentials: ["cmdb"],
+    };
+    const http = (change: object) => ({
+      ...base,
+      egress: { http: [{ ...rule, ...change }] },
+    });
+    const tmp = { filesystem: { privateTmp: true } };
+
+    /** Validates the first version's step with the second's reference, under an operator who grants all of it. */
+    async function upgrade(first: object | null, second: object) {
+      const old = await step(first && { requires: first });
+      const next = await step({ requires: second });
+      const text = old.stdout.replace(old.ref, next.ref);
+      return (await judge(text, operatorPolicyIn(next.stdout))).verdict;
+    }
+
+    it.each<[string, object | null, object]>([
+      ["egress, without a manifest before", null, { egress: { http: [rule] } }],
+      ["/tmp, without a manifest before", null, tmp],
+      ["a credential", {}, { credentials: ["db"] }],
+      ["a variable", {}, { env: [variable("URL")] }],
+      [
+        "egress beside a credential",
+        { credentials: ["db"] },
+        { egress: { http: [rule] } },
+      ],
+      [
+        "a variable from a granted credential",
+        { credentials: ["db"] },
+        { env: [variable("URL")] },
+      ],
+      ["/tmp beside other capabilities", base, { ...base, ...tmp }],
+      ["another credential", base, { ...base, credentials: ["other"] }],
+      [
+        "another variable",
+        base,
+        { ...base, env: [variable("URL"), variable("TOKEN")] },
+      ],
+      [
+        "a variable from another credential",
+        base,
+        { ...base, env: [variable("URL", "other")] },
+      ],
+      ["another host", base, http({ host: "example.org" })],
+      ["a subdomain", base, http({ host: "a.api.example.com" })],
+      [
+        "a wildcard",
+        base,
+        http({ host: undefined, hostPattern: "*.api.example.com" }),
+      ],
+      [
+        "a wildcard's own domain",
+        http({ host: undefined, hostPattern: "*.example.com" }),
+        http({ host: "example.com" }),
+      ],
+      ["another method", base, http({ methods: ["GET", "POST"] })],
+      ["another path", base, http({ pathPrefix: "/v2/" })],
+      ["every path", base, http({ pathPrefix: undefined })],
+      ["plain http", base, http({ scheme: "http", port: 443 })],
+      ["another port", base, http({ port: 8443 })],
+      [
+        "one host's method on another host",
+        {
+          egress: {
+            http: [
+              rule,
+              { host: "example.org", methods: ["POST"], pathPrefix: "/v1/" },
+            ],
+          },
+        },
+        { egress: { http: [{ ...rule, methods: ["POST"] }] } },
+      ],
+    ])("refuses %s", async (_name, first, second) => {
+      expect(await upgrade(first, second)).toMatchObject({
+        verdict: "refused",
+        message: expect.stringContaining(
+          "which the compositionPolicy does not permit",
+        ),
+      });
+    });
+
+    it("admits one that requires less", async () => {
+      expect(
+        await upgrade({ ...base, ...tmp }, { credentials: ["cmdb"] }),
+      ).toMatchObject({ verdict: "admitted" });
+    });
+
+    it("restricts only the resource actions that the first manifest listed", async () => {
+      const old = await step({ composes: [{ kind: "core/ConfigMap" }] });
+      const next = await step({
+        composes: [
+          { kind: "core/ConfigMap" },
+          { kind: "core/Secret", changes: ["add"] },
+        ],
+        requires: { resources: [{ kind: "core/Pod" }] },
+      });
+
+      const { verdict } = await judge(old.stdout.replace(old.ref, next.ref));
+
+      expect(old.stdout).toContain("// - required resources (requireResource)");
+      expect(old.stdout).not.toContain("// - composed resources");
+      expect(verdict).toMatchObject({
+        warnings: [
+          { message: expect.stringContaining("composes core/Secret (add)") },
+        ],
+      });
+    });
+  });
+
   it("says where everything goes", async () => {
     const { ref, stdout } = await step({
       requires: {
@@ -180,7 +302,7 @@ describe("cli/module/step", () => {
       oci:
         ref: ${ref}
         # credentials: registry-pull # where the registry wants a login, with the credential below
-    # What the module may have and do here: what its manifest says, and no more.
+    # Permits what the module's manifest declares and forbids other capabilities.
     compositionPolicy: |
       permit (principal, action == Action::"setEnv",
               resource == Capability::"env")
@@ -193,6 +315,15 @@ describe("cli/module/step", () => {
       permit (principal, action == Action::"composeResource",
               resource == Kind::"apps/Deployment")
       when { ["add"].contains(context.change) };
+
+      forbid (principal, action == Action::"usePrivateTmp", resource);
+      forbid (principal, action == Action::"grantEgress", resource);
+
+      // Not restricted by this policy:
+      // - required resources (requireResource): the manifest lists none
+      // - the namespaces and names of objects
+      // - conditions (setCondition)
+      // - the pipeline context (setContext)
     # From the module's schema; \`module inspect --schema\` prints all of it.
     config:
       greeting: CHANGE-ME # string, required: Whom it greets.
