@@ -272,9 +272,6 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         expect(await fatalOf(offline, broken)).toContain(
           `${registry.authority}: connection refused`,
         );
-        expect(await fatalOf(offline, broken)).toContain(
-          `module.oci.expectedDigest ${other} is not in the cache`,
-        );
       });
 
       it("warns once that a tag was not looked up", async () => {

@@ -234,7 +234,8 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       code: 1,
       want: [
         "fails for another reason than before",
-        expect.stringMatching(/^results \| /u) as string,
+        "results | [0]: …aid: panic: version 1 → …aid: panic: version 2",
+        "note | compared without credentials.db, desired.resources.login.resource.stringData, observed.resources.db.connectionDetails, which was left out",
       ],
     },
     {
