@@ -14,6 +14,8 @@ export interface Mistake {
   readonly code: string;
   /** One line, escaped. */
   readonly message: string;
+  /** What the server only logs, such as a registry's error text. */
+  readonly detail?: string;
   /** The names that lead from the Input to what is wrong; null = the code says where that is. */
   readonly field: readonly string[] | null;
 }

@@ -1,6 +1,6 @@
 import { AdmissionError } from "../../admission/index.js";
 import { fatalFrom } from "../../function/index.js";
-import { reasonText } from "../reason.js";
+import { LoaderError } from "../../loader/index.js";
 import type { Mistake } from "./finding.js";
 
 /** What a piece of work throws, for whoever goes on all the same: one thing or nothing. */
@@ -23,8 +23,11 @@ export function mistakesFrom(thrown: unknown): Mistake[] {
   return all.flatMap((each, i): Mistake[] => {
     const { code, message } = fatalFrom(each);
     const field = each instanceof AdmissionError ? each.field : null;
+    const detail = each instanceof LoaderError ? each.detail : undefined;
     if (!TOOL_FAILURES.has(code))
-      return [{ code, message: reasonText(message, each), field }];
+      return [
+        { code, message, field, ...(detail !== undefined && { detail }) },
+      ];
     if (i === 0) throw each;
     return [];
   });

@@ -70,6 +70,7 @@ export const jsonReport: Report = {
     const placed = (finding: Mistake | Warning) => ({
       code: finding.code,
       message: finding.message,
+      ...("detail" in finding && { detail: finding.detail }),
       ...placeOfFinding(finding, subject, lines),
     });
     const mistakes = verdict.mistakes.map(placed);
@@ -134,8 +135,8 @@ function inputNameOf({ document, step, name }: Subject): string {
 }
 
 /** A mistake as people read it. */
-export function refusalText({ code, message }: Mistake): string {
-  return `refused [${code}]: ${message}`;
+export function refusalText({ code, message, detail }: Mistake): string {
+  return `refused [${code}]: ${message}${detail === undefined ? "" : ` (${detail})`}`;
 }
 
 function details(verdict: Verdict): string {

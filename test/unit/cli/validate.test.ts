@@ -1550,9 +1550,10 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         code: 1,
         verdict: {
           code: "digest-mismatch",
-          message: expect.stringContaining(
-            `cannot resolve module: module HTTP ${url}: digest mismatch, expected sha256:${zeros} (got ${layerDigest};`,
-          ) as string,
+          message: `cannot resolve module: module HTTP ${url}: digest mismatch, expected sha256:${zeros}`,
+          mistakes: [
+            { detail: expect.stringContaining(`got ${layerDigest}`) as string },
+          ],
         },
       });
     });
