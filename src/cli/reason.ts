@@ -1,3 +1,4 @@
+import { AdmissionError } from "../admission/index.js";
 import { errorText, escaped, WasmFunctionError } from "../errors.js";
 import { LoaderError } from "../loader/index.js";
 import type { Warning } from "../ports.js";
@@ -8,8 +9,15 @@ import type { Warning } from "../ports.js";
  * @param message the error's, as it is to be shown
  */
 export function reasonText(message: string, thrown: unknown): string {
-  const detail = thrown instanceof LoaderError ? thrown.detail : undefined;
+  const detail = detailOf(thrown);
   return detail === undefined ? message : `${message} (${detail})`;
+}
+
+/** The detail of a download failure or a refusal, which results omit. An engine's is for the log. */
+export function detailOf(thrown: unknown): string | undefined {
+  return thrown instanceof LoaderError || thrown instanceof AdmissionError
+    ? thrown.detail
+    : undefined;
 }
 
 /** What a command says of anything that was thrown, on one line. */

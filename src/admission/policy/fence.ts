@@ -57,7 +57,9 @@ export async function fenceRedirect(
   if (await layer.permits({ action: "pullModule", location })) return;
   throw new AdmissionError(
     "pull-refused",
-    `cannot resolve module: module.from: ${field} of the composite resource names a url that redirects to ${quoted(location, MAX_SHOWN_CHARS)}, which the compositionPolicy does not permit (pullModule)`,
+    `cannot resolve module: module.from: ${field} of the composite resource names a url that redirects to another location, which the compositionPolicy does not permit (pullModule)`,
+    // A server may redirect to a different signed path each time.
+    { detail: `redirected to ${quoted(location, MAX_SHOWN_CHARS)}` },
   );
 }
 

@@ -1,6 +1,6 @@
 import { AdmissionError } from "../../admission/index.js";
 import { fatalFrom } from "../../function/index.js";
-import { LoaderError } from "../../loader/index.js";
+import { detailOf } from "../reason.js";
 import type { Mistake } from "./finding.js";
 
 /** What a piece of work throws, for whoever goes on all the same: one thing or nothing. */
@@ -23,7 +23,7 @@ export function mistakesFrom(thrown: unknown): Mistake[] {
   return all.flatMap((each, i): Mistake[] => {
     const { code, message } = fatalFrom(each);
     const field = each instanceof AdmissionError ? each.field : null;
-    const detail = each instanceof LoaderError ? each.detail : undefined;
+    const detail = detailOf(each);
     if (!TOOL_FAILURES.has(code))
       return [
         { code, message, field, ...(detail !== undefined && { detail }) },

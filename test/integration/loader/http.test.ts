@@ -176,7 +176,8 @@ describe("integration/loader/http", () => {
       "/modules/moved.wasm",
       files.get(`${root}/private/hello.wasm`),
     );
-    const refused = `FATAL: cannot resolve module: module.from: spec.module of the composite resource names a url that redirects to "${urlOf("/private/hello.wasm")}", which the compositionPolicy does not permit (pullModule)`;
+    const refused =
+      "FATAL: cannot resolve module: module.from: spec.module of the composite resource names a url that redirects to another location, which the compositionPolicy does not permit (pullModule)";
 
     expect(await runChosen(moved, "/modules")).toBe(refused);
     expect(paths()).toEqual(["/modules/moved.wasm"]);

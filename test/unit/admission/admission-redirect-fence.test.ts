@@ -159,7 +159,9 @@ describe("admission/admission redirectFence", () => {
     await expect(refused).rejects.toBeInstanceOf(AdmissionError);
     await expect(refused).rejects.toMatchObject({
       code: "pull-refused",
-      message: `cannot resolve module: module.from: spec.module of the composite resource names a url that redirects to "${shown}", which the compositionPolicy does not permit (pullModule)`,
+      message:
+        "cannot resolve module: module.from: spec.module of the composite resource names a url that redirects to another location, which the compositionPolicy does not permit (pullModule)",
+      detail: `redirected to "${shown}"`,
     });
   });
 
