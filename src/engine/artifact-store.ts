@@ -11,7 +11,7 @@ import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 
-import { errorText, escaped } from "../errors.js";
+import { errnoOf, errorText, escaped } from "../errors.js";
 import type { Clock, Digest, Logger } from "../ports.js";
 import { makePrivateDirs } from "../private-dirs.js";
 import { EngineError } from "./error.js";
@@ -115,7 +115,8 @@ function makeFallback(): string {
   } catch (thrown) {
     throw new EngineError(
       "load-failed",
-      `cannot store artifacts: ${errorText(thrown)}`,
+      `cannot store artifacts: ${errnoOf(thrown)}`,
+      { detail: errorText(thrown) },
     );
   }
 }

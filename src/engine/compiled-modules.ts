@@ -25,6 +25,7 @@ import {
   failed,
   loadError,
   permanently,
+  unexpected,
   type LoadFailure,
   type Unloadable,
 } from "./load-failure.js";
@@ -170,9 +171,7 @@ export function createCompiledModules(
       runsAlready: false,
     };
     const done = loadOnce(work)
-      .catch((thrown: unknown): LoadFailure => {
-        return failed("load-failed", nativeError(thrown).text);
-      })
+      .catch(unexpected)
       .then((failure) => {
         flights.delete(digest);
         if (failure?.kind === "unloadable" && failure.permanent)
@@ -249,14 +248,17 @@ export function createCompiledModules(
     make: () => Promise<LoadFailure | null>,
   ): void {
     const improved = make()
-      .catch((thrown: unknown): LoadFailure => {
-        return failed("load-failed", nativeError(thrown).text);
-      })
+      .catch(unexpected)
       .then((failure) => {
         improving.delete(digest);
         if (failure?.kind === "unloadable")
           logger.warn(
-            { ...logFields, digest, reason: failure.reason },
+            {
+              ...logFields,
+              digest,
+              reason: failure.reason,
+              detail: failure.detail,
+            },
             "a module goes on with the code that was made quickly",
           );
       });
@@ -400,7 +402,11 @@ export function createCompiledModules(
           continue;
         // The next one would be no better, and may take a minute to make.
         case "unmappable":
-          return permanently("load-failed", loaded.reason);
+          return permanently(
+            "load-failed",
+            "its compiled code cannot be mapped into memory",
+            loaded.reason,
+          );
         case "io":
         case "internal":
           return failed("load-failed", loaded.reason);
@@ -460,13 +466,6 @@ export function createCompiledModules(
     );
   }
 
-  function progressOf({ progress: { compiling, sinceMs } }: Flight): string {
-    const seconds = Math.round((clock.monotonicMs() - sinceMs) / 1000);
-    return compiling
-      ? `is still compiling (for ${String(seconds)} s so far): the request's deadline came first, the compile goes on`
-      : `is still being fetched (for ${String(seconds)} s so far): the request's deadline came first, the fetch goes on`;
-  }
-
   async function waitFor(
     flight: Flight,
     module: FoundModule,
@@ -481,9 +480,18 @@ export function createCompiledModules(
         : new EngineError(
             "still-compiling",
             `${describe(module)} ${progressOf(flight)}`,
+            {
+              detail: `for ${Math.round((clock.monotonicMs() - flight.progress.sinceMs) / 1000)} s so far`,
+            },
           );
     });
   }
+}
+
+function progressOf({ progress }: Flight): string {
+  return progress.compiling
+    ? "is still compiling: the request's deadline came first, the compile goes on"
+    : "is still being fetched: the request's deadline came first, the fetch goes on";
 }
 
 /** One load of a digest. */

@@ -2,7 +2,7 @@ import { spawn, type ChildProcess } from "node:child_process";
 import { readFileSync } from "node:fs";
 import type { Readable } from "node:stream";
 
-import { errorText, escaped, printable } from "../errors.js";
+import { errnoOf, errorText, escaped, printable } from "../errors.js";
 import type { Digest, ModuleKind } from "../ports.js";
 import { compilerPath } from "./native.js";
 
@@ -61,8 +61,13 @@ export interface SnapshotBounds {
 /** What follows an artifact's path where its snapshot is written. */
 export const SNAPSHOT_SUFFIX = ".snapshot";
 
-/** Why the compiler did not do its job. */
-export type CompileFailure =
+/** Why the compiler did not do its job. `text` reaches results, so it is the same on every attempt. */
+export type CompileFailure = CompileFailureCause & {
+  /** What can differ between attempts, for the log. */
+  readonly detail?: string;
+};
+
+type CompileFailureCause =
   /** The compiler looked at the module and refused it. */
   | { readonly kind: "refused"; readonly text: string }
   /** It ran into its CPU or address-space limit, or died of the module. */
@@ -226,7 +231,8 @@ function endOf(child: ChildProcess): Promise<Ending> {
 function notStarted(thrown: unknown): CompileFailure {
   return {
     kind: "unavailable",
-    text: `cannot start the compiler: ${errorText(thrown)}`,
+    text: `cannot start the compiler (${errnoOf(thrown)})`,
+    detail: errorText(thrown),
   };
 }
 
@@ -261,7 +267,11 @@ function said(line: string | undefined): CompilerOutcome | null {
     case "invalid":
       return { kind: "refused", text };
     case "changed":
-      return { kind: "changed", text };
+      return {
+        kind: "changed",
+        text: "the file changed while it was loaded",
+        detail: text,
+      };
     case "write":
       return { kind: "unwritable", text };
     default:
@@ -304,18 +314,19 @@ function died(
     };
   }
   const lastWords = escaped(firstLine(stderr), 200);
-  const how = [signal, lastWords].filter(Boolean).join(": ");
+  const detail = [signal, lastWords].filter(Boolean).join(": ");
   if (
     code === PANICKED ||
     CRASHES.includes(signal) ||
     stderr.includes("overflowed its stack")
   ) {
-    return { kind: "exhausted", text: `it crashed the compiler (${how})` };
+    return { kind: "exhausted", text: "it crashed the compiler", detail };
   }
   const mebibytes = Math.round(job.addressSpaceBytes / MEBIBYTE);
   return {
     kind: "exhausted",
-    text: `it needs more than ${String(job.cpuLimitSeconds)} CPU seconds or ${String(mebibytes)} MiB (${how})`,
+    text: `it needs more than ${String(job.cpuLimitSeconds)} CPU seconds or ${String(mebibytes)} MiB`,
+    detail,
   };
 }
 

@@ -1,6 +1,7 @@
 import type { FoundModule } from "../ports.js";
 import type { CompileFailure } from "./compiler-process.js";
 import { EngineError, type EngineErrorCode } from "./error.js";
+import { nativeError } from "./native.js";
 
 /** Why a load failed, without the module's name: the next caller may know it by another one. */
 export type LoadFailure = Unfetched | Unloadable;
@@ -14,18 +15,40 @@ export interface Unfetched {
 export interface Unloadable {
   readonly kind: "unloadable";
   readonly code: EngineErrorCode;
+  /** The same on every call and replica. */
   readonly reason: string;
+  /** What can differ, for the log. */
+  readonly detail: string | undefined;
   readonly permanent: boolean;
 }
 
 /** A failure that may be gone the next time. */
-export function failed(code: EngineErrorCode, reason: string): Unloadable {
-  return { kind: "unloadable", code, reason, permanent: false };
+export function failed(
+  code: EngineErrorCode,
+  reason: string,
+  detail?: string,
+): Unloadable {
+  return { kind: "unloadable", code, reason, detail, permanent: false };
 }
 
 /** A failure that will not go away by itself. */
-export function permanently(code: EngineErrorCode, reason: string): Unloadable {
-  return { kind: "unloadable", code, reason, permanent: true };
+export function permanently(
+  code: EngineErrorCode,
+  reason: string,
+  detail?: string,
+): Unloadable {
+  return { kind: "unloadable", code, reason, detail, permanent: true };
+}
+
+/** An error that no step of a load expects. Those of Node quote temporary paths. */
+export function unexpected(thrown: unknown): Unloadable {
+  return thrown instanceof EngineError
+    ? failed("load-failed", thrown.message, thrown.detail)
+    : failed(
+        "load-failed",
+        "the runtime failed, see its log",
+        nativeError(thrown).text,
+      );
 }
 
 /** What the failure of a module's check means for its load. */
@@ -37,6 +60,7 @@ export function checkError(failure: CompileFailure): Unloadable {
       return permanently(
         "module-invalid",
         `it could not be checked: ${failure.text}`,
+        failure.detail,
       );
     case "changed":
     case "io":
@@ -58,24 +82,26 @@ export function compileError(failure: CompileFailure): Unloadable {
       return permanently(
         "compile-failed",
         `it could not be compiled: ${failure.text}`,
+        failure.detail,
       );
     case "changed":
-      return failed("module-changed", failure.text);
+      return failed("module-changed", failure.text, failure.detail);
     case "io":
     case "unwritable":
     case "unavailable":
-      return failed("load-failed", failure.text);
+      return failed("load-failed", failure.text, failure.detail);
   }
 }
 
 /** The error for somebody who knows the module by his own name. */
 export function loadError(
   module: Pick<FoundModule, "description">,
-  { code, reason }: Unloadable,
+  { code, reason, detail }: Unloadable,
 ): EngineError {
   return new EngineError(
     code,
     `${describe(module)} cannot be loaded: ${reason}`,
+    detail === undefined ? {} : { detail },
   );
 }
 

@@ -53,7 +53,8 @@ describe("security/nested-types", () => {
 
     expect(first.outcome).toMatchObject({
       reason: {
-        message: `module ${module.description} cannot be loaded: it could not be checked: it crashed the compiler (SIGABRT: thread 'main' has overflowed its stack)`,
+        message: `module ${module.description} cannot be loaded: it could not be checked: it crashed the compiler`,
+        detail: "SIGABRT: thread 'main' has overflowed its stack",
       },
     });
     expect(again.outcome).toMatchObject({ reason: { code: "module-invalid" } });

@@ -95,7 +95,7 @@ describe.skipIf(missingTool("go"))(
       {
         name: "a compile",
         module: () => ({ path: "slow.wasm" }),
-        want: /still compiling .* the request's deadline came first/,
+        want: /still compiling: the request's deadline came first/,
         code: "still-compiling",
       },
       {

@@ -386,7 +386,7 @@ describe("engine/artifact-store fallback", () => {
     };
 
     expect(fall).toThrow(EngineError);
-    expect(fall).toThrow(/^cannot store artifacts: ENOENT: /);
+    expect(fall).toThrow(/^cannot store artifacts: ENOENT$/);
     expect(dirname(store.temporaryPath())).toBe(directory);
   });
 });

@@ -617,7 +617,7 @@ const permanent = [
       load
         .mockRejectedValueOnce(new Error("[absent] none"))
         .mockRejectedValueOnce(new Error("[unmappable] permission denied")),
-    want: "load-failed: module Path m1.wasm cannot be loaded: permission denied",
+    want: "load-failed: module Path m1.wasm cannot be loaded: its compiled code cannot be mapped into memory",
   },
 ];
 
@@ -650,7 +650,7 @@ const transient = [
     name: "the compiler fails in a way nobody thought of",
     arrange: ({ check }: Parts) =>
       check.mockRejectedValueOnce(new Error("it broke")),
-    want: "load-failed: module Path m1.wasm cannot be loaded: it broke",
+    want: "load-failed: module Path m1.wasm cannot be loaded: the runtime failed, see its log",
   },
   {
     name: "the file changed before the compile",
@@ -696,6 +696,16 @@ const transient = [
       });
     },
     want: "load-failed: module Path m1.wasm cannot be loaded: cannot store artifacts: EROFS",
+  },
+  {
+    name: "an unexpected error quotes a temporary path",
+    arrange: ({ seal, fallBack }: Parts) => {
+      seal.mockRejectedValueOnce(new Error("[io] no space"));
+      fallBack.mockImplementationOnce(() => {
+        throw new Error("EIO: i/o error, open '/tmp/artifact-x7Gq2'");
+      });
+    },
+    want: "load-failed: module Path m1.wasm cannot be loaded: the runtime failed, see its log",
   },
   {
     name: "the fresh artifact does not verify",
@@ -903,12 +913,14 @@ describe("engine/compiled-modules bytes that are elsewhere", () => {
     expect(await early).toMatchObject({
       code: "still-compiling",
       message:
-        "module Path m1.wasm is still being fetched (for 2 s so far): the request's deadline came first, the fetch goes on",
+        "module Path m1.wasm is still being fetched: the request's deadline came first, the fetch goes on",
+      detail: "for 2 s so far",
     });
     expect(await late).toMatchObject({
       code: "still-compiling",
       message:
-        "module Path m1.wasm is still compiling (for 1 s so far): the request's deadline came first, the compile goes on",
+        "module Path m1.wasm is still compiling: the request's deadline came first, the compile goes on",
+      detail: "for 1 s so far",
     });
     end.resolve(null);
     await settle();
@@ -1009,12 +1021,14 @@ describe("engine/compiled-modules callers who cannot wait", () => {
     expect(await early).toMatchObject({
       code: "still-compiling",
       message:
-        "module Path m1.wasm is still compiling (for 2 s so far): the request's deadline came first, the compile goes on",
+        "module Path m1.wasm is still compiling: the request's deadline came first, the compile goes on",
+      detail: "for 2 s so far",
     });
     expect(await late).toMatchObject({
       code: "still-compiling",
       message:
-        "module Path other.wasm is still compiling (for 10 s so far): the request's deadline came first, the compile goes on",
+        "module Path other.wasm is still compiling: the request's deadline came first, the compile goes on",
+      detail: "for 10 s so far",
     });
     const patient = parts.loader.load(m1, scope());
     end.resolve(null);

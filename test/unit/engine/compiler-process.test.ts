@@ -253,7 +253,8 @@ describe.each([
 
       expect(await run(job)).toEqual({
         kind: "changed",
-        text: expect.stringMatching(
+        text: "the file changed while it was loaded",
+        detail: expect.stringMatching(
           /^the file changed while it was loaded: expected .*, got /,
         ) as string,
       });
@@ -325,88 +326,99 @@ describe("engine/compiler-process limits", () => {
     {
       name: "CPU time",
       change: { cpuLimitSeconds: 1, addressSpaceBytes: 4096 * MiB },
-      want: /^it needs more than 1 CPU seconds or 4096 MiB \(SIGXCPU\)$/,
+      text: "it needs more than 1 CPU seconds or 4096 MiB",
+      want: /^SIGXCPU$/,
     },
     {
       name: "address space",
       change: { cpuLimitSeconds: 20, addressSpaceBytes: 200 * MiB },
-      want: /^it needs more than 20 CPU seconds or 200 MiB \(SIGABRT: memory allocation of \d+ bytes failed\)$/,
+      text: "it needs more than 20 CPU seconds or 200 MiB",
+      want: /^SIGABRT: memory allocation of \d+ bytes failed$/,
     },
-  ])("ends a real compile at its $name", async ({ change, want }) => {
+  ])("ends a real compile at its $name", async ({ change, text, want }) => {
     const job = await jobOn(compileBomb(6_000, 6_000), change);
 
     expect(await run(job)).toEqual({
       kind: "exhausted",
-      text: expect.stringMatching(want) as string,
+      text,
+      detail: expect.stringMatching(want) as string,
     });
     expect(existsSync(artifact())).toBe(false);
   });
 
   const more = "it needs more than 23 CPU seconds or 256 MiB";
   it.each([
-    { name: "SIGXCPU", script: "kill -XCPU $$", want: `${more} (SIGXCPU)` },
+    { name: "SIGXCPU", script: "kill -XCPU $$", want: "SIGXCPU" },
     {
       name: "a failed allocation",
       script: "echo 'memory allocation failed' >&2; kill -ABRT $$",
-      want: `${more} (SIGABRT: memory allocation failed)`,
+      want: "SIGABRT: memory allocation failed",
     },
-    { name: "silence", script: "exit 1", want: `${more} ()` },
+    { name: "silence", script: "exit 1", want: "" },
     {
       name: "an answer that is none",
       script: "echo null; exit 1",
-      want: `${more} ()`,
+      want: "",
     },
     {
       name: "an answer without a message",
       script: `echo '{"ok":false,"code":"invalid"}'; exit 2`,
-      want: `${more} ()`,
+      want: "",
     },
     {
       name: "an answer of an unknown kind",
       script: `echo '{"ok":true,"kind":"other"}'`,
-      want: `${more} ()`,
+      want: "",
     },
     {
       name: "an answer without end",
       script: "head -c 1000000 /dev/zero | tr '\\0' '{'; exit 2",
-      want: `${more} ()`,
+      want: "",
     },
   ])(
     "takes $name for a module that asks too much",
     async ({ script, want }) => {
       standIn(script);
 
-      expect(await run(jobOf())).toEqual({ kind: "exhausted", text: want });
+      expect(await run(jobOf())).toEqual({
+        kind: "exhausted",
+        text: more,
+        detail: want,
+      });
     },
   );
 
   const crashed = "it crashed the compiler";
   it.each([
-    { name: "SIGSEGV", script: "kill -SEGV $$", want: `${crashed} (SIGSEGV)` },
-    { name: "SIGBUS", script: "kill -BUS $$", want: `${crashed} (SIGBUS)` },
-    { name: "SIGILL", script: "kill -ILL $$", want: `${crashed} (SIGILL)` },
+    { name: "SIGSEGV", script: "kill -SEGV $$", want: "SIGSEGV" },
+    { name: "SIGBUS", script: "kill -BUS $$", want: "SIGBUS" },
+    { name: "SIGILL", script: "kill -ILL $$", want: "SIGILL" },
     {
       name: "a stack overflow",
       script:
         "printf \"\\nthread 'main' (42) has overflowed its stack\\nfatal\" >&2; kill -ABRT $$",
-      want: `${crashed} (SIGABRT: thread 'main' has overflowed its stack)`,
+      want: "SIGABRT: thread 'main' has overflowed its stack",
     },
     {
       name: "a panic",
       script:
         "echo \"thread 'main' (42) panicked at /src/crates/parser/types.rs:247:9:\" >&2; exit 101",
-      want: `${crashed} (thread 'main' panicked at types.rs:247:9:)`,
+      want: "thread 'main' panicked at types.rs:247:9:",
     },
     {
       name: "a panic, whose text is the module's in part",
       script:
         "printf 'panicked at \\033[31m\\r\"x\"\\nnote: more' >&2; exit 101",
-      want: String.raw`it crashed the compiler (panicked at \u001b[31m\u000d\"x\")`,
+      want: String.raw`panicked at \u001b[31m\u000d\"x\"`,
     },
   ])("takes $name for a module that crashed it", async ({ script, want }) => {
     standIn(script);
 
-    expect(await run(jobOf())).toEqual({ kind: "exhausted", text: want });
+    expect(await run(jobOf())).toEqual({
+      kind: "exhausted",
+      text: crashed,
+      detail: want,
+    });
   });
 
   it("bounds a long reason", async () => {
@@ -548,7 +560,7 @@ describe("engine/compiler-process start", () => {
       arrange: () => {
         started.program = join(dir, "missing");
       },
-      want: /^cannot start the compiler: spawn .* ENOENT$/,
+      want: "ENOENT",
     },
     {
       name: "the program may not be run",
@@ -556,7 +568,7 @@ describe("engine/compiler-process start", () => {
         standIn("exit 0");
         chmodSync(started.program ?? "", 0o600);
       },
-      want: /^cannot start the compiler: spawn .* EACCES$/,
+      want: "EACCES",
     },
     {
       name: "there are no file descriptors, so no pipes",
@@ -564,28 +576,32 @@ describe("engine/compiler-process start", () => {
         started.spawn = () => {
           const child = new ChildProcess();
           process.nextTick(() =>
-            child.emit("error", new Error("spawn EMFILE")),
+            child.emit(
+              "error",
+              Object.assign(new Error("spawn EMFILE"), { code: "EMFILE" }),
+            ),
           );
           return child;
         };
       },
-      want: /^cannot start the compiler: spawn EMFILE$/,
+      want: "EMFILE",
     },
     {
       name: "there is no memory",
       arrange: () => {
         started.spawn = () => {
-          throw new Error("spawn ENOMEM");
+          throw Object.assign(new Error("spawn ENOMEM"), { code: "ENOMEM" });
         };
       },
-      want: /^cannot start the compiler: spawn ENOMEM$/,
+      want: "ENOMEM",
     },
   ])("says that it cannot start when $name", async ({ arrange, want }) => {
     arrange();
 
     expect(await run(jobOf())).toEqual({
       kind: "unavailable",
-      text: expect.stringMatching(want) as string,
+      text: `cannot start the compiler (${want})`,
+      detail: expect.stringMatching(/^spawn /) as string,
     });
   });
 });
