@@ -3,6 +3,8 @@ import { runInNewContext } from "node:vm";
 
 import { loadAddon } from "./native.js";
 
+const TRIM_DELAY_MS = 500;
+
 let collectGarbage: (() => void) | undefined;
 
 /**
@@ -13,6 +15,8 @@ export function returnMemory(): void {
   collectGarbage ??= findCollector();
   collectGarbage();
   loadAddon().trimMemory();
+  // V8 frees collected buffers on another thread, and the addon's in a later turn of the event loop.
+  setTimeout(() => loadAddon().trimMemory(), TRIM_DELAY_MS).unref();
 }
 
 /** V8 shows it to contexts that are made while the flag is set. */

@@ -17,7 +17,7 @@ export interface RequestMemoryOptions {
   readonly maxRequestBytes: number;
   /** Called when a request has to wait. */
   readonly onWait: () => void;
-  /** Called a moment after many bytes have been freed, when none of that size are in use. */
+  /** Called a moment after many bytes have been freed, when none of that size are in use or a burst has subsided. */
   readonly onQuiet: () => void;
 }
 
@@ -26,6 +26,7 @@ const smallBytes = 64 * 1024;
 /** gRPC's frame begins with a flag and the length. */
 const prefixBytes = 5;
 const manyBytes = 16 * 1024 * 1024;
+const burstBytes = 64 * 1024 * 1024;
 const quietMs = 1_000;
 
 interface Waiting {
@@ -41,6 +42,7 @@ export function createRequestMemory(
   const waiting = new Set<Waiting>();
   let usedBytes = 0;
   let freedBytes = 0;
+  let peakBytes = 0;
   let timer: NodeJS.Timeout | undefined;
 
   function hasRoomFor(bytes: number): boolean {
@@ -49,7 +51,11 @@ export function createRequestMemory(
 
   function use({ call, bytes }: Waiting): void {
     usedBytes += bytes;
-    clearTimeout(timer);
+    peakBytes = Math.max(peakBytes, usedBytes);
+    if (!isQuiet()) {
+      clearTimeout(timer);
+      timer = undefined;
+    }
     call.once("close", () => {
       usedBytes -= bytes;
       freedBytes += bytes;
@@ -59,12 +65,19 @@ export function createRequestMemory(
         use(next);
         next.call.resume();
       }
-      if (usedBytes === 0 && freedBytes >= manyBytes)
-        timer = setTimeout(quiet, quietMs).unref();
+      if (isQuiet()) timer ??= setTimeout(quiet, quietMs).unref();
     });
   }
 
+  /** A server with steady traffic is never without a large request for a whole second. */
+  function isQuiet(): boolean {
+    if (usedBytes === 0) return freedBytes >= manyBytes;
+    return peakBytes >= burstBytes && usedBytes <= peakBytes / 8;
+  }
+
   function quiet(): void {
+    timer = undefined;
+    peakBytes = usedBytes;
     freedBytes = 0;
     onQuiet();
   }

@@ -1,7 +1,10 @@
+import { PassThrough } from "node:stream";
+
 import { Client, credentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
 import { createMetrics } from "../../../../src/function/pages/metrics.js";
+import { createRequestMemory } from "../../../../src/function/server/request-memory.js";
 import {
   startServer,
   type FunctionServer,
@@ -134,5 +137,43 @@ describe("function/server/request-memory", () => {
     await expect
       .poll(() => onMemoryFreed.mock.calls.length, { timeout: 5_000 })
       .toBe(1);
+  });
+});
+
+describe("function/server/request-memory under steady traffic", () => {
+  afterEach(() => vi.useRealTimers());
+
+  it("reports freed memory once after a burst, while another request is in progress", () => {
+    vi.useFakeTimers();
+    const onQuiet = vi.fn<() => void>();
+    const memory = createRequestMemory({
+      maxBytes: 500 * MB,
+      maxRequestBytes: 4 * MB,
+      onWait: () => undefined,
+      onQuiet,
+    });
+    const begin = () => {
+      const stream = new PassThrough();
+      const prefix = Buffer.alloc(5);
+      prefix.writeUInt32BE(3 * MB, 1);
+      memory.admit(stream);
+      stream.emit("data", prefix);
+      return stream;
+    };
+    const steadyTraffic = () => {
+      for (let turn = 0; turn < 50; turn++) {
+        begin().emit("close");
+        vi.advanceTimersByTime(100);
+      }
+    };
+    begin();
+    steadyTraffic();
+    expect(onQuiet).not.toHaveBeenCalled();
+
+    for (const stream of Array.from({ length: 50 }, begin))
+      stream.emit("close");
+    steadyTraffic();
+
+    expect(onQuiet).toHaveBeenCalledOnce();
   });
 });
