@@ -14,6 +14,8 @@ export interface RequestParts {
   readonly modulePath: string;
   /** Go duration, as the Input's `limits.timeout`. */
   readonly timeout: string;
+  /** Quantity, as the Input's `limits.memory`. */
+  readonly memory?: string;
   /** More fields of the Input's `module`; they go before `modulePath`. */
   readonly module?: Readonly<Record<string, Json>>;
   readonly compositionPolicy?: string;
@@ -36,7 +38,10 @@ export function runFunctionRequest(parts: RequestParts): Uint8Array {
       type: "Path",
       ...(parts.module ?? { path: parts.modulePath }),
     },
-    limits: { timeout: parts.timeout },
+    limits: {
+      timeout: parts.timeout,
+      ...(parts.memory === undefined ? {} : { memory: parts.memory }),
+    },
     ...(parts.compositionPolicy === undefined
       ? {}
       : { compositionPolicy: parts.compositionPolicy }),

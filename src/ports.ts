@@ -272,8 +272,18 @@ export interface EgressRequest {
   readonly url: string;
   /** In order; a value's characters are its bytes. */
   readonly headers: readonly (readonly [name: string, value: string])[];
-  readonly body: Uint8Array;
+  /**
+   * A function reads the body from the module: call it at most once, after the request is
+   * admitted. It resolves to `null` if the run ends first.
+   */
+  readonly body: Uint8Array | (() => Promise<Uint8Array | null>);
 }
+
+/**
+ * Counts bytes against the run's memory until the request is answered. False means that they do not
+ * fit, and the run fails.
+ */
+export type ChargeMemory = (bytes: number) => boolean;
 
 /** What a module is told of its request. */
 export type EgressAnswer =
@@ -282,6 +292,8 @@ export type EgressAnswer =
       readonly status: number;
       readonly headers: readonly (readonly [name: string, value: string])[];
       readonly body: Uint8Array;
+      /** Frees `body` immediately, which is empty afterwards. */
+      readonly release?: () => void;
     }
   /** `error` is one line that begins with `sandbox.egress: ` and has no address in it. */
   | { readonly kind: "refused"; readonly error: string };
@@ -289,7 +301,11 @@ export type EgressAnswer =
 /** One run's way to servers: its requests share budgets. */
 export interface RunEgress {
   /** Never rejects. `signal` is aborted when the run is over: the connection is closed then. */
-  ask(request: EgressRequest, signal: AbortSignal): Promise<EgressAnswer>;
+  ask(
+    request: EgressRequest,
+    signal: AbortSignal,
+    charge: ChargeMemory,
+  ): Promise<EgressAnswer>;
 }
 
 /**

@@ -73,8 +73,10 @@ async function measure(bench: Bench, port: number): Promise<Row> {
       .ask(
         { method: "GET", url, headers: [], body: new Uint8Array() },
         new AbortController().signal,
+        () => true,
       );
     if (answer.kind === "refused") throw new Error(answer.error);
+    answer.release?.();
   };
 
   const samplesUs: { direct: number[]; ours: number[] } = {

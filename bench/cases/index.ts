@@ -11,6 +11,7 @@ import { besideSpinners } from "./beside-spinners.js";
 import { compare } from "./compare.js";
 import { deadline } from "./deadline.js";
 import { egress } from "./egress.js";
+import { burstMemory, hostMemory } from "./host-memory.js";
 import { load } from "./load.js";
 import { fence } from "./fence.js";
 import { loader } from "./loader.js";
@@ -49,5 +50,7 @@ export function casesFor(guests: Guests): readonly Case[] {
     deadline,
     besideSpinners,
     memory,
+    hostMemory,
+    burstMemory,
   ];
 }

@@ -19,6 +19,8 @@ export interface Connection {
   readonly client: Client;
   readonly owner: Owner;
   readonly dialled: Dialled;
+  /** Whether part of a request is still buffered, because the server responded without reading it. */
+  isWriting(): boolean;
   close(): void;
 }
 
@@ -55,6 +57,7 @@ export function createConnections(): Connections {
         client,
         owner,
         dialled,
+        isWriting: () => socket.writableLength > 0,
         close() {
           unused.delete(connection);
           void client.destroy();
@@ -72,7 +75,9 @@ export function createConnections(): Connections {
     },
     keep(connection) {
       if (connection.client.destroyed) return;
-      if (isClosed || unused.size >= MAX_UNUSED) connection.close();
+      // A buffered body would outlive its charge to the run.
+      if (isClosed || unused.size >= MAX_UNUSED || connection.isWriting())
+        connection.close();
       else unused.add(connection);
     },
     close() {

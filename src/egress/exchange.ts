@@ -16,6 +16,7 @@ import {
   withoutHopByHop,
 } from "./headers.js";
 import type { Hop } from "./redirect.js";
+import type { ResponseBody } from "./response-body.js";
 import { hostText } from "./target.js";
 
 /** What a server said. */
@@ -25,19 +26,20 @@ export interface ServerAnswer {
   readonly body: Uint8Array;
 }
 
-export const MAX_BODY_BYTES = 4 * 1024 * 1024;
 /** A server may send status 1xx as often as it likes. */
 const MAX_INTERIM_ANSWERS = 8;
 
 /**
  * Sends one request. A body that is compressed although nobody asked for it stays so, with its
  * Content-Encoding.
+ * @param body receives the response body, in place of the previous one
  * @param signal closes the connection, as every failure does
  * @throws EgressFailure
  */
 export async function exchange(
   connection: Connection,
   hop: Hop,
+  body: ResponseBody,
   signal: AbortSignal,
 ): Promise<ServerAnswer> {
   const { url } = hop.target;
@@ -53,7 +55,7 @@ export async function exchange(
           headers: headersToSend(hop.headers).flat(),
           body: hop.body.length === 0 ? null : hop.body,
         },
-        collect(resolve, reject),
+        collect(body, resolve, reject),
       );
     });
   } catch (thrown) {
@@ -65,14 +67,14 @@ export async function exchange(
 }
 
 function collect(
+  body: ResponseBody,
   resolve: (answer: ServerAnswer) => void,
   reject: (error: Error) => void,
 ): Dispatcher.DispatchHandler {
   let interimAnswers = 0;
   let status = 0;
   let headers: Headers = [];
-  let bodyBytes = 0;
-  const chunks: Buffer[] = [];
+  body.clear();
   return {
     onRequestStart: () => undefined,
     onResponseStart(controller, statusCode) {
@@ -87,14 +89,8 @@ function collect(
       boundHeaders(all, "the answer");
       headers = withoutHopByHop(all);
     },
-    onResponseData(_, chunk) {
-      bodyBytes += chunk.length;
-      if (bodyBytes > MAX_BODY_BYTES)
-        throw overBudget(`the answer is larger than ${MAX_BODY_BYTES} bytes`);
-      chunks.push(chunk);
-    },
-    onResponseEnd: () =>
-      resolve({ status, headers, body: Buffer.concat(chunks) }),
+    onResponseData: (_, chunk) => body.append(chunk),
+    onResponseEnd: () => resolve({ status, headers, body: body.bytes }),
     onResponseError: (_, error) => reject(error),
   };
 }

@@ -23,6 +23,10 @@ export function overBudget(message: string): EgressFailure {
   return new EgressFailure("budget", message);
 }
 
+export function outOfMemory(): EgressFailure {
+  return overBudget("the run is out of memory");
+}
+
 /**
  * The failure that `thrown` is, or else an `error` that says `what` and the code, if there is one:
  * the texts of errors hold addresses, and what the server sent.

@@ -1,5 +1,6 @@
 import { escaped } from "../errors.js";
 import type {
+  ChargeMemory,
   Clock,
   DialRules,
   Digest,
@@ -14,11 +15,17 @@ import type {
 import type { AddressJudge } from "./addresses.js";
 import type { Connection, Connections, Owner } from "./connections.js";
 import { dial, type Dialled, type Dialler } from "./dial.js";
-import { exchange, MAX_BODY_BYTES, type ServerAnswer } from "./exchange.js";
-import { EgressFailure, failureOf, overBudget } from "./failure.js";
+import { exchange, type ServerAnswer } from "./exchange.js";
+import {
+  EgressFailure,
+  failureOf,
+  outOfMemory,
+  overBudget,
+} from "./failure.js";
 import { boundHeaders } from "./headers.js";
 import type { RateLimit } from "./rate-limit.js";
 import { type Hop, nextHop } from "./redirect.js";
+import { MAX_BODY_BYTES, ResponseBody } from "./response-body.js";
 import { admitByRules } from "./rules.js";
 import { parseTarget, type Target } from "./target.js";
 import type { Calls } from "./time.js";
@@ -56,6 +63,8 @@ interface Trace {
 const MAX_REQUESTS = 16;
 const MAX_REDIRECTS = 5;
 const MAX_LOGGED_CHARS = 512;
+/** An estimate for a request in flight: its socket, TLS state, parser, and headers in both directions. */
+const REQUEST_OVERHEAD_BYTES = 256 * 1024;
 const READS = ["GET", "HEAD", "OPTIONS"];
 
 /** A run's requests, which share a budget. */
@@ -72,16 +81,32 @@ export function openRun(
       throw overBudget(`a run may make ${MAX_REQUESTS} requests`);
   }
 
+  /** Checks the request budget and the rules before it reads the body. */
+  async function admit(
+    { body, headers, url }: EgressRequest,
+    trace: Trace,
+    charge: ChargeMemory,
+  ): Promise<Hop> {
+    spendRequest();
+    const { method } = trace;
+    const target = parseTarget(url);
+    trace.target = target;
+    boundHeaders(headers, "the request");
+    admitByRules(rules, method, target);
+    if (!charge(REQUEST_OVERHEAD_BYTES)) throw outOfMemory();
+    return { target, method, headers, body: await readBody(body) };
+  }
+
   async function send(
     hop: Hop,
+    body: ResponseBody,
     trace: Trace,
     signal: AbortSignal,
   ): Promise<ServerAnswer> {
-    admitByRules(rules, hop.method, hop.target);
     if (!takeToken(digest))
       throw overBudget("this module makes too many requests a minute");
     const owner = { digest, judge, origin: hop.target.url.origin };
-    const answer = await sendAgain(hop, owner, trace, signal);
+    const answer = await sendAgain(hop, body, owner, trace, signal);
     if (answer !== null) return answer;
     const onDialled = (dialled: Dialled): void => {
       trace.dialled = dialled;
@@ -93,7 +118,12 @@ export function openRun(
       signal,
       onDialled,
     );
-    return await sendOver(connections.add(socket, owner, dialled), hop, signal);
+    return await sendOver(
+      connections.add(socket, owner, dialled),
+      hop,
+      body,
+      signal,
+    );
   }
 
   /**
@@ -102,6 +132,7 @@ export function openRun(
    */
   async function sendAgain(
     hop: Hop,
+    body: ResponseBody,
     owner: Owner,
     trace: Trace,
     signal: AbortSignal,
@@ -111,7 +142,7 @@ export function openRun(
     if (connection === undefined) return null;
     trace.dialled = connection.dialled;
     try {
-      return await sendOver(connection, hop, signal);
+      return await sendOver(connection, hop, body, signal);
     } catch (thrown) {
       const failure = failureOf(thrown, "the request failed");
       if (failure.outcome !== "error" || signal.aborted) throw failure;
@@ -123,21 +154,22 @@ export function openRun(
   async function sendOver(
     connection: Connection,
     hop: Hop,
+    body: ResponseBody,
     signal: AbortSignal,
   ): Promise<ServerAnswer> {
-    const answer = await exchange(connection, hop, signal);
+    const answer = await exchange(connection, hop, body, signal);
     connections.keep(connection);
     return answer;
   }
 
   async function sendAndFollow(
-    request: EgressRequest,
+    first: Hop,
+    body: ResponseBody,
     trace: Trace,
     signal: AbortSignal,
   ): Promise<ServerAnswer> {
-    spendRequest();
-    let hop = firstHop(request, trace);
-    let answer = await send(hop, trace, signal);
+    let hop = first;
+    let answer = await send(hop, body, trace, signal);
     try {
       for (let redirects = 1; ; redirects += 1) {
         const next = nextHop(hop, answer);
@@ -147,7 +179,8 @@ export function openRun(
         spendRequest();
         trace.redirectedTo = next.target;
         trace.dialled = null;
-        answer = await send(next, trace, signal);
+        admitByRules(rules, next.method, next.target);
+        answer = await send(next, body, trace, signal);
         hop = next;
       }
     } catch (thrown) {
@@ -157,7 +190,7 @@ export function openRun(
   }
 
   return {
-    async ask(request, signal): Promise<EgressAnswer> {
+    async ask(request, signal, charge): Promise<EgressAnswer> {
       const startedAtMs = clock.monotonicMs();
       const trace: Trace = {
         method: request.method.toUpperCase(),
@@ -174,14 +207,17 @@ export function openRun(
           "a module asked a server",
         );
       };
+      const body = new ResponseBody(charge);
       try {
+        const hop = await admit(request, trace, charge);
         const answer = await calls.run(signal, (signal) =>
-          sendAndFollow(request, trace, signal),
+          sendAndFollow(hop, body, trace, signal),
         );
         metrics.egressEnded("ok");
         log({ status: answer.status, bytes: answer.body.length });
-        return { kind: "answer", ...answer };
+        return { kind: "answer", ...answer, release: () => body.release() };
       } catch (thrown) {
+        body.release();
         const { message, outcome } = failureOf(thrown, "the request failed");
         metrics.egressEnded(outcome);
         log({ outcome, reason: message });
@@ -191,13 +227,16 @@ export function openRun(
   };
 }
 
-function firstHop({ body, headers, url }: EgressRequest, trace: Trace): Hop {
-  const target = parseTarget(url);
-  trace.target = target;
-  boundHeaders(headers, "the request");
+async function readBody(source: EgressRequest["body"]): Promise<Uint8Array> {
+  const body = typeof source === "function" ? await source() : source;
+  if (body === null)
+    throw new EgressFailure(
+      "error",
+      "the module did not finish the request body",
+    );
   if (body.length > MAX_BODY_BYTES)
     throw overBudget(`the request is larger than ${MAX_BODY_BYTES} bytes`);
-  return { target, method: trace.method, headers, body };
+  return body;
 }
 
 /** Nothing of queries, headers and bodies: they hold secrets. */

@@ -20,6 +20,8 @@ interface OpenRun {
   readonly native: NativeEngine;
   readonly egress: RunEgress;
   readonly over: AbortController;
+  /** Requests that wait for the module to write their body, by number. */
+  readonly bodyReaders: Map<number, (body: Uint8Array | null) => void>;
 }
 
 const FAILED: EgressAnswer = {
@@ -35,33 +37,53 @@ export function createEgressCalls(
   const runs = new Map<number, OpenRun>();
 
   async function answer(
-    { native, egress, over }: OpenRun,
+    { native, egress, over, bodyReaders }: OpenRun,
     number: number,
-    { method, url, headers, body }: NativeRequest,
+    { method, url, headers, hasBody }: NativeRequest,
   ): Promise<void> {
-    const request = { method, url, headers, body };
+    const readBody = () =>
+      new Promise<Uint8Array | null>((resolve) => {
+        if (over.signal.aborted) return resolve(null);
+        bodyReaders.set(number, resolve);
+        native.requestBody(number);
+      });
+    const request = {
+      method,
+      url,
+      headers,
+      body: hasBody ? readBody : NO_BYTES,
+    };
     const given = await egress
-      .ask(request, over.signal)
+      .ask(request, over.signal, (bytes) => native.charge(number, bytes))
       .catch((thrown: unknown) => {
         onError(thrown);
         return FAILED;
       });
+    // The addon copies the body.
     native.answer(number, nativeAnswer(given));
+    if (given.kind === "answer") given.release?.();
   }
 
   return {
-    ask(run, number, request) {
+    ask(run, number, requestOrBody) {
       const open = runs.get(run);
       // Nobody waits for an answer any more.
       if (open === undefined) return;
-      answer(open, number, request).catch(onError);
+      if (requestOrBody instanceof Uint8Array) {
+        open.bodyReaders.get(number)?.(requestOrBody);
+        open.bodyReaders.delete(number);
+      } else answer(open, number, requestOrBody).catch(onError);
     },
     open(run, native, egress) {
-      runs.set(run, { native, egress, over: new AbortController() });
+      const over = new AbortController();
+      runs.set(run, { native, egress, over, bodyReaders: new Map() });
     },
     end(run) {
-      runs.get(run)?.over.abort();
+      const open = runs.get(run);
+      if (open === undefined) return;
       runs.delete(run);
+      open.over.abort();
+      for (const resolve of open.bodyReaders.values()) resolve(null);
     },
   };
 }

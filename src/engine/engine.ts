@@ -16,6 +16,7 @@ import {
   createCompiledModules,
   type QuickCodeOnDisk,
 } from "./compiled-modules.js";
+import { createMemoryRelease } from "./memory-release.js";
 import { createModuleStore, type StoredLease } from "./module-store.js";
 import {
   loadAddon,
@@ -24,6 +25,7 @@ import {
   type NativeEngine,
   type NativeModule,
 } from "./native.js";
+import { returnMemory } from "./process.js";
 import { createPublishedModules } from "./published-code.js";
 import { createNativeRuns, type NativeRuns } from "./native-runs.js";
 import { run, type BoundedRunRequest, type RunRequest } from "./run.js";
@@ -32,6 +34,7 @@ import { createSnapshots } from "./snapshots.js";
 
 /** Runs at once where the operator set no bound; also the size of the pool. */
 const DEFAULT_CONCURRENT_RUNS = 256;
+const SMALL_LIMIT_BYTES = 128 * 1024 * 1024;
 const ARTIFACT_KEY_BYTES = 32;
 /** Cancelled runs end within a tick; a bulk instruction may take longer. */
 const CLOSE_WAIT_MS = 2_000;
@@ -155,6 +158,11 @@ export function createEngine(
   const runs = createNativeRuns((thrown) => {
     logger.error({ err: thrown }, "cannot settle a run");
   });
+  const memoryRelease = createMemoryRelease(() => {
+    // A busy process collects garbage by itself, and a full collection would delay its requests.
+    if (slots.running === 0) returnMemory();
+    else addon.trimMemory();
+  });
   const { cacheDir, quickCodeOnDisk = null, trustCacheDir } = options;
   const distrust = trustCacheDir ? whyUntrusted(cacheDir) : null;
   const trustsCacheDir = trustCacheDir && distrust === null;
@@ -175,7 +183,13 @@ export function createEngine(
       trustCacheDir: trustsCacheDir,
       maxResponseBytes: options.maxResponseBytes,
     },
-    runs,
+    {
+      ask: runs.ask,
+      done(id, response, report) {
+        runs.done(id, response, report);
+        memoryRelease.runEnded(report?.peakHostBytes ?? 0);
+      },
+    },
   );
   if (!native.pooled)
     logger.warn({}, "cannot reserve the memory pool, every run is on-demand");
@@ -222,6 +236,7 @@ export function createEngine(
     clock,
     metrics,
   );
+  const egressAllowanceBytes = addon.egressAllowanceBytes();
   const turnEnd = createTurnEnd();
   let closed = false;
 
@@ -256,7 +271,7 @@ export function createEngine(
           module: lease.digest,
           stepKey: request.stepKey,
           stepConcurrency: limits.concurrency,
-          memoryBytes: limits.memoryBytes,
+          memoryBytes: reservedBytes(bounded, egressAllowanceBytes),
         },
         scope,
       );
@@ -301,6 +316,7 @@ export function createEngine(
       slots.close();
       compiler.close();
       await runs.cancelAll(native, CLOSE_WAIT_MS);
+      memoryRelease.close();
       store.close();
       native.close();
       artifacts.close();
@@ -361,10 +377,22 @@ function boundedBy(
   };
 }
 
+/**
+ * What a run reserves of `--max-total-run-memory`. From {@link SMALL_LIMIT_BYTES} up, the allowance is a
+ * few percent of the limit, and reserving it would halve the runs that fit a total of twice the limit.
+ */
+function reservedBytes(
+  { egress, limits: { memoryBytes } }: RunRequest,
+  egressAllowanceBytes: number,
+): number {
+  const reservesAllowance = egress !== null && memoryBytes < SMALL_LIMIT_BYTES;
+  return memoryBytes + (reservesAllowance ? egressAllowanceBytes : 0);
+}
+
 function startNative(
   addon: NativeAddon,
   settings: EngineSettings,
-  { done, ask }: NativeRuns,
+  { done, ask }: Pick<NativeRuns, "ask" | "done">,
 ): NativeEngine {
   try {
     return new addon.NativeEngine(settings, done, ask);

@@ -138,5 +138,6 @@ const CANCELLED: RunReport = {
   droppedLines: 0,
   computeMs: 0,
   peakMemoryBytes: 0,
+  peakHostBytes: 0,
   memoryDenials: 0,
 };

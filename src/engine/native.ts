@@ -64,6 +64,8 @@ export interface RunReport {
   droppedLines: number;
   computeMs: number;
   peakMemoryBytes: number;
+  /** The most that the host held for the run at once. */
+  peakHostBytes: number;
   memoryDenials: number;
 }
 
@@ -82,7 +84,8 @@ export interface NativeRequest {
   method: string;
   url: string;
   headers: [string, string][];
-  body: Buffer;
+  /** Whether {@link NativeEngine.requestBody} can be called for it. */
+  hasBody: boolean;
 }
 
 /** A server's answer to it, or why there is none: then `error` is not empty. */
@@ -94,13 +97,13 @@ export interface NativeAnswer {
 }
 
 /**
- * Called when a run that may ask servers does: with its number, and one for the answer. Must not
- * throw.
+ * Called when a run that may ask servers does: with its number, and one for the answer. Called
+ * again with the same numbers for a body that was requested. Must not throw.
  */
 export type RunAsk = (
   run: number,
   number: number,
-  request: NativeRequest,
+  requestOrBody: NativeRequest | Buffer,
 ) => void;
 
 /** An artifact that is in memory as a whole, because it cannot be mapped from the disk. */
@@ -151,6 +154,10 @@ export interface NativeEngine {
   ): void;
   /** Answers what a run asked by that number; nothing happens when nobody waits for it. */
   answer(number: number, answer: NativeAnswer): void;
+  /** Lets the guest write the body of that request, which arrives through {@link RunAsk}. */
+  requestBody(number: number): void;
+  /** Charges bytes to the run until that request is answered. False fails the run, unless it has ended. */
+  charge(number: number, bytes: number): boolean;
   /** Ends a run at its next epoch; nothing happens when it has ended. */
   cancel(id: number): void;
   /** Milliseconds a run may still go on; negative once overdue, infinite once it has ended. */
@@ -169,6 +176,8 @@ export interface NativeAddon {
   publishedCode(stackLimitBytes: number): CpuCode[];
   /** The version that machine code depends on. */
   wasmtimeVersion(): string;
+  /** Host memory that a run with an egress grant may use beyond its limit. */
+  egressAllowanceBytes(): number;
   exitWithin(milliseconds: number, code: number): void;
   trimMemory(): void;
 }

@@ -86,7 +86,8 @@ describe("security/traps", () => {
         lease: await engine.load(row.guest),
       })),
     );
-    await storm(bad, 100);
+    // The heap and the pool grow by tens of MiB before they level off.
+    for (let round = 0; round < 5; round++) await storm(bad, 1_000);
     const before = residentBytes();
 
     for (let round = 0; round < 10; round++) {

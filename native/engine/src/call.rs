@@ -1,10 +1,11 @@
 //! How a guest is called, by each ABI.
 
-use host::{Lift, RunState};
+use host::{Lift, RunState, unmetered};
 use wasmtime::component::InstancePre as ComponentPre;
 use wasmtime::{Error, Instance, InstancePre, Memory, Result as Traps, Store, TypedFunc, bail};
 
 use crate::failure::{BeforeCall, Failure, FailureKind};
+use crate::unmetered::Unmetered;
 
 /// Why a call has no answer.
 pub(crate) enum Called {
@@ -149,7 +150,7 @@ impl CallsV1 {
             return Err(too_large(len, max_response_bytes));
         }
         match memory.data(&*store).get(at..at + len) {
-            Some(answer) => Ok(answer.to_vec()),
+            Some(answer) => Ok(unmetered(|| answer.to_vec())),
             None => Err(bad_response(&format!(
                 "wasmfn_run returned {len} bytes at {at}, expected a place inside the module's memory of {} bytes",
                 memory.data_size(&*store)
@@ -184,7 +185,7 @@ impl CallsV2 {
             bail!("realloc return: beyond end of memory");
         }
         let result = self.run.call_async(&mut *store, (ptr, len)).await?;
-        lift_result(memory.data(&*store), store.hostcall_fuel(), result)
+        unmetered(|| lift_result(memory.data(&*store), store.hostcall_fuel(), result))
     }
 }
 
@@ -234,11 +235,12 @@ pub(crate) async fn call_component(
     max_response_bytes: usize,
 ) -> Result<Vec<u8>, Called> {
     let instance = pre.instantiate_async(&mut *store).await?;
-    let run =
-        instance.get_typed_func::<(Vec<u8>,), (Result<Vec<u8>, String>,)>(&mut *store, "run")?;
-    let request = request.to_vec();
+    let run = instance
+        .get_typed_func::<(Vec<u8>,), (Unmetered<Result<Vec<u8>, String>>,)>(&mut *store, "run")?;
+    // The caller, not the guest, chose its size.
+    let request = unmetered(|| request.to_vec());
     // The whole call is what the deadline wraps: a timer inside the closure could starve.
-    let (answer,) = store
+    let (Unmetered(answer),) = store
         .run_concurrent(async |accessor| run.call_concurrent(accessor, (request,)).await)
         .await??;
     judge(answer, max_response_bytes)

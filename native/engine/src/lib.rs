@@ -19,6 +19,7 @@ mod sandbox;
 mod snapshot;
 mod source;
 mod ticker;
+mod unmetered;
 
 pub use artifact::{ArtifactKey, Trust, seal};
 pub use config::{
@@ -28,8 +29,9 @@ pub use config::{
 pub use cpu::CpuLevel;
 pub use failure::{Failure, FailureKind, LoadError};
 pub use host::{
-    CancelToken, Deadline, EgressAnswer, EgressRequest, EgressResult, Headers, Line, Outlet,
-    Replay, Source,
+    CancelToken, Charge, ChargedBytes, Deadline, EGRESS_ALLOWANCE_BYTES, EgressAnswer,
+    EgressRequest, EgressResult, Headers, Line, MeteredAllocator, Outlet, PendingReply, Replay,
+    Reply, Source,
 };
 pub use inner::{InnerModule, inner_module};
 pub use module::{CompiledModule, Copied};

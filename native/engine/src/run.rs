@@ -5,7 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use host::{Clocks, Deadline, Line, MemoryBudget, Outlet, Output, Replay, RunConfig, RunState};
+use host::{
+    Clocks, Deadline, HeldMemory, Line, MemoryBudget, Outlet, Output, OverBudget, Replay,
+    RunConfig, RunState,
+};
 use wasmtime::{Engine, Error, InstancePre, PoolConcurrencyLimitError, ResourceLimiter, Store};
 
 use crate::call::{Called, CoreGuest, call_component};
@@ -50,6 +53,8 @@ pub struct Report {
     /// Guest compute.
     pub compute: Duration,
     pub peak_memory_bytes: usize,
+    /// The most that the host held for the run at once.
+    pub peak_host_bytes: usize,
     pub memory_denials: u32,
 }
 
@@ -63,6 +68,7 @@ impl Report {
             dropped_lines: 0,
             compute: Duration::ZERO,
             peak_memory_bytes: 0,
+            peak_host_bytes: 0,
             memory_denials: 0,
         }
     }
@@ -87,6 +93,7 @@ impl Sandbox {
             output: Output::default(),
             peak_memory_bytes: 0,
             memory_denials: 0,
+            held: None,
         };
         let answer = AssertUnwindSafe(async {
             tokio::select! {
@@ -99,13 +106,17 @@ impl Sandbox {
         .await
         .unwrap_or_else(|panic| Err(Failure::new(FailureKind::Internal, &panic_text(&*panic))));
         let (lines, dropped_lines) = run.output.take();
+        let held = run.held.as_deref();
         Report {
             answer,
             lines,
             dropped_lines,
             compute: deadline.compute(),
             peak_memory_bytes: run.peak_memory_bytes,
-            memory_denials: run.memory_denials,
+            peak_host_bytes: held.map_or(0, HeldMemory::peak_host_bytes),
+            memory_denials: run
+                .memory_denials
+                .saturating_add(run.is_over_budget().into()),
         }
     }
 }
@@ -116,6 +127,8 @@ struct Run<'a> {
     output: Output,
     peak_memory_bytes: usize,
     memory_denials: u32,
+    /// Of the latest attempt; it outlives a call that the deadline interrupts.
+    held: Option<Arc<HeldMemory>>,
 }
 
 impl Run<'_> {
@@ -136,7 +149,7 @@ impl Run<'_> {
         {
             let answer = self.attempt_with(sandbox, snapshot, Some(notes)).await;
             // It begins with more memory than the module itself, which a low limit may not allow.
-            if answer.is_ok() || self.memory_denials == 0 {
+            if answer.is_ok() || self.memory_denials == 0 || self.is_over_budget() {
                 return answer;
             }
             self.forget();
@@ -187,18 +200,24 @@ impl Run<'_> {
         let called = match linked {
             Linked::Core(pre) => {
                 let mut store = store(pre.module().engine());
-                let called = call_core(&mut store, pre, notes, self.request, self.options).await;
+                let held = self.held.insert(store.data().budget.held());
+                let call = call_core(&mut store, pre, notes, self.request, self.options);
+                let called = held.enforce(call).await;
                 self.account(&store.data().budget);
                 called
             }
             Linked::Component(pre) => {
                 let mut store = store(pre.engine());
-                let called =
-                    call_component(&mut store, pre, self.request, max_response_bytes).await;
+                let held = self.held.insert(store.data().budget.held());
+                let call = call_component(&mut store, pre, self.request, max_response_bytes);
+                let called = held.enforce(call).await;
                 self.account(&store.data().budget);
                 called
             }
         };
+        let called = called.map_err(|error: OverBudget| {
+            CallError::Failed(Failure::new(FailureKind::Memory, &error.to_string()))
+        })?;
         let answer = called.map_err(|called| match called {
             Called::Error(error) if error.is::<PoolConcurrencyLimitError>() => CallError::PoolFull,
             called => CallError::Failed(called.into_failure(self.memory_denials)),
@@ -206,6 +225,10 @@ impl Run<'_> {
         response::check(&answer)
             .map_err(|reason| CallError::Failed(Failure::new(FailureKind::Response, &reason)))?;
         Ok(answer)
+    }
+
+    fn is_over_budget(&self) -> bool {
+        self.held.as_ref().is_some_and(|held| held.check().is_err())
     }
 
     fn account(&mut self, budget: &MemoryBudget) {
@@ -238,6 +261,11 @@ pub(crate) fn new_store(
     if let Some(tasks) = store.concurrent_resource_table() {
         tasks.set_max_capacity(MAX_HANDLES);
     }
+    // Not at epoch checks alone: code without loops can make any number of host calls between two.
+    let stack_bytes = engine.get_max_wasm_stack();
+    store.call_hook(move |mut cx, hook| {
+        Ok(cx.data_mut().budget.on_transition(hook, stack_bytes)?)
+    });
     store.set_epoch_deadline(EPOCH_DELTA_TICKS);
     store.epoch_deadline_callback(|cx| cx.data().deadline.on_tick());
     store

@@ -6,39 +6,62 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, Response, StatusCode, header};
-use http_body_util::{BodyExt as _, Empty, Full, Limited};
-use wasmtime_wasi_http::{Error, RequestOptions, WasiBody, WasiHttpHooks};
+use http_body_util::{BodyExt as _, Full};
+use wasmtime_wasi_http::{
+    DEFAULT_FORBIDDEN_HEADERS, Error, ForbiddenHeaderFilter, RequestOptions, WasiBody,
+    WasiHttpHooks,
+};
 
+use crate::charge::{Charge, ChargedBytes};
 use crate::deadline::Credit;
+use crate::heap::metered;
+use crate::limiter::{HeldMemory, OverBudget};
 
 /// What a request's body may have, and a `wasmfn.http` document.
 pub(crate) const MAX_REQUEST_BYTES: usize = 4 << 20;
+/// Method, URL and headers that are copied for the outlet, which applies stricter limits to each.
+pub(crate) const MAX_HEAD_BYTES: usize = 256 << 10;
+/// Added to the size of each header, as in HTTP/2, so that empty ones count.
+const HEADER_OVERHEAD_BYTES: usize = 32;
+/// `fields` stores a name once, but `entries` copies it for each of up to 3,000 values.
+const MAX_FIELD_NAME_BYTES: usize = 1 << 10;
 pub(crate) const NOT_GRANTED: &str = "sandbox.egress: no egress is granted to this module";
 
 /// Names and values as they are sent.
 pub type Headers = Vec<(String, Vec<u8>)>;
 
-/// A guest's request to a server.
+/// A guest's request to a server, without its body.
 pub struct EgressRequest {
     pub method: String,
     pub url: String,
     pub headers: Headers,
-    pub body: Vec<u8>,
+    /// Whether the outlet can ask for a body with [`Reply::Continue`].
+    pub has_body: bool,
 }
 
 /// A server's answer to it.
 pub struct EgressAnswer {
     pub status: u16,
     pub headers: Headers,
-    pub body: Vec<u8>,
+    pub body: ChargedBytes,
 }
 
 /// The answer, or why there is none, in words for the guest.
 pub type EgressResult = Result<EgressAnswer, String>;
 
+/// The outlet's reply to a request, or to its body.
+pub enum Reply {
+    Done(EgressResult),
+    /// The request is permitted, and the function sends its body.
+    Continue(Box<dyn FnOnce(ChargedBytes) -> PendingReply + Send>),
+}
+
+pub type PendingReply = Pin<Box<dyn Future<Output = Reply> + Send>>;
+
 /// Asks servers for one run.
 pub trait Outlet: Send + Sync {
-    fn ask(&self, request: EgressRequest) -> Pin<Box<dyn Future<Output = EgressResult> + Send>>;
+    /// The outlet adds what it allocates for the request to `charge`.
+    fn ask(&self, request: EgressRequest, charge: Charge) -> PendingReply;
 }
 
 /// One run's way to servers.
@@ -47,16 +70,71 @@ pub(crate) struct Egress {
     /// `None` when nothing is granted.
     pub(crate) outlet: Option<Arc<dyn Outlet>>,
     pub(crate) credit: Credit,
+    pub(crate) memory: Arc<HeldMemory>,
 }
 
 impl Egress {
-    /// Time that the guest spends waiting for it is not the guest's.
-    pub(crate) async fn ask(&self, request: EgressRequest) -> EgressResult {
+    /// Awaits `body` only after the outlet has checked the grant and the request budget.
+    ///
+    /// # Errors
+    ///
+    /// That of `body`.
+    pub(crate) async fn ask<E>(
+        &self,
+        request: EgressRequest,
+        body: impl Future<Output = Result<ChargedBytes, E>>,
+    ) -> Result<EgressResult, E> {
         let Some(outlet) = &self.outlet else {
-            return Err(NOT_GRANTED.to_owned());
+            return Ok(Err(NOT_GRANTED.to_owned()));
         };
+        let asked = outlet.ask(request, Charge::new(&self.memory));
+        let mut reply = self.wait(asked).await;
+        if let Reply::Continue(send) = reply {
+            reply = self.wait(send(body.await?)).await;
+        }
+        Ok(match reply {
+            Reply::Done(result) => result,
+            Reply::Continue(_) => Err("sandbox.egress: the runtime failed".to_owned()),
+        })
+    }
+
+    /// Time that the guest spends waiting for the outlet is not the guest's.
+    async fn wait(&self, reply: PendingReply) -> Reply {
         let _asking = self.credit.ask_outside();
-        outlet.ask(request).await
+        reply.await
+    }
+
+    async fn send(&self, request: http::Request<WasiBody>) -> Sent {
+        let (parts, mut body) = request.into_parts();
+        // These have none, and a guest may say so only when it has its answer.
+        let mut is_unread = !matches!(parts.method, Method::GET | Method::HEAD);
+        // The one place that says whom to ask; a Host header of the guest's own does not.
+        let url = parts.uri.to_string();
+        let headers = parts
+            .headers
+            .iter()
+            .filter(|(name, _)| **name != header::HOST)
+            .map(|(name, value)| (name.as_str(), value.as_bytes()));
+        let request = copy_request(parts.method.as_str(), &url, headers, is_unread);
+        drop((parts, url));
+        let result = match request {
+            Ok(request) => {
+                let buffer = async {
+                    is_unread = false;
+                    let mut bytes = ChargedBytes::new(&self.memory);
+                    read_body(&mut body, |chunk| bytes.append(chunk)).await?;
+                    Ok::<_, Error>(bytes)
+                };
+                self.ask(request, buffer).await?
+            }
+            Err(problem) => Err(format!("sandbox.egress: {problem}")),
+        };
+        if is_unread {
+            // Closing the stream would fail the guest's write, and hide the reason for the refusal.
+            read_body(&mut body, |_| Ok(())).await?;
+        }
+        let answer = result.map_err(|reason| Error::InternalError(Some(reason)))?;
+        Ok((response_of(answer)?, Box::new(async { Ok(()) }) as Io))
     }
 }
 
@@ -64,6 +142,12 @@ type Io = Box<dyn Future<Output = Result<(), Error>> + Send>;
 type Sent = Result<(Response<WasiBody>, Io), Error>;
 
 impl WasiHttpHooks for Egress {
+    fn forbidden_header_filter(&mut self) -> ForbiddenHeaderFilter {
+        Arc::new(|name| {
+            name.as_str().len() > MAX_FIELD_NAME_BYTES || DEFAULT_FORBIDDEN_HEADERS.contains(name)
+        })
+    }
+
     fn send_request(
         &mut self,
         request: http::Request<WasiBody>,
@@ -71,48 +155,64 @@ impl WasiHttpHooks for Egress {
         _fut: Io,
     ) -> Box<dyn Future<Output = Sent> + Send> {
         let egress = self.clone();
-        Box::new(async move {
-            let answer = egress.ask(read_request(request).await?).await;
-            let answer = answer.map_err(|reason| Error::InternalError(Some(reason)))?;
-            Ok((response_of(answer)?, Box::new(async { Ok(()) }) as Io))
-        })
+        // WASI 0.2 polls this in a task of its own, outside the metered call of the guest.
+        Box::new(async move { metered(&egress.memory, egress.send(request)).await })
     }
 }
 
-async fn read_request(request: http::Request<WasiBody>) -> Result<EgressRequest, Error> {
-    let (parts, body) = request.into_parts();
-    // These have none, and a guest may say so only when it has its answer.
-    let body = if matches!(parts.method, Method::GET | Method::HEAD) {
-        Empty::new().map_err(|never| match never {}).boxed_unsync()
-    } else {
-        body
+/// Measures a request before copying it: one long name with many values multiplies in the copy.
+pub(crate) fn copy_request<'a>(
+    method: &str,
+    url: &str,
+    headers: impl Iterator<Item = (&'a str, &'a [u8])>,
+    has_body: bool,
+) -> Result<EgressRequest, String> {
+    let mut left = MAX_HEAD_BYTES;
+    let mut spend = |bytes: usize| {
+        left = left.checked_sub(bytes).ok_or_else(head_too_large)?;
+        Ok::<_, String>(())
     };
-    let body = Limited::new(body, MAX_REQUEST_BYTES)
-        .collect()
-        .await
-        .map_err(|error| match error.downcast::<Error>() {
-            Ok(error) => *error,
-            Err(_) => Error::InternalError(Some(format!(
-                "sandbox.egress: the request's body has more than {MAX_REQUEST_BYTES} bytes"
-            ))),
-        })?;
+    spend(method.len() + url.len())?;
+    let headers = headers.map(|(name, value)| {
+        spend(name.len() + value.len() + HEADER_OVERHEAD_BYTES)?;
+        Ok((name.to_owned(), value.to_vec()))
+    });
     Ok(EgressRequest {
-        method: parts.method.to_string(),
-        // The one place that says whom to ask; a Host header of the guest's own does not.
-        url: parts.uri.to_string(),
-        headers: parts
-            .headers
-            .iter()
-            .filter(|(name, _)| **name != header::HOST)
-            .map(|(name, value)| (name.to_string(), value.as_bytes().to_vec()))
-            .collect(),
-        body: body.to_bytes().to_vec(),
+        method: method.to_owned(),
+        url: url.to_owned(),
+        headers: headers.collect::<Result<_, String>>()?,
+        has_body,
     })
+}
+
+pub(crate) fn head_too_large() -> String {
+    format!("the request's method, URL and headers have more than {MAX_HEAD_BYTES} bytes")
+}
+
+async fn read_body(
+    body: &mut WasiBody,
+    mut on_chunk: impl FnMut(&[u8]) -> Result<(), OverBudget>,
+) -> Result<(), Error> {
+    let failed = |problem| Error::InternalError(Some(format!("sandbox.egress: {problem}")));
+    let mut bytes = 0;
+    while let Some(frame) = body.frame().await {
+        let Ok(chunk) = frame?.into_data() else {
+            continue;
+        };
+        bytes += chunk.len();
+        if bytes > MAX_REQUEST_BYTES {
+            return Err(failed(format!(
+                "the request's body has more than {MAX_REQUEST_BYTES} bytes"
+            )));
+        }
+        on_chunk(&chunk).map_err(|error| failed(error.to_string()))?;
+    }
+    Ok(())
 }
 
 fn response_of(answer: EgressAnswer) -> Result<Response<WasiBody>, Error> {
     let invalid = |_| Error::HttpProtocolError;
-    let body = Full::new(Bytes::from(answer.body));
+    let body = Full::new(Bytes::from_owner(answer.body));
     let mut response = Response::new(body.map_err(|never| match never {}).boxed_unsync());
     *response.status_mut() =
         StatusCode::from_u16(answer.status).map_err(|_| Error::HttpProtocolError)?;

@@ -1,36 +1,50 @@
 //! `wasmfn.http(ptr, len) -> i64` of ABI v1: JSON in and out, bodies in base64.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
-use wasmtime::{Caller, Extern, Result, bail};
+use serde_json::value::RawValue;
+use wasmtime::{Caller, Extern, Result, bail, format_err};
 
-use crate::egress::{EgressAnswer, EgressRequest, EgressResult, MAX_REQUEST_BYTES};
+use crate::charge::ChargedBytes;
+use crate::egress::{
+    Egress, EgressResult, MAX_HEAD_BYTES, MAX_REQUEST_BYTES, NOT_GRANTED, copy_request,
+    head_too_large,
+};
+use crate::heap::unmetered;
+use crate::limiter::HeldMemory;
 use crate::output::printable;
 use crate::state::RunState;
 
 /// What Go's `encoding/json` makes of a request: `null` for what is empty.
 #[derive(Deserialize)]
-struct Request {
+struct Request<'a> {
     #[serde(default)]
     method: Option<String>,
     url: String,
-    #[serde(default)]
-    headers: Option<BTreeMap<String, Option<Vec<String>>>>,
-    #[serde(default)]
-    body: Option<String>,
+    /// Parsed after its size is checked: an empty value takes eight times its JSON in memory.
+    #[serde(default, borrow)]
+    headers: Option<&'a RawValue>,
+    #[serde(default, borrow)]
+    body: Option<Base64<'a>>,
 }
 
+/// Stays in the guest's memory unless it has escapes.
+#[derive(Deserialize)]
+#[serde(transparent)]
+struct Base64<'a>(#[serde(borrow)] Cow<'a, str>);
+
+/// A reply without its `body`, which is encoded directly into the guest's memory.
 #[derive(Default, Serialize)]
 struct Reply {
     /// 0 when there is an error.
     status: u16,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     headers: BTreeMap<String, Vec<String>>,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    body: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     error: String,
 }
@@ -46,75 +60,81 @@ pub(crate) async fn http(mut caller: Caller<'_, RunState>, ptr: i32, len: i32) -
     if std::mem::replace(&mut caller.data_mut().writing_reply, true) {
         bail!("wasmfn.http: called from wasmfn_alloc while a reply is being written");
     }
-    let document = read_document(&mut caller, ptr.cast_unsigned(), len.cast_unsigned())?;
     let state = caller.data_mut();
     state.asked_servers = true;
     let egress = state.egress.clone();
+    let document = read_document(&mut caller, ptr.cast_unsigned(), len.cast_unsigned())?;
     let answer = match egress.outlet {
         // What nobody answers need not be understood.
-        None => Err(crate::egress::NOT_GRANTED.to_owned()),
-        Some(_) => match request_of(&document) {
-            Ok(request) => egress.ask(request).await,
-            Err(problem) => Err(format!("sandbox.egress: {problem}")),
-        },
+        None => Err(NOT_GRANTED.to_owned()),
+        Some(_) => send(&egress, document)
+            .await
+            .unwrap_or_else(|problem| Err(format!("sandbox.egress: {problem}"))),
     };
-    let place = write_reply(&mut caller, &serde_json::to_vec(&reply_of(answer))?).await?;
+    let body = answer.as_ref().map_or(&[][..], |ok| ok.body.as_ref());
+    let place = write_reply(&mut caller, &reply_of(&answer), body).await?;
     caller.data_mut().writing_reply = false;
     Ok(place)
 }
 
-fn request_of(document: &[u8]) -> Result<EgressRequest, String> {
-    let request: Request = serde_json::from_slice(document).map_err(|error| {
-        let problem = printable(&error.to_string(), 200);
-        format!(
-            "expected JSON with method, url, headers (lists of texts by name) and body (base64): {problem}"
-        )
-    })?;
-    let body = request.body.unwrap_or_default();
-    Ok(EgressRequest {
-        method: request
-            .method
-            .filter(|method| !method.is_empty())
-            .unwrap_or_else(|| "GET".to_owned()),
-        url: request.url,
-        headers: request
-            .headers
-            .unwrap_or_default()
-            .into_iter()
-            .flat_map(|(name, values)| {
-                let values = values.unwrap_or_default().into_iter();
-                values.map(move |value| (name.clone(), value.into_bytes()))
-            })
-            .collect(),
-        body: BASE64_STANDARD
-            .decode(&body)
-            .map_err(|error| format!("the request's body is not base64: {error}"))?,
-    })
+/// The error says what is wrong with the document.
+async fn send(egress: &Egress, document: &[u8]) -> Result<EgressResult, String> {
+    let (request, body) = {
+        let request: Request = serde_json::from_slice(document).map_err(invalid_json)?;
+        let method = request.method.filter(|method| !method.is_empty());
+        let headers = parse_headers(request.headers)?;
+        let headers = headers.iter().flat_map(|(name, values)| {
+            let values = values.iter().flatten();
+            values.map(|value| (name.as_str(), value.as_bytes()))
+        });
+        let body = request.body.map(|body| body.0).unwrap_or_default();
+        let method = method.as_deref().unwrap_or("GET");
+        let request = copy_request(method, &request.url, headers, !body.is_empty())?;
+        (request, body)
+    };
+    let body = async move { decode_body(&egress.memory, &body) };
+    egress.ask(request, body).await
 }
 
-fn reply_of(answer: EgressResult) -> Reply {
-    let EgressAnswer {
-        status,
-        headers,
-        body,
-    } = match answer {
+fn parse_headers(json: Option<&RawValue>) -> Result<BTreeMap<String, Option<Vec<String>>>, String> {
+    match json.map(RawValue::get) {
+        None => Ok(BTreeMap::new()),
+        Some(json) if json.len() > MAX_HEAD_BYTES => Err(head_too_large()),
+        Some(json) => serde_json::from_str(json).map_err(invalid_json),
+    }
+}
+
+fn invalid_json(error: serde_json::Error) -> String {
+    let problem = printable(&error.to_string(), 200);
+    format!(
+        "expected JSON with method, url, headers (lists of texts by name) and body (base64): {problem}"
+    )
+}
+
+fn decode_body(memory: &Arc<HeldMemory>, base64: &str) -> Result<ChargedBytes, String> {
+    let bytes = unmetered(|| BASE64_STANDARD.decode(base64))
+        .map_err(|error| format!("the request's body is not base64: {error}"))?;
+    ChargedBytes::from_unmetered(memory, bytes).map_err(|error| error.to_string())
+}
+
+fn reply_of(answer: &EgressResult) -> Reply {
+    let answer = match answer {
         Ok(answer) => answer,
         Err(error) => {
             return Reply {
-                error,
+                error: error.clone(),
                 ..Reply::default()
             };
         }
     };
     let mut by_name = BTreeMap::<String, Vec<String>>::new();
-    for (name, value) in headers {
-        let value = String::from_utf8_lossy(&value).into_owned();
-        by_name.entry(canonical(&name)).or_default().push(value);
+    for (name, value) in &answer.headers {
+        let value = String::from_utf8_lossy(value).into_owned();
+        by_name.entry(canonical(name)).or_default().push(value);
     }
     Reply {
-        status,
+        status: answer.status,
         headers: by_name,
-        body: BASE64_STANDARD.encode(body),
         error: String::new(),
     }
 }
@@ -134,7 +154,7 @@ fn canonical(name: &str) -> String {
         .collect()
 }
 
-fn read_document(caller: &mut Caller<'_, RunState>, ptr: u32, len: u32) -> Result<Vec<u8>> {
+fn read_document<'a>(caller: &'a mut Caller<'_, RunState>, ptr: u32, len: u32) -> Result<&'a [u8]> {
     if len as usize > MAX_REQUEST_BYTES {
         bail!("wasmfn.http: a request of {len} bytes exceeds {MAX_REQUEST_BYTES}");
     }
@@ -143,23 +163,40 @@ fn read_document(caller: &mut Caller<'_, RunState>, ptr: u32, len: u32) -> Resul
     };
     let range = ptr as usize..ptr as usize + len as usize;
     match memory.data(&*caller).get(range) {
-        Some(bytes) => Ok(bytes.to_vec()),
+        Some(bytes) => Ok(bytes),
         None => bail!("wasmfn.http: the request at {ptr}+{len} lies outside memory"),
     }
 }
 
-async fn write_reply(caller: &mut Caller<'_, RunState>, reply: &[u8]) -> Result<i64> {
+async fn write_reply(caller: &mut Caller<'_, RunState>, reply: &Reply, body: &[u8]) -> Result<i64> {
     let Some(Extern::Func(alloc)) = caller.get_export("wasmfn_alloc") else {
         bail!("wasmfn.http: the module exports no wasmfn_alloc");
     };
     let alloc = alloc.typed::<i32, i32>(&*caller)?;
-    let len = i32::try_from(reply.len())?;
+    let mut start = serde_json::to_vec(reply)?;
+    let mut end: &[u8] = b"";
+    if !body.is_empty() {
+        start.pop();
+        start.extend_from_slice(br#","body":""#);
+        end = br#""}"#;
+    }
+    let encoded_bytes = body.len().div_ceil(3) * 4;
+    let bytes = start.len() + encoded_bytes + end.len();
+    let len = i32::try_from(bytes)?;
     let ptr = alloc.call_async(&mut *caller, len).await?.cast_unsigned();
     let Some(Extern::Memory(memory)) = caller.get_export("memory") else {
         bail!("wasmfn.http: the module exports no memory");
     };
-    if memory.write(&mut *caller, ptr as usize, reply).is_err() {
+    let range = ptr as usize..ptr as usize + bytes;
+    let Some(place) = memory.data_mut(&mut *caller).get_mut(range) else {
         bail!("wasmfn.http: wasmfn_alloc({len}) returned {ptr}, which lies outside memory");
-    }
+    };
+    let (before, rest) = place.split_at_mut(start.len());
+    let (encoded, after) = rest.split_at_mut(encoded_bytes);
+    before.copy_from_slice(&start);
+    BASE64_STANDARD
+        .encode_slice(body, encoded)
+        .map_err(|error| format_err!("wasmfn.http: {error}"))?;
+    after.copy_from_slice(end);
     Ok((i64::from(ptr) << 32) | i64::from(len))
 }

@@ -7,10 +7,12 @@
 
 mod abort;
 mod cancel;
+mod charge;
 mod clocks;
 mod deadline;
 mod egress;
 mod files;
+mod heap;
 mod http_v1;
 mod lift;
 mod limiter;
@@ -21,11 +23,13 @@ mod replay;
 mod state;
 
 pub use cancel::CancelToken;
+pub use charge::{Charge, ChargedBytes};
 pub use clocks::Clocks;
 pub use deadline::{Credit, Deadline, Stop};
-pub use egress::{EgressAnswer, EgressRequest, EgressResult, Headers, Outlet};
+pub use egress::{EgressAnswer, EgressRequest, EgressResult, Headers, Outlet, PendingReply, Reply};
+pub use heap::{MeteredAllocator, unmetered};
 pub use lift::Lift;
-pub use limiter::MemoryBudget;
+pub use limiter::{EGRESS_ALLOWANCE_BYTES, HeldMemory, MemoryBudget, OverBudget};
 pub use linker::{component_linker, core_linker, inner_linker, is_known_component_import};
 pub use output::{Line, Output, Source, printable};
 pub use replay::Replay;

@@ -83,7 +83,10 @@ impl RunState {
         wasi.ctx().table.set_max_capacity(MAX_RESOURCES);
         let mut http = WasiHttpCtx::new();
         http.set_field_size_limit(MAX_HTTP_FIELDS_BYTES);
-        let budget = MemoryBudget::new(config.memory_limit_bytes);
+        let budget = match config.outlet {
+            Some(_) => MemoryBudget::with_egress(config.memory_limit_bytes),
+            None => MemoryBudget::new(config.memory_limit_bytes),
+        };
         let files = config.private_tmp.then(|| Files::with_tmp(&budget));
         Self {
             wasi,
@@ -91,6 +94,7 @@ impl RunState {
             egress: Egress {
                 outlet: config.outlet,
                 credit: config.deadline.credit(),
+                memory: budget.held(),
             },
             asked_servers: false,
             random_calls: 0,

@@ -1,13 +1,15 @@
 //! Guests' requests on their way to JavaScript, which asks the servers, and back.
 
-use std::collections::HashMap;
-use std::pin::Pin;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use engine::{EgressAnswer, EgressRequest, EgressResult, Headers, Outlet};
+use engine::{
+    Charge, ChargedBytes, EgressAnswer, EgressRequest, EgressResult, Headers, Outlet, PendingReply,
+    Reply,
+};
 use napi::Status;
-use napi::bindgen_prelude::{Buffer, FnArgs, Uint8Array};
+use napi::bindgen_prelude::{Buffer, Either, FnArgs, Uint8Array};
 use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi_derive::napi;
 use tokio::sync::oneshot;
@@ -20,7 +22,7 @@ pub struct Request {
     pub method: String,
     pub url: String,
     pub headers: Vec<Vec<String>>,
-    pub body: Buffer,
+    pub has_body: bool,
 }
 
 /// `NativeAnswer` of native.ts; `error` is "" when there is one.
@@ -32,36 +34,44 @@ pub struct Answer {
     pub body: Uint8Array,
 }
 
-/// A request, the run it is of, and the number to answer it by.
+/// A request or its body, the run it is of, and the number to answer it by.
 pub struct Question {
     run: u32,
     number: u32,
-    request: EgressRequest,
+    part: Part,
 }
 
-pub type AskArguments = FnArgs<(u32, u32, Request)>;
+enum Part {
+    Head(EgressRequest),
+    Body(Vec<u8>),
+}
+
+pub type AskArguments = FnArgs<(u32, u32, Either<Request, Buffer>)>;
 /// Weak, as the callback for runs that are done.
 pub type Ask = ThreadsafeFunction<Question, (), AskArguments, Status, false, true>;
 
 impl Question {
-    pub fn into_arguments(self) -> (u32, u32, Request) {
-        let EgressRequest {
-            method,
-            url,
-            headers,
-            body,
-        } = self.request;
-        let headers = headers.into_iter().map(|(name, value)| {
+    pub fn into_arguments(self) -> (u32, u32, Either<Request, Buffer>) {
+        let part = match self.part {
+            Part::Head(request) => Either::A(request.into()),
+            Part::Body(body) => Either::B(body.into()),
+        };
+        (self.run, self.number, part)
+    }
+}
+
+impl From<EgressRequest> for Request {
+    fn from(request: EgressRequest) -> Self {
+        let headers = request.headers.into_iter().map(|(name, value)| {
             // A character for each byte.
             vec![name, value.into_iter().map(char::from).collect()]
         });
-        let request = Request {
-            method,
-            url,
+        Self {
+            method: request.method,
+            url: request.url,
             headers: headers.collect(),
-            body: body.into(),
-        };
-        (self.run, self.number, request)
+            has_body: request.has_body,
+        }
     }
 }
 
@@ -75,11 +85,20 @@ pub struct Questions {
 #[derive(Default)]
 struct Open {
     last: AtomicU32,
-    waiting: Mutex<HashMap<u32, oneshot::Sender<EgressResult>>>,
+    /// Not a hash map: one run would be charged for growing a table that others have filled.
+    waiting: Mutex<BTreeMap<u32, Waiting>>,
+}
+
+/// A request that JavaScript has not answered. It stays charged when the guest abandons it.
+struct Waiting {
+    run: u32,
+    /// `None` while the guest writes the body.
+    reply: Option<oneshot::Sender<Reply>>,
+    charge: Charge,
 }
 
 impl Open {
-    fn lock(&self) -> MutexGuard<'_, HashMap<u32, oneshot::Sender<EgressResult>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, Waiting>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -102,9 +121,63 @@ impl Questions {
 
     /// Nothing happens when nobody waits any more.
     pub fn answer(&self, number: u32, answer: Answer) {
-        if let Some(waiting) = self.open.lock().remove(&number) {
-            let _ = waiting.send(result_of(answer));
+        let waiting = self.open.lock().remove(&number);
+        if let Some(Waiting {
+            reply: Some(reply),
+            charge,
+            ..
+        }) = waiting
+        {
+            let _ = reply.send(Reply::Done(result_of(answer, charge)));
         }
+    }
+
+    /// Lets the guest write the body of a request.
+    pub fn request_body(&self, number: u32) {
+        let taken = |waiting: &mut Waiting| Some((waiting.run, waiting.reply.take()?));
+        let Some((run, reply)) = self.open.lock().get_mut(&number).and_then(taken) else {
+            return;
+        };
+        let questions = self.clone();
+        let send = move |body| questions.send_body(run, number, body);
+        let _ = reply.send(Reply::Continue(Box::new(send)));
+    }
+
+    /// False when the run is over its budget, which fails it, or has ended.
+    pub fn charge(&self, number: u32, bytes: usize) -> bool {
+        let mut waiting = self.open.lock();
+        waiting
+            .get_mut(&number)
+            .is_some_and(|waiting| waiting.charge.add(bytes).is_ok())
+    }
+
+    fn send_body(&self, run: u32, number: u32, body: ChargedBytes) -> PendingReply {
+        let (body, charge) = body.into_parts();
+        let (sender, reply) = oneshot::channel();
+        if let Some(waiting) = self.open.lock().get_mut(&number) {
+            waiting.reply = Some(sender);
+            waiting.charge.merge(charge);
+        }
+        self.send(run, number, Part::Body(body), reply)
+    }
+
+    fn send(
+        &self,
+        run: u32,
+        number: u32,
+        part: Part,
+        reply: oneshot::Receiver<Reply>,
+    ) -> PendingReply {
+        let question = Question { run, number, part };
+        if self
+            .ask
+            .call(question, ThreadsafeFunctionCallMode::NonBlocking)
+            != Status::Ok
+        {
+            self.open.lock().remove(&number);
+        }
+        let closed = |_| Reply::Done(Err(CLOSED.to_owned()));
+        Box::pin(async move { reply.await.unwrap_or_else(closed) })
     }
 }
 
@@ -114,32 +187,38 @@ struct RunOutlet {
 }
 
 impl Outlet for RunOutlet {
-    fn ask(&self, request: EgressRequest) -> Pin<Box<dyn Future<Output = EgressResult> + Send>> {
-        let Questions { ask, open } = &self.questions;
-        let number = open.last.fetch_add(1, Ordering::Relaxed);
-        let (sender, answer) = oneshot::channel();
-        open.lock().insert(number, sender);
-        let question = Question {
-            run: self.run,
-            number,
-            request,
+    fn ask(&self, request: EgressRequest, charge: Charge) -> PendingReply {
+        let Self { run, questions } = self;
+        let number = questions.open.last.fetch_add(1, Ordering::Relaxed);
+        let (sender, reply) = oneshot::channel();
+        let waiting = Waiting {
+            run: *run,
+            reply: Some(sender),
+            charge,
         };
-        let status = ask.call(question, ThreadsafeFunctionCallMode::NonBlocking);
-        if status != Status::Ok {
-            open.lock().remove(&number);
-        }
-        Box::pin(async move { answer.await.unwrap_or_else(|_| Err(CLOSED.to_owned())) })
+        questions.open.lock().insert(number, waiting);
+        questions.send(*run, number, Part::Head(request), reply)
     }
 }
 
-fn result_of(answer: Answer) -> EgressResult {
+impl Drop for RunOutlet {
+    /// JavaScript does not answer the requests that reach it after their run has ended.
+    fn drop(&mut self) {
+        let mut waiting = self.questions.open.lock();
+        waiting.retain(|_, waiting| waiting.run != self.run);
+    }
+}
+
+fn result_of(answer: Answer, charge: Charge) -> EgressResult {
     if !answer.error.is_empty() {
         return Err(answer.error);
     }
     Ok(EgressAnswer {
         status: u16::try_from(answer.status).unwrap_or(0),
         headers: headers_of(answer.headers),
-        body: answer.body.to_vec(),
+        body: charge
+            .replace_with_copy(&answer.body)
+            .map_err(|error| format!("sandbox.egress: {error}"))?,
     })
 }
 

@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::{
-    ArtifactKey, CancelToken, CompiledModule, CpuLevel, Deadline, EngineConfig, ModuleKind, Report,
-    RunOptions, Sandbox, Trust,
+    ArtifactKey, CancelToken, CompiledModule, CpuLevel, Deadline, EngineConfig, MeteredAllocator,
+    ModuleKind, Report, RunOptions, Sandbox, Trust,
 };
 use futures::FutureExt as _;
 use napi::bindgen_prelude::{FnArgs, Function, Object, Uint8Array};
@@ -30,6 +30,9 @@ use crate::egress::{Answer, AskArguments, Question, Questions};
 use crate::error::{EngineError, EngineResult};
 use crate::live::LiveRuns;
 use crate::report::{Completion, Response, RunReport};
+
+#[global_allocator]
+static ALLOCATOR: MeteredAllocator = MeteredAllocator;
 
 /// Threads for file work: hashing, verifying, mapping.
 const BLOCKING_THREADS: usize = 4;
@@ -47,6 +50,13 @@ unsafe extern "C" {
 pub fn trim_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     malloc_trim(0);
+}
+
+/// Host memory that a run with an egress grant may use beyond its limit.
+#[napi(catch_unwind)]
+#[must_use]
+pub fn egress_allowance_bytes() -> f64 {
+    report::as_number(engine::EGRESS_ALLOWANCE_BYTES as u64)
 }
 
 /// Ends the process after that time, whatever its threads wait for.
@@ -406,6 +416,23 @@ impl NativeEngine {
         if let Some(open) = &self.open {
             open.questions.answer(number, answer);
         }
+    }
+
+    /// Asks for the body of that request, which arrives through `ask`.
+    #[napi(catch_unwind)]
+    pub fn request_body(&self, number: u32) {
+        if let Some(open) = &self.open {
+            open.questions.request_body(number);
+        }
+    }
+
+    /// Charges memory that JavaScript allocates for that request to its run, until it is answered.
+    #[napi(catch_unwind)]
+    #[must_use]
+    pub fn charge(&self, number: u32, bytes: u32) -> bool {
+        self.open
+            .as_ref()
+            .is_some_and(|open| open.questions.charge(number, bytes as usize))
     }
 
     /// Milliseconds a run may still go on; negative once it is overdue, infinite once it has ended.

@@ -7,6 +7,8 @@ use napi_derive::napi;
 
 /// Up to this size copying is cheaper than handing over memory that V8 must track and give back.
 const COPY_BYTES: usize = 64 << 10;
+/// A run that held less host memory needs no report for it; `memory-release.ts` would ignore one.
+const REPORTED_HOST_BYTES: usize = 4 << 20;
 
 /// What the completion callback gets: `(id, response, report)`, see `RunDone` of native.ts.
 pub struct Completion {
@@ -23,14 +25,18 @@ impl Completion {
             dropped_lines,
             compute,
             peak_memory_bytes,
+            peak_host_bytes,
             memory_denials,
         } = self.report;
         let (response, failure) = match answer {
             Ok(bytes) => (Some(bytes), None),
             Err(failure) => (None, Some(failure)),
         };
-        let plain =
-            failure.is_none() && lines.is_empty() && dropped_lines == 0 && memory_denials == 0;
+        let plain = failure.is_none()
+            && lines.is_empty()
+            && dropped_lines == 0
+            && memory_denials == 0
+            && peak_host_bytes < REPORTED_HOST_BYTES;
         let report = (!plain).then(|| RunReport {
             failure: failure.map(|failure| RunFailure {
                 kind: failure.kind.name().to_owned(),
@@ -41,6 +47,7 @@ impl Completion {
             dropped_lines: as_number(dropped_lines),
             compute_ms: compute.as_secs_f64() * 1_000.0,
             peak_memory_bytes: as_number(peak_memory_bytes as u64),
+            peak_host_bytes: as_number(peak_host_bytes as u64),
             memory_denials,
         });
         (self.id, Response(response), report)
@@ -78,6 +85,7 @@ pub struct RunReport {
     pub dropped_lines: f64,
     pub compute_ms: f64,
     pub peak_memory_bytes: f64,
+    pub peak_host_bytes: f64,
     pub memory_denials: u32,
 }
 

@@ -1,7 +1,9 @@
-import type { Socket } from "node:net";
+import { Socket } from "node:net";
 
 import { describe, expect, it } from "vitest";
 
+import { createAddressJudge } from "../../../src/egress/addresses.js";
+import { createConnections } from "../../../src/egress/connections.js";
 import type { Digest } from "../../../src/ports.js";
 import { asked, textOf, useRigs } from "./rig.js";
 
@@ -85,6 +87,26 @@ describe("egress/connections", () => {
 
     expect(textOf(await second)).toBe("late");
     expect(rigs.servers.connections).toBe(1);
+  });
+
+  it("closes a connection that still buffers a request body", () => {
+    const connections = createConnections();
+    const judge = createAddressJudge({ permit: [], forbid: [] });
+    const owner = {
+      digest: otherModule,
+      judge,
+      origin: "http://api.example.com",
+    };
+    const socket = new Socket();
+    socket.cork();
+    socket.write("unsent");
+
+    connections.keep(
+      connections.add(socket, owner, { address: "127.0.0.1", decidedBy: null }),
+    );
+
+    expect(socket.destroyed).toBe(true);
+    expect(connections.take(owner)).toBeUndefined();
   });
 
   it("closes all of them in the end", async () => {

@@ -178,6 +178,7 @@ describe("egress/dial", () => {
     const answer = await run.ask(
       asked({ url: `http://127.0.0.1:${port}/` }),
       new AbortController().signal,
+      () => true,
     );
     await egress.close();
 

@@ -5,13 +5,13 @@ import { afterEach, beforeEach } from "vitest";
 
 import { createEgress, type EgressOptions } from "../../../src/egress/index.js";
 import type {
+  ChargeMemory,
   DialRules,
   Digest,
   EgressAnswer,
   EgressOutcome,
   EgressRequest,
   EgressRule,
-  RunEgress,
 } from "../../../src/ports.js";
 import { recordingLogger, type LogLine } from "../../support/recorded-log.js";
 import { createServers, type Servers } from "../loader/transport/servers.js";
@@ -26,7 +26,13 @@ export interface Rig {
     rules?: readonly EgressRule[];
     dial?: DialRules;
     digest?: Digest;
-  }): RunEgress;
+  }): {
+    ask(
+      request: EgressRequest,
+      signal: AbortSignal,
+      charge?: ChargeMemory,
+    ): Promise<EgressAnswer>;
+  };
   /** Asks in a run of its own. */
   ask(
     request: Partial<EgressRequest> & { url: string },
@@ -119,13 +125,18 @@ function createRig(options: RigOptions): Rig {
       return connect({ host: "127.0.0.1", port: options.port });
     },
   });
-  const open: Rig["open"] = (run) =>
-    egress.open({
+  const open: Rig["open"] = (run) => {
+    const opened = egress.open({
       rules: run?.rules ?? options.rules ?? [rule()],
       dial: run?.dial ?? dial,
       digest: run?.digest ?? DIGEST,
       logger,
     });
+    return {
+      ask: (request, signal, charge = () => true) =>
+        opened.ask(request, signal, charge),
+    };
+  };
   return {
     open,
     ask: (request, signal = new AbortController().signal) =>

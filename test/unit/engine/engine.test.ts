@@ -122,7 +122,10 @@ function setUp(
       return run;
     }
   }
-  loaded.addon = { NativeEngine: FakeEngine };
+  loaded.addon = {
+    NativeEngine: FakeEngine,
+    egressAllowanceBytes: () => 0,
+  };
   const { logger, lines } = createLogCollector();
   const metrics = recordingMetrics();
   const engine: Engine = createEngine(

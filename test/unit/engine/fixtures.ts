@@ -90,6 +90,7 @@ export function reportOf(part: Partial<RunReport> = {}): RunReport {
     droppedLines: 0,
     computeMs: 1,
     peakMemoryBytes: 65536,
+    peakHostBytes: 0,
     memoryDenials: 0,
     ...part,
   };

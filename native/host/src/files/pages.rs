@@ -1,5 +1,7 @@
 //! The bytes of one file.
 
+use crate::heap::unmetered;
+
 pub(super) const PAGE_BYTES: usize = 4 << 10;
 
 /// Bytes in pages, of which those that nobody wrote to take no memory. They count all the same.
@@ -22,6 +24,9 @@ impl Pages {
     /// What is added reads as zeros.
     pub(super) fn resize(&mut self, len: usize) {
         self.pages.resize(len.div_ceil(PAGE_BYTES), None);
+        if self.pages.len() < self.pages.capacity() / 4 {
+            self.pages.shrink_to_fit();
+        }
         let rest = len % PAGE_BYTES;
         if len < self.len
             && rest != 0
@@ -55,7 +60,9 @@ impl Pages {
         while done < bytes.len() {
             let (page, start) = place(at + done);
             let part = (bytes.len() - done).min(PAGE_BYTES - start);
-            self.pages[page].get_or_insert_with(|| Box::new([0; PAGE_BYTES]))[start..start + part]
+            // The size of the file already counts against the run.
+            let new_page = || unmetered(|| Box::new([0; PAGE_BYTES]));
+            self.pages[page].get_or_insert_with(new_page)[start..start + part]
                 .copy_from_slice(&bytes[done..done + part]);
             done += part;
         }

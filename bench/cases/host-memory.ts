@@ -1,0 +1,261 @@
+import { once } from "node:events";
+import { readFile, writeFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { BIG_TIMEOUT, requestFile, type Bench, type Case } from "../bench.js";
+import { BODY_BYTES, httpComponent, repeat, steps } from "../http-guests.js";
+import { allGood, type TargetResult } from "../load-client.js";
+import { treeState } from "../request.js";
+import { fatalIn } from "../response.js";
+import { startFunction, type ServerProcess } from "../server-process.js";
+import { judge, type Row } from "../table.js";
+
+const LIMIT_MB = 16;
+const MARGIN_MB = 64;
+const BURST_CALLS = 150;
+/** Later bursts fragment the heap and reach more pool slots than the first. */
+const BURSTS = 3;
+const POLICY = `permit (principal, action == Action::"grantEgress", resource);
+permit (principal, action == Action::"dialAddress", resource) when { context.ip.isLoopback() };`;
+
+interface Scenario {
+  readonly what: string;
+  readonly body: string;
+  /** Concurrent runs. */
+  readonly runs: number;
+  readonly hasGrant: boolean;
+  /** Whether the runs must fail for lack of memory, or else succeed. */
+  readonly fails: boolean;
+}
+
+const scenarios: readonly Scenario[] = [
+  {
+    what: "9,000 `fields` of 120 KB",
+    body: repeat(9_000, steps.holdFields),
+    runs: 1,
+    hasGrant: false,
+    fails: true,
+  },
+  {
+    what: "100 methods of 8 MB",
+    body: repeat(100, steps.holdMethod),
+    runs: 1,
+    hasGrant: false,
+    fails: true,
+  },
+  {
+    what: "250 unfinished POSTs of 4 MiB",
+    body: repeat(250, steps.startPost),
+    runs: 1,
+    hasGrant: false,
+    fails: false,
+  },
+  {
+    what: "8 runs that keep 15 responses of 4 MiB",
+    body: repeat(15, steps.get),
+    runs: 8,
+    hasGrant: true,
+    fails: true,
+  },
+  {
+    what: "8 runs of 16 POSTs, 4 MiB each way",
+    body: repeat(16, steps.post, steps.read),
+    runs: 8,
+    hasGrant: true,
+    fails: false,
+  },
+];
+
+/** How far modules can grow the server through host calls, and what stays resident afterwards. */
+export const hostMemory: Case = {
+  name: "memory:host",
+  async run(bench) {
+    const body = Buffer.alloc(BODY_BYTES);
+    const upstream = createServer((request, response) => {
+      request.resume().once("end", () => response.end(body));
+    });
+    await once(upstream.listen(0, "127.0.0.1"), "listening");
+    try {
+      const { port } = upstream.address() as AddressInfo;
+      const rows: Row[] = [];
+      for (const scenario of scenarios)
+        rows.push(await measure(bench, scenario, port));
+      return rows;
+    } finally {
+      upstream.closeAllConnections();
+      upstream.close();
+    }
+  },
+};
+
+/** What stays resident after many large requests at once. */
+export const burstMemory: Case = {
+  name: "memory:burst",
+  async run(bench) {
+    const file = await requestFile(bench, "burst", bench.guests.echo, {
+      timeout: BIG_TIMEOUT,
+      desired: treeState(3_000_000),
+    });
+    const server = await startFunction({
+      moduleDir: bench.moduleDir,
+      cacheDir: join(bench.workDir, "burst"),
+    });
+    try {
+      for (let burst = 0; burst < BURSTS; burst++)
+        allGood(await call(bench, server, file, BURST_CALLS));
+      await sleep(10_000);
+      const { peakMb, residentMb } = await memoryOf(server);
+      return [
+        {
+          what: `resident set 10 s after ${BURSTS} bursts of ${BURST_CALLS} concurrent requests of 3 MB`,
+          ours: `${residentMb.toFixed(0)} MB`,
+          beside: `peak ${peakMb.toFixed(0)} MB`,
+          ratio: "",
+          target: judge(residentMb, {
+            kind: "at-most",
+            limit: 400,
+            unit: "MB",
+          }),
+        },
+      ];
+    } finally {
+      await server.stop();
+    }
+  },
+};
+
+async function measure(
+  bench: Bench,
+  scenario: Scenario,
+  port: number,
+): Promise<Row> {
+  const policyFile = join(bench.workDir, "host-memory.cedar");
+  await writeFile(policyFile, POLICY);
+  const limitsMb = scenario.runs * LIMIT_MB;
+  const server = await startFunction({
+    moduleDir: bench.moduleDir,
+    cacheDir: join(bench.workDir, "host-memory"),
+    flags: [
+      "--max-total-run-memory",
+      "128",
+      "--sandbox-policy-file",
+      policyFile,
+    ],
+  });
+  try {
+    // The policy engine and the HTTP client start with the first request that needs them.
+    const warmUp = { ...scenario, body: steps.get + steps.read };
+    await call(
+      bench,
+      server,
+      await prepare(
+        bench,
+        scenario.hasGrant ? warmUp : { ...scenario, body: "" },
+        port,
+      ),
+      1,
+    );
+    const file = await prepare(bench, scenario, port);
+    await sleep(3_000);
+    // Resets the peak that the kernel reports.
+    await writeFile(`/proc/${server.pid}/clear_refs`, "5");
+    const before = await memoryOf(server);
+    const [result] = await call(bench, server, file, scenario.runs);
+    checkOutcome(scenario, result);
+    await sleep(3_000);
+    const after = await memoryOf(server);
+    // Garbage from the warm-up may be released only with that of the scenario.
+    const growthMb =
+      after.peakMb - Math.min(before.residentMb, after.residentMb);
+    return {
+      what: `peak growth: ${scenario.what}`,
+      ours: `${growthMb.toFixed(0)} MB`,
+      beside: `${before.residentMb.toFixed(0)} MB before, ${after.residentMb.toFixed(0)} MB 3 s after`,
+      ratio: "",
+      target: judge(growthMb, {
+        kind: "at-most",
+        limit: limitsMb + MARGIN_MB,
+        unit: "MB",
+      }),
+    };
+  } finally {
+    await server.stop();
+  }
+}
+
+/** Writes the module, its manifest and a request, and returns the path of the request. */
+async function prepare(
+  bench: Bench,
+  { body, hasGrant }: Scenario,
+  port: number,
+): Promise<string> {
+  const bytes = await httpComponent("p2", body, `127.0.0.1:${port}`);
+  const guest = {
+    name: "host-memory",
+    path: "host-memory.wasm",
+    sizeBytes: bytes.length,
+  };
+  await writeFile(join(bench.moduleDir, guest.path), bytes);
+  const manifestPath = "host-memory.yaml";
+  const rule = {
+    host: "127.0.0.1",
+    scheme: "http",
+    port,
+    methods: ["GET", "POST"],
+  };
+  await writeFile(
+    join(bench.moduleDir, manifestPath),
+    JSON.stringify({
+      abi: 2,
+      requires: hasGrant ? { egress: { http: [rule] } } : {},
+    }),
+  );
+  return await requestFile(bench, guest.name, guest, {
+    timeout: BIG_TIMEOUT,
+    memory: `${LIMIT_MB}Mi`,
+    module: { path: guest.path, manifestPath },
+  });
+}
+
+function checkOutcome(
+  { what, fails }: Scenario,
+  result: TargetResult | undefined,
+): void {
+  if (!result?.firstAnswer) throw new Error(`${what}: no response`);
+  const fatal = fatalIn(result.firstAnswer);
+  const isExpected = fails ? fatal?.includes("out of memory") : fatal === null;
+  if (isExpected !== true || result.differentSizes > 0)
+    throw new Error(
+      `${what}: unexpected or varying result: ${fatal ?? "success"}`,
+    );
+}
+
+function call(
+  bench: Bench,
+  { address }: ServerProcess,
+  file: string,
+  concurrency: number,
+): Promise<readonly TargetResult[]> {
+  return bench.client.load({
+    targets: [{ name: "memory", address, method: "v1", requestFile: file }],
+    rounds: 1,
+    roundCalls: concurrency,
+    warmupCalls: 0,
+    concurrency,
+    deadlineMs: 120_000,
+    maxDurationMs: 120_000,
+  });
+}
+
+async function memoryOf({
+  pid,
+}: ServerProcess): Promise<{ peakMb: number; residentMb: number }> {
+  const status = await readFile(`/proc/${pid}/status`, "utf8");
+  const megabytes = (field: string) =>
+    Number(new RegExp(`^${field}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) /
+    1024;
+  return { peakMb: megabytes("VmHWM"), residentMb: megabytes("VmRSS") };
+}

@@ -1,0 +1,51 @@
+/// <reference lib="es2024.arraybuffer" />
+import type { ChargeMemory } from "../ports.js";
+import { outOfMemory, overBudget } from "./failure.js";
+
+export const MAX_BODY_BYTES = 4 * 1024 * 1024;
+const GROWTH_BYTES = 64 * 1024;
+
+/**
+ * Collects a response body in one buffer, whatever the size of its chunks. The buffer grows in
+ * place, and releasing it does not wait for the garbage collector.
+ */
+export class ResponseBody {
+  readonly #charge: ChargeMemory;
+  #buffer: ArrayBuffer | undefined;
+  #length = 0;
+
+  constructor(charge: ChargeMemory) {
+    this.#charge = charge;
+  }
+
+  /** Valid until {@link release}. */
+  get bytes(): Uint8Array {
+    return new Uint8Array(this.#buffer ?? new ArrayBuffer(0), 0, this.#length);
+  }
+
+  /** Starts the next response of the same request, which reuses the memory already charged. */
+  clear(): void {
+    this.#length = 0;
+  }
+
+  /** @throws EgressFailure when the body is too large, or does not fit the run's memory */
+  append(chunk: Uint8Array): void {
+    const length = this.#length + chunk.length;
+    if (length > MAX_BODY_BYTES)
+      throw overBudget(`the answer is larger than ${MAX_BODY_BYTES} bytes`);
+    this.#buffer ??= new ArrayBuffer(0, { maxByteLength: MAX_BODY_BYTES });
+    if (length > this.#buffer.byteLength) {
+      const capacity = Math.ceil(length / GROWTH_BYTES) * GROWTH_BYTES;
+      if (!this.#charge(capacity - this.#buffer.byteLength))
+        throw outOfMemory();
+      this.#buffer.resize(capacity);
+    }
+    new Uint8Array(this.#buffer).set(chunk, this.#length);
+    this.#length = length;
+  }
+
+  release(): void {
+    this.#buffer?.resize(0);
+    this.#length = 0;
+  }
+}

@@ -1,0 +1,104 @@
+import { describe, expect, it, vi } from "vitest";
+
+import { asked, echo, textOf, useRigs } from "./rig.js";
+
+const rigs = useRigs();
+const url = "http://api.example.com/";
+const KiB = 1024;
+const never = new AbortController().signal;
+
+/** A budget that grants `limitBytes` in all. */
+function budget(limitBytes = Infinity) {
+  const account = {
+    bytes: 0,
+    charge: (bytes: number) => (account.bytes += bytes) <= limitBytes,
+  };
+  return account;
+}
+
+describe("egress memory", () => {
+  it("reads the body of an admitted request only", async () => {
+    const run = (await rigs.http(echo)).open();
+    const body = vi.fn(() => Promise.resolve(Buffer.from("hello")));
+    const post = (url: string) =>
+      run.ask(asked({ method: "POST", url, body }), never);
+
+    expect(textOf(await post(url))).toMatch(/: hello$/);
+    for (let request = 2; request <= 16; request++)
+      expect(textOf(await post("http://other.test/"))).toContain("no rule");
+    expect(textOf(await post(url))).toContain("a run may make 16 requests");
+
+    expect(body).toHaveBeenCalledOnce();
+  });
+
+  it("sends nothing when the run ends before the body", async () => {
+    const rig = await rigs.http(echo);
+
+    const answer = await rig.ask({
+      method: "POST",
+      url,
+      body: () => Promise.resolve(null),
+    });
+
+    expect(textOf(answer)).toBe(
+      "sandbox.egress: the module did not finish the request body",
+    );
+    expect(rig.dialled).toEqual([]);
+  });
+
+  it.each([
+    { name: "the request", limitBytes: 0, dials: 0 },
+    { name: "the response", limitBytes: 1024 * KiB, dials: 1 },
+  ])(
+    "fails when $name does not fit the run's memory",
+    async ({ limitBytes, dials }) => {
+      const rig = await rigs.http((_, response) =>
+        response.end(Buffer.alloc(2048 * KiB)),
+      );
+
+      const answer = await rig
+        .open()
+        .ask(asked({ url }), never, budget(limitBytes).charge);
+
+      expect(textOf(answer)).toBe("sandbox.egress: the run is out of memory");
+      expect(rig.outcomes).toEqual(["budget"]);
+      expect(rig.dialled).toHaveLength(dials);
+    },
+  );
+
+  it("charges a response in one-byte chunks by its size, and frees it on release", async () => {
+    const chunks = "1\r\nx\r\n".repeat(100 * KiB);
+    const rig = await rigs.tcp((socket) => {
+      socket.once("data", () =>
+        socket.write(
+          `HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`,
+        ),
+      );
+    });
+    const account = budget();
+
+    const answer = await rig.open().ask(asked({ url }), never, account.charge);
+
+    expect(textOf(answer)).toBe("x".repeat(100 * KiB));
+    expect(account.bytes).toBe((256 + 128) * KiB);
+    if (answer.kind !== "answer") throw new Error(answer.error);
+    answer.release?.();
+    expect(answer.body.buffer.byteLength).toBe(0);
+  });
+
+  it("reuses the memory of a redirect's body for the next response", async () => {
+    const rig = await rigs.http((request, response) => {
+      if (request.url === "/last") response.end("last");
+      else
+        response
+          .writeHead(302, { location: "/last" })
+          .end(Buffer.alloc(512 * KiB));
+    });
+    const account = budget();
+
+    const answer = await rig.open().ask(asked({ url }), never, account.charge);
+
+    expect(textOf(answer)).toBe("last");
+    expect(account.bytes).toBe((256 + 512) * KiB);
+  });
+});
