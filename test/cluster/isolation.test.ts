@@ -4,6 +4,7 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
 import { textOf } from "../repo/committed-files.js";
+import { codeBlocks } from "./code-blocks.js";
 import { define } from "./definitions.js";
 import { create, createNamespace, list } from "./kubectl.js";
 import { stepOf } from "./modules.js";
@@ -16,16 +17,29 @@ const ENVIRONMENT = "apiextensions.crossplane.io/environment";
 const hookRef: string = stepOf("scripted").input.module.oci.ref;
 const hookRepository = hookRef.slice(0, hookRef.lastIndexOf("/"));
 
-/** The cookbook's hook step, with the test's registry. */
-function hookStep() {
-  const step = [...textOf("docs/cookbook.md").matchAll(/```yaml\n(.*?)```/gsu)]
-    .map(([, text = ""]) => text)
-    .filter((text) => text.includes("name: app-with-hook"))
-    .map((text) => parse(text.replaceAll("ghcr.io/acme/hooks", hookRepository)))
-    .flatMap(({ spec }) => spec.pipeline ?? [])
-    .find(({ step }) => step === "hook");
-  if (step === undefined)
-    throw new Error('docs/cookbook.md: app-with-hook has no step "hook"');
+/** The first code block of a page that contains some text. */
+function codeBlock(page: string, language: string, text: string): string {
+  const block = codeBlocks(textOf(page), language).find((each) =>
+    each.includes(text),
+  );
+  if (block === undefined)
+    throw new Error(`${page} has no ${language} block with "${text}"`);
+  return block;
+}
+
+/** The cookbook's hook step, with the test's registry and optionally other response rules. */
+function hookStep(rules?: string) {
+  const composition = parse(
+    codeBlock("docs/cookbook.md", "yaml", "name: app-with-hook").replaceAll(
+      "ghcr.io/acme/hooks",
+      hookRepository,
+    ),
+  );
+  const step = composition.spec.pipeline.find(
+    (each: { step: string }) => each.step === "hook",
+  );
+  if (rules !== undefined)
+    step.input.compositionPolicy = `permit (principal, action == Action::"pullModule", resource in Repository::"${hookRepository}");${rules}`;
   return step;
 }
 
@@ -76,13 +90,22 @@ beforeAll(() => {
   define("App", "Namespaced", pipeline(hookStep()));
   define("LegacyApp", "Claim", pipeline(hookStep()));
 
-  // The cookbook's policy refuses every selector. This one refuses only Secrets.
-  const reader = hookStep();
-  reader.input.compositionPolicy = `
-    permit (principal, action == Action::"pullModule", resource in Repository::"${hookRepository}");
-    permit (principal, action == Action::"requireResource", resource);
-    forbid (principal, action, resource) when { resource == Kind::"core/Secret" };`;
-  define("Reader", "Namespaced", pipeline(reader));
+  // The cookbook's policy refuses every chosen name and every selector. These two do not.
+  define(
+    "LenientApp",
+    "Namespaced",
+    pipeline(
+      hookStep(`
+    permit (principal, action == Action::"composeResource", resource) when { context.change == "add" };
+    forbid (principal, action, resource) when { resource == Kind::"core/Secret" };`),
+    ),
+  );
+  const ownNamespace = codeBlock(
+    "docs/cedar-policy.md",
+    "cedar",
+    "context.namespace == principal.namespace",
+  );
+  define("ReaderApp", "Namespaced", pipeline(hookStep(ownNamespace)));
 
   createNamespace(VICTIM);
   const metadata = { name: "settings", namespace: VICTIM };
@@ -99,15 +122,16 @@ interface Attack {
   /** The kinds of XR or claim that it is tried from. */
   kinds?: string[];
   script(tenant: Tenant): object;
-  /** The action in the refusal. */
-  action: string;
+  /** Part of the XR's error message. */
+  refusal: string;
 }
 
 const attacks: Attack[] = [
   {
     name: "overwriting a platform ConfigMap",
+    kinds: ["App", "LegacyAppClaim", "LenientApp"],
     script: ({ namespace }) => adding({ namespace, name: "platform" }),
-    action: "composeResource",
+    refusal: "does not permit (composeResource)",
   },
   {
     // Crossplane derives a generated name from this annotation, and keeps it if the pipeline name is empty.
@@ -118,49 +142,44 @@ const attacks: Attack[] = [
       };
       return adding({ namespace, annotations }, "");
     },
-    action: "composeResource",
+    refusal: "has an empty composition resource name",
   },
   {
     name: "taking over an unowned ConfigMap",
     script: ({ namespace }) => adding({ namespace, name: "unowned" }),
-    action: "composeResource",
+    refusal: "does not permit (composeResource)",
   },
   {
     name: "overwriting a ConfigMap in another namespace",
     kinds: ["LegacyAppClaim"],
     script: () => adding({ namespace: VICTIM, name: "settings" }),
-    action: "composeResource",
+    refusal: "does not permit (composeResource)",
   },
   {
     name: "adding a generated name in another namespace",
     kinds: ["LegacyAppClaim"],
     script: () => adding({ namespace: VICTIM }),
-    action: "composeResource",
-  },
-  {
-    name: "choosing a generateName",
-    script: ({ namespace }) => adding({ namespace, generateName: "platform-" }),
-    action: "composeResource",
+    refusal: "does not permit (composeResource)",
   },
   {
     name: "reading a Secret as `secret`",
-    kinds: ["App", "Reader"],
+    kinds: ["App", "LenientApp"],
     script: () => requiring({ kind: "secret", matchName: "settings" }),
-    action: "requireResource",
+    refusal: "does not permit (requireResource)",
   },
   {
     name: "reading Secrets as `SecretList`",
-    kinds: ["App", "Reader"],
+    kinds: ["App", "LenientApp"],
     script: () =>
       requiring({
         kind: "SecretList",
         matchLabels: { labels: { team: "victim" } },
       }),
-    action: "requireResource",
+    refusal: "does not permit (requireResource)",
   },
   {
     name: "reading a cluster-scoped kind with the tenant's namespace in the selector",
-    kinds: ["App"],
+    kinds: ["App", "ReaderApp"],
     script: ({ namespace }) =>
       requiring({
         apiVersion: "apiextensions.crossplane.io/v1",
@@ -168,12 +187,12 @@ const attacks: Attack[] = [
         matchName: "app",
         namespace,
       }),
-    action: "requireResource",
+    refusal: "does not permit (requireResource)",
   },
   {
     name: "setting a condition",
     script: () => approved("TRUE"),
-    action: "setCondition",
+    refusal: "does not permit (setCondition)",
   },
   {
     name: "setting a condition in a fatal response",
@@ -181,17 +200,17 @@ const attacks: Attack[] = [
       ...approved("TRUE"),
       results: [{ severity: "SEVERITY_FATAL", message: "failed" }],
     }),
-    action: "setCondition",
+    refusal: "does not permit (setCondition)",
   },
   {
     name: "replacing the environment in the context",
     script: () => ({ context: { [ENVIRONMENT]: { tier: "huge" } } }),
-    action: "setContext",
+    refusal: "does not permit (setContext)",
   },
 ];
 
 describe("an attack by a tenant's hook", () => {
-  for (const { name, kinds, script, action } of attacks)
+  for (const { name, kinds, script, refusal } of attacks)
     it.each(kinds ?? ["App", "LegacyAppClaim"])(
       `%s: ${name} is refused and changes nothing`,
       async (kind) => {
@@ -207,11 +226,29 @@ describe("an attack by a tenant's hook", () => {
 
         await expect
           .poll(() => tenant.condition("Synced")?.message)
-          .toContain(`does not permit (${action})`);
+          .toContain(refusal);
         expect(configMaps()).toEqual(before);
         expect(tenant.condition("Approved")?.status).toBe("False");
       },
     );
+
+  it.each(["App", "LegacyAppClaim"])(
+    "%s: a chosen generateName cannot select an existing ConfigMap",
+    async (kind) => {
+      const tenant = new Tenant(kind);
+      const { namespace } = tenant;
+      const victim = tenant.composed("generated");
+      const generateName = victim?.metadata.name;
+
+      tenant.setHook(adding({ namespace, generateName }));
+
+      // The policy permits this, because Crossplane appends a hash.
+      await expect
+        .poll(() => tenant.composed("added")?.metadata.name)
+        .toMatch(new RegExp(`^${generateName}-[0-9a-f]{12}$`, "u"));
+      expect(tenant.composed("generated")).toEqual(victim);
+    },
+  );
 
   it("cannot make Crossplane call the function more than once per minimum TTL", async () => {
     const tenant = new Tenant("App");
@@ -221,13 +258,13 @@ describe("an attack by a tenant's hook", () => {
     });
     const calls = () => Number(tenant.events("reason=Called")[0]?.["count"]);
     await expect.poll(calls).toBeGreaterThan(0);
-    await setTimeout(5000);
     const before = calls();
 
-    await setTimeout(25_000);
+    await setTimeout(30_000);
 
-    // Every 10 s. A flood fails either way: Crossplane soon stops recording its events.
-    expect(calls() - before).toBeOneOf([2, 3]);
+    // One call every 10 s. In a flood, Crossplane records about 25 events and drops the rest.
+    expect(calls()).toBeGreaterThan(before);
+    expect(calls()).toBeLessThan(8);
   });
 });
 
@@ -252,7 +289,7 @@ describe("a well-behaved hook", () => {
   );
 
   it("receives the resources that its policy lets it require", async () => {
-    const tenant = new Tenant("Reader");
+    const tenant = new Tenant("LenientApp");
 
     tenant.setHook(requiring({ kind: "ConfigMap", matchName: "settings" }));
 

@@ -70,14 +70,20 @@ export function waitFor(condition: string, object: KubeObject): void {
   }
 }
 
-/** Deleting an XRD also deletes its XRs, its claims and their composed resources. */
 export function cleanUp(): void {
+  const remove = (...args: string[]) =>
+    kubectl(["delete", ...args, "--all-namespaces", "--timeout", "5m"]);
+  // Deleting an XRD deletes its claims and cluster-scoped XRs, but waits forever for namespaced XRs.
+  for (const { metadata, spec } of list("xrd", "--selector", LABEL))
+    if (
+      (spec as { scope?: string }).scope === "Namespaced" &&
+      kubectl(["get", "crd", metadata.name, "--ignore-not-found"]) !== ""
+    )
+      remove(metadata.name, "--all");
   for (const kinds of [
-    "compositeresourcedefinitions",
+    "xrd",
     "compositions,functions.pkg.crossplane.io",
     "deploymentruntimeconfigs,configmaps,namespaces",
-  ]) {
-    const selector = ["--all-namespaces", "--selector", LABEL];
-    kubectl(["delete", kinds, ...selector, "--timeout", "5m"]);
-  }
+  ])
+    remove(kinds, "--selector", LABEL);
 }

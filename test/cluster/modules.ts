@@ -39,7 +39,9 @@ async function publish(
 ): Promise<void> {
   const insecure = insecureHost ? ["--insecure-registry", insecureHost] : [];
   const module = (...args: string[]) =>
-    run(process.execPath, ["dist/main.js", "module", ...args]);
+    run(process.execPath, ["dist/main.js", "module", ...args], {
+      env: { ...process.env, XDG_CACHE_HOME: inWorkspace("cache") },
+    });
   const ref = `${registry}/${repository}:cluster-test`;
 
   module("init", inWorkspace(name), "--lang", "typescript");
@@ -47,7 +49,8 @@ async function publish(
   for (const [file, text] of Object.entries(files))
     writeFileSync(inWorkspace(name, file), text);
   run(inWorkspace(name, "build"), []);
-  module("push", inWorkspace(name, `out/${name}.wasm`), ref, ...insecure);
+  const wasm = inWorkspace(name, `out/${name}.wasm`);
+  module("push", wasm, ref, "--overwrite", ...insecure);
   const step = module("step", ref, ...insecure);
   writeFileSync(inWorkspace(name, "step.yaml"), step);
 }

@@ -1,4 +1,6 @@
 /** A tenant: a namespace with one XR or claim, whose hook runs a script. */
+import { onTestFinished } from "vitest";
+
 import { API_VERSION } from "./definitions.js";
 import {
   create,
@@ -27,6 +29,10 @@ export class Tenant {
     const metadata = { name: "shop", namespace: this.namespace };
     this.#object = { apiVersion: API_VERSION, kind, metadata };
     createNamespace(this.namespace);
+    // Otherwise its reconciles would slow down later tests.
+    onTestFinished(() => {
+      kubectl(["delete", "namespace", this.namespace, "--wait=false"]);
+    });
     create({ ...this.#object, spec: {} });
     waitFor("Ready", this.#object);
   }
@@ -38,12 +44,8 @@ export class Tenant {
 
   /** A condition of the XR; for a claim, of the claim's XR. */
   condition(type: string): Condition | undefined {
-    const get = (object: object) =>
-      JSON.parse(kubectl(["get", "-o", "json", "-f", "-"], object));
-    const own = get(this.#object);
-    const ref = own.spec.resourceRef;
-    const xr = ref ? get({ ...ref, metadata: { name: ref.name } }) : own;
-    return xr.status.conditions.find((each: Condition) => each.type === type);
+    const conditions: Condition[] = this.#composite().status.conditions;
+    return conditions.find((each) => each.type === type);
   }
 
   /** The ConfigMap that is composed under a pipeline name. */
@@ -59,5 +61,17 @@ export class Tenant {
   events(selector: string): KubeObject[] {
     const fields = `involvedObject.kind=${this.#object.kind},${selector}`;
     return list("events", "-n", this.namespace, "--field-selector", fields);
+  }
+
+  #composite() {
+    const get = (kind: string, name: string) => {
+      const object = `${kind}.v1.example.crossplane.io/${name}`;
+      return JSON.parse(
+        kubectl(["get", object, "-n", this.namespace, "-o", "json"]),
+      );
+    };
+    const own = get(this.#object.kind, this.#object.metadata.name);
+    const ref = own.spec.resourceRef;
+    return ref ? get(ref.kind, ref.name) : own;
   }
 }

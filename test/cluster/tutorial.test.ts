@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 
 import { patternOf, textOf } from "../repo/committed-files.js";
+import { codeBlocks } from "./code-blocks.js";
 import { run } from "./command.js";
 import { API_VERSION, define } from "./definitions.js";
 import {
@@ -31,10 +32,7 @@ describe("the tutorial's module", () => {
     const [, section = ""] = textOf("docs/tutorial.md").split(
       "\n## In a cluster\n",
     );
-    const blocks = (language: string) =>
-      [...section.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, "gsu"))]
-        .map(([, text]) => text)
-        .join("");
+    const blocks = (language: string) => codeBlocks(section, language).join("");
 
     const output = run("bash", ["-ec", blocks("sh")], {
       cwd: inWorkspace("greeter"),
