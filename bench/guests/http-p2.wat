@@ -69,23 +69,25 @@
   (global.set $stream (i32.load (i32.const 260)))
   (local.get $request))
 
-(func $write-mebibytes (param $count i32)
+(func $write-chunks (param $count i32) (param $size i32)
   (loop $next
     (call $wait (call $subscribe-stream (global.get $stream)))
-    (call $write (global.get $stream) (global.get $filler) (i32.const 0x100000) (i32.const 256))
+    (call $write (global.get $stream) (global.get $filler) (local.get $size) (i32.const 256))
     (if (i32.load8_u (i32.const 256)) (then (unreachable)))
     (br_if $next (local.tee $count (i32.sub (local.get $count) (i32.const 1))))))
 
 (func $hold-unsent-body
   (drop (call $open-body))
-  (call $write-mebibytes (i32.const 2)))
+  (call $write-chunks (i32.const 2) (i32.const 0x100000)))
 
+;; Small chunks: how many are still queued when it moves on depends on scheduling.
 (func $start-post
   (call $send (call $open-body))
-  (call $write-mebibytes (i32.const 4)))
+  (call $write-chunks (i32.const 64) (i32.const 0x10000)))
 
 (func $post
-  (call $start-post)
+  (call $send (call $open-body))
+  (call $write-chunks (i32.const 4) (i32.const 0x100000))
   (call $drop-stream (global.get $stream))
   (call $finish (global.get $outgoing) (i32.const 0) (i32.const 0) (i32.const 256))
   (call $receive))

@@ -79,7 +79,7 @@
   (call $send (call $request))
   (call $receive))
 
-(func $start-post
+(func $send-in-chunks (param $size i32)
   (local $ends i64) (local $request i32) (local $left i32) (local $status i32)
   (global.set $stream (call $writable (local.tee $ends (call $new-stream))))
   (local.set $request (call $request-with (i32.const 1) (i32.wrap_i64 (local.get $ends))))
@@ -90,13 +90,16 @@
     (local.set $status
       (call $complete
         (global.get $stream)
-        (call $write (global.get $stream) (global.get $filler) (local.get $left))))
+        (call $write (global.get $stream) (global.get $filler) (local.get $size))))
     (if (i32.and (local.get $status) (i32.const 15)) (then (unreachable)))
     (br_if $next
       (local.tee $left (i32.sub (local.get $left) (i32.shr_u (local.get $status) (i32.const 4)))))))
 
+;; Small chunks: how many are still queued when it moves on depends on scheduling.
+(func $start-post (call $send-in-chunks (i32.const 0x10000)))
+
 (func $post
-  (call $start-post)
+  (call $send-in-chunks (i32.const 0x100000))
   (call $drop-stream (global.get $stream))
   ;; Zeros are ok(none).
   (drop (call $write-trailers (global.get $trailers) (i32.const 384)))
