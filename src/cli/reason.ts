@@ -1,6 +1,4 @@
-import { AdmissionError } from "../admission/index.js";
 import { errorText, escaped, WasmFunctionError } from "../errors.js";
-import { LoaderError } from "../loader/index.js";
 import type { Warning } from "../ports.js";
 
 /**
@@ -13,11 +11,10 @@ export function reasonText(message: string, thrown: unknown): string {
   return detail === undefined ? message : `${message} (${detail})`;
 }
 
-/** The detail of a download failure or a refusal, which results omit. An engine's is for the log. */
+/** The detail that results omit. A failed run's is for the log: it may quote the module's output. */
 export function detailOf(thrown: unknown): string | undefined {
-  return thrown instanceof LoaderError || thrown instanceof AdmissionError
-    ? thrown.detail
-    : undefined;
+  if (!(thrown instanceof WasmFunctionError)) return undefined;
+  return String(thrown.code).startsWith("run-") ? undefined : thrown.detail;
 }
 
 /** What a command says of anything that was thrown, on one line. */

@@ -1,5 +1,6 @@
 import { actionOf, type Question } from "./actions.js";
-import type { PolicyRule, Verdict } from "./messages.js";
+import type { Verdict } from "./messages.js";
+import type { PolicyRule } from "./structure.js";
 import type { CompiledPolicy, Decision, Principal } from "./policy.js";
 
 /** Rules that a decision names at most; they are for logs. */

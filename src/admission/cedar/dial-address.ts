@@ -3,9 +3,8 @@ import ipaddr from "ipaddr.js";
 
 import { errorText, quoted } from "../../errors.js";
 import type { AddressPrefix, Parsed } from "../../ports.js";
-import type { PolicyRule } from "./messages.js";
 import type { CompiledPolicy } from "./policy.js";
-import { actionsNamedBy } from "./structure.js";
+import { type PolicyRule, actionsNamedBy } from "./structure.js";
 
 const everyAddress = ["0.0.0.0/0", "::/0"];
 const loopback = ["127.0.0.0/8", "::1/128"];

@@ -6,7 +6,7 @@ import { cedarMessage } from "./cedar-message.js";
 import { compileDialAddress } from "./dial-address.js";
 import { foldedProblem } from "./folded.js";
 import { literalProblem } from "./literals.js";
-import type { JobReply, PolicyJob, PolicyRule, Verdict } from "./messages.js";
+import type { JobReply, PolicyJob, Verdict } from "./messages.js";
 import {
   actionNamed,
   actionNames,
@@ -22,7 +22,11 @@ import {
   signatureProblem,
   signatureRules,
 } from "./signature-rules.js";
-import { isForEveryAction, readStructure } from "./structure.js";
+import {
+  type PolicyRule,
+  isForEveryAction,
+  readStructure,
+} from "./structure.js";
 import { validatePolicy } from "./validation.js";
 
 /** Does jobs one after the other, whatever comes of them; of no use after `trapped`. */

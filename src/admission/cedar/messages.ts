@@ -1,12 +1,6 @@
 import type { ActionName, PolicyLayer, Question } from "./actions.js";
 import type { CompiledPolicy, Principal } from "./policy.js";
-
-/** One rule of a policy, in the place it has in the text. */
-export interface PolicyRule {
-  /** `@id("…")`, escaped, at most 120 characters; `policy<n>` by position without one. */
-  readonly id: string;
-  readonly effect: "permit" | "forbid";
-}
+import type { PolicyRule } from "./structure.js";
 
 /** What a policy turned out to say. */
 export interface PolicyReport {

@@ -16,7 +16,8 @@ import {
   unavailable,
 } from "./job-queue.js";
 import { createMemory, type Remembered, type Work } from "./memory.js";
-import type { PolicyReport, PolicyRule } from "./messages.js";
+import type { PolicyReport } from "./messages.js";
+import type { PolicyRule } from "./structure.js";
 import { type PolicyLayer, type Question } from "./actions.js";
 import {
   maxPolicyBytes,

@@ -1,8 +1,14 @@
 import type { EntityUidJson, PolicyJson } from "@cedar-policy/cedar-wasm";
 
 import { escaped } from "../../errors.js";
-import type { PolicyRule } from "./messages.js";
 import { type ActionName, actionNames } from "./actions.js";
+
+/** One rule of a policy, in the place it has in the text. */
+export interface PolicyRule {
+  /** `@id("…")`, escaped, at most 120 characters; `policy<n>` by position without one. */
+  readonly id: string;
+  readonly effect: "permit" | "forbid";
+}
 
 /** What a policy's rules are, read from Cedar's own account of them. */
 export interface PolicyStructure {

@@ -5,7 +5,7 @@ import {
   decisionKey,
   decisionOf,
 } from "../../../../src/admission/cedar/decision.js";
-import type { PolicyRule } from "../../../../src/admission/cedar/messages.js";
+import type { PolicyRule } from "../../../../src/admission/cedar/structure.js";
 import type { Question } from "../../../../src/admission/cedar/actions.js";
 import type {
   CompiledPolicy,
