@@ -6,8 +6,8 @@ export type QuickAnswer = "same" | "different" | "unclear";
 /** More entries than that are not compared each with each. */
 const maxEntries = 64;
 
-/** Numbers that are kept of an entry: where key and value start and end. */
-const entryWidth = 4;
+/** Numbers that are kept of an entry: where key and value start and end, and the key's fingerprint. */
+const entryWidth = 5;
 
 /** Tags of what encoders write, in one byte. */
 export const tag = {
@@ -60,23 +60,35 @@ export class QuickCompare {
     const count = this.#collect(a, aStart, aEnd);
     const others = this.#used;
     const otherCount = count === -1 ? -1 : this.#collect(b, bStart, bEnd);
-    if (otherCount === -1) return "unclear";
-    if (count !== otherCount) return "different";
-    for (let i = base; i < others; i += entryWidth) {
-      const j = this.#find(a, i, b, others, others + count * entryWidth);
-      if (j === -1) return "different";
-      const verdict = this.#values(
-        a,
-        this.#numberAt(i + 2),
-        this.#numberAt(i + 3),
-        b,
-        this.#numberAt(j + 2),
-        this.#numberAt(j + 3),
-      );
-      if (verdict !== "same") return verdict;
+    const end = this.#used;
+    if (otherCount === -1 || this.#repeatsKey(a, base, others))
+      return "unclear";
+    let verdict: QuickAnswer = count === otherCount ? "same" : "different";
+    for (let i = base; i < others && verdict === "same"; i += entryWidth) {
+      const j = this.#find(a, i, b, others, end);
+      verdict =
+        j === -1
+          ? "different"
+          : this.#values(
+              a,
+              this.#numberAt(i + 2),
+              this.#numberAt(i + 3),
+              b,
+              this.#numberAt(j + 2),
+              this.#numberAt(j + 3),
+            );
     }
     this.#used = base;
-    return "same";
+    // If `b` has each of the distinct keys of `a` and no more entries, it cannot repeat one.
+    return verdict === "different" && this.#repeatsKey(b, others, end)
+      ? "unclear"
+      : verdict;
+  }
+
+  #repeatsKey(bytes: Uint8Array, from: number, to: number): boolean {
+    for (let at = from + entryWidth; at < to; at += entryWidth)
+      if (this.#find(bytes, at, bytes, from, at) !== -1) return true;
+    return false;
   }
 
   /** Where the entry of `b` is that has the key of the one of `a` at `entry`; -1 when there is none. */
@@ -90,22 +102,18 @@ export class QuickCompare {
     const table = this.#table;
     const start = table[entry] ?? 0;
     const end = table[entry + 1] ?? 0;
-    const last = a[end - 1];
+    const fingerprint = table[entry + 4];
     for (let at = from; at < to; at += entryWidth) {
-      const otherStart = table[at] ?? 0;
-      const otherEnd = table[at + 1] ?? 0;
-      // Keys that begin alike are common, such as those with a number at their end.
-      if (otherEnd - otherStart !== end - start) continue;
-      if (end > start && b[otherEnd - 1] !== last) continue;
-      if (isSame(a, start, end, b, otherStart, otherEnd)) return at;
+      if (table[at + 4] !== fingerprint) continue;
+      if (isSame(a, start, end, b, table[at] ?? 0, table[at + 1] ?? 0))
+        return at;
     }
     return -1;
   }
 
-  /** Lists the entries of a Struct behind the others; -1 when one is unusual, or has a key of another. */
+  /** Lists the entries of a Struct behind the others; -1 when one is unusual. */
   #collect(bytes: Uint8Array, start: number, end: number): number {
     const cursor = { bytes, at: start };
-    const from = this.#used;
     let count = 0;
     while (cursor.at < end) {
       if (++count > maxEntries || bytes[cursor.at++] !== tag.entry) return -1;
@@ -119,15 +127,19 @@ export class QuickCompare {
       if (bytes[cursor.at++] !== tag.value) return -1;
       const valueLength = readLength(cursor, entryEnd);
       if (valueLength === -1 || cursor.at + valueLength !== entryEnd) return -1;
-      this.#add(keyStart, keyStart + keyLength, cursor.at, entryEnd);
-      const last = this.#used - entryWidth;
-      if (this.#find(bytes, last, bytes, from, last) !== -1) return -1;
+      this.#add(bytes, keyStart, keyStart + keyLength, cursor.at, entryEnd);
       cursor.at = entryEnd;
     }
     return count;
   }
 
-  #add(keyStart: number, keyEnd: number, start: number, end: number): void {
+  #add(
+    bytes: Uint8Array,
+    keyStart: number,
+    keyEnd: number,
+    start: number,
+    end: number,
+  ): void {
     if (this.#used + entryWidth > this.#table.length) {
       const larger = new Int32Array(this.#table.length * 2);
       larger.set(this.#table);
@@ -138,6 +150,9 @@ export class QuickCompare {
     table[this.#used + 1] = keyEnd;
     table[this.#used + 2] = start;
     table[this.#used + 3] = end;
+    // The length and the last byte: keys that begin alike are common, such as numbered ones.
+    const last = keyEnd > keyStart ? (bytes[keyEnd - 1] ?? 0) : 0;
+    table[this.#used + 4] = ((keyEnd - keyStart) << 8) | last;
     this.#used += entryWidth;
   }
 
