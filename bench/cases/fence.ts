@@ -34,6 +34,12 @@ forbid (principal,
         resource);
 `;
 
+/** Each resource is a decision of its own. */
+const NAME_POLICY = `
+permit (principal, action == Action::"composeResource", resource)
+when { context has objectName && context.objectName like "greeting-*" };
+`;
+
 const CALLS = 1_000;
 /** A hundred resources have that much. */
 const STATE_BYTES = 148_000;
@@ -50,7 +56,12 @@ export const fence: Case = {
     });
     const state = treeState(STATE_BYTES);
     const other = treeState(STATE_BYTES, true);
-    const settled = settledStates(100, generatedName);
+    const states = settledStates(100, generatedName);
+    const settled = {
+      observed: states.observed,
+      before: new Uint8Array(),
+      after: states.desired,
+    };
     const observed = smallState();
     try {
       return [
@@ -67,13 +78,15 @@ export const fence: Case = {
           engine,
         ),
         await row(
-          "tenant hook policy, 100 observed resources",
+          "tenant hook, 100 observed resources",
           HOOK_POLICY,
-          {
-            observed: settled.observed,
-            before: new Uint8Array(),
-            after: settled.desired,
-          },
+          settled,
+          engine,
+        ),
+        await row(
+          "a rule on objectName, 100 observed resources",
+          NAME_POLICY,
+          settled,
           engine,
         ),
       ];
@@ -119,7 +132,7 @@ async function row(
   const us = percentile(ascending(times), 50);
   const target = { kind: "at-most", limit: 1, unit: "ms" } as const;
   return {
-    what: `an answer held to both policies, ${what}, p50`,
+    what: `response policy, ${what}, p50`,
     ours: formatUs(us),
     beside: "",
     ratio: "",

@@ -112,9 +112,11 @@ export function createAnswerFence(module: string, layers: Layers): AnswerFence {
         const question = check.question(part, layer.policy);
         if (previous && isRepeated(question, previous)) continue;
         previous = question;
-        const key = JSON.stringify(Object.values(question));
-        if (permitted.has(key)) continue;
-        permitted.add(key);
+        if (!isOfOneResource(question)) {
+          const key = JSON.stringify(Object.values(question));
+          if (permitted.has(key)) continue;
+          permitted.add(key);
+        }
         if (await permitsResponse(layer, question)) continue;
         const [what, hint = ""] = check.refusal(part, layer.policy);
         throw new AdmissionError(
@@ -211,6 +213,12 @@ export function createAnswerFence(module: string, layers: Layers): AnswerFence {
       });
     },
   };
+}
+
+/** Such a request rarely recurs in one response, so a key for it is wasted work. */
+function isOfOneResource(question: ResponseQuestion): boolean {
+  if (question.action !== "composeResource") return false;
+  return question.name !== "" || question.objectName !== undefined;
 }
 
 /** Cheaper than a key, and the common case: similar resources have adjacent names. */

@@ -39,5 +39,5 @@ export function spellingsOf(
     folded = folded.slice(0, -"list".length);
     kinds.push(...(literals.get(folded) ?? []));
   }
-  return [...new Set(kinds)];
+  return kinds.length === 1 ? kinds : [...new Set(kinds)];
 }
