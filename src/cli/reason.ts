@@ -7,8 +7,7 @@ import type { Warning } from "../ports.js";
  * @param message the error's, as it is to be shown
  */
 export function reasonText(message: string, thrown: unknown): string {
-  const detail = detailOf(thrown);
-  return detail === undefined ? message : `${message} (${detail})`;
+  return appendDetail(message, detailOf(thrown));
 }
 
 /** The detail that results omit. A failed run's is for the log: it may quote the module's output. */
@@ -27,5 +26,13 @@ export function failureText(thrown: unknown): string {
 
 /** A loader's warning with the detail that results omit. */
 export function warningText({ text, detail }: Warning): string {
-  return detail === undefined ? text : `${text} (${detail})`;
+  return appendDetail(text, detail);
+}
+
+/** How the CLI prints a message together with its detail. */
+export function appendDetail(
+  message: string,
+  detail: string | undefined,
+): string {
+  return detail === undefined ? message : `${message} (${detail})`;
 }

@@ -2,6 +2,7 @@ import { escaped } from "../../errors.js";
 import type { WrittenLines } from "../files/written-lines.js";
 import { jsonLine } from "../json-line.js";
 import type { RunLimits } from "../../ports.js";
+import { appendDetail } from "../reason.js";
 import type { Mistake, Verdict } from "./finding.js";
 import { placeOfFinding } from "./place.js";
 import type { Subject } from "./subject.js";
@@ -136,7 +137,7 @@ function inputNameOf({ document, step, name }: Subject): string {
 
 /** A mistake as people read it. */
 export function refusalText({ code, message, detail }: Mistake): string {
-  return `refused [${code}]: ${message}${detail === undefined ? "" : ` (${detail})`}`;
+  return `refused [${code}]: ${appendDetail(message, detail)}`;
 }
 
 function details(verdict: Verdict): string {
