@@ -1,3 +1,15 @@
+const base = ["util", "common"];
+const middle = ["admission", "loader", "engine", "egress"];
+
+/** The folders of src/ that each folder may import. src/cli may import all of them. */
+const mayImport = {
+  runtime: ["config", "function", ...middle, ...base, "gen"],
+  config: ["loader", ...base],
+  function: [...middle, ...base, "gen"],
+  ...Object.fromEntries(middle.map((folder) => [folder, [...base, "gen"]])),
+  util: ["common"],
+};
+
 /** The import rules of the house: `npm run lint:deps`. */
 const rules = [
   {
@@ -37,17 +49,21 @@ const rules = [
       dependencyTypesNot: ["type-only"],
     },
   },
+  ...Object.entries(mayImport).map(([folder, others]) => ({
+    name: `${folder}-imports-lower-layers-only`,
+    comment:
+      "Pass the value in as an argument. Shared types go to src/common/ports.ts.",
+    from: { path: `^src/${folder}/` },
+    to: {
+      path: "^src/",
+      pathNot: `^src/(${[folder, ...others].join("|")})/`,
+    },
+  })),
   {
-    name: "errors-and-ports-are-leaves",
-    comment: "They hold types for everybody, so they know nobody.",
-    from: { path: "^src/(errors|ports)\\.ts$" },
-    to: {},
-  },
-  {
-    name: "request-scope-knows-ports-only",
-    comment: "It is for everybody, too.",
-    from: { path: "^src/request-scope\\.ts$" },
-    to: { pathNot: "^src/ports\\.ts$" },
+    name: "common-imports-no-package",
+    comment: "Every command loads it. Put the code in src/util.",
+    from: { path: "^src/common/" },
+    to: { pathNot: "^src/common/" },
   },
   {
     name: "generated-code-imports-only-protobuf",
@@ -56,46 +72,13 @@ const rules = [
     to: { pathNot: "^src/gen/|(^|/)node_modules/@bufbuild/protobuf/" },
   },
   {
-    name: "admission-loader-and-engine-never-import-each-other",
-    comment:
-      "They know ambiguous-path, bounded-file, canonical-host, describe-source, errors, followed-file, package-root, ports, private-dirs, request-scope, utf8, yaml-documents and gen only: src/function hands values across, shared types go to src/ports.ts.",
-    from: { path: "^src/(admission|loader|engine)/" },
-    to: {
-      path: "^src/",
-      pathNot:
-        "^src/($1/|gen/|(ambiguous-path|bounded-file|canonical-host|describe-source|errors|followed-file|package-root|ports|private-dirs|request-scope|utf8|yaml-documents)\\.ts$)",
-    },
-  },
-  {
-    name: "egress-imports-leaves-only",
-    comment:
-      "It knows ambiguous-path, errors, ports, request-scope and utf8: rules come in as they were granted.",
-    from: { path: "^src/egress/" },
-    to: {
-      path: "^src/",
-      pathNot:
-        "^src/(egress/|(ambiguous-path|errors|ports|request-scope|utf8)\\.ts$)",
-    },
-  },
-  {
-    name: "only-function-and-the-server-know-egress",
-    comment: "Take a RunEgress (src/ports.ts) as an argument.",
+    name: "only-function-and-runtime-import-egress",
+    comment: "Take a RunEgress (src/common/ports.ts) as an argument.",
     from: {
       path: "^src/",
-      pathNot:
-        "^src/((egress|function)/|(cli/(serve|local-function)|main|host)\\.ts$)",
+      pathNot: "^src/((egress|function|runtime)/|cli/(serve|process)\\.ts$)",
     },
     to: { path: "^src/egress/" },
-  },
-  {
-    name: "function-imports-admission-loader-engine-and-egress-only",
-    comment: "What the command line or main decides comes in as an argument.",
-    from: { path: "^src/function/" },
-    to: {
-      path: "^src/",
-      pathNot:
-        "^src/((function|admission|loader|engine|egress|gen)/|(bounded-file|describe-source|errors|ports|private-dirs|recorded-request|request-scope|utf8)\\.ts$)",
-    },
   },
   {
     name: "other-folders-import-a-folders-index-only",
@@ -103,18 +86,8 @@ const rules = [
       "Export it from that folder's index.ts, if it is meant for others.",
     from: { path: "^src/([^/]+)/" },
     to: {
-      path: "^src/(function|admission|loader|engine|egress|cli)/",
-      pathNot: "^src/($1/|[^/]+/index\\.ts$|[^/]+/[^/]+/index\\.ts$)",
-    },
-  },
-  {
-    name: "main-and-config-import-a-folders-index-only",
-    comment:
-      "Export it from that folder's index.ts, if it is meant for others.",
-    from: { path: "^src/[^/]+\\.ts$" },
-    to: {
       path: "^src/(function|admission|loader|engine|egress)/",
-      pathNot: "^src/([^/]+/index|[^/]+/[^/]+/index)\\.ts$",
+      pathNot: "^src/($1/|[^/]+/index\\.ts$|[^/]+/[^/]+/index\\.ts$)",
     },
   },
   {
@@ -144,7 +117,7 @@ const rules = [
   {
     name: "only-function-and-cli-know-grpc",
     comment: "Throw an error with a code; src/function says it in gRPC.",
-    from: { path: "^src/", pathNot: "^src/(function|cli)/|^src/program\\.ts$" },
+    from: { path: "^src/", pathNot: "^src/(function|cli)/" },
     to: { path: "(^|/)node_modules/(@grpc/|grpc-)" },
   },
 ];

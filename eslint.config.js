@@ -25,7 +25,7 @@ const noDefaultExport = {
 const noWallClock = {
   selector:
     "NewExpression[callee.name='Date'][arguments.length=0], CallExpression[callee.object.name='performance'][callee.property.name='now']",
-  message: "take a Clock (src/ports.ts) as an argument",
+  message: "take a Clock (src/common/ports.ts) as an argument",
 };
 
 // Servers are made with createServer; whatever calls out goes through the loader or egress client.
@@ -49,7 +49,7 @@ const noUndici = {
 const noProcess = {
   name: "node:process",
   message:
-    "only src/program.ts looks at the process; take what you need as an argument",
+    "only src/cli/program.ts looks at the process; take what you need as an argument",
 };
 const noRequire = {
   name: "node:module",
@@ -110,19 +110,20 @@ export default defineConfig(
   },
   {
     files: ["src/**"],
-    ignores: ["src/{main,program}.ts"],
+    ignores: ["src/{main,cli/program}.ts"],
     rules: {
       "no-restricted-properties": [
         "error",
         {
           object: "process",
           property: "env",
-          message: "only src/program.ts reads the environment; take a Config",
+          message:
+            "only src/cli/program.ts reads the environment; take a Config",
         },
         {
           object: "Date",
           property: "now",
-          message: "take a Clock (src/ports.ts) as an argument",
+          message: "take a Clock (src/common/ports.ts) as an argument",
         },
       ],
       "no-restricted-syntax": [

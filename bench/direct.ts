@@ -7,10 +7,10 @@ import { readFile } from "node:fs/promises";
 import { availableParallelism } from "node:os";
 import { createInterface } from "node:readline";
 
-import { noMetrics } from "../src/cli/silent.js";
+import { noMetrics } from "../src/runtime/noop.js";
 import { createEngine, type ModuleLease } from "../src/engine/index.js";
-import type { Logger, ModuleFile, RunEgress } from "../src/ports.js";
-import { createRequestScope } from "../src/request-scope.js";
+import type { Logger, ModuleFile, RunEgress } from "../src/common/ports.js";
+import { createRequestScope } from "../src/common/request-scope.js";
 import type { DirectOptions } from "./direct-process.js";
 
 const MB = 1024 * 1024;

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
-import { errorText } from "../src/errors.js";
+import { errorText } from "../src/common/errors.js";
 import type { Bench, Case } from "./bench.js";
 import { casesFor } from "./cases/index.js";
 import {

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
-import { errorText } from "../src/errors.js";
+import { errorText } from "../src/common/errors.js";
 import { buildGrpcGoClient, hasGo } from "./grpc-go-client.js";
 import { machineText } from "./machine.js";
 import {

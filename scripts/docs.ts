@@ -3,11 +3,11 @@ import { writeFileSync } from "node:fs";
 
 import { format } from "prettier";
 
-import { flags, type Flag } from "../src/flags.js";
+import { flags, type Flag } from "../src/config/flags.js";
 import {
   unsupportedFlags,
   type UnsupportedFlag,
-} from "../src/unsupported-flags.js";
+} from "../src/config/unsupported-flags.js";
 
 const file = new URL("../docs/flags.md", import.meta.url);
 writeFileSync(
@@ -30,7 +30,7 @@ function flagsPage(
     ].join("\n"),
   );
   return [
-    "<!-- Written by `npm run docs` from src/flags.ts and src/unsupported-flags.ts: change it there. -->",
+    "<!-- Written by `npm run docs` from src/config/flags.ts and src/config/unsupported-flags.ts: change it there. -->",
     "# Flags of `serve`",
     "A flag wins over its environment variable, and that over the default. A value that cannot be " +
       "read stops the start and names the flag.",

@@ -6,13 +6,13 @@ import { fileURLToPath } from "node:url";
 
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import type { Digest } from "../../src/ports.js";
+import type { Digest } from "../../src/common/ports.js";
 import {
   LAST_APPLIED,
   LEFT_OUT,
   pathBelow,
   recordedText,
-} from "../../src/recorded-request.js";
+} from "../../src/function/recording/format.js";
 import { type Case, EXAMPLE_CONFIG } from "../bench.js";
 import type { Guest } from "../guests.js";
 import { ascending, percentile } from "../percentile.js";

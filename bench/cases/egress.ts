@@ -5,7 +5,7 @@ import { join } from "node:path";
 
 import { request } from "undici";
 
-import { noMetrics, silentLogger } from "../../src/cli/silent.js";
+import { noMetrics, silentLogger } from "../../src/runtime/noop.js";
 import { createEgress } from "../../src/egress/index.js";
 import { requestFile, type Bench, type Case } from "../bench.js";
 import { startDirect } from "../direct-process.js";

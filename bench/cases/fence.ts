@@ -5,7 +5,7 @@ import {
 } from "../../src/admission/index.js";
 import { createAnswerFence } from "../../src/admission/policy/answer-fence.js";
 import { createLayer } from "../../src/admission/policy/layer.js";
-import { silentLogger } from "../../src/cli/silent.js";
+import { silentLogger } from "../../src/runtime/noop.js";
 import { holdToFence } from "../../src/function/fence/index.js";
 import { generatedName, scanRequest } from "../../src/function/index.js";
 import { bytesField } from "../../src/function/protobuf/wire.js";

@@ -1,11 +1,11 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { noMetrics, silentLogger } from "../../src/cli/silent.js";
+import { noMetrics, silentLogger } from "../../src/runtime/noop.js";
 import type * as LoaderFolder from "../../src/loader/index.js";
 import type { PullContext } from "../../src/loader/index.js";
-import type { ModuleSource } from "../../src/ports.js";
-import { createRequestScope } from "../../src/request-scope.js";
+import type { ModuleSource } from "../../src/common/ports.js";
+import { createRequestScope } from "../../src/common/request-scope.js";
 import { requestFile, type Bench, type Case } from "../bench.js";
 import { allGood } from "../load-client.js";
 import { ascending, percentile } from "../percentile.js";

@@ -2,7 +2,7 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { errorText } from "../../src/errors.js";
+import { errorText } from "../../src/common/errors.js";
 import { runGrpcGo } from "../grpc-go-client.js";
 import type { TargetResult } from "../load-client.js";
 import { fatalIn } from "../response.js";

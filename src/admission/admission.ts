@@ -6,7 +6,7 @@ import type {
   RequestScope,
   SignatureDemand,
   SourceParsers,
-} from "../ports.js";
+} from "../common/ports.js";
 import type { ResourceKind } from "./cedar/actions.js";
 import type {
   CompiledPolicy,
@@ -17,7 +17,7 @@ import { type Exposure, exposures } from "./cedar/response-rules.js";
 import { type CompositeResource, textOf } from "./composite.js";
 import { AdmissionError } from "./error.js";
 import { admitInput, type AdmittedInput, type InputCeilings } from "./input.js";
-import type { JsonObject } from "./json.js";
+import type { JsonObject } from "../util/json.js";
 import { createManifestCache } from "./manifest/manifest-cache.js";
 import type { ModuleManifest } from "./manifest/manifest.js";
 import { findMistakes } from "./mistakes.js";

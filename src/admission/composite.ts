@@ -1,4 +1,4 @@
-import { isJsonObject, type JsonObject, type JsonValue } from "./json.js";
+import { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
 
 /** A step from an object to a field's value, or from a list to the element at an index. */
 export type PathSegment = string | number;

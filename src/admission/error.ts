@@ -1,4 +1,4 @@
-import { WasmFunctionError } from "../errors.js";
+import { WasmFunctionError } from "../common/errors.js";
 
 /**
  * Why an Input was refused. `docs/errors.md` says what to do about each.

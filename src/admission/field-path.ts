@@ -1,5 +1,5 @@
-import { quoted } from "../errors.js";
-import type { Parsed } from "../ports.js";
+import { quoted } from "../common/errors.js";
+import type { Parsed } from "../common/ports.js";
 import type { FieldLookup, PathSegment } from "./composite.js";
 import { fieldPath, type Fields, invalidAt, textField } from "./fields.js";
 

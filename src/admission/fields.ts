@@ -1,6 +1,6 @@
-import { quoted } from "../errors.js";
+import { quoted } from "../common/errors.js";
 import { AdmissionError } from "./error.js";
-import { isJsonObject, type JsonObject, type JsonValue } from "./json.js";
+import { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
 import { nearestName } from "./nearest.js";
 
 /** The names an object of the Input may have. */

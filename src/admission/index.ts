@@ -5,7 +5,7 @@
  * Owns: what an Input, a policy and a manifest may say, and the words in which each is refused.
  * Never: looks at protobuf, finds a module's bytes (src/loader), or reads a file but the operator
  * policy's.
- * Who decides instead: the operator sets the ceilings (src/config.ts), src/function turns a refusal
+ * Who decides instead: the operator sets the ceilings (src/config/config.ts), src/function turns a refusal
  * into what the caller sees.
  */
 export {
@@ -27,13 +27,13 @@ export {
   type PathSegment,
 } from "./composite.js";
 export { requireConfig, type ConfigFrom } from "./config-from.js";
-export { deepFreeze } from "./deep-freeze.js";
-export { parseGoDuration, type DurationResult } from "./duration.js";
+export { deepFreeze } from "../util/deep-freeze.js";
+export { parseGoDuration, type DurationResult } from "../util/duration.js";
 export { AdmissionError, type AdmissionErrorCode } from "./error.js";
 export { formatFieldPath } from "./field-path.js";
 export { isName } from "./fields.js";
 export { admitInput, type AdmittedInput, type InputCeilings } from "./input.js";
-export { isJsonObject, type JsonObject, type JsonValue } from "./json.js";
+export { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
 export type { ModuleChoice } from "./module-choice.js";
 export { configSchemaOf } from "./manifest/config-schema-of.js";
 export { layerOfFile, type LayerOfFile } from "./manifest/layer-of-file.js";
@@ -58,4 +58,4 @@ export type { SignatureFlags } from "./policy/signature.js";
 export { requirementsOf } from "./policy/requirements.js";
 export { resourceKindOf } from "./policy/resource-kind.js";
 export { checkAbi, checkSuitability } from "./policy/suitability.js";
-export { parseQuantity, type QuantityResult } from "./quantity.js";
+export { parseQuantity, type QuantityResult } from "../util/quantity.js";

@@ -1,4 +1,8 @@
-import type { RemoteSource, RunLimits, SourceParsers } from "../ports.js";
+import type {
+  RemoteSource,
+  RunLimits,
+  SourceParsers,
+} from "../common/ports.js";
 import { maxPolicyBytes } from "./cedar/policy.js";
 import { type ConfigFrom, readConfigFrom } from "./config-from.js";
 import { AdmissionError } from "./error.js";
@@ -10,7 +14,7 @@ import {
   ownField,
   readFields,
 } from "./fields.js";
-import type { JsonObject, JsonValue } from "./json.js";
+import type { JsonObject, JsonValue } from "../util/json.js";
 import { type LimitCeilings, readLimits } from "./limits.js";
 import { type ModuleChoice, readModuleChoice } from "./module-choice.js";
 import type { SourceCeilings } from "./source.js";

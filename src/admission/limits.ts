@@ -1,6 +1,6 @@
-import { escaped } from "../errors.js";
-import type { RunLimits } from "../ports.js";
-import { parseGoDuration } from "./duration.js";
+import { escaped } from "../common/errors.js";
+import type { RunLimits } from "../common/ports.js";
+import { parseGoDuration } from "../util/duration.js";
 import { AdmissionError } from "./error.js";
 import {
   describe,
@@ -9,8 +9,8 @@ import {
   objectField,
   readFields,
 } from "./fields.js";
-import type { JsonValue } from "./json.js";
-import { parseQuantity } from "./quantity.js";
+import type { JsonValue } from "../util/json.js";
+import { parseQuantity } from "../util/quantity.js";
 
 /** What the operator allows. The texts are the flags' values in the operator's own notation. */
 export interface LimitCeilings {

@@ -1,8 +1,8 @@
-import { FIELD_OF_TYPE } from "../describe-source.js";
+import { FIELD_OF_TYPE } from "../common/describe-source.js";
 import { AdmissionError } from "./error.js";
 import { namesIn } from "./fields.js";
 import type { AdmittedInput } from "./input.js";
-import { isJsonObject, type JsonObject, type JsonValue } from "./json.js";
+import { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
 
 /** What is wrong with an Input. */
 export interface Mistakes {

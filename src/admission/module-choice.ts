@@ -1,6 +1,6 @@
-import { FIELD_OF_TYPE } from "../describe-source.js";
-import { quoted } from "../errors.js";
-import type { ModuleSource, SourceParsers } from "../ports.js";
+import { FIELD_OF_TYPE } from "../common/describe-source.js";
+import { quoted } from "../common/errors.js";
+import type { ModuleSource, SourceParsers } from "../common/ports.js";
 import type { PathSegment } from "./composite.js";
 import { AdmissionError } from "./error.js";
 import { formatFieldPath, readFieldPath } from "./field-path.js";
@@ -14,7 +14,7 @@ import {
   readFields,
   textField,
 } from "./fields.js";
-import type { JsonValue } from "./json.js";
+import type { JsonValue } from "../util/json.js";
 import {
   httpSource,
   ociSource,

@@ -1,10 +1,10 @@
-import { FIELD_OF_TYPE } from "../describe-source.js";
-import type { ModuleSource, SourceParsers } from "../ports.js";
+import { FIELD_OF_TYPE } from "../common/describe-source.js";
+import type { ModuleSource, SourceParsers } from "../common/ports.js";
 import type { CompositeResource, FieldLookup } from "./composite.js";
 import { AdmissionError } from "./error.js";
 import { missingText } from "./field-path.js";
 import { describe, textField } from "./fields.js";
-import { isJsonObject, type JsonValue } from "./json.js";
+import { isJsonObject, type JsonValue } from "../util/json.js";
 import type { FromChoice } from "./module-choice.js";
 import {
   httpSource,

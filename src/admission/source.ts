@@ -1,5 +1,5 @@
-import { quoted } from "../errors.js";
-import type { ModuleSource, Parsed, SourceParsers } from "../ports.js";
+import { quoted } from "../common/errors.js";
+import type { ModuleSource, Parsed, SourceParsers } from "../common/ports.js";
 import { AdmissionError } from "./error.js";
 import {
   describeWithoutText,
@@ -13,7 +13,7 @@ import {
   readFields,
   textField,
 } from "./fields.js";
-import type { JsonValue } from "./json.js";
+import type { JsonValue } from "../util/json.js";
 
 /** What the operator set, as far as it bounds sources. */
 export interface SourceCeilings {

@@ -1,7 +1,7 @@
 import { Option, type Command } from "commander";
 
-import { addFlags } from "../config.js";
-import { addUnsupportedFlags } from "../unsupported-flags.js";
+import { addFlags } from "../config/config.js";
+import { addUnsupportedFlags } from "../config/unsupported-flags.js";
 
 /** What each command is for. */
 const purposes = {

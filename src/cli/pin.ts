@@ -1,10 +1,10 @@
 import { type Command } from "commander";
 
-import { addFlags, type Environment } from "../config.js";
-import { type FlagName } from "../flags.js";
+import { addFlags, type Environment } from "../config/config.js";
+import { type FlagName } from "../config/flags.js";
 import { createSourceParsers } from "../loader/index.js";
-import type { Clock } from "../ports.js";
-import { createRequestScope } from "../request-scope.js";
+import type { Clock } from "../common/ports.js";
+import { createRequestScope } from "../common/request-scope.js";
 import { outputOption } from "./options.js";
 import { FileError } from "./files/error.js";
 import { openPublisher } from "./module/open-publisher.js";
@@ -19,7 +19,7 @@ import { hasTag, type NamedModule, placeText } from "./pin/named-modules.js";
 import { pinsOf } from "./pin/pins.js";
 import { reportLine } from "./pin/report.js";
 import { failureText } from "./reason.js";
-import { readSettings, schemeOptions } from "./settings.js";
+import { readSettings, schemeOptions } from "../runtime/settings.js";
 
 /** The outside world, as far as pinning needs it. */
 export interface PinHost {

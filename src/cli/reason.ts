@@ -1,5 +1,5 @@
-import { errorText, escaped, WasmFunctionError } from "../errors.js";
-import type { Warning } from "../ports.js";
+import { errorText, escaped, WasmFunctionError } from "../common/errors.js";
+import type { Warning } from "../common/ports.js";
 
 /**
  * What a command says of an error: with what is not for the author of a composite resource, where a

@@ -1,11 +1,11 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 
-import { addFlags, type Environment } from "../config.js";
-import { errorText } from "../errors.js";
-import { parseTimeoutMs } from "../flag-values.js";
-import type { FlagName } from "../flags.js";
-import type { Clock } from "../ports.js";
-import type { LocalHost } from "./local-function.js";
+import { addFlags, type Environment } from "../config/config.js";
+import { errorText } from "../common/errors.js";
+import { parseTimeoutMs } from "../config/flag-values.js";
+import type { FlagName } from "../config/flags.js";
+import type { Clock } from "../common/ports.js";
+import type { LocalHost } from "../runtime/local.js";
 import { RenderError, type RenderErrorCode } from "./render/error.js";
 import {
   createFunctionClient,

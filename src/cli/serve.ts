@@ -11,7 +11,11 @@ import {
   createGate,
   openPresence,
 } from "../admission/presence/index.js";
-import { type Config, ConfigError, type Environment } from "../config.js";
+import {
+  type Config,
+  ConfigError,
+  type Environment,
+} from "../config/config.js";
 import type { createEgress } from "../egress/index.js";
 import type { createEngine, EngineOptions } from "../engine/index.js";
 import {
@@ -33,8 +37,8 @@ import {
   startSweeper,
   type Sweeper,
 } from "../loader/index.js";
-import type { Clock, Logger, Metrics } from "../ports.js";
-import { refuseUnsupportedFlags } from "../unsupported-flags.js";
+import type { Clock, Logger, Metrics } from "../common/ports.js";
+import { refuseUnsupportedFlags } from "../config/unsupported-flags.js";
 import {
   codeKeysFile,
   engineOptions,
@@ -48,10 +52,10 @@ import {
   signatureFlags,
   trustFiles,
   warmSources,
-} from "./settings.js";
+} from "../runtime/settings.js";
 import { declareServe } from "./outline.js";
-import { pageAddressesOf, sharedCacheOf } from "./outside-cluster.js";
-import { sweepUserCache } from "./user-cache.js";
+import { pageAddressesOf, sharedCacheOf } from "./serve/outside-cluster.js";
+import { sweepUserCache } from "../runtime/user-cache.js";
 
 /** The outside world, as far as serving needs it. */
 export interface ServeHost {

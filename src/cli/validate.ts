@@ -1,21 +1,21 @@
 import { type Command, Option } from "commander";
 
 import type { PolicyEngine } from "../admission/index.js";
-import { addFlags, type Environment } from "../config.js";
-import { flags } from "../flags.js";
+import { addFlags, type Environment } from "../config/config.js";
+import { flags } from "../config/flags.js";
 import type { createEngine } from "../engine/index.js";
-import type { Clock } from "../ports.js";
+import type { Clock } from "../common/ports.js";
 import {
   addUnsupportedFlags,
   refuseUnsupportedFlags,
-} from "../unsupported-flags.js";
-import { DECIDING_FLAGS } from "./local-admission.js";
+} from "../config/unsupported-flags.js";
+import { DECIDING_FLAGS } from "../runtime/admission.js";
 import { append, outputOption } from "./options.js";
 import { namingFlag } from "./files/naming-flag.js";
 import { readRecordings } from "./files/recorded-requests.js";
 import { refuseSecondStdin } from "./files/text.js";
 import { sayOnce } from "./render/requirements.js";
-import { readSettings, requireModuleDir } from "./settings.js";
+import { readSettings, requireModuleDir } from "../runtime/settings.js";
 import { githubReport } from "./validate/github.js";
 import { type ExitCode, fail, judgeFiles } from "./validate/judge.js";
 import { openParts } from "./validate/parts.js";

@@ -1,6 +1,6 @@
 import ipaddr from "ipaddr.js";
 
-import type { AddressPrefix, DialRules } from "../ports.js";
+import type { AddressPrefix, DialRules } from "../common/ports.js";
 
 type Address = ipaddr.IPv4 | ipaddr.IPv6;
 

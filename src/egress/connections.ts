@@ -2,7 +2,7 @@ import type { Socket } from "node:net";
 
 import { type buildConnector, Client } from "undici";
 
-import type { Digest } from "../ports.js";
+import type { Digest } from "../common/ports.js";
 import type { AddressJudge } from "./addresses.js";
 import type { Dialled } from "./dial.js";
 import { MAX_HEADER_BYTES } from "./headers.js";

@@ -1,7 +1,7 @@
 import { connect } from "node:net";
 import { createSecureContext, type SecureContext } from "node:tls";
 
-import type { Clock, DialRules, Metrics, RunEgress } from "../ports.js";
+import type { Clock, DialRules, Metrics, RunEgress } from "../common/ports.js";
 import { type AddressJudge, createAddressJudge } from "./addresses.js";
 import { createConnections } from "./connections.js";
 import type { OpenSocket } from "./dial.js";

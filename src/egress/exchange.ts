@@ -1,6 +1,6 @@
 import type { Dispatcher } from "undici";
 
-import { errnoOf } from "../errors.js";
+import { errnoOf } from "../common/errors.js";
 import type { Connection } from "./connections.js";
 import {
   type EgressFailure,

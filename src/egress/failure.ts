@@ -1,5 +1,5 @@
-import { errnoOf } from "../errors.js";
-import type { EgressOutcome } from "../ports.js";
+import { errnoOf } from "../common/errors.js";
+import type { EgressOutcome } from "../common/ports.js";
 
 /** Why a module gets no answer. The message is for the module, so it has no address in it. */
 export class EgressFailure extends Error {

@@ -3,7 +3,7 @@ import { lookup } from "node:dns/promises";
 import { LRUCache } from "lru-cache";
 import pLimit from "p-limit";
 
-import type { Clock } from "../ports.js";
+import type { Clock } from "../common/ports.js";
 import { EgressFailure } from "./failure.js";
 
 /** All addresses of a host; rejects with a code, such as ENOTFOUND. */

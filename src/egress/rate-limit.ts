@@ -1,6 +1,6 @@
 import { LRUCache } from "lru-cache";
 
-import type { Clock, Digest } from "../ports.js";
+import type { Clock, Digest } from "../common/ports.js";
 
 /** More modules than this are not busy at once; one that is forgotten begins with a full bucket. */
 const MAX_MODULES = 10_000;

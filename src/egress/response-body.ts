@@ -1,5 +1,5 @@
 /// <reference lib="es2024.arraybuffer" />
-import type { ChargeMemory } from "../ports.js";
+import type { ChargeMemory } from "../common/ports.js";
 import { outOfMemory, overBudget } from "./failure.js";
 
 export const MAX_BODY_BYTES = 4 * 1024 * 1024;

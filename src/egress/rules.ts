@@ -1,5 +1,5 @@
-import { escaped } from "../errors.js";
-import type { EgressRule } from "../ports.js";
+import { escaped } from "../common/errors.js";
+import type { EgressRule } from "../common/ports.js";
 import { type EgressFailure, refused } from "./failure.js";
 import { hostText, type Target } from "./target.js";
 

@@ -1,4 +1,4 @@
-import { escaped } from "../errors.js";
+import { escaped } from "../common/errors.js";
 import type {
   ChargeMemory,
   Clock,
@@ -11,7 +11,7 @@ import type {
   Logger,
   Metrics,
   RunEgress,
-} from "../ports.js";
+} from "../common/ports.js";
 import type { AddressJudge } from "./addresses.js";
 import type { Connection, Connections, Owner } from "./connections.js";
 import { dial, type Dialled, type Dialler } from "./dial.js";

@@ -1,7 +1,7 @@
 import { isIP } from "node:net";
 
-import { hasDotSegment, hidesStructure } from "../ambiguous-path.js";
-import { quoted } from "../errors.js";
+import { hasDotSegment, hidesStructure } from "../util/ambiguous-path.js";
+import { quoted } from "../common/errors.js";
 import { refused } from "./failure.js";
 
 const MAX_URL_CHARS = 8 * 1024;

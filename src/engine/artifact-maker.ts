@@ -1,5 +1,10 @@
-import { errorText } from "../errors.js";
-import type { LogFields, Logger, ModuleFile, ModuleKind } from "../ports.js";
+import { errorText } from "../common/errors.js";
+import type {
+  LogFields,
+  Logger,
+  ModuleFile,
+  ModuleKind,
+} from "../common/ports.js";
 import type { ArtifactStore } from "./artifact-store.js";
 import type { Compiler, TakenSnapshot } from "./compiler.js";
 import type { CompileFailure } from "./compiler-process.js";

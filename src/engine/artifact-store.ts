@@ -11,9 +11,9 @@ import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 
-import { errnoOf, errorText, escaped } from "../errors.js";
-import type { Clock, Digest, Logger } from "../ports.js";
-import { makePrivateDirs } from "../private-dirs.js";
+import { errnoOf, errorText, escaped } from "../common/errors.js";
+import type { Clock, Digest, Logger } from "../common/ports.js";
+import { makePrivateDirs } from "../util/private-dirs.js";
 import { EngineError } from "./error.js";
 
 const PRIVATE_MODE = 0o700;

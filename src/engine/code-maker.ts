@@ -7,7 +7,7 @@ import type {
   Metrics,
   ModuleFile,
   ModuleKind,
-} from "../ports.js";
+} from "../common/ports.js";
 import { type CompilerOptions, createCompiler } from "./compiler.js";
 import { SNAPSHOT_SUFFIX } from "./compiler-process.js";
 import type { EngineError } from "./error.js";

@@ -11,7 +11,7 @@ import type {
   ModuleFile,
   ModuleKind,
   RequestScope,
-} from "../ports.js";
+} from "../common/ports.js";
 import { createArtifactMaker, quickOf } from "./artifact-maker.js";
 import type { ArtifactStore } from "./artifact-store.js";
 import { SMALL_MODULE_BYTES, type Compiler } from "./compiler.js";
@@ -40,7 +40,7 @@ import {
 } from "./native.js";
 import type { FetchedModule, PublishedModules } from "./published-code.js";
 import type { Snapshots } from "./snapshots.js";
-import { startTimer, untilOver } from "../request-scope.js";
+import { startTimer, untilOver } from "../common/request-scope.js";
 
 /** How long a failure that will not go away by itself is remembered. */
 const REMEMBERED_MS = 600_000;

@@ -2,8 +2,8 @@ import { spawn, type ChildProcess } from "node:child_process";
 import { readFileSync } from "node:fs";
 import type { Readable } from "node:stream";
 
-import { errnoOf, errorText, escaped, printable } from "../errors.js";
-import type { Digest, ModuleKind } from "../ports.js";
+import { errnoOf, errorText, escaped, printable } from "../common/errors.js";
+import type { Digest, ModuleKind } from "../common/ports.js";
 import { compilerPath } from "./native.js";
 
 const MEBIBYTE = 1024 * 1024;

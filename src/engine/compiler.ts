@@ -10,7 +10,7 @@ import type {
   ModuleFile,
   ModuleKind,
   PublishedCode,
-} from "../ports.js";
+} from "../common/ports.js";
 import {
   runCompiler,
   SNAPSHOT_SUFFIX,

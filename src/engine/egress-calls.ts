@@ -1,4 +1,4 @@
-import type { EgressAnswer, RunEgress } from "../ports.js";
+import type { EgressAnswer, RunEgress } from "../common/ports.js";
 import type {
   NativeAnswer,
   NativeEngine,

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 
-import { errorText } from "../errors.js";
+import { errorText } from "../common/errors.js";
 import type {
   Clock,
   Digest,
@@ -8,7 +8,7 @@ import type {
   Logger,
   Metrics,
   RequestScope,
-} from "../ports.js";
+} from "../common/ports.js";
 import { openArtifactStore, whyUntrusted } from "./artifact-store.js";
 import { createCompiler } from "./compiler.js";
 import { EngineError } from "./error.js";

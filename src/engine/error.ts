@@ -1,4 +1,4 @@
-import { WasmFunctionError } from "../errors.js";
+import { WasmFunctionError } from "../common/errors.js";
 
 /**
  * Why the sandbox could not load or run a module. `docs/errors.md` says what to do about each.

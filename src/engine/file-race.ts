@@ -1,4 +1,4 @@
-import type { FoundModule, ModuleFile } from "../ports.js";
+import type { FoundModule, ModuleFile } from "../common/ports.js";
 
 /**
  * Ways to the bytes of one digest: each who asks for it has his own, and one that is slow, or leads

@@ -1,4 +1,4 @@
-import type { Logger } from "../ports.js";
+import type { Logger } from "../common/ports.js";
 import type { GuestLine } from "./native.js";
 
 /**

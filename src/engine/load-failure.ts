@@ -1,4 +1,4 @@
-import type { FoundModule } from "../ports.js";
+import type { FoundModule } from "../common/ports.js";
 import type { CompileFailure } from "./compiler-process.js";
 import { EngineError, type EngineErrorCode } from "./error.js";
 import { nativeError } from "./native.js";

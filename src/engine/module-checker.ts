@@ -1,4 +1,4 @@
-import type { Clock, Logger, Metrics, ModuleFile } from "../ports.js";
+import type { Clock, Logger, Metrics, ModuleFile } from "../common/ports.js";
 import { type CompilerOptions, createCompiler } from "./compiler.js";
 import { checkError, loadError } from "./load-failure.js";
 

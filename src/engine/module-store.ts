@@ -1,4 +1,4 @@
-import type { Clock, Digest } from "../ports.js";
+import type { Clock, Digest } from "../common/ports.js";
 import type { NativeModule } from "./native.js";
 
 const IDLE_MS = 600_000;

@@ -1,4 +1,4 @@
-import type { EnvVariable, Replay, RunEgress } from "../ports.js";
+import type { EnvVariable, Replay, RunEgress } from "../common/ports.js";
 import { createEgressCalls } from "./egress-calls.js";
 import type {
   NativeEngine,

@@ -5,9 +5,14 @@
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 
-import { errorText } from "../errors.js";
-import { packageRoot } from "../package-root.js";
-import type { Digest, EnvVariable, ModuleKind, Replay } from "../ports.js";
+import { errorText } from "../common/errors.js";
+import { packageRoot } from "../util/package-root.js";
+import type {
+  Digest,
+  EnvVariable,
+  ModuleKind,
+  Replay,
+} from "../common/ports.js";
 import { EngineError } from "./error.js";
 
 /** Settings of the engine. Sizes in bytes. */

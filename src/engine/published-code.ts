@@ -1,7 +1,7 @@
 import { readdir, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 
-import { errorText } from "../errors.js";
+import { errorText } from "../common/errors.js";
 import type {
   CodeSearch,
   Digest,
@@ -9,7 +9,7 @@ import type {
   Logger,
   Metrics,
   PublishedCode,
-} from "../ports.js";
+} from "../common/ports.js";
 import type { ArtifactStore } from "./artifact-store.js";
 import type { Compiler } from "./compiler.js";
 import { SNAPSHOT_SUFFIX } from "./compiler-process.js";

@@ -9,7 +9,7 @@ import type {
   RunEgress,
   RunLimits,
   RunOutcome,
-} from "../ports.js";
+} from "../common/ports.js";
 import { EngineError, type EngineErrorCode } from "./error.js";
 import { crashText, logGuestLines } from "./guest-log.js";
 import {
@@ -20,7 +20,7 @@ import {
   type RunFailure,
 } from "./native.js";
 import type { NativeRuns, RunBounds, RunEnded } from "./native-runs.js";
-import { startTimer } from "../request-scope.js";
+import { startTimer } from "../common/request-scope.js";
 
 /**
  * How late the sandbox may be before the caller is told without it. Only a bulk memory

@@ -1,6 +1,6 @@
-import type { Clock, Digest, Metrics, RequestScope } from "../ports.js";
+import type { Clock, Digest, Metrics, RequestScope } from "../common/ports.js";
 import { EngineError } from "./error.js";
-import { whenOver } from "../request-scope.js";
+import { whenOver } from "../common/request-scope.js";
 
 /** What a run needs before it may start. */
 export interface SlotRequest {

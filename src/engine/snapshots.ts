@@ -2,7 +2,7 @@ import { rename, writeFile } from "node:fs/promises";
 
 import pLimit from "p-limit";
 
-import { errorText } from "../errors.js";
+import { errorText } from "../common/errors.js";
 import type {
   Clock,
   Digest,
@@ -11,7 +11,7 @@ import type {
   Metrics,
   ModuleFile,
   ModuleKind,
-} from "../ports.js";
+} from "../common/ports.js";
 import { createArtifactMaker } from "./artifact-maker.js";
 import type { ArtifactStore } from "./artifact-store.js";
 import type { Compiler, TakenSnapshot } from "./compiler.js";

@@ -1,4 +1,4 @@
-import type { ModuleSource } from "../ports.js";
+import type { ModuleSource } from "../common/ports.js";
 import { FunctionError } from "./error.js";
 import { entryKeyNumber, readMapEntry } from "./protobuf/map-entry.js";
 import {

@@ -1,8 +1,8 @@
 import { isUtf8 } from "node:buffer";
 
 import { AdmissionError, type EnvBinding } from "../admission/index.js";
-import { escaped, quoted } from "../errors.js";
-import type { EnvVariable } from "../ports.js";
+import { escaped, quoted } from "../common/errors.js";
+import type { EnvVariable } from "../common/ports.js";
 import { readCredentials, type CredentialData } from "./credentials.js";
 import type { ScannedRequest } from "./request.js";
 

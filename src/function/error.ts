@@ -1,4 +1,4 @@
-import { WasmFunctionError } from "../errors.js";
+import { WasmFunctionError } from "../common/errors.js";
 
 /** Why a request, or the response to it, cannot go on. `docs/errors.md` says what to do about each. */
 export type FunctionErrorCode =

@@ -1,8 +1,8 @@
 import { AdmissionError, type AdmissionErrorCode } from "../admission/index.js";
 import { type EngineErrorCode, EngineError } from "../engine/index.js";
-import { WasmFunctionError } from "../errors.js";
+import { WasmFunctionError } from "../common/errors.js";
 import type { LoaderErrorCode } from "../loader/index.js";
-import type { RequestOutcome } from "../ports.js";
+import type { RequestOutcome } from "../common/ports.js";
 import type { FunctionErrorCode } from "./error.js";
 
 type ErrorCode =

@@ -1,6 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { escaped, printable } from "../errors.js";
+import { escaped, printable } from "../common/errors.js";
 import { FunctionError } from "./error.js";
 import {
   addPiece,

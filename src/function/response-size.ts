@@ -1,4 +1,4 @@
-import { quoted } from "../errors.js";
+import { quoted } from "../common/errors.js";
 import { FunctionError } from "./error.js";
 import { findEntryKey } from "./protobuf/map-entry.js";
 import { maxScannedFields, responseField } from "./response-fields.js";

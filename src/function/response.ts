@@ -5,7 +5,7 @@ import {
   Severity,
   Target,
 } from "../gen/run_function_pb.js";
-import { printable } from "../errors.js";
+import { printable } from "../common/errors.js";
 import { FunctionError } from "./error.js";
 import {
   maxReceivableBytes,

@@ -13,7 +13,7 @@ import {
 import type { Egress } from "../egress/index.js";
 import type { Engine } from "../engine/index.js";
 import type { Loader, PullContext } from "../loader/index.js";
-import { WasmFunctionError } from "../errors.js";
+import { WasmFunctionError } from "../common/errors.js";
 import type {
   Clock,
   Digest,
@@ -22,9 +22,9 @@ import type {
   Metrics,
   RequestScope,
   RunEgress,
-} from "../ports.js";
-import type { RecordedOutcome } from "../recorded-request.js";
-import { withLogFields } from "../request-scope.js";
+} from "../common/ports.js";
+import type { RecordedOutcome } from "./recording/format.js";
+import { withLogFields } from "../common/request-scope.js";
 import { concernsClaim } from "./claim-warning.js";
 import { readComposite } from "./composite.js";
 import { findConfig, type StepConfig } from "./config.js";

@@ -1,8 +1,8 @@
 import { LRUCache } from "lru-cache";
 
 import type { Admission, Grants } from "../admission/index.js";
-import { escaped } from "../errors.js";
-import type { Logger, ModuleSource } from "../ports.js";
+import { escaped } from "../common/errors.js";
+import type { Logger, ModuleSource } from "../common/ports.js";
 import { credentialNames, withheldNames } from "./credentials.js";
 import { type AdmittedStep, stepId } from "./input-cache.js";
 import type { ScannedRequest } from "./request.js";

@@ -1,9 +1,9 @@
 import type { Admission } from "../admission/index.js";
 import type { Engine } from "../engine/index.js";
-import { errorText, WasmFunctionError } from "../errors.js";
+import { errorText, WasmFunctionError } from "../common/errors.js";
 import type { Loader } from "../loader/index.js";
-import type { Clock, Logger, ModuleSource } from "../ports.js";
-import { createRequestScope } from "../request-scope.js";
+import type { Clock, Logger, ModuleSource } from "../common/ports.js";
+import { createRequestScope } from "../common/request-scope.js";
 
 /** How long a registry may take to say which module is meant. */
 const RESOLVE_BUDGET_MS = 600_000;

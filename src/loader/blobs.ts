@@ -5,7 +5,7 @@ import type {
   Metrics,
   RemoteSource,
   RequestScope,
-} from "../ports.js";
+} from "../common/ports.js";
 import {
   isUnreachable,
   isUnwritable,

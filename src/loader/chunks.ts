@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import type { Digest } from "../ports.js";
+import type { Digest } from "../common/ports.js";
 
 /** Bytes that are here already, as a stream. */
 // eslint-disable-next-line @typescript-eslint/require-await -- nothing to wait for

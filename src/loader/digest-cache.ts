@@ -1,7 +1,7 @@
 import type { BigIntStats } from "node:fs";
 import { LRUCache } from "lru-cache";
-import type { Clock, Digest, RequestScope } from "../ports.js";
-import { untilOver } from "../request-scope.js";
+import type { Clock, Digest, RequestScope } from "../common/ports.js";
+import { untilOver } from "../common/request-scope.js";
 import {
   CANCELLED,
   fileStateKey,

@@ -1,5 +1,5 @@
-import { quoted } from "../errors.js";
-import type { Digest, Parsed } from "../ports.js";
+import { quoted } from "../common/errors.js";
+import type { Digest, Parsed } from "../common/ports.js";
 
 const EXPECTED = "expected sha256: and 64 lower-case hex digits";
 /** The algorithm part of the OCI image specification's digest grammar. */

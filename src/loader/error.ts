@@ -1,4 +1,4 @@
-import { errorText, WasmFunctionError } from "../errors.js";
+import { errorText, WasmFunctionError } from "../common/errors.js";
 
 /**
  * Why a module's bytes could not be found. `docs/errors.md` says what to do about each.

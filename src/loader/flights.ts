@@ -1,6 +1,6 @@
-import { WasmFunctionError } from "../errors.js";
-import type { Clock, RequestScope } from "../ports.js";
-import { createRequestScope, untilOver } from "../request-scope.js";
+import { WasmFunctionError } from "../common/errors.js";
+import type { Clock, RequestScope } from "../common/ports.js";
+import { createRequestScope, untilOver } from "../common/request-scope.js";
 import { refuse, withDetail } from "./error.js";
 
 /** Work that everybody who asks for the same thing at once shares. */

@@ -1,6 +1,6 @@
-import { canonicalHost } from "../canonical-host.js";
-import { quoted } from "../errors.js";
-import type { Parsed } from "../ports.js";
+import { canonicalHost } from "../util/canonical-host.js";
+import { quoted } from "../common/errors.js";
+import type { Parsed } from "../common/ports.js";
 
 const AUTHORITY = /^(?<host>\[[^\]]*\]|[^:]*)(?::(?<port>[0-9]+))?$/u;
 

@@ -1,5 +1,5 @@
-import { quoted } from "../errors.js";
-import type { HttpUrl, Parsed } from "../ports.js";
+import { quoted } from "../common/errors.js";
+import type { HttpUrl, Parsed } from "../common/ports.js";
 import { allowsPlainHttp, parseHost } from "./host.js";
 
 const MAX_CHARS = 4096;

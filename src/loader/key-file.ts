@@ -1,9 +1,9 @@
 /** Files of public keys that a flag names. No message has anything of their text. */
 import { createHash, createPublicKey, type KeyObject } from "node:crypto";
 
-import { readBoundedFile } from "../bounded-file.js";
-import { errorText, escaped } from "../errors.js";
-import { asUtf8 } from "../utf8.js";
+import { readBoundedFile } from "../util/bounded-file.js";
+import { errorText, escaped } from "../common/errors.js";
+import { asUtf8 } from "../util/utf8.js";
 import { type LoaderError, refuse } from "./error.js";
 
 /** A file, and who named it. */

@@ -11,8 +11,8 @@ import type {
   RequestScope,
   SignatureDemand,
   Warning,
-} from "../ports.js";
-import type { Followed } from "../followed-file.js";
+} from "../common/ports.js";
+import type { Followed } from "../util/watched-file.js";
 import { createProofs } from "./proofs.js";
 import { createBlobs } from "./blobs.js";
 import { createHttpModules } from "./sources/http.js";
@@ -20,7 +20,7 @@ import { type Proxies, readProxies, type Way } from "./transport/proxies.js";
 import { RESOLVE_BUDGET_MS } from "./limits.js";
 import { createModuleManifestBlobs } from "./module-manifest-blobs.js";
 import { createModuleManifestFiles } from "./module-manifest-file.js";
-import { describeSource } from "../describe-source.js";
+import { describeSource } from "../common/describe-source.js";
 import { createMirroredModules, type MirrorOptions } from "./mirrors.js";
 import { createNetwork } from "./network.js";
 import { createCredentials } from "./oci/credentials/credentials.js";
@@ -45,7 +45,7 @@ import type { SweptDirectory } from "./store/sweep-cache.js";
 import { createSignatures } from "./signatures/signatures.js";
 import type { Trust } from "./signatures/evidence.js";
 import { createUseLog } from "./use-log.js";
-import { startTimer } from "../request-scope.js";
+import { startTimer } from "../common/request-scope.js";
 import { refuse, namingSource } from "./error.js";
 
 /** What the operator set. Sizes in bytes, times in milliseconds. */

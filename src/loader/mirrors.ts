@@ -1,5 +1,11 @@
 import { LRUCache } from "lru-cache";
-import type { Clock, Digest, Logger, OciReference, Parsed } from "../ports.js";
+import type {
+  Clock,
+  Digest,
+  Logger,
+  OciReference,
+  Parsed,
+} from "../common/ports.js";
 import {
   isUnreachable,
   LoaderError,
@@ -11,7 +17,7 @@ import {
 import type { FoundInRegistry, OciModules, OciSource } from "./sources/oci.js";
 import { parseReference } from "./reference.js";
 import type { IsPlainHttp } from "./registry-scheme.js";
-import { detachedScope } from "../request-scope.js";
+import { detachedScope } from "../common/request-scope.js";
 
 /** What the operator set. */
 export interface MirrorOptions {

@@ -1,7 +1,7 @@
 import type { BigIntStats } from "node:fs";
 import { lstat, realpath } from "node:fs/promises";
-import { errnoOf, escaped } from "../errors.js";
-import type { ModuleFile, RequestScope } from "../ports.js";
+import { errnoOf, escaped } from "../common/errors.js";
+import type { ModuleFile, RequestScope } from "../common/ports.js";
 import { LoaderError, type LoaderErrorCode } from "./error.js";
 import { hashFile } from "./hash-file.js";
 

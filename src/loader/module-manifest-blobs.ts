@@ -5,7 +5,7 @@ import type {
   Logger,
   ModuleManifestBytes,
   RequestScope,
-} from "../ports.js";
+} from "../common/ports.js";
 import { type BlobOrigin, type Delivery, explained } from "./blobs.js";
 import { chunksOf, collect, digestOf } from "./chunks.js";
 import { createFlights, FAILURE_HOLDS_MS } from "./flights.js";

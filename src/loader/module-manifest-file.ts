@@ -1,13 +1,13 @@
 import { open } from "node:fs/promises";
 import { LRUCache } from "lru-cache";
-import { readUpTo } from "../bounded-file.js";
-import { errnoOf, escaped } from "../errors.js";
+import { readUpTo } from "../util/bounded-file.js";
+import { errnoOf, escaped } from "../common/errors.js";
 import type {
   Clock,
   ModuleManifestBytes,
   ModuleFile,
   RequestScope,
-} from "../ports.js";
+} from "../common/ports.js";
 import { digestOf } from "./chunks.js";
 import { LoaderError, type LoaderErrorCode } from "./error.js";
 import { MAX_MODULE_MANIFEST_BYTES } from "./limits.js";

@@ -1,4 +1,4 @@
-import type { Clock } from "../ports.js";
+import type { Clock } from "../common/ports.js";
 import { answeringWithin } from "./transport/answer-timeout.js";
 import { breaking } from "./transport/breaker.js";
 import type { Proxies } from "./transport/proxies.js";

@@ -1,5 +1,5 @@
 import { LRUCache } from "lru-cache";
-import type { Clock, Digest } from "../ports.js";
+import type { Clock, Digest } from "../common/ports.js";
 import type { AccessStore } from "./store/access-store.js";
 
 /** Bytes, the place they are asked for at, and who asks. */

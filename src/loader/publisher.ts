@@ -6,7 +6,7 @@ import type {
   Logger,
   OciReference,
   RequestScope,
-} from "../ports.js";
+} from "../common/ports.js";
 import { answeringWithin } from "./transport/answer-timeout.js";
 import { readProxies } from "./transport/proxies.js";
 import { following } from "./transport/redirects.js";

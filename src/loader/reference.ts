@@ -1,5 +1,5 @@
-import { quoted } from "../errors.js";
-import type { OciReference, Parsed } from "../ports.js";
+import { quoted } from "../common/errors.js";
+import type { OciReference, Parsed } from "../common/ports.js";
 import { parseDigest } from "./digest.js";
 import { parseHost } from "./host.js";
 import { type IsPlainHttp, plainOnLoopback } from "./registry-scheme.js";

@@ -1,4 +1,4 @@
-import type { SourceParsers } from "../ports.js";
+import type { SourceParsers } from "../common/ports.js";
 import { parseDigest } from "./digest.js";
 import { parseHttpUrl } from "./http-url.js";
 import { parseReference, PINNED_FORM } from "./reference.js";

@@ -1,5 +1,5 @@
 import { LRUCache } from "lru-cache";
-import type { Clock, Digest } from "../ports.js";
+import type { Clock, Digest } from "../common/ports.js";
 
 /** Which content was used lately, so that a sweep does not take it from under a running step. */
 export interface UseLog {

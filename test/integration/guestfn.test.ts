@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { fromBinary } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { loaderOptions, schemeOptions } from "../../src/cli/settings.js";
-import { noMetrics } from "../../src/cli/silent.js";
+import { loaderOptions, schemeOptions } from "../../src/runtime/settings.js";
+import { noMetrics } from "../../src/runtime/noop.js";
 import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
 import { createLoader, type Loader } from "../../src/loader/index.js";
 import {

@@ -6,7 +6,7 @@ import {
   type AdmissionErrorCode,
 } from "../../src/admission/index.js";
 import { EngineError, type EngineErrorCode } from "../../src/engine/index.js";
-import type { WasmFunctionError } from "../../src/errors.js";
+import type { WasmFunctionError } from "../../src/common/errors.js";
 import {
   FunctionError,
   type FunctionErrorCode,

@@ -3,7 +3,7 @@ import { Ajv } from "ajv";
 import { parse } from "yaml";
 import { describe, expect, it } from "vitest";
 
-import { flags } from "../../src/flags.js";
+import { flags } from "../../src/config/flags.js";
 import { NATIVE_FILES } from "../../scripts/lib/xpkg/app-files.mjs";
 import {
   packageStream,

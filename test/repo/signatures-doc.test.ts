@@ -2,7 +2,7 @@ import { Ajv } from "ajv";
 import { afterAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { flags } from "../../src/flags.js";
+import { flags } from "../../src/config/flags.js";
 import { createTestPolicyEngine } from "../support/policy-engine.js";
 import { committedFiles, textOf } from "./committed-files.js";
 import { deploymentRuntimeConfigSchema } from "./deployment-runtime-config.js";

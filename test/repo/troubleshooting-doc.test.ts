@@ -17,7 +17,7 @@ const FORWARDERS = new Map([["warnOnce", "warn"]]);
 const FORWARDING_FILES = ["src/loader/oci/credentials/credentials.ts"];
 /** All that these say at the start is a refusal. */
 const REFUSING_FILES = [
-  "src/cli/settings.ts",
+  "src/runtime/settings.ts",
   "src/function/server/listen-address.ts",
   "src/function/tls/tls-files.ts",
   "src/loader/store/cache-dir.ts",

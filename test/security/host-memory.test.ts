@@ -18,9 +18,9 @@ import {
   repeat,
   steps,
 } from "../../bench/http-guests.js";
-import { noMetrics, silentLogger } from "../../src/cli/silent.js";
+import { noMetrics, silentLogger } from "../../src/runtime/noop.js";
 import { createEgress, type Egress } from "../../src/egress/index.js";
-import type { RunEgress } from "../../src/ports.js";
+import type { RunEgress } from "../../src/common/ports.js";
 import {
   clock,
   messages,

@@ -6,7 +6,7 @@ import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
-} from "../../src/admission/json.js";
+} from "../../src/util/json.js";
 
 /** The part of a CustomResourceDefinition that decides about objects. */
 export interface Crd {

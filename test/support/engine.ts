@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { fromBinary } from "@bufbuild/protobuf";
 import { expect, vi } from "vitest";
 
-import { noMetrics } from "../../src/cli/silent.js";
+import { noMetrics } from "../../src/runtime/noop.js";
 import {
   createEngine,
   EngineError,
@@ -28,8 +28,8 @@ import type {
   ModuleFile,
   RequestScope,
   RunEgress,
-} from "../../src/ports.js";
-import { scopeFromSignal } from "../../src/request-scope.js";
+} from "../../src/common/ports.js";
+import { scopeFromSignal } from "../../src/common/request-scope.js";
 import { guest } from "./guests.js";
 import {
   recordingLogger as createLogCollector,

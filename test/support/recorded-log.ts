@@ -1,5 +1,5 @@
 import { createLogger } from "../../src/function/log/logger.js";
-import type { LogFields, Logger } from "../../src/ports.js";
+import type { LogFields, Logger } from "../../src/common/ports.js";
 import { recordOutput } from "./suite-output.js";
 
 /** One line that was logged. */

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 
-import type { Digest } from "../../src/ports.js";
+import type { Digest } from "../../src/common/ports.js";
 
 const OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json";
 

@@ -5,7 +5,7 @@
  * An action that a module's manifest asks for is also a field of `Requirements`
  * (src/admission/manifest/manifest.ts), from which the compiler leads on in the same way.
  */
-import { escaped, quoted } from "../../errors.js";
+import { escaped, quoted } from "../../common/errors.js";
 import {
   bareEntity,
   type CedarContext,

@@ -1,8 +1,8 @@
 import type { Expr, PolicyJson } from "@cedar-policy/cedar-wasm";
 import ipaddr from "ipaddr.js";
 
-import { errorText, quoted } from "../../errors.js";
-import type { AddressPrefix, Parsed } from "../../ports.js";
+import { errorText, quoted } from "../../common/errors.js";
+import type { AddressPrefix, Parsed } from "../../common/ports.js";
 import type { CompiledPolicy } from "./policy.js";
 import { type PolicyRule, actionsNamedBy } from "./structure.js";
 

@@ -1,4 +1,4 @@
-import { errorText } from "../../errors.js";
+import { errorText } from "../../common/errors.js";
 import { AdmissionError } from "../error.js";
 import type { JobReply, PolicyJob, WorkerMessage } from "./messages.js";
 import type { PolicyWorker } from "./start-worker.js";

@@ -1,6 +1,6 @@
 import type { PolicyJson } from "@cedar-policy/cedar-wasm";
 
-import { errorText } from "../../errors.js";
+import { errorText } from "../../common/errors.js";
 import type { Cedar } from "./cedar.js";
 import { cedarMessage } from "./cedar-message.js";
 import { compileDialAddress } from "./dial-address.js";

@@ -1,6 +1,6 @@
 import type { EntityUidJson, PolicyJson } from "@cedar-policy/cedar-wasm";
 
-import { quoted } from "../../errors.js";
+import { quoted } from "../../common/errors.js";
 import { objectsIn } from "./rule-parts.js";
 
 const DOCKER_HUB_NAMES = new Set([

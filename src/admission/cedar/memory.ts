@@ -1,6 +1,6 @@
 import { LRUCache } from "lru-cache";
 
-import type { RequestScope } from "../../ports.js";
+import type { RequestScope } from "../../common/ports.js";
 import { waitWithin, whyOver } from "./wait.js";
 
 /** What some work came to, and for how long that may be relied on. */

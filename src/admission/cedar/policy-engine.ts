@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 
 import { LRUCache } from "lru-cache";
 
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import {
   byDenyList,
   decisionKey,

@@ -1,4 +1,4 @@
-import type { DialRules, RequestScope } from "../../ports.js";
+import type { DialRules, RequestScope } from "../../common/ports.js";
 import type { ActionName, PolicyLayer, Question } from "./actions.js";
 import type { ResponseRules } from "./response-rules.js";
 

@@ -1,6 +1,6 @@
 import type { EntityUidJson, PolicyJson } from "@cedar-policy/cedar-wasm";
 
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import { type ActionName, actionNames } from "./actions.js";
 
 /** One rule of a policy, in the place it has in the text. */

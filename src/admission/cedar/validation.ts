@@ -1,6 +1,6 @@
 import type { PolicyJson, ValidationError } from "@cedar-policy/cedar-wasm";
 
-import type { Parsed } from "../../ports.js";
+import type { Parsed } from "../../common/ports.js";
 import { identityAttributes } from "./actions.js";
 import type { Cedar } from "./cedar.js";
 import { cedarMessage } from "./cedar-message.js";

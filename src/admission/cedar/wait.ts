@@ -1,5 +1,5 @@
-import type { RequestScope } from "../../ports.js";
-import { untilOver } from "../../request-scope.js";
+import type { RequestScope } from "../../common/ports.js";
+import { untilOver } from "../../common/request-scope.js";
 import { AdmissionError } from "../error.js";
 
 /**

@@ -6,7 +6,7 @@ import {
   objectField,
   readFields,
 } from "../fields.js";
-import type { JsonValue } from "../json.js";
+import type { JsonValue } from "../../util/json.js";
 import type { Declarations, ManifestPurpose } from "./manifest.js";
 import { lineOf, listOf, required } from "./values.js";
 

@@ -1,5 +1,5 @@
-import { quoted } from "../../errors.js";
-import type { EgressRule, Parsed } from "../../ports.js";
+import { quoted } from "../../common/errors.js";
+import type { EgressRule, Parsed } from "../../common/ports.js";
 import type { AdmissionError } from "../error.js";
 import {
   describe,
@@ -10,7 +10,7 @@ import {
   objectField,
   readFields,
 } from "../fields.js";
-import type { JsonValue } from "../json.js";
+import type { JsonValue } from "../../util/json.js";
 import { parseHost, parseHostPattern } from "./host.js";
 import { egressMethods } from "./manifest.js";
 import { parsePathPrefix } from "./path-prefix.js";

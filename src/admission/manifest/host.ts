@@ -1,6 +1,6 @@
-import { canonicalHost } from "../../canonical-host.js";
-import { quoted } from "../../errors.js";
-import type { Parsed } from "../../ports.js";
+import { canonicalHost } from "../../util/canonical-host.js";
+import { quoted } from "../../common/errors.js";
+import type { Parsed } from "../../common/ports.js";
 
 /** Without brackets. */
 const BARE_IPV6 = /^[0-9a-f:.]*:[0-9a-f:.]*$/iu;

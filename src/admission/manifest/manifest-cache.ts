@@ -1,6 +1,6 @@
 import { LRUCache } from "lru-cache";
 
-import type { ModuleManifestBytes, Parsed } from "../../ports.js";
+import type { ModuleManifestBytes, Parsed } from "../../common/ports.js";
 import type { ModuleManifest } from "./manifest.js";
 import { readModuleManifest } from "./read-manifest.js";
 

@@ -1,5 +1,5 @@
-import type { EgressRule } from "../../ports.js";
-import type { JsonValue } from "../json.js";
+import type { EgressRule } from "../../common/ports.js";
+import type { JsonValue } from "../../util/json.js";
 
 /** HTTP methods a manifest may ask for. */
 export const egressMethods = [

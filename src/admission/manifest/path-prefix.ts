@@ -1,6 +1,6 @@
-import { hasDotSegment, hidesStructure } from "../../ambiguous-path.js";
-import { quoted } from "../../errors.js";
-import type { Parsed } from "../../ports.js";
+import { hasDotSegment, hidesStructure } from "../../util/ambiguous-path.js";
+import { quoted } from "../../common/errors.js";
+import type { Parsed } from "../../common/ports.js";
 
 /** What a path may hold as it is, and percent escapes. */
 const PATH = /^\/(?:[\w\-.~!$&'()*+,;=:@/]|%[0-9a-f]{2})*$/iu;

@@ -1,6 +1,6 @@
-import { printable } from "../../errors.js";
-import type { Parsed } from "../../ports.js";
-import { deepFreeze } from "../deep-freeze.js";
+import { printable } from "../../common/errors.js";
+import type { Parsed } from "../../common/ports.js";
+import { deepFreeze } from "../../util/deep-freeze.js";
 import { AdmissionError } from "../error.js";
 import {
   describe,
@@ -11,7 +11,11 @@ import {
   ownField,
   readFields,
 } from "../fields.js";
-import { isJsonObject, type JsonObject, type JsonValue } from "../json.js";
+import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+} from "../../util/json.js";
 import { compileConfigSchema } from "./config-schema.js";
 import { readDeclarations } from "./declarations.js";
 import { readDocument } from "./document.js";

@@ -1,4 +1,4 @@
-import type { EgressRule } from "../../ports.js";
+import type { EgressRule } from "../../common/ports.js";
 import {
   describe,
   fieldPath,
@@ -6,7 +6,7 @@ import {
   objectField,
   readFields,
 } from "../fields.js";
-import type { JsonValue } from "../json.js";
+import type { JsonValue } from "../../util/json.js";
 import { readEgressRule } from "./egress-rule.js";
 import type { EnvBinding, Requirements } from "./manifest.js";
 import {

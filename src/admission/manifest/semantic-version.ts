@@ -1,7 +1,7 @@
 import semver from "semver";
 
-import { quoted } from "../../errors.js";
-import type { Parsed } from "../../ports.js";
+import { quoted } from "../../common/errors.js";
+import type { Parsed } from "../../common/ports.js";
 
 /** Reads a semantic version, with or without `v` before it, as one without. */
 export function parseVersion(text: string): Parsed<string> {

@@ -1,5 +1,5 @@
 import { describe, fieldPath, invalid, invalidAt } from "../fields.js";
-import type { JsonValue } from "../json.js";
+import type { JsonValue } from "../../util/json.js";
 
 /** Names of credentials and of keys in them: what Kubernetes allows. */
 export const maxNameChars = 253;

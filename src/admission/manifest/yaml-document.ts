@@ -8,11 +8,11 @@ import {
   type YAMLMap,
 } from "yaml";
 
-import { escaped, quoted } from "../../errors.js";
-import { isMergeKey, yamlDocuments } from "../../yaml-documents.js";
+import { escaped, quoted } from "../../common/errors.js";
+import { isMergeKey, yamlDocuments } from "../../util/yaml-documents.js";
 import type { AdmissionError } from "../error.js";
 import { invalid } from "../fields.js";
-import type { JsonObject, JsonValue } from "../json.js";
+import type { JsonObject, JsonValue } from "../../util/json.js";
 import { maxLevels, tooDeep } from "./levels.js";
 
 /**

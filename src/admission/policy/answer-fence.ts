@@ -1,4 +1,4 @@
-import { quoted } from "../../errors.js";
+import { quoted } from "../../common/errors.js";
 import {
   actions,
   type ComposeQuestion,

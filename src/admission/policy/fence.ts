@@ -1,5 +1,5 @@
-import { quoted } from "../../errors.js";
-import type { HttpUrl, RemoteSource } from "../../ports.js";
+import { quoted } from "../../common/errors.js";
+import type { HttpUrl, RemoteSource } from "../../common/ports.js";
 import { AdmissionError } from "../error.js";
 import type { Layer } from "./layer.js";
 

@@ -1,5 +1,5 @@
-import { quoted } from "../../errors.js";
-import type { DialRules, EgressRule } from "../../ports.js";
+import { quoted } from "../../common/errors.js";
+import type { DialRules, EgressRule } from "../../common/ports.js";
 import { AdmissionError } from "../error.js";
 import type {
   EnvBinding,

@@ -1,4 +1,4 @@
-import type { DialRules, Logger, RequestScope } from "../../ports.js";
+import type { DialRules, Logger, RequestScope } from "../../common/ports.js";
 import type { ActionName, Question } from "../cedar/actions.js";
 import type {
   CompiledPolicy,

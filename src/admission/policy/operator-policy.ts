@@ -1,8 +1,8 @@
-import { readBoundedFile } from "../../bounded-file.js";
-import { errorText } from "../../errors.js";
-import { follow, type Followed } from "../../followed-file.js";
-import type { Logger } from "../../ports.js";
-import { asUtf8, whyNotUtf8 } from "../../utf8.js";
+import { readBoundedFile } from "../../util/bounded-file.js";
+import { errorText } from "../../common/errors.js";
+import { follow, type Followed } from "../../util/watched-file.js";
+import type { Logger } from "../../common/ports.js";
+import { asUtf8, whyNotUtf8 } from "../../util/utf8.js";
 import {
   maxPolicyBytes,
   type CompiledPolicy,

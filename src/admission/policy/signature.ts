@@ -1,5 +1,5 @@
-import { describeSource } from "../../describe-source.js";
-import type { ModuleSource, SignatureDemand } from "../../ports.js";
+import { describeSource } from "../../common/describe-source.js";
+import type { ModuleSource, SignatureDemand } from "../../common/ports.js";
 import type { CompiledPolicy, Principal } from "../cedar/policy.js";
 import { AdmissionError } from "../error.js";
 import { type Asker, createLayer } from "./layer.js";

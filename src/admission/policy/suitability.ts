@@ -1,5 +1,5 @@
 import { AdmissionError } from "../error.js";
-import type { JsonValue } from "../json.js";
+import type { JsonValue } from "../../util/json.js";
 import {
   guestfnCompatibility,
   isRuntimeTooOld,

@@ -1,5 +1,5 @@
-import { quoted } from "../../errors.js";
-import type { Digest } from "../../ports.js";
+import { quoted } from "../../common/errors.js";
+import type { Digest } from "../../common/ports.js";
 import { PresenceError } from "./error.js";
 import type { SignedManifest } from "./manifest.js";
 

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 
-import { errorText, quoted } from "../../errors.js";
-import type { Digest } from "../../ports.js";
+import { errorText, quoted } from "../../common/errors.js";
+import type { Digest } from "../../common/ports.js";
 import { admitManifest, checkAlias } from "./admit.js";
 import {
   readVerified,

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 
-import type { Digest } from "../../ports.js";
+import type { Digest } from "../../common/ports.js";
 import {
   type Authority,
   type Frontend,

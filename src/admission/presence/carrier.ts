@@ -1,7 +1,11 @@
 import { type KeyObject, sign, verify } from "node:crypto";
 
-import { quoted } from "../../errors.js";
-import { isJsonObject, type JsonObject, type JsonValue } from "../json.js";
+import { quoted } from "../../common/errors.js";
+import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+} from "../../util/json.js";
 import { parseJson } from "../manifest/json-document.js";
 import { canonicalBytes, digestOf } from "./canonical.js";
 import { PresenceError } from "./error.js";
@@ -12,7 +16,7 @@ import {
   readCanonical,
   readSignedManifest,
 } from "./read-manifest.js";
-import type { Digest } from "../../ports.js";
+import type { Digest } from "../../common/ports.js";
 
 /** A manifest that somebody signed whose key is pinned. */
 export interface VerifiedManifest {

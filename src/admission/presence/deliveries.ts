@@ -1,5 +1,5 @@
-import { errorText } from "../../errors.js";
-import type { Logger } from "../../ports.js";
+import { errorText } from "../../common/errors.js";
+import type { Logger } from "../../common/ports.js";
 import type { Applied, Keys } from "./applied.js";
 import { type VerifiedManifest, verifyCarrier } from "./carrier.js";
 import { PresenceError } from "./error.js";

@@ -1,4 +1,4 @@
-import { WasmFunctionError } from "../../errors.js";
+import { WasmFunctionError } from "../../common/errors.js";
 
 /** Why a signed module manifest is refused; the specification's names. */
 export type PresenceErrorCode =

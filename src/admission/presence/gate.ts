@@ -1,8 +1,8 @@
 import { LRUCache } from "lru-cache";
 
-import { describeSource } from "../../describe-source.js";
-import { escaped, quoted } from "../../errors.js";
-import type { Logger, ModuleSource } from "../../ports.js";
+import { describeSource } from "../../common/describe-source.js";
+import { escaped, quoted } from "../../common/errors.js";
+import type { Logger, ModuleSource } from "../../common/ports.js";
 import { actionOf, type Authority } from "../cedar/actions.js";
 import { AdmissionError, type AdmissionErrorCode } from "../error.js";
 import type { Requirements } from "../manifest/manifest.js";

@@ -1,5 +1,9 @@
-import { errnoOf, errorText } from "../../errors.js";
-import type { Logger, ModuleSource, SourceParsers } from "../../ports.js";
+import { errnoOf, errorText } from "../../common/errors.js";
+import type {
+  Logger,
+  ModuleSource,
+  SourceParsers,
+} from "../../common/ports.js";
 import {
   type AppliedBinding,
   type AppliedState,

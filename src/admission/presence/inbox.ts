@@ -2,8 +2,8 @@ import { type BigIntStats, constants } from "node:fs";
 import { open, readdir, stat } from "node:fs/promises";
 import path from "node:path";
 
-import { readUpTo } from "../../bounded-file.js";
-import { asUtf8 } from "../../utf8.js";
+import { readUpTo } from "../../util/bounded-file.js";
+import { asUtf8 } from "../../util/utf8.js";
 
 /** A carrier may have 3 MiB; one byte more is enough to see that it has too many. */
 const maxBytes = 3 * 1024 * 1024 + 1;

@@ -1,7 +1,7 @@
 import { readFile } from "node:fs/promises";
 
-import { errorText } from "../../errors.js";
-import type { Logger } from "../../ports.js";
+import { errorText } from "../../common/errors.js";
+import type { Logger } from "../../common/ports.js";
 import type { Keys } from "./applied.js";
 import { PresenceError } from "./error.js";
 import { readPinnedKeys } from "./keys.js";

@@ -1,9 +1,9 @@
 import { createPublicKey, type KeyObject } from "node:crypto";
 
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import { readDocument } from "../manifest/document.js";
 import { describe, invalid, invalidAt, readFields } from "../fields.js";
-import { isJsonObject, type JsonValue } from "../json.js";
+import { isJsonObject, type JsonValue } from "../../util/json.js";
 import { listOf, lineOf, refuseTwice, required } from "../manifest/values.js";
 
 /** A key whose signatures are believed. */

@@ -1,6 +1,6 @@
 import path from "node:path";
 
-import type { ModuleSource, SourceParsers } from "../../ports.js";
+import type { ModuleSource, SourceParsers } from "../../common/ports.js";
 
 /** Where modules lie, as text that is equal for equal places; tags, digests and queries do not matter. */
 export interface Places {

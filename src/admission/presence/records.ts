@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { link, mkdir, open, readdir, readFile, rm } from "node:fs/promises";
 import path from "node:path";
 
-import { errnoOf, errorText, quoted } from "../../errors.js";
+import { errnoOf, errorText, quoted } from "../../common/errors.js";
 import { PresenceError } from "./error.js";
 
 /** The file of one generation of one binding. */

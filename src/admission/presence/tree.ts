@@ -9,10 +9,10 @@ import {
   type YAMLMap,
 } from "yaml";
 
-import { errorText, escaped, quoted } from "../../errors.js";
-import { Anchors, isMergeKey } from "../../yaml-documents.js";
+import { errorText, escaped, quoted } from "../../common/errors.js";
+import { Anchors, isMergeKey } from "../../util/yaml-documents.js";
 import { fieldPath } from "../fields.js";
-import type { JsonValue } from "../json.js";
+import type { JsonValue } from "../../util/json.js";
 import { composeYaml } from "../manifest/yaml-document.js";
 import { invalid, PresenceError } from "./error.js";
 

@@ -1,4 +1,4 @@
-import { quoted } from "../../errors.js";
+import { quoted } from "../../common/errors.js";
 import { describe, fieldPath } from "../fields.js";
 import { nearestName } from "../nearest.js";
 import { invalid, type PresenceError } from "./error.js";

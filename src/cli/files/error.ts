@@ -1,4 +1,4 @@
-import { WasmFunctionError } from "../../errors.js";
+import { WasmFunctionError } from "../../common/errors.js";
 
 /** Why a file that a command was given is of no use to it. */
 export type FileErrorCode =

@@ -1,6 +1,6 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import { FileError } from "./error.js";
 import { type Field, optionalText, path, text, texts } from "./fields.js";
 import { unpackLists } from "./lists.js";

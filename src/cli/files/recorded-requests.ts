@@ -1,16 +1,22 @@
 import { fromJson, type JsonObject, type JsonValue } from "@bufbuild/protobuf";
 
-import { errorText, escaped, listed, printable, quoted } from "../../errors.js";
+import {
+  errorText,
+  escaped,
+  listed,
+  printable,
+  quoted,
+} from "../../common/errors.js";
 import {
   type RunFunctionRequest,
   RunFunctionRequestSchema,
 } from "../../gen/run_function_pb.js";
-import type { Parsed } from "../../ports.js";
+import type { Parsed } from "../../common/ports.js";
 import {
   LAST_APPLIED,
   parseRecordedRequest,
   type RecordedRequest,
-} from "../../recorded-request.js";
+} from "../../function/recording/index.js";
 import { FileError } from "./error.js";
 import { isObject, objectOrEmpty } from "./fields.js";
 import { packageName } from "./package-name.js";

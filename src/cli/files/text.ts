@@ -2,8 +2,8 @@ import { createReadStream } from "node:fs";
 import { readdir, stat } from "node:fs/promises";
 import { extname, join } from "node:path";
 
-import { errnoOf, errorText, escaped, quoted } from "../../errors.js";
-import { asUtf8, whyNotUtf8 } from "../../utf8.js";
+import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
+import { asUtf8, whyNotUtf8 } from "../../util/utf8.js";
 import { FileError } from "./error.js";
 
 /** Bytes a file may have: ten times what a cluster stores of one object. */

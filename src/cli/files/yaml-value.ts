@@ -9,8 +9,8 @@ import {
   type YAMLMap,
 } from "yaml";
 
-import { quoted } from "../../errors.js";
-import { Anchors, isMergeKey } from "../../yaml-documents.js";
+import { quoted } from "../../common/errors.js";
+import { Anchors, isMergeKey } from "../../util/yaml-documents.js";
 import type { FileError } from "./error.js";
 import { isObject } from "./fields.js";
 import { readPlainScalar, roundedInteger, type ScalarValue } from "./scalar.js";

@@ -1,8 +1,8 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { type Document, LineCounter } from "yaml";
 
-import { escaped, quoted } from "../../errors.js";
-import { yamlDocuments } from "../../yaml-documents.js";
+import { escaped, quoted } from "../../common/errors.js";
+import { yamlDocuments } from "../../util/yaml-documents.js";
 import { FileError } from "./error.js";
 import { placeIn } from "./fields.js";
 import { splitJsonStream } from "./json-stream.js";

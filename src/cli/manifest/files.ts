@@ -1,6 +1,6 @@
 import { createReadStream } from "node:fs";
 
-import { asUtf8 } from "../../utf8.js";
+import { asUtf8 } from "../../util/utf8.js";
 import { readStreamBytes } from "../files/text.js";
 
 /** A carrier has 3 MiB at most. */

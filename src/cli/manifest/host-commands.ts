@@ -17,9 +17,9 @@ import {
   ConfigError,
   configFrom,
   type Environment,
-} from "../../config.js";
-import { type FlagName } from "../../flags.js";
-import { escaped } from "../../errors.js";
+} from "../../config/config.js";
+import { type FlagName } from "../../config/flags.js";
+import { escaped } from "../../common/errors.js";
 import { createSourceParsers } from "../../loader/text/index.js";
 import { jsonLine } from "../json-line.js";
 import { fail, judgeFiles } from "./judge.js";

@@ -1,5 +1,5 @@
 import { PresenceError } from "../../admission/presence/index.js";
-import { errorText, escaped, WasmFunctionError } from "../../errors.js";
+import { errorText, escaped, WasmFunctionError } from "../../common/errors.js";
 import { refuseSecondStdin } from "../files/text.js";
 import { nameOf, readBytes } from "./files.js";
 import { type FileVerdict, type Format, verdictLine } from "./report.js";

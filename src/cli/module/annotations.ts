@@ -1,8 +1,8 @@
 import { basename } from "node:path";
 
 import type { LayerOfFile } from "../../admission/index.js";
-import { quoted } from "../../errors.js";
-import type { Parsed } from "../../ports.js";
+import { quoted } from "../../common/errors.js";
+import type { Parsed } from "../../common/ports.js";
 
 const PREFIX = "org.opencontainers.image.";
 const CREATED = `${PREFIX}created`;

@@ -1,13 +1,13 @@
 import { type Command, Option } from "commander";
 import pLimit from "p-limit";
 
-import { addFlags, ConfigError } from "../../config.js";
-import type { FlagName } from "../../flags.js";
-import { type LocalHost, openLocalFunction } from "../local-function.js";
+import { addFlags, ConfigError } from "../../config/config.js";
+import type { FlagName } from "../../config/flags.js";
+import { type LocalHost, openLocalFunction } from "../../runtime/local.js";
 import { append, appendPair, outputOption } from "../options.js";
-import { readSettings } from "../settings.js";
-import { silentLogger } from "../silent.js";
-import { openUserCache } from "../user-cache.js";
+import { readSettings } from "../../runtime/settings.js";
+import { silentLogger } from "../../runtime/noop.js";
+import { openUserCache } from "../../runtime/user-cache.js";
 import {
   compositionSamples,
   type XrOptions,

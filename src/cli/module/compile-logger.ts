@@ -1,5 +1,5 @@
-import type { Logger } from "../../ports.js";
-import { silentLogger } from "../silent.js";
+import type { Logger } from "../../common/ports.js";
+import { silentLogger } from "../../runtime/noop.js";
 import type { Say } from "./outcome.js";
 
 /** A logger that says now and then that a compile goes on, and nothing else. */

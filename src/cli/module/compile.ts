@@ -1,9 +1,9 @@
 import type { Command } from "commander";
 
-import { addFlags, ConfigError } from "../../config.js";
-import { type FlagName } from "../../flags.js";
-import { createRequestScope } from "../../request-scope.js";
-import { readSettings, schemeOptions } from "../settings.js";
+import { addFlags, ConfigError } from "../../config/config.js";
+import { type FlagName } from "../../config/flags.js";
+import { createRequestScope } from "../../common/request-scope.js";
+import { readSettings, schemeOptions } from "../../runtime/settings.js";
 import {
   addCodeOptions,
   type CodeOptions,

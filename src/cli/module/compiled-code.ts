@@ -2,13 +2,13 @@ import { copyFile } from "node:fs/promises";
 
 import type { Command } from "commander";
 
-import { ConfigError } from "../../config.js";
+import { ConfigError } from "../../config/config.js";
 import {
   type CodeForOthers,
   type CpuCode,
   createCodeMaker,
 } from "../../engine/index.js";
-import { quoted } from "../../errors.js";
+import { quoted } from "../../common/errors.js";
 import {
   type CodeSubject,
   type Publisher,
@@ -20,11 +20,11 @@ import type {
   ModuleFile,
   OciReference,
   RequestScope,
-} from "../../ports.js";
+} from "../../common/ports.js";
 import { append } from "../options.js";
-import { engineOptions, type Settings } from "../settings.js";
-import { noMetrics } from "../silent.js";
-import { type CacheUse, openUserCache } from "../user-cache.js";
+import { engineOptions, type Settings } from "../../runtime/settings.js";
+import { noMetrics } from "../../runtime/noop.js";
+import { type CacheUse, openUserCache } from "../../runtime/user-cache.js";
 import { compileLogger } from "./compile-logger.js";
 import type { ModuleHost } from "./host.js";
 import { openKeptCode } from "./kept-code.js";

@@ -3,10 +3,10 @@ import { randomBytes } from "node:crypto";
 import { toBinary } from "@bufbuild/protobuf";
 import type { Command } from "commander";
 
-import { addFlags } from "../../config.js";
-import { escaped, listed } from "../../errors.js";
+import { addFlags } from "../../config/config.js";
+import { escaped, listed } from "../../common/errors.js";
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
-import { isRecordedRequest } from "../../recorded-request.js";
+import { isRecordedRequest } from "../../function/recording/index.js";
 import { FileError } from "../files/error.js";
 import {
   ofModule,
@@ -17,17 +17,17 @@ import {
 } from "../files/recorded-requests.js";
 import { readFileText } from "../files/text.js";
 import { jsonLine } from "../json-line.js";
-import { DECIDING_FLAGS } from "../local-admission.js";
-import { type LocalHost, openLocalFunction } from "../local-function.js";
+import { DECIDING_FLAGS } from "../../runtime/admission.js";
+import { type LocalHost, openLocalFunction } from "../../runtime/local.js";
 import { outputOption } from "../options.js";
-import { replay } from "../replay.js";
+import { replay } from "../../runtime/replay.js";
 import {
   engineOptions,
   readSettings,
   requireModuleDir,
   type Settings,
-} from "../settings.js";
-import { type CommandCache, openUserCache } from "../user-cache.js";
+} from "../../runtime/settings.js";
+import { type CommandCache, openUserCache } from "../../runtime/user-cache.js";
 import { TOOL_FAILURES } from "../validate/mistakes.js";
 import { type Explained, explainedText } from "./explain/report.js";
 import { attemptVerdict, type ExitCode, type Say } from "./outcome.js";

@@ -8,10 +8,14 @@ import type {
   ModuleManifestBytes,
   ModuleFile,
   OciReference,
-} from "../../ports.js";
-import { createRequestScope } from "../../request-scope.js";
-import { loaderOptions, schemeOptions, type Settings } from "../settings.js";
-import { noMetrics } from "../silent.js";
+} from "../../common/ports.js";
+import { createRequestScope } from "../../common/request-scope.js";
+import {
+  loaderOptions,
+  schemeOptions,
+  type Settings,
+} from "../../runtime/settings.js";
+import { noMetrics } from "../../runtime/noop.js";
 import type { ModuleHost } from "./host.js";
 import type { Say } from "./outcome.js";
 import { pinnedText } from "./references.js";

@@ -1,6 +1,6 @@
-import type { Environment } from "../../config.js";
+import type { Environment } from "../../config/config.js";
 import type { createEngine, createModuleChecker } from "../../engine/index.js";
-import type { Clock } from "../../ports.js";
+import type { Clock } from "../../common/ports.js";
 
 /** The outside world, as far as the module commands need it. */
 export interface ModuleHost {

@@ -3,7 +3,7 @@ import { basename, dirname, join, relative, resolve } from "node:path";
 
 import { type Command, Option } from "commander";
 
-import { errnoOf, errorText, escaped, quoted } from "../../errors.js";
+import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { isGoFunction, missingInGoFunction } from "./init/go-function.js";
 import {

@@ -2,9 +2,9 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import type { JsonValue, ModuleManifest } from "../../admission/index.js";
 import type { CpuCode } from "../../engine/index.js";
-import { escaped, quoted } from "../../errors.js";
+import { escaped, quoted } from "../../common/errors.js";
 import type { InspectedArtifact, ListedCode } from "../../loader/index.js";
-import type { OciReference } from "../../ports.js";
+import type { OciReference } from "../../common/ports.js";
 import { requiresBlock, requiresObject } from "./blocks.js";
 import { declaredLines, declaredFields } from "./declared.js";
 import { jsonLine, jsonLines } from "../json-line.js";

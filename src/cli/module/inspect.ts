@@ -2,14 +2,14 @@ import { type Command } from "commander";
 
 import { outputOption } from "../options.js";
 import { configSchemaOf, type JsonValue } from "../../admission/index.js";
-import { addFlags, ConfigError } from "../../config.js";
+import { addFlags, ConfigError } from "../../config/config.js";
 import { codeKinds } from "../../engine/index.js";
-import { type FlagName } from "../../flags.js";
+import { type FlagName } from "../../config/flags.js";
 import { LoaderError } from "../../loader/index.js";
-import type { OciReference } from "../../ports.js";
-import { createRequestScope } from "../../request-scope.js";
+import type { OciReference } from "../../common/ports.js";
+import { createRequestScope } from "../../common/request-scope.js";
 import { failureText } from "../reason.js";
-import { readSettings, type Settings } from "../settings.js";
+import { readSettings, type Settings } from "../../runtime/settings.js";
 import { refuseOptionWithItsNo } from "./exclusive-options.js";
 import type { ModuleHost } from "./host.js";
 import {

@@ -11,9 +11,9 @@ import { join } from "node:path";
 
 import type { CodeForOthers, CpuCode } from "../../engine/index.js";
 import { findModuleFile } from "../../loader/index.js";
-import type { Clock, Digest } from "../../ports.js";
-import { createRequestScope } from "../../request-scope.js";
-import type { UserCache } from "../user-cache.js";
+import type { Clock, Digest } from "../../common/ports.js";
+import { createRequestScope } from "../../common/request-scope.js";
+import type { UserCache } from "../../runtime/user-cache.js";
 
 /**
  * Machine code for other machines in the user's cache: whoever publishes a module once more, or in another

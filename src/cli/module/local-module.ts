@@ -2,18 +2,18 @@ import { open, stat } from "node:fs/promises";
 
 import { checkAbi, type LayerOfFile } from "../../admission/index.js";
 import type { CodeForOthers } from "../../engine/index.js";
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import { namingModule } from "../../function/index.js";
 import {
   findModuleFile,
   lookAtModuleFile,
   type PublishedModule,
 } from "../../loader/index.js";
-import type { ModuleFile, RequestScope } from "../../ports.js";
+import type { ModuleFile, RequestScope } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
-import { engineOptions, type Settings } from "../settings.js";
-import { noMetrics, silentLogger } from "../silent.js";
-import { openPassingCache, openUserCache } from "../user-cache.js";
+import { engineOptions, type Settings } from "../../runtime/settings.js";
+import { noMetrics, silentLogger } from "../../runtime/noop.js";
+import { openPassingCache, openUserCache } from "../../runtime/user-cache.js";
 import { compileLogger } from "./compile-logger.js";
 import { MADE_HERE, searchAmong } from "./compiled-code.js";
 import { readComponentNames } from "./component-names.js";

@@ -8,7 +8,7 @@ import {
   type LayerOfFile,
   type ModuleManifest,
 } from "../../admission/index.js";
-import { errorText, escaped, quoted } from "../../errors.js";
+import { errorText, escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { namingFlag } from "../files/naming-flag.js";
 import { readFileText } from "../files/text.js";

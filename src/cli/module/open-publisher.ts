@@ -3,7 +3,7 @@ import {
   dockerConfigFileOf,
   type Publisher,
 } from "../../loader/index.js";
-import { schemeOptions, type Settings } from "../settings.js";
+import { schemeOptions, type Settings } from "../../runtime/settings.js";
 import type { ModuleHost } from "./host.js";
 import type { Say } from "./outcome.js";
 import { warningLogger } from "./warning-logger.js";

@@ -11,7 +11,7 @@ import {
 } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 
-import { errnoOf, errorText, escaped, quoted } from "../../errors.js";
+import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 
 /** A file that is to be written. */

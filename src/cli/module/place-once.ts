@@ -1,5 +1,5 @@
 import { LoaderError } from "../../loader/index.js";
-import type { OciReference } from "../../ports.js";
+import type { OciReference } from "../../common/ports.js";
 
 /**
  * Does what needs a registry. What it fails with names the place once: the loader's messages have the

@@ -6,13 +6,13 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { type Command } from "commander";
 
 import { outputOption } from "../options.js";
-import { addFlags, ConfigError } from "../../config.js";
-import { type FlagName } from "../../flags.js";
-import { escaped, quoted } from "../../errors.js";
-import type { ModuleFile, OciReference } from "../../ports.js";
+import { addFlags, ConfigError } from "../../config/config.js";
+import { type FlagName } from "../../config/flags.js";
+import { escaped, quoted } from "../../common/errors.js";
+import type { ModuleFile, OciReference } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
 import { writeYaml } from "../render/write-yaml.js";
-import { readSettings, schemeOptions } from "../settings.js";
+import { readSettings, schemeOptions } from "../../runtime/settings.js";
 import {
   moduleBlock,
   moduleObject,

@@ -1,17 +1,17 @@
 import { type Command } from "commander";
 
 import type { ModuleManifest } from "../../admission/index.js";
-import { addFlags, ConfigError } from "../../config.js";
-import { type FlagName } from "../../flags.js";
-import { quoted } from "../../errors.js";
+import { addFlags, ConfigError } from "../../config/config.js";
+import { type FlagName } from "../../config/flags.js";
+import { quoted } from "../../common/errors.js";
 import {
   createSourceParsers,
   type PushProgress,
   type SchemeOptions,
 } from "../../loader/index.js";
-import type { Digest, OciReference, Parsed } from "../../ports.js";
-import { createRequestScope } from "../../request-scope.js";
-import { readSettings, schemeOptions } from "../settings.js";
+import type { Digest, OciReference, Parsed } from "../../common/ports.js";
+import { createRequestScope } from "../../common/request-scope.js";
+import { readSettings, schemeOptions } from "../../runtime/settings.js";
 import { annotationsOf, parseAnnotations } from "./annotations.js";
 import {
   moduleBlock,

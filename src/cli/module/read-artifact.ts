@@ -6,7 +6,7 @@ import {
   readManifest,
 } from "../../admission/index.js";
 import type { InspectedArtifact, Publisher } from "../../loader/index.js";
-import type { OciReference, RequestScope } from "../../ports.js";
+import type { OciReference, RequestScope } from "../../common/ports.js";
 import { namingPlaceOnce } from "./place-once.js";
 
 /** A module in a registry, which was not pulled. */

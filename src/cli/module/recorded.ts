@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import {
   isOfModule,
   noSuchModule,

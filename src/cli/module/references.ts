@@ -1,10 +1,10 @@
 import { stat } from "node:fs/promises";
 
-import { ConfigError } from "../../config.js";
-import { quoted } from "../../errors.js";
+import { ConfigError } from "../../config/config.js";
+import { quoted } from "../../common/errors.js";
 import { createSourceParsers, type SchemeOptions } from "../../loader/index.js";
-import type { OciReference } from "../../ports.js";
-import { schemeOptions, type Settings } from "../settings.js";
+import type { OciReference } from "../../common/ports.js";
+import { schemeOptions, type Settings } from "../../runtime/settings.js";
 
 /**
  * The reference that an argument is.

@@ -1,5 +1,5 @@
-import { quoted } from "../../errors.js";
-import type { Parsed } from "../../ports.js";
+import { quoted } from "../../common/errors.js";
+import type { Parsed } from "../../common/ports.js";
 
 const VARIABLE = "SOURCE_DATE_EPOCH";
 /** The last second of the year 9999: RFC 3339 has four digits for it. */

@@ -4,9 +4,9 @@ import { dirname, join, relative, resolve } from "node:path";
 import { type JsonObject, toBinary } from "@bufbuild/protobuf";
 import { type Command } from "commander";
 
-import { addFlags } from "../../config.js";
-import { escaped } from "../../errors.js";
-import { type FlagName } from "../../flags.js";
+import { addFlags } from "../../config/config.js";
+import { escaped } from "../../common/errors.js";
+import { type FlagName } from "../../config/flags.js";
 import {
   RunFunctionRequestSchema,
   type RunFunctionResponse,
@@ -15,11 +15,11 @@ import {
   type LocalFunction,
   type LocalHost,
   openLocalFunction,
-} from "../local-function.js";
+} from "../../runtime/local.js";
 import { callUntilStable } from "../render/requirements.js";
 import { append, appendPair, outputOption } from "../options.js";
-import { readSettings } from "../settings.js";
-import { openUserCache } from "../user-cache.js";
+import { readSettings } from "../../runtime/settings.js";
+import { openUserCache } from "../../runtime/user-cache.js";
 import { refuseOptionWithItsNo } from "./exclusive-options.js";
 import { requireModuleFile } from "./local-module.js";
 import { exists, MANIFEST_NAME, type ManifestOption } from "./manifest-file.js";

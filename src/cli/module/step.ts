@@ -1,11 +1,11 @@
 import { type Command } from "commander";
 
 import { outputOption } from "../options.js";
-import { addFlags } from "../../config.js";
-import type { FlagName } from "../../flags.js";
-import { createRequestScope } from "../../request-scope.js";
+import { addFlags } from "../../config/config.js";
+import type { FlagName } from "../../config/flags.js";
+import { createRequestScope } from "../../common/request-scope.js";
 import { jsonLine } from "../json-line.js";
-import { readSettings, schemeOptions } from "../settings.js";
+import { readSettings, schemeOptions } from "../../runtime/settings.js";
 import type { ModuleHost } from "./host.js";
 import { requireRuntime } from "./manifest-file.js";
 import { openPublisher } from "./open-publisher.js";

@@ -1,6 +1,6 @@
-import type { Logger } from "../../ports.js";
-import { escaped } from "../../errors.js";
-import { silentLogger } from "../silent.js";
+import type { Logger } from "../../common/ports.js";
+import { escaped } from "../../common/errors.js";
+import { silentLogger } from "../../runtime/noop.js";
 import type { Say } from "./outcome.js";
 
 const MAX_FIELDS_CHARS = 500;

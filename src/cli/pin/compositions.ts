@@ -1,4 +1,4 @@
-import type { Digest, SourceParsers } from "../../ports.js";
+import type { Digest, SourceParsers } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
 import { yamlFilesBelow } from "../files/text.js";
 import { createPassedOver } from "../validate/passed-over.js";

@@ -1,6 +1,6 @@
 import { isAlias, isScalar } from "yaml";
 
-import type { Digest } from "../../ports.js";
+import type { Digest } from "../../common/ports.js";
 import type { WrittenObject } from "../files/yaml.js";
 
 /** A change of a text: what is between two places becomes something else. */

@@ -1,7 +1,7 @@
 import pLimit from "p-limit";
 
 import type { Publisher, TaggedReference } from "../../loader/index.js";
-import type { Digest, RequestScope } from "../../ports.js";
+import type { Digest, RequestScope } from "../../common/ports.js";
 import { namingPlaceOnce } from "../module/place-once.js";
 
 /** Enough for a folder of Compositions; registries count what comes at once. */

@@ -1,8 +1,8 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { escaped, quoted } from "../../errors.js";
+import { escaped, quoted } from "../../common/errors.js";
 import type { TaggedReference } from "../../loader/index.js";
-import type { OciReference, SourceParsers } from "../../ports.js";
+import type { OciReference, SourceParsers } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
 import { objectOrEmpty } from "../files/fields.js";
 import { readYaml, type WrittenObject } from "../files/yaml.js";

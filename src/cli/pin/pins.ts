@@ -1,4 +1,4 @@
-import type { Digest } from "../../ports.js";
+import type { Digest } from "../../common/ports.js";
 import { type Answer, tagText } from "./look-up.js";
 import { hasTag, type NamedModule, type Place } from "./named-modules.js";
 

@@ -1,5 +1,9 @@
-import { quoted } from "../../errors.js";
-import type { Digest, OciReference, SourceParsers } from "../../ports.js";
+import { quoted } from "../../common/errors.js";
+import type {
+  Digest,
+  OciReference,
+  SourceParsers,
+} from "../../common/ports.js";
 import { FileError } from "../files/error.js";
 import {
   type Compositions,

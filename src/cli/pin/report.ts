@@ -1,4 +1,4 @@
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import { jsonLine } from "../json-line.js";
 import { placeText } from "./named-modules.js";
 import type { Pin } from "./pins.js";

@@ -1,7 +1,7 @@
 import { createReadStream } from "node:fs";
 import { realpath, stat } from "node:fs/promises";
 
-import { quoted } from "../../errors.js";
+import { quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import {
   maxFileBytes,

@@ -1,6 +1,6 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";

@@ -1,6 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { quoted } from "../../errors.js";
+import { quoted } from "../../common/errors.js";
 import { COMPOSITE_LABEL, generatedName } from "../../function/index.js";
 import { RenderError } from "./error.js";
 import {

@@ -1,4 +1,4 @@
-import { WasmFunctionError } from "../../errors.js";
+import { WasmFunctionError } from "../../common/errors.js";
 
 /** Why nothing, or not everything, was rendered. */
 export type RenderErrorCode =

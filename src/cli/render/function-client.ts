@@ -1,7 +1,7 @@
 import { fromBinary } from "@bufbuild/protobuf";
 import { Client, credentials, Metadata, status } from "@grpc/grpc-js";
 
-import { errorText, escaped, quoted } from "../../errors.js";
+import { errorText, escaped, quoted } from "../../common/errors.js";
 import {
   type RunFunctionResponse,
   RunFunctionResponseSchema,

@@ -1,4 +1,4 @@
-import { quoted } from "../../errors.js";
+import { quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { optionalText, path } from "../files/fields.js";
 import { type KubernetesObject, namesOf } from "../files/kubernetes-object.js";

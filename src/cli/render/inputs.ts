@@ -1,6 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { quoted } from "../../errors.js";
+import { quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { member, optionalText, path, text, texts } from "../files/fields.js";
 import {

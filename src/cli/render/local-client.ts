@@ -1,10 +1,10 @@
 import type { Command } from "commander";
 
-import type { FlagName } from "../../flags.js";
-import { type LocalHost, openLocalFunction } from "../local-function.js";
+import type { FlagName } from "../../config/flags.js";
+import { type LocalHost, openLocalFunction } from "../../runtime/local.js";
 import { loggedText, moduleLogger, sayingSo } from "../module/run/log.js";
-import { readSettings } from "../settings.js";
-import { openUserCache } from "../user-cache.js";
+import { readSettings } from "../../runtime/settings.js";
+import { openUserCache } from "../../runtime/user-cache.js";
 import type { FunctionClient } from "./function-client.js";
 
 /**

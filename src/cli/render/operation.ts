@@ -1,6 +1,6 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { quoted } from "../../errors.js";
+import { quoted } from "../../common/errors.js";
 import { objectOrEmpty, without } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { findPipeline } from "../files/pipeline.js";

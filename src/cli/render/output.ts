@@ -1,6 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { quoted } from "../../errors.js";
+import { quoted } from "../../common/errors.js";
 import { Severity } from "../../gen/run_function_pb.js";
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import { composedResource } from "./composed-resource.js";

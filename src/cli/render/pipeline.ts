@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 
 import { create, type JsonObject, toBinary } from "@bufbuild/protobuf";
 
-import { errorText, escaped, quoted } from "../../errors.js";
+import { errorText, escaped, quoted } from "../../common/errors.js";
 import {
   Capability,
   type Condition,

@@ -1,4 +1,4 @@
-import { escaped, quoted } from "../../errors.js";
+import { escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { member, optionalText, path, text } from "../files/fields.js";
 import {

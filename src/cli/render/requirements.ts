@@ -12,7 +12,7 @@ import {
   SchemaSchema,
   Severity,
 } from "../../gen/run_function_pb.js";
-import { quoted } from "../../errors.js";
+import { quoted } from "../../common/errors.js";
 import type { Selector } from "./composition.js";
 import { RenderError } from "./error.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";

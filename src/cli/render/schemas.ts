@@ -1,6 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { escaped, quoted } from "../../errors.js";
+import { escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { isObject, objectOrEmpty } from "../files/fields.js";
 import { jsonFilesBelow, readFileText } from "../files/text.js";

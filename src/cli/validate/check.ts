@@ -12,7 +12,7 @@ import {
   NO_GRANTS,
   requireConfig,
 } from "../../admission/index.js";
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import {
   readConfig,
   readInput,
@@ -20,7 +20,7 @@ import {
   type ScannedRequest,
 } from "../../function/index.js";
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
-import type { Logger, ModuleSource } from "../../ports.js";
+import type { Logger, ModuleSource } from "../../common/ports.js";
 import { leftOutOfSettings, pathsText } from "../files/recorded-requests.js";
 import type { Findings, ModuleFinding, Verdict } from "./finding.js";
 import { mistakesFrom, thrownBy } from "./mistakes.js";

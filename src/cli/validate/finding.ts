@@ -1,4 +1,4 @@
-import type { ModuleSource, RunLimits } from "../../ports.js";
+import type { ModuleSource, RunLimits } from "../../common/ports.js";
 import type { Subject } from "./subject.js";
 import type { Warning } from "./warning.js";
 

@@ -1,6 +1,6 @@
 import { relative, resolve } from "node:path";
 
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import type { Mistake } from "./finding.js";
 import { placeOfFinding } from "./place.js";
 import { nameOf, refusalText, type Report, textReport } from "./report.js";

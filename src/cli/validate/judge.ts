@@ -1,4 +1,4 @@
-import { listed, quoted } from "../../errors.js";
+import { listed, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { packageName } from "../files/package-name.js";
 import type { Recordings } from "../files/recorded-requests.js";

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { compositeFromJson, type PolicyEngine } from "../../admission/index.js";
-import type { Environment } from "../../config.js";
+import type { Environment } from "../../config/config.js";
 import type { createEngine, Engine } from "../../engine/index.js";
 import {
   type CodeKey,
@@ -14,19 +14,19 @@ import {
   type SchemeOptions,
   type Trust,
 } from "../../loader/index.js";
-import type { Clock } from "../../ports.js";
-import { createRequestScope } from "../../request-scope.js";
+import type { Clock } from "../../common/ports.js";
+import { createRequestScope } from "../../common/request-scope.js";
 import { readObject } from "../files/kubernetes-object.js";
 import { namingFlag } from "../files/naming-flag.js";
-import { openLocalAdmission } from "../local-admission.js";
+import { openLocalAdmission } from "../../runtime/admission.js";
 import {
   engineOptions,
   inputCeilings,
   loaderOptions,
   schemeOptions,
   type Settings,
-} from "../settings.js";
-import { noMetrics, silentLogger } from "../silent.js";
+} from "../../runtime/settings.js";
+import { noMetrics, silentLogger } from "../../runtime/noop.js";
 import type { CheckParts, ObservedXr } from "./check.js";
 import type { ResolveParts } from "./resolve.js";
 

@@ -1,6 +1,6 @@
 import type { JsonValue } from "@bufbuild/protobuf";
 
-import { escaped, quoted } from "../../errors.js";
+import { escaped, quoted } from "../../common/errors.js";
 
 /** What an object says it is; texts are empty where it says nothing. */
 interface ObjectType {

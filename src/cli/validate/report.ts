@@ -1,7 +1,7 @@
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import type { WrittenLines } from "../files/written-lines.js";
 import { jsonLine } from "../json-line.js";
-import type { RunLimits } from "../../ports.js";
+import type { RunLimits } from "../../common/ports.js";
 import { appendDetail } from "../reason.js";
 import type { Mistake, Verdict } from "./finding.js";
 import { placeOfFinding } from "./place.js";

@@ -19,7 +19,7 @@ import {
   requireCredentials,
   type ScannedRequest,
 } from "../../function/index.js";
-import { listed, quoted } from "../../errors.js";
+import { listed, quoted } from "../../common/errors.js";
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import {
   type Loader,
@@ -34,10 +34,10 @@ import type {
   RedirectFence,
   RequestScope,
   SignatureDemand,
-} from "../../ports.js";
+} from "../../common/ports.js";
 import { type Recording, requestOf } from "../files/recorded-requests.js";
 import { reasonText, warningText } from "../reason.js";
-import { replay, unmetBy } from "../replay.js";
+import { replay, unmetBy } from "../../runtime/replay.js";
 import type { Findings } from "./finding.js";
 import { thrownBy } from "./mistakes.js";
 import { withheldWarnings } from "./warning.js";

@@ -3,9 +3,9 @@ import type {
   Exposure,
   InputCeilings,
 } from "../../admission/index.js";
-import { quoted } from "../../errors.js";
+import { quoted } from "../../common/errors.js";
 import { withheldNames } from "../../function/index.js";
-import type { ModuleSource } from "../../ports.js";
+import type { ModuleSource } from "../../common/ports.js";
 import { objectOrEmpty } from "../files/fields.js";
 import type { Subject } from "./subject.js";
 

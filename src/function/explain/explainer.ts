@@ -1,5 +1,5 @@
 import { type CompositeResource, textOf } from "../../admission/index.js";
-import type { LogFields, Logger } from "../../ports.js";
+import type { LogFields, Logger } from "../../common/ports.js";
 import type { ScannedRequest } from "../request.js";
 import type { Explanation } from "./explanation.js";
 

@@ -3,8 +3,8 @@ import {
   type ModuleManifest,
   requirementsOf,
 } from "../../admission/index.js";
-import { describeSource } from "../../describe-source.js";
-import { printable } from "../../errors.js";
+import { describeSource } from "../../common/describe-source.js";
+import { printable } from "../../common/errors.js";
 import type { ResolvedModule } from "../../loader/index.js";
 import type {
   CacheTier,
@@ -15,7 +15,7 @@ import type {
   RequestOutcome,
   RunLimits,
   Witness,
-} from "../../ports.js";
+} from "../../common/ports.js";
 import type { Fatal } from "../fatal.js";
 
 /** The way of one request; null where it did not come that far. `docs/rolling-out.md` promises its fields. */

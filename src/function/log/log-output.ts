@@ -3,7 +3,7 @@ import { isatty } from "node:tty";
 
 import type { DestinationStream } from "pino";
 
-import { errnoOf } from "../../errors.js";
+import { errnoOf } from "../../common/errors.js";
 
 /** Lines that nobody will read. */
 export interface LostLines {

@@ -1,6 +1,6 @@
 import { pino, type DestinationStream } from "pino";
 
-import type { Clock, LogFields, Logger } from "../../ports.js";
+import type { Clock, LogFields, Logger } from "../../common/ports.js";
 import { readableEntry, type LogLevel } from "./readable-log.js";
 
 /** Where the log goes and how much of it. */

@@ -2,8 +2,8 @@ import { inspect } from "node:util";
 
 import { stdSerializers } from "pino";
 
-import { escaped } from "../../errors.js";
-import type { LogFields } from "../../ports.js";
+import { escaped } from "../../common/errors.js";
+import type { LogFields } from "../../common/ports.js";
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
 

@@ -1,4 +1,4 @@
-import type { Logger } from "../../ports.js";
+import type { Logger } from "../../common/ports.js";
 import type { ListenAddress } from "../server/listen-address.js";
 import { startPageServer, type Page, type PageServer } from "./page-server.js";
 

@@ -1,4 +1,4 @@
-import type { Logger } from "../../ports.js";
+import type { Logger } from "../../common/ports.js";
 import type { ListenAddress } from "../server/listen-address.js";
 import type { Exposition, MetricsPage } from "./metrics.js";
 import { chooseMetricsFormat, type MetricsFormat } from "./metrics-format.js";

@@ -1,7 +1,7 @@
 import { Registry } from "prom-client";
 
-import { FIELD_OF_TYPE } from "../../describe-source.js";
-import type { Metrics } from "../../ports.js";
+import { FIELD_OF_TYPE } from "../../common/describe-source.js";
+import type { Metrics } from "../../common/ports.js";
 import { addGrpcMetrics, type GrpcMetrics } from "./grpc-metrics.js";
 import { metricMakers, seriesOf, type MetricText } from "./metric-makers.js";
 import { chooseMetricsFormat, openMetricsFrom } from "./metrics-format.js";

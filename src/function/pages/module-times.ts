@@ -1,8 +1,8 @@
 import { relative, resolve } from "node:path";
 
-import { locationOf } from "../../describe-source.js";
-import { printable } from "../../errors.js";
-import type { ModuleSource } from "../../ports.js";
+import { locationOf } from "../../common/describe-source.js";
+import { printable } from "../../common/errors.js";
+import type { ModuleSource } from "../../common/ports.js";
 import type { metricMakers } from "./metric-makers.js";
 
 /** Which modules are measured by themselves. */

@@ -6,8 +6,8 @@ import {
 } from "node:http";
 import type { Socket } from "node:net";
 
-import { errorText } from "../../errors.js";
-import type { Logger } from "../../ports.js";
+import { errorText } from "../../common/errors.js";
+import type { Logger } from "../../common/ports.js";
 import { bind, type ListenAddress } from "../server/listen-address.js";
 
 /** An answer to GET. */

@@ -1,10 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import {
-  LEFT_OUT,
-  LEFT_OUT_BASE64,
-  pathBelow,
-} from "../../recorded-request.js";
+import { LEFT_OUT, LEFT_OUT_BASE64, pathBelow } from "./format.js";
 import {
   forEachSecret,
   isSecret,

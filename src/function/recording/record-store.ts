@@ -13,7 +13,7 @@ import {
 } from "node:fs";
 import path from "node:path";
 
-import { makePrivateDirs } from "../../private-dirs.js";
+import { makePrivateDirs } from "../../util/private-dirs.js";
 
 /** The files of recorded requests in a directory that other processes may write to, too. */
 export interface RecordStore {

@@ -1,8 +1,8 @@
 import { Worker } from "node:worker_threads";
 
-import { errorText } from "../../errors.js";
-import type { Clock } from "../../ports.js";
-import type { RecordedRequest } from "../../recorded-request.js";
+import { errorText } from "../../common/errors.js";
+import type { Clock } from "../../common/ports.js";
+import type { RecordedRequest } from "./format.js";
 import type { RecordStoreOptions } from "./record-store.js";
 
 /** A request that is to be written, and what is said of it. */

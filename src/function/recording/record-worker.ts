@@ -6,8 +6,8 @@ import { parentPort, workerData } from "node:worker_threads";
 
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { errnoOf, errorText } from "../../errors.js";
-import { recordedText } from "../../recorded-request.js";
+import { errnoOf, errorText } from "../../common/errors.js";
+import { recordedText } from "./format.js";
 import { logXrOf } from "../request.js";
 import { leaveOutSecrets } from "./left-out.js";
 import { createRecordStore, type RecordStoreOptions } from "./record-store.js";

@@ -1,13 +1,13 @@
-import { locationOf } from "../../describe-source.js";
-import { errnoOf, errorText, quoted } from "../../errors.js";
+import { locationOf } from "../../common/describe-source.js";
+import { errnoOf, errorText, quoted } from "../../common/errors.js";
 import type {
   Clock,
   Digest,
   Logger,
   Metrics,
   ModuleSource,
-} from "../../ports.js";
-import type { RecordedOutcome } from "../../recorded-request.js";
+} from "../../common/ports.js";
+import type { RecordedOutcome } from "./format.js";
 import { FunctionError } from "../error.js";
 import { openRecordDir } from "./record-store.js";
 import {

@@ -1,7 +1,7 @@
 /** Which fields of a RunFunctionRequest in protojson hold secrets. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { LAST_APPLIED } from "../../recorded-request.js";
+import { LAST_APPLIED } from "./format.js";
 
 /** What a part of a request is, and so what is secret in it. */
 export type Shape =

@@ -1,6 +1,6 @@
 import { isUtf8 } from "node:buffer";
 
-import { LEFT_OUT, LEFT_OUT_BASE64 } from "../../recorded-request.js";
+import { LEFT_OUT, LEFT_OUT_BASE64 } from "./format.js";
 
 /** The values of secrets, and what a text is without them. */
 export interface SecretTexts {

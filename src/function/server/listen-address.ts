@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import type { AddressInfo, Server } from "node:net";
 
-import { errnoOf, errorText } from "../../errors.js";
+import { errnoOf, errorText } from "../../common/errors.js";
 import { FunctionError } from "../error.js";
 
 /** Where to listen. */

@@ -1,8 +1,8 @@
 import { createServer, type Socket } from "node:net";
 import type { Server as TlsServer } from "node:tls";
 
-import { errorText } from "../../errors.js";
-import type { ClientRefusal, Clock, Logger } from "../../ports.js";
+import { errorText } from "../../common/errors.js";
+import type { ClientRefusal, Clock, Logger } from "../../common/ports.js";
 import { bind, type ListenAddress } from "./listen-address.js";
 import { maxFileDescriptors, takesReserved } from "./file-descriptors.js";
 import { createHandshakes, type Handshakes } from "./handshakes.js";

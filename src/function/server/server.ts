@@ -8,7 +8,7 @@ import {
   setLogVerbosity,
 } from "@grpc/grpc-js";
 
-import type { ClientRefusal, Clock, Logger } from "../../ports.js";
+import type { ClientRefusal, Clock, Logger } from "../../common/ports.js";
 import {
   askToLeave,
   closeIdle,

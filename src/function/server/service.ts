@@ -10,7 +10,7 @@ import {
 import {
   createRequestScope,
   type CancellableScope,
-} from "../../request-scope.js";
+} from "../../common/request-scope.js";
 import { compressedDetails, expectedEncoding } from "./grpc-encoding.js";
 import {
   deadlineAtMs,

@@ -1,6 +1,6 @@
 import type { X509Certificate } from "node:crypto";
 
-import type { Clock, Logger } from "../../ports.js";
+import type { Clock, Logger } from "../../common/ports.js";
 import { notAfterOf } from "./certificate.js";
 import type { TlsIdentity } from "./tls-files.js";
 

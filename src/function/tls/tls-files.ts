@@ -2,9 +2,9 @@ import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { createSecureContext } from "node:tls";
 
-import { readBoundedFile } from "../../bounded-file.js";
-import { errorText } from "../../errors.js";
-import { asUtf8 } from "../../utf8.js";
+import { readBoundedFile } from "../../util/bounded-file.js";
+import { errorText } from "../../common/errors.js";
+import { asUtf8 } from "../../util/utf8.js";
 import { FunctionError } from "../error.js";
 import {
   isWithinDates,

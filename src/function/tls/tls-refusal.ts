@@ -1,4 +1,4 @@
-import type { ClientRefusal, Logger } from "../../ports.js";
+import type { ClientRefusal, Logger } from "../../common/ports.js";
 
 /** Why a connection is closed. */
 export interface Refusal {

@@ -1,5 +1,5 @@
-import { errorText } from "../../errors.js";
-import type { Clock, Logger } from "../../ports.js";
+import { errorText } from "../../common/errors.js";
+import type { Clock, Logger } from "../../common/ports.js";
 import { notAfterOf } from "./certificate.js";
 import { createExpiryWarning } from "./tls-expiry.js";
 import {

@@ -1,7 +1,7 @@
 import { constants, type X509Certificate } from "node:crypto";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 
-import type { ClientRefusal } from "../../ports.js";
+import type { ClientRefusal } from "../../common/ports.js";
 import { isWithinDates, isSignedOverBrokenHash } from "./certificate.js";
 import type { TlsIdentity } from "./tls-files.js";
 import type { Refusal } from "./tls-refusal.js";

@@ -2,7 +2,7 @@
  * How code lies beside a module in a registry: an OCI artifact that refers to it, with a layer for each
  * piece of code, packed with zstd. A layer's annotation has what is signed of it.
  */
-import type { Digest } from "../../ports.js";
+import type { Digest } from "../../common/ports.js";
 import { digestOf } from "../chunks.js";
 import { IMAGE_MANIFEST } from "../oci/images/artifact.js";
 import type { Descriptor } from "../oci/images/descriptor.js";

@@ -1,8 +1,8 @@
 import { createPrivateKey, createPublicKey, type KeyObject } from "node:crypto";
 
-import { errorText } from "../../errors.js";
-import { follow, type Followed } from "../../followed-file.js";
-import type { Logger } from "../../ports.js";
+import { errorText } from "../../common/errors.js";
+import { follow, type Followed } from "../../util/watched-file.js";
+import type { Logger } from "../../common/ports.js";
 import {
   fingerprintOf,
   type FlagFile,

@@ -1,15 +1,15 @@
 import { createWriteStream } from "node:fs";
 import { pipeline } from "node:stream/promises";
 
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import type {
   Clock,
   CodeSearch,
   Digest,
   PublishedCode,
   RequestScope,
-} from "../../ports.js";
-import { createRequestScope } from "../../request-scope.js";
+} from "../../common/ports.js";
+import { createRequestScope } from "../../common/request-scope.js";
 import { LoaderError, textWithDetail } from "../error.js";
 import type { Descriptor } from "../oci/images/descriptor.js";
 import {

@@ -1,6 +1,6 @@
 import { createPublicKey, type KeyObject } from "node:crypto";
 
-import type { Digest } from "../../ports.js";
+import type { Digest } from "../../common/ports.js";
 import { refuse } from "../error.js";
 import { fingerprintOf } from "../key-file.js";
 import { findModuleFile } from "../module-file.js";

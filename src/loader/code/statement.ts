@@ -1,6 +1,6 @@
 import { type KeyObject, sign, verify } from "node:crypto";
 
-import type { Digest, ModuleKind } from "../../ports.js";
+import type { Digest, ModuleKind } from "../../common/ports.js";
 import { parseDigest } from "../digest.js";
 import { readEnvelope, signedBytes, writeEnvelope } from "../dsse.js";
 import {

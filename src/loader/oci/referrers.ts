@@ -1,4 +1,4 @@
-import type { Digest, RequestScope } from "../../ports.js";
+import type { Digest, RequestScope } from "../../common/ports.js";
 import { parseDigest } from "../digest.js";
 import { LoaderError, refuse } from "../error.js";
 import {

@@ -1,4 +1,4 @@
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import { readStart } from "../transport/bounded-body.js";
 import type { HttpResponse } from "../transport/transport.js";
 

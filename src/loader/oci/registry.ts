@@ -1,5 +1,5 @@
-import { escaped } from "../../errors.js";
-import type { Digest, OciReference, RequestScope } from "../../ports.js";
+import { escaped } from "../../common/errors.js";
+import type { Digest, OciReference, RequestScope } from "../../common/ports.js";
 import { withoutContent } from "../blobs.js";
 import { readBounded, streamBounded } from "../transport/bounded-body.js";
 import { refusalAfterRedirects } from "../transport/status.js";

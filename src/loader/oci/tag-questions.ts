@@ -1,5 +1,5 @@
 import { LRUCache } from "lru-cache";
-import type { Digest, OciReference, RequestScope } from "../../ports.js";
+import type { Digest, OciReference, RequestScope } from "../../common/ports.js";
 import { parseDigest } from "../digest.js";
 import { isRefusal, type LoaderError } from "../error.js";
 import type { PointerStore } from "../store/pointer-store.js";

@@ -7,7 +7,7 @@ import type {
   Metrics,
   RequestScope,
   Warning,
-} from "../../ports.js";
+} from "../../common/ports.js";
 import {
   isRefusal,
   isUnreachable,

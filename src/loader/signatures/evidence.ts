@@ -1,8 +1,8 @@
 /** One signature against one digest, with what is trusted at the moment. Nothing here waits or asks anybody. */
 import { type KeyObject, verify } from "node:crypto";
 
-import { errorText, escaped, quoted } from "../../errors.js";
-import type { Digest, Signer } from "../../ports.js";
+import { errorText, escaped, quoted } from "../../common/errors.js";
+import type { Digest, Signer } from "../../common/ports.js";
 import { fromBase64, readEnvelope, signedBytes } from "../dsse.js";
 import {
   isJsonObject,

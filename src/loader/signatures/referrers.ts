@@ -1,4 +1,4 @@
-import type { Digest } from "../../ports.js";
+import type { Digest } from "../../common/ports.js";
 import { collect, digestOf } from "../chunks.js";
 import { LoaderError, type LoaderErrorCode, refuse } from "../error.js";
 import type { Descriptor } from "../oci/images/descriptor.js";

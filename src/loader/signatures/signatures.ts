@@ -2,8 +2,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { LRUCache } from "lru-cache";
 
-import { escaped } from "../../errors.js";
-import type { Followed } from "../../followed-file.js";
+import { escaped } from "../../common/errors.js";
+import type { Followed } from "../../util/watched-file.js";
 import type {
   Clock,
   Digest,
@@ -11,7 +11,7 @@ import type {
   Logger,
   RequestScope,
   SignatureDemand,
-} from "../../ports.js";
+} from "../../common/ports.js";
 import { LoaderError, refuse } from "../error.js";
 import { createFlights, FAILURE_HOLDS_MS } from "../flights.js";
 import type { Puller, Registry } from "../oci/registry.js";

@@ -1,8 +1,8 @@
 import type { KeyObject } from "node:crypto";
 
-import { errorText, escaped } from "../../errors.js";
-import { follow, type Followed } from "../../followed-file.js";
-import type { Logger } from "../../ports.js";
+import { errorText, escaped } from "../../common/errors.js";
+import { follow, type Followed } from "../../util/watched-file.js";
+import type { Logger } from "../../common/ports.js";
 import { partsDigest } from "../oci/images/parts-digest.js";
 import {
   fingerprintOf,

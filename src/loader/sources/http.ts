@@ -1,5 +1,5 @@
 import { LRUCache } from "lru-cache";
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import type {
   Digest,
   FoundModule,
@@ -10,7 +10,7 @@ import type {
   Parsed,
   RedirectFence,
   RequestScope,
-} from "../../ports.js";
+} from "../../common/ports.js";
 import { ANONYMOUS, type Proofs } from "../proofs.js";
 import {
   type BlobOrigin,
@@ -33,7 +33,7 @@ import type { HttpResponse, Send } from "../transport/transport.js";
 import { watched } from "../transport/delivered-bytes.js";
 import { MAX_MODULE_MANIFEST_BYTES } from "../limits.js";
 import type { ModuleManifestBlobs } from "../module-manifest-blobs.js";
-import { detachedScope } from "../../request-scope.js";
+import { detachedScope } from "../../common/request-scope.js";
 
 /** What a step names on a web server. */
 export type HttpSource = Extract<ModuleSource, { type: "HTTP" }>;

@@ -8,12 +8,12 @@ import type {
   RequestScope,
   SignatureDemand,
   Warning,
-} from "../../ports.js";
+} from "../../common/ports.js";
 import { type BlobOrigin, type Blobs, manifestOrigin } from "../blobs.js";
 import type { ModuleManifestBlobs } from "../module-manifest-blobs.js";
 import { refuse, namingSource } from "../error.js";
 import type { StoredBlob } from "../store/blob-store.js";
-import { detachedScope } from "../../request-scope.js";
+import { detachedScope } from "../../common/request-scope.js";
 import type { UseLog } from "../use-log.js";
 import type { StepCredential } from "../oci/credentials/credential.js";
 import type { Credentials } from "../oci/credentials/credentials.js";

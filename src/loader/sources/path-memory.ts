@@ -1,6 +1,6 @@
 import { type BigIntStats, statSync } from "node:fs";
 import { LRUCache } from "lru-cache";
-import type { Clock, ModuleFile } from "../../ports.js";
+import type { Clock, ModuleFile } from "../../common/ports.js";
 import { isUnchanged } from "../hash-file.js";
 
 /** Remembers what paths led to, so that most requests cost one look at the file. */

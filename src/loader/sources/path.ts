@@ -1,7 +1,7 @@
 import { type BigIntStats, lstatSync, realpathSync } from "node:fs";
 import path from "node:path";
-import { errnoOf, escaped } from "../../errors.js";
-import type { Clock, ModuleFile, RequestScope } from "../../ports.js";
+import { errnoOf, escaped } from "../../common/errors.js";
+import type { Clock, ModuleFile, RequestScope } from "../../common/ports.js";
 import { createDigestCache } from "../digest-cache.js";
 import { LoaderError, type LoaderErrorCode } from "../error.js";
 import { createPathMemory } from "./path-memory.js";

@@ -1,6 +1,6 @@
 import { createHmac, scrypt } from "node:crypto";
 import { LRUCache } from "lru-cache";
-import type { Digest } from "../../ports.js";
+import type { Digest } from "../../common/ports.js";
 
 /** That certain bytes were delivered at a certain place to a certain identity. */
 export interface AccessKey {

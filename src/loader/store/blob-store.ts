@@ -3,8 +3,8 @@ import { createHash } from "node:crypto";
 import { mkdtempSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import type { Clock, Digest, Logger } from "../../ports.js";
-import { errnoOf } from "../../errors.js";
+import type { Clock, Digest, Logger } from "../../common/ports.js";
+import { errnoOf } from "../../common/errors.js";
 import {
   type LoaderError,
   refuse,

@@ -1,7 +1,7 @@
 import { chmodSync, lstatSync, statSync } from "node:fs";
 import path from "node:path";
-import { errnoOf, escaped } from "../../errors.js";
-import { makePrivateDirs } from "../../private-dirs.js";
+import { errnoOf, escaped } from "../../common/errors.js";
+import { makePrivateDirs } from "../../util/private-dirs.js";
 import { type LoaderError, refuse } from "../error.js";
 
 const PRIVATE_MODE = 0o700;

@@ -1,8 +1,8 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import type { BigIntStats } from "node:fs";
 import path from "node:path";
-import { errnoOf, errorText } from "../../errors.js";
-import type { Digest, Logger } from "../../ports.js";
+import { errnoOf, errorText } from "../../common/errors.js";
+import type { Digest, Logger } from "../../common/ports.js";
 import { parseDigest } from "../digest.js";
 import { fileStateKey } from "../hash-file.js";
 import { openCacheDir } from "./cache-dir.js";

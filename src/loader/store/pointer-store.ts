@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import path from "node:path";
-import { errnoOf, errorText } from "../../errors.js";
-import type { Clock, Digest, Logger } from "../../ports.js";
+import { errnoOf, errorText } from "../../common/errors.js";
+import type { Clock, Digest, Logger } from "../../common/ports.js";
 import { parseDigest } from "../digest.js";
 import { openCacheDir } from "./cache-dir.js";
 import { createKeyedQueue } from "./keyed-queue.js";

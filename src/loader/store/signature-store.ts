@@ -1,8 +1,8 @@
 import { lutimes } from "node:fs/promises";
 import path from "node:path";
 
-import { errnoOf, errorText } from "../../errors.js";
-import type { Clock, Digest, Logger } from "../../ports.js";
+import { errnoOf, errorText } from "../../common/errors.js";
+import type { Clock, Digest, Logger } from "../../common/ports.js";
 import type { Evidence } from "../signatures/evidence.js";
 import { openCacheDir } from "./cache-dir.js";
 import { createKeyedQueue } from "./keyed-queue.js";

@@ -1,7 +1,7 @@
 import path from "node:path";
 import { lstat, readdir, unlink } from "node:fs/promises";
-import { errorText, errnoOf } from "../../errors.js";
-import type { Clock, Digest, Logger, Metrics } from "../../ports.js";
+import { errorText, errnoOf } from "../../common/errors.js";
+import type { Clock, Digest, Logger, Metrics } from "../../common/ports.js";
 import { sweepCache, type SweptDirectory } from "./sweep-cache.js";
 
 /** What is kept on disk, and how much of it may be. */

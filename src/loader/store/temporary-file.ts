@@ -2,8 +2,8 @@ import { randomBytes } from "node:crypto";
 import { constants, lstatSync, readdirSync, rmSync } from "node:fs";
 import { open, rename, rm } from "node:fs/promises";
 import path from "node:path";
-import type { Logger } from "../../ports.js";
-import { errnoOf } from "../../errors.js";
+import type { Logger } from "../../common/ports.js";
+import { errnoOf } from "../../common/errors.js";
 
 /** What was done last to a file that is being written; tests stop there. */
 export type WriteStep = "created" | "written" | "synced" | "renamed";

@@ -1,5 +1,5 @@
-import type { Clock, RequestScope } from "../../ports.js";
-import { createRequestScope, startTimer } from "../../request-scope.js";
+import type { Clock, RequestScope } from "../../common/ports.js";
+import { createRequestScope, startTimer } from "../../common/request-scope.js";
 import { LoaderError, timedOut } from "../error.js";
 import type { Send } from "./transport.js";
 

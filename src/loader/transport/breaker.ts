@@ -1,5 +1,5 @@
 import { LRUCache } from "lru-cache";
-import type { Clock } from "../../ports.js";
+import type { Clock } from "../../common/ports.js";
 import { isUnreachable, type LoaderError, withDetail } from "../error.js";
 import type { Send } from "./transport.js";
 

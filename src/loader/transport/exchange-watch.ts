@@ -1,5 +1,5 @@
-import type { Clock, RequestScope } from "../../ports.js";
-import { whenOver } from "../../request-scope.js";
+import type { Clock, RequestScope } from "../../common/ports.js";
+import { whenOver } from "../../common/request-scope.js";
 import { type LoaderError, refuse, timedOut } from "../error.js";
 import type { Phase } from "./failure.js";
 

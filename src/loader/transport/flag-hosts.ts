@@ -1,5 +1,5 @@
-import { quoted } from "../../errors.js";
-import type { Parsed } from "../../ports.js";
+import { quoted } from "../../common/errors.js";
+import type { Parsed } from "../../common/ports.js";
 import { parseHost } from "../host.js";
 import { parseReference } from "../reference.js";
 

@@ -3,9 +3,9 @@ import { stat } from "node:fs";
 import type { LookupFunction } from "node:net";
 import { LRUCache } from "lru-cache";
 import pLimit from "p-limit";
-import type { Clock } from "../../ports.js";
-import { startTimer } from "../../request-scope.js";
-import { errnoOf } from "../../errors.js";
+import type { Clock } from "../../common/ports.js";
+import { startTimer } from "../../common/request-scope.js";
+import { errnoOf } from "../../common/errors.js";
 
 /** Finds addresses, and says what those that were not found in time wait for. */
 export interface Names {

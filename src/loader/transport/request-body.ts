@@ -1,6 +1,6 @@
 import { open } from "node:fs/promises";
 import { Readable } from "node:stream";
-import { errnoOf } from "../../errors.js";
+import { errnoOf } from "../../common/errors.js";
 import { refuse } from "../error.js";
 import type { HttpBody } from "./transport.js";
 

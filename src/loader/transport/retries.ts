@@ -1,4 +1,4 @@
-import type { Clock, RequestScope } from "../../ports.js";
+import type { Clock, RequestScope } from "../../common/ports.js";
 import { LoaderError, refuse } from "../error.js";
 import { retryAfterOf } from "./retry-after.js";
 import type { HttpRequest, HttpResponse, Send } from "./transport.js";

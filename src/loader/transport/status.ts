@@ -1,4 +1,4 @@
-import { escaped } from "../../errors.js";
+import { escaped } from "../../common/errors.js";
 import {
   type LoaderError,
   type LoaderErrorCode,

@@ -1,4 +1,4 @@
-import type { RequestScope } from "../../ports.js";
+import type { RequestScope } from "../../common/ports.js";
 
 /** A request on its way to a server. */
 export interface HttpRequest {

@@ -6,8 +6,8 @@ import {
   type SecureContext,
 } from "node:tls";
 import { Agent, type Dispatcher } from "undici";
-import type { Clock, RequestScope } from "../../ports.js";
-import { errnoOf } from "../../errors.js";
+import type { Clock, RequestScope } from "../../common/ports.js";
+import { errnoOf } from "../../common/errors.js";
 import {
   isUnreachable,
   type LoaderError,

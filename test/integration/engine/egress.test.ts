@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import type { EgressRequest, RunEgress } from "../../../src/ports.js";
+import type { EgressRequest, RunEgress } from "../../../src/common/ports.js";
 import {
   messages,
   MiB,

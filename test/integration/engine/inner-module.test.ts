@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import type { ModuleLease } from "../../../src/engine/index.js";
-import type { EnvVariable } from "../../../src/ports.js";
+import type { EnvVariable } from "../../../src/common/ports.js";
 import {
   createLogCollector,
   messages,

@@ -15,7 +15,7 @@ import {
   vi,
 } from "vitest";
 
-import { noMetrics } from "../../../src/cli/silent.js";
+import { noMetrics } from "../../../src/runtime/noop.js";
 import type { ModuleLease } from "../../../src/engine/index.js";
 import {
   artifactPaths,

@@ -28,7 +28,7 @@ import {
 
 import { startFunction } from "../../../bench/server-process.js";
 import { RunFunctionRequestSchema } from "../../../src/gen/run_function_pb.js";
-import type { RecordedRequest } from "../../../src/recorded-request.js";
+import type { RecordedRequest } from "../../../src/function/recording/format.js";
 import { assembleText, guest } from "../../support/guests.js";
 import { findPlantedSecrets } from "../../support/planted-secret.js";
 import { missingTool } from "../../support/tools.js";

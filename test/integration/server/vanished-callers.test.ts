@@ -8,7 +8,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 
 import { createMetrics } from "../../../src/function/pages/metrics.js";
 import { startServer } from "../../../src/function/server/server.js";
-import type { FoundModule } from "../../../src/ports.js";
+import type { FoundModule } from "../../../src/common/ports.js";
 import { clock, MiB, startEngine } from "../../support/engine.js";
 import { guest } from "../../support/guests.js";
 import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";

@@ -2,7 +2,7 @@ import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
-} from "../../../src/admission/json.js";
+} from "../../../src/util/json.js";
 
 /** An Input to judge. */
 export interface InputRow {

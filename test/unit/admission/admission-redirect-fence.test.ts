@@ -7,8 +7,8 @@ import {
   type Admission,
   type JsonObject,
 } from "../../../src/admission/index.js";
-import type { HttpUrl, RedirectFence } from "../../../src/ports.js";
-import { createRequestScope } from "../../../src/request-scope.js";
+import type { HttpUrl, RedirectFence } from "../../../src/common/ports.js";
+import { createRequestScope } from "../../../src/common/request-scope.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import { sourceParsers } from "../../support/source-parsers.js";
 import { recordingLogger } from "../function/fixtures.js";

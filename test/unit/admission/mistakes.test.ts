@@ -5,7 +5,7 @@ import {
   admitInput,
   type InputCeilings,
 } from "../../../src/admission/input.js";
-import type { JsonObject, JsonValue } from "../../../src/admission/json.js";
+import type { JsonObject, JsonValue } from "../../../src/util/json.js";
 import { findMistakes } from "../../../src/admission/mistakes.js";
 import { sourceParsers } from "../../support/source-parsers.js";
 

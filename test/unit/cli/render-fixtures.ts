@@ -8,7 +8,7 @@ import { parseAllDocuments } from "yaml";
 
 import { addRenderCommand } from "../../../src/cli/render.js";
 import type { RunFunctionRequest } from "../../../src/gen/run_function_pb.js";
-import type { Clock } from "../../../src/ports.js";
+import type { Clock } from "../../../src/common/ports.js";
 import { captureWrites } from "../../support/captured-writes.js";
 import {
   type FunctionServer,

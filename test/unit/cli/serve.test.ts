@@ -15,11 +15,11 @@ import { afterAll, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { AdmissionError } from "../../../src/admission/index.js";
 import { addServeCommand } from "../../../src/cli/serve.js";
-import { ConfigError, type Environment } from "../../../src/config.js";
+import { ConfigError, type Environment } from "../../../src/config/config.js";
 import { createEgress, type EgressOptions } from "../../../src/egress/index.js";
 import type { EngineOptions } from "../../../src/engine/index.js";
 import { LoaderError } from "../../../src/loader/index.js";
-import { unsupportedFlags } from "../../../src/unsupported-flags.js";
+import { unsupportedFlags } from "../../../src/config/unsupported-flags.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import { recordOutput } from "../../support/suite-output.js";
 import { missingTool } from "../../support/tools.js";

@@ -1,7 +1,7 @@
 import { Command } from "commander";
 
-import { readSettings, type Settings } from "../../../src/cli/settings.js";
-import { addFlags, type Environment } from "../../../src/config.js";
+import { readSettings, type Settings } from "../../../src/runtime/settings.js";
+import { addFlags, type Environment } from "../../../src/config/config.js";
 
 /** What `serve` would go by with this command line and environment. */
 export function settingsOf(

@@ -6,7 +6,7 @@ import { Command } from "commander";
 import { onTestFinished } from "vitest";
 
 import { addValidateCommand } from "../../../src/cli/validate.js";
-import type { Environment } from "../../../src/config.js";
+import type { Environment } from "../../../src/config/config.js";
 import type { Engine, EngineOptions } from "../../../src/engine/index.js";
 import type { JsonObject, PolicyEngine } from "../../../src/admission/index.js";
 import { captureWrites } from "../../support/captured-writes.js";

@@ -14,7 +14,7 @@ import {
   inputCeilings,
   loaderOptions,
   schemeOptions,
-} from "../../../src/cli/settings.js";
+} from "../../../src/runtime/settings.js";
 import { EngineError, type Engine } from "../../../src/engine/index.js";
 import { createRunFunction } from "../../../src/function/index.js";
 import { RunFunctionResponseSchema } from "../../../src/gen/run_function_pb.js";

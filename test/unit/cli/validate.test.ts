@@ -21,7 +21,7 @@ import {
   type Engine,
   type EngineOptions,
 } from "../../../src/engine/index.js";
-import type { FoundModule } from "../../../src/ports.js";
+import type { FoundModule } from "../../../src/common/ports.js";
 import {
   type ScriptedRegistry,
   startScriptedRegistry,

@@ -3,7 +3,7 @@ import ipaddr from "ipaddr.js";
 import { describe, expect, it } from "vitest";
 
 import { createAddressJudge } from "../../../src/egress/addresses.js";
-import type { AddressPrefix, DialRules } from "../../../src/ports.js";
+import type { AddressPrefix, DialRules } from "../../../src/common/ports.js";
 
 const NO_RULES: DialRules = { permit: [], forbid: [] };
 

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 
 import { createAddressJudge } from "../../../src/egress/addresses.js";
 import { createConnections } from "../../../src/egress/connections.js";
-import type { Digest } from "../../../src/ports.js";
+import type { Digest } from "../../../src/common/ports.js";
 import { asked, textOf, useRigs } from "./rig.js";
 
 const rigs = useRigs();

@@ -3,7 +3,7 @@ import { createSecureContext, type TLSSocket } from "node:tls";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { silentLogger } from "../../../src/cli/silent.js";
+import { silentLogger } from "../../../src/runtime/noop.js";
 import { createEgress } from "../../../src/egress/index.js";
 import {
   createCertificateAuthorities,

@@ -2,7 +2,7 @@ import type { Socket } from "node:net";
 
 import { describe, expect, it } from "vitest";
 
-import type { Digest } from "../../../src/ports.js";
+import type { Digest } from "../../../src/common/ports.js";
 import { asked, textOf, useRigs } from "./rig.js";
 
 const rigs = useRigs();

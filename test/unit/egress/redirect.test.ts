@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import type { EgressRequest } from "../../../src/ports.js";
+import type { EgressRequest } from "../../../src/common/ports.js";
 import { rule, textOf, useRigs, type Rig } from "./rig.js";
 
 const rigs = useRigs();

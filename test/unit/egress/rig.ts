@@ -12,7 +12,7 @@ import type {
   EgressOutcome,
   EgressRequest,
   EgressRule,
-} from "../../../src/ports.js";
+} from "../../../src/common/ports.js";
 import { recordingLogger, type LogLine } from "../../support/recorded-log.js";
 import { createServers, type Servers } from "../loader/transport/servers.js";
 

@@ -2,14 +2,14 @@
 import { statSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-import { noMetrics } from "../../../src/cli/silent.js";
+import { noMetrics } from "../../../src/runtime/noop.js";
 import { openArtifactStore } from "../../../src/engine/artifact-store.js";
 import { createCompiler, type Compiler } from "../../../src/engine/compiler.js";
 import { createCompiledModules } from "../../../src/engine/compiled-modules.js";
 import { createModuleStore } from "../../../src/engine/module-store.js";
 import { loadAddon, type NativeEngine } from "../../../src/engine/native.js";
-import type { Clock, Logger, ModuleFile } from "../../../src/ports.js";
-import { scopeFromSignal } from "../../../src/request-scope.js";
+import type { Clock, Logger, ModuleFile } from "../../../src/common/ports.js";
+import { scopeFromSignal } from "../../../src/common/request-scope.js";
 import {
   limitFileSize,
   stopAtStep,

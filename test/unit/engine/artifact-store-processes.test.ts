@@ -24,7 +24,7 @@ import {
 } from "vitest";
 
 import { openArtifactStore } from "../../../src/engine/artifact-store.js";
-import type { ModuleFile } from "../../../src/ports.js";
+import type { ModuleFile } from "../../../src/common/ports.js";
 import {
   artifactPaths,
   clock,

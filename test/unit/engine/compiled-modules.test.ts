@@ -22,7 +22,7 @@ import {
 } from "../../../src/engine/module-store.js";
 import type { ModuleKind, NativeEngine } from "../../../src/engine/native.js";
 import { LoaderError } from "../../../src/loader/index.js";
-import type { CodeSearch, ModuleFile } from "../../../src/ports.js";
+import type { CodeSearch, ModuleFile } from "../../../src/common/ports.js";
 import {
   clock,
   createLogCollector,

@@ -10,7 +10,7 @@ import {
   type CompilerOptions,
 } from "../../../src/engine/compiler.js";
 import type * as Native from "../../../src/engine/native.js";
-import type { ModuleFile } from "../../../src/ports.js";
+import type { ModuleFile } from "../../../src/common/ports.js";
 import {
   clock,
   createLogCollector,

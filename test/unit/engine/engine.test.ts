@@ -18,7 +18,7 @@ import type {
   RunReport,
 } from "../../../src/engine/native.js";
 import type { RunRequest } from "../../../src/engine/run.js";
-import type { Logger } from "../../../src/ports.js";
+import type { Logger } from "../../../src/common/ports.js";
 import {
   clock,
   createLogCollector,

@@ -8,7 +8,7 @@ import type {
   RunFailure,
   RunReport,
 } from "../../../src/engine/native.js";
-import type { Digest, ModuleFile } from "../../../src/ports.js";
+import type { Digest, ModuleFile } from "../../../src/common/ports.js";
 import { localModule, type LocalModule } from "../../support/engine.js";
 
 /**

@@ -10,8 +10,8 @@ import type {
   RunReport,
 } from "../../../src/engine/native.js";
 import { run } from "../../../src/engine/run.js";
-import type { Logger, RequestScope } from "../../../src/ports.js";
-import { createRequestScope } from "../../../src/request-scope.js";
+import type { Logger, RequestScope } from "../../../src/common/ports.js";
+import { createRequestScope } from "../../../src/common/request-scope.js";
 import {
   clock,
   createLogCollector,

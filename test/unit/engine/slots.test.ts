@@ -11,7 +11,7 @@ import {
   type Slots,
   createTurnEnd,
 } from "../../../src/engine/slots.js";
-import type { RequestScope } from "../../../src/ports.js";
+import type { RequestScope } from "../../../src/common/ports.js";
 import { clock, scope } from "../../support/engine.js";
 import { recordingMetrics } from "../function/fixtures.js";
 import { digestOf, settle, useFakeTime } from "./fixtures.js";

@@ -32,8 +32,8 @@ import type {
   Metrics,
   ModuleFile,
   RequestScope,
-} from "../../../src/ports.js";
-import { createRequestScope } from "../../../src/request-scope.js";
+} from "../../../src/common/ports.js";
+import { createRequestScope } from "../../../src/common/request-scope.js";
 import { fakePolicyEngine } from "../admission/policy/fixtures.js";
 
 export { recordingLogger, type LogLine } from "../../support/recorded-log.js";

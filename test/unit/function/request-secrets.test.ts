@@ -9,8 +9,8 @@ import {
   type RunFunctionRequestSchema,
   RunFunctionResponseSchema,
 } from "../../../src/gen/run_function_pb.js";
-import type { Logger } from "../../../src/ports.js";
-import { LAST_APPLIED } from "../../../src/recorded-request.js";
+import type { Logger } from "../../../src/common/ports.js";
+import { LAST_APPLIED } from "../../../src/function/recording/format.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import {
   fakeEngine,

@@ -12,7 +12,7 @@ import {
   type Loader,
   type PullContext,
 } from "../../../src/loader/index.js";
-import type { ModuleSource, RedirectFence } from "../../../src/ports.js";
+import type { ModuleSource, RedirectFence } from "../../../src/common/ports.js";
 import {
   fakeEngine,
   fakeLoader,

@@ -11,7 +11,7 @@ import {
   Severity,
   StateSchema,
 } from "../../../src/gen/run_function_pb.js";
-import type { ModuleManifestBytes } from "../../../src/ports.js";
+import type { ModuleManifestBytes } from "../../../src/common/ports.js";
 import {
   compiledPolicy,
   fakePolicyEngine,

@@ -7,7 +7,7 @@ import type { CallOutcome } from "../../../src/function/run-function.js";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
 import { RunFunctionResponseSchema } from "../../../src/gen/run_function_pb.js";
 import { LoaderError } from "../../../src/loader/index.js";
-import { createRequestScope } from "../../../src/request-scope.js";
+import { createRequestScope } from "../../../src/common/request-scope.js";
 import {
   concat,
   deepStruct,

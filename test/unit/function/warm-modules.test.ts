@@ -10,7 +10,7 @@ import type {
   ModuleSource,
   RequestScope,
   SignatureDemand,
-} from "../../../src/ports.js";
+} from "../../../src/common/ports.js";
 import { moduleFile } from "../engine/fixtures.js";
 import { fakeEngine, fakeLoader, recordingLogger } from "./fixtures.js";
 

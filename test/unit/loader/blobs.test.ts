@@ -11,7 +11,7 @@ import {
   type BlobStore,
   createBlobStore,
 } from "../../../src/loader/store/blob-store.js";
-import { createRequestScope } from "../../../src/request-scope.js";
+import { createRequestScope } from "../../../src/common/request-scope.js";
 import { recordingMetrics } from "../function/fixtures.js";
 import { openScope } from "./loading.js";
 import { handClock, makeDir, recordingLogger } from "./store/fixtures.js";

@@ -17,7 +17,7 @@ import {
 import {
   createRequestScope,
   type CancellableScope,
-} from "../../../src/request-scope.js";
+} from "../../../src/common/request-scope.js";
 
 const HOUR_MS = 3_600_000;
 /** Takes so long to hash that a test can get between. */

@@ -2,8 +2,8 @@ import { describe, expect, it, vi } from "vitest";
 import { AdmissionError } from "../../../src/admission/error.js";
 import { LoaderError } from "../../../src/loader/error.js";
 import { createFlights } from "../../../src/loader/flights.js";
-import type { RequestScope } from "../../../src/ports.js";
-import { createRequestScope } from "../../../src/request-scope.js";
+import type { RequestScope } from "../../../src/common/ports.js";
+import { createRequestScope } from "../../../src/common/request-scope.js";
 import { handClock } from "./store/fixtures.js";
 
 const failure = new LoaderError("module-not-found", "there is none");

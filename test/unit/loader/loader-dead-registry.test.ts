@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import type { Digest } from "../../../src/ports.js";
+import type { Digest } from "../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../support/scripted-registry.js";
 import { atUrl, pinned, type TestLoader } from "./loading.js";
 import {

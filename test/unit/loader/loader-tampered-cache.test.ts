@@ -1,7 +1,7 @@
 import { rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, it } from "vitest";
-import type { Digest } from "../../../src/ports.js";
+import type { Digest } from "../../../src/common/ports.js";
 import {
   openTagWorld,
   refusalOf,

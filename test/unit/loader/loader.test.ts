@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { LoaderError } from "../../../src/loader/index.js";
-import type { ModuleSource } from "../../../src/ports.js";
+import type { ModuleSource } from "../../../src/common/ports.js";
 import { createTestLoader, openScope } from "./loading.js";
 
 const NOTHING = { credentialOf: () => null, redirectFence: null };

@@ -9,8 +9,8 @@ import type {
   ModuleSource,
   Parsed,
   RequestScope,
-} from "../../../src/ports.js";
-import { createRequestScope } from "../../../src/request-scope.js";
+} from "../../../src/common/ports.js";
+import { createRequestScope } from "../../../src/common/request-scope.js";
 import { sourceParsers } from "../../support/source-parsers.js";
 import { recordingLogger, recordingMetrics } from "../function/fixtures.js";
 

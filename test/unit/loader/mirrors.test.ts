@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { LoaderOptions } from "../../../src/loader/index.js";
-import type { Digest } from "../../../src/ports.js";
+import type { Digest } from "../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../support/scripted-registry.js";
 import { pinned, tagged } from "./loading.js";
 import {

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { findModuleFile } from "../../../src/loader/index.js";
-import { createRequestScope } from "../../../src/request-scope.js";
+import { createRequestScope } from "../../../src/common/request-scope.js";
 import { openScope } from "./loading.js";
 
 const MAX_BYTES = 8;

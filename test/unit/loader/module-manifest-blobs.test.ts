@@ -9,7 +9,7 @@ import {
   type BlobStore,
   createBlobStore,
 } from "../../../src/loader/store/blob-store.js";
-import type { Digest } from "../../../src/ports.js";
+import type { Digest } from "../../../src/common/ports.js";
 import { openScope } from "./loading.js";
 import { handClock, makeDir, recordingLogger } from "./store/fixtures.js";
 import { chunksOf, digestOf } from "./store/store-content.js";

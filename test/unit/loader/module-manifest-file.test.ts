@@ -27,8 +27,8 @@ import type {
   Clock,
   ModuleManifestBytes,
   ModuleFile,
-} from "../../../src/ports.js";
-import { scopeFromSignal } from "../../../src/request-scope.js";
+} from "../../../src/common/ports.js";
+import { scopeFromSignal } from "../../../src/common/request-scope.js";
 
 const HOUR_MS = 3_600_000;
 const MAX_BYTES = 65_536;

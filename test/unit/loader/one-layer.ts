@@ -1,5 +1,5 @@
 import { gzipSync } from "node:zlib";
-import type { Digest } from "../../../src/ports.js";
+import type { Digest } from "../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../support/scripted-registry.js";
 import { tar } from "./oci/tar-writer.js";
 

@@ -16,7 +16,7 @@ import {
   type AccessStore,
   createAccessStore,
 } from "../../../src/loader/store/access-store.js";
-import type { ModuleSource } from "../../../src/ports.js";
+import type { ModuleSource } from "../../../src/common/ports.js";
 import type { Login } from "../../support/registry-auth.js";
 import {
   type ScriptedRegistry,

@@ -8,7 +8,7 @@ import {
   type Publication,
   type Publisher,
 } from "../../../src/loader/index.js";
-import type { OciReference } from "../../../src/ports.js";
+import type { OciReference } from "../../../src/common/ports.js";
 import {
   type ScriptedRegistry,
   startScriptedRegistry,

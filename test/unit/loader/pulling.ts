@@ -8,7 +8,7 @@ import type {
   PullContext,
 } from "../../../src/loader/index.js";
 import { LoaderError } from "../../../src/loader/error.js";
-import type { Digest, ModuleSource } from "../../../src/ports.js";
+import type { Digest, ModuleSource } from "../../../src/common/ports.js";
 import type { Answer } from "../../support/registry-exchange.js";
 import {
   type ScriptedRegistry,

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import type { ModuleSource } from "../../../src/ports.js";
+import type { ModuleSource } from "../../../src/common/ports.js";
 import type { Answer, Reaction } from "../../support/registry-exchange.js";
 import type { ScriptedRegistry } from "../../support/scripted-registry.js";
 import { atUrl, openScope, pinned, tagged } from "./loading.js";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type JsonObject } from "../../../src/admission/json.js";
+import { type JsonObject } from "../../../src/util/json.js";
 import { createCrdJudge, readCrd } from "../../support/crd.js";
 
 const judge = createCrdJudge(

@@ -1,4 +1,8 @@
-import { isJsonObject, type JsonObject, type JsonValue } from "../../json.js";
+import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+} from "../../../util/json.js";
 import type { Run } from "./run.js";
 
 /**

@@ -1,5 +1,9 @@
-import { quoted } from "../../../errors.js";
-import { isJsonObject, type JsonObject, type JsonValue } from "../../json.js";
+import { quoted } from "../../../common/errors.js";
+import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+} from "../../../util/json.js";
 import { nearestName } from "../../nearest.js";
 import type { ManifestPurpose } from "../manifest.js";
 import { currentDraft, type Draft, draftOf } from "./draft.js";

@@ -1,4 +1,4 @@
-import type { JsonValue } from "../../json.js";
+import type { JsonValue } from "../../../util/json.js";
 import { type Keyword, unexpected } from "./keyword.js";
 import { keywords } from "./keywords.js";
 import {

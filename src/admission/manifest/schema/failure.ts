@@ -1,5 +1,5 @@
-import { quoted } from "../../../errors.js";
-import type { JsonValue } from "../../json.js";
+import { quoted } from "../../../common/errors.js";
+import type { JsonValue } from "../../../util/json.js";
 import { pointerText, type Place } from "./place.js";
 
 /** Why a value does not match. */

@@ -1,7 +1,11 @@
-import { escaped } from "../../../errors.js";
+import { escaped } from "../../../common/errors.js";
 import type { AdmissionError } from "../../error.js";
 import { describe, invalid } from "../../fields.js";
-import { isJsonObject, type JsonObject, type JsonValue } from "../../json.js";
+import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+} from "../../../util/json.js";
 import type { Pattern } from "./pattern.js";
 import { escapeKey } from "./place.js";
 import type { Check, Schema } from "./schema.js";

@@ -1,4 +1,4 @@
-import type { JsonValue } from "../../json.js";
+import type { JsonValue } from "../../../util/json.js";
 import { canonicalText } from "./canonical.js";
 import { counted, fail } from "./failure.js";
 import {

@@ -1,4 +1,4 @@
-import type { JsonObject } from "../../json.js";
+import type { JsonObject } from "../../../util/json.js";
 import { refused, unexpected } from "./keyword.js";
 
 /** What the schemas of a document are called, for `$ref` to find them. */

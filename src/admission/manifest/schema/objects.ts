@@ -1,5 +1,9 @@
-import { quoted } from "../../../errors.js";
-import { isJsonObject, type JsonObject, type JsonValue } from "../../json.js";
+import { quoted } from "../../../common/errors.js";
+import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+} from "../../../util/json.js";
 import { fieldNames } from "./canonical.js";
 import { fail, type Failure } from "./failure.js";
 import {

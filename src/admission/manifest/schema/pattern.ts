@@ -1,7 +1,7 @@
 import { RE2JS, RE2JSException, RE2Set } from "re2js";
 
-import { escaped, quoted } from "../../../errors.js";
-import type { Parsed } from "../../../ports.js";
+import { escaped, quoted } from "../../../common/errors.js";
+import type { Parsed } from "../../../common/ports.js";
 import { type PatternSize, patternSize } from "./pattern-size.js";
 
 /** A regular expression whose work is bounded by its size and the text's length. */

@@ -1,4 +1,4 @@
-import { escaped } from "../../../errors.js";
+import { escaped } from "../../../common/errors.js";
 
 /** Where a value is in a config: a list from the value up to the config itself. */
 export interface Place {

@@ -1,5 +1,5 @@
-import type { JsonValue } from "../../json.js";
-import { quoted } from "../../../errors.js";
+import type { JsonValue } from "../../../util/json.js";
+import { quoted } from "../../../common/errors.js";
 import { fail, type Failure } from "./failure.js";
 import type { Format } from "./formats.js";
 import type { Place } from "./place.js";

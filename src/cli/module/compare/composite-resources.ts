@@ -8,15 +8,15 @@ import {
 } from "@bufbuild/protobuf";
 
 import { AdmissionError, compositeFromJson } from "../../../admission/index.js";
-import { locationOf } from "../../../describe-source.js";
-import { escaped, listed, quoted } from "../../../errors.js";
+import { locationOf } from "../../../common/describe-source.js";
+import { escaped, listed, quoted } from "../../../common/errors.js";
 import { logXrOf } from "../../../function/index.js";
 import {
   RunFunctionRequestSchema,
   RunFunctionResponseSchema,
 } from "../../../gen/run_function_pb.js";
-import type { ModuleSource } from "../../../ports.js";
-import { pathBelow } from "../../../recorded-request.js";
+import type { ModuleSource } from "../../../common/ports.js";
+import { pathBelow } from "../../../function/recording/index.js";
 import { FileError } from "../../files/error.js";
 import {
   list,
@@ -49,7 +49,7 @@ import {
 } from "../../render/inputs.js";
 import { runPipeline } from "../../render/pipeline.js";
 import { compare } from "../../render/requirements.js";
-import { replay } from "../../replay.js";
+import { replay } from "../../../runtime/replay.js";
 import { isOurs } from "../../validate/subject.js";
 import { readPool } from "../run/request.js";
 import type { Bench } from "./rounds.js";

@@ -12,7 +12,7 @@ import {
   type RunFunctionResponse,
   Target,
 } from "../../../gen/run_function_pb.js";
-import { LAST_APPLIED, pathBelow } from "../../../recorded-request.js";
+import { LAST_APPLIED, pathBelow } from "../../../function/recording/index.js";
 import { isObject, objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import { severityName } from "../../render/output.js";
 import { compare } from "../../render/requirements.js";

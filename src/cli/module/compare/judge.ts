@@ -1,5 +1,5 @@
-import { listed, printable, quoted } from "../../../errors.js";
-import { LAST_APPLIED } from "../../../recorded-request.js";
+import { listed, printable, quoted } from "../../../common/errors.js";
+import { LAST_APPLIED } from "../../../function/recording/index.js";
 import { FileError } from "../../files/error.js";
 import { leftOutOfSettings, pathsText } from "../../files/recorded-requests.js";
 import { RenderError } from "../../render/error.js";

@@ -1,6 +1,6 @@
 import type { JsonValue } from "@bufbuild/protobuf";
 
-import { listed, printable } from "../../../errors.js";
+import { listed, printable } from "../../../common/errors.js";
 import { jsonLine } from "../../json-line.js";
 import type { ExitCode } from "../outcome.js";
 import { shown } from "../run/log.js";

@@ -10,9 +10,13 @@ import {
   Severity,
 } from "../../../gen/run_function_pb.js";
 import { requestOf } from "../../files/recorded-requests.js";
-import type { FunctionParts } from "../../local-function.js";
+import type { FunctionParts } from "../../../runtime/local.js";
 import { callUntilStable, type Pool } from "../../render/requirements.js";
-import { replay, type ReplayOptions, unmetBy } from "../../replay.js";
+import {
+  replay,
+  type ReplayOptions,
+  unmetBy,
+} from "../../../runtime/replay.js";
 import { fatalMessage } from "../run/report.js";
 import {
   type Answer,

@@ -1,6 +1,6 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { escaped, listed } from "../../../errors.js";
+import { escaped, listed } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
 import { namingFlag } from "../../files/naming-flag.js";
 import {

@@ -8,7 +8,7 @@ import {
   LEFT_OUT,
   LEFT_OUT_BASE64,
   pathBelow,
-} from "../../../recorded-request.js";
+} from "../../../function/recording/index.js";
 import { objectOrEmpty } from "../../files/fields.js";
 import { pathsText } from "../../files/recorded-requests.js";
 import type { Sample } from "./samples.js";

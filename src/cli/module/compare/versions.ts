@@ -5,15 +5,18 @@ import {
   type ModuleManifest,
   requirementsOf,
 } from "../../../admission/index.js";
-import { ConfigError } from "../../../config.js";
-import { escaped } from "../../../errors.js";
+import { ConfigError } from "../../../config/config.js";
+import { escaped } from "../../../common/errors.js";
 import { findModuleFile, type ResolvedModule } from "../../../loader/index.js";
-import type { ModuleManifestBytes, OciReference } from "../../../ports.js";
-import { createRequestScope } from "../../../request-scope.js";
+import type {
+  ModuleManifestBytes,
+  OciReference,
+} from "../../../common/ports.js";
+import { createRequestScope } from "../../../common/request-scope.js";
 import { readFileText } from "../../files/text.js";
-import type { FunctionParts } from "../../local-function.js";
+import type { FunctionParts } from "../../../runtime/local.js";
 import { warningText } from "../../reason.js";
-import type { Settings } from "../../settings.js";
+import type { Settings } from "../../../runtime/settings.js";
 import { exists, MANIFEST_NAME } from "../manifest-file.js";
 import { isFile, readSubject } from "../references.js";
 

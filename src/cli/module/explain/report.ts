@@ -1,7 +1,7 @@
-import { listed } from "../../../errors.js";
+import { listed } from "../../../common/errors.js";
 import type { Explanation, Ruling } from "../../../function/index.js";
-import type { CacheTier, Digest } from "../../../ports.js";
-import type { RecordedRequest } from "../../../recorded-request.js";
+import type { CacheTier, Digest } from "../../../common/ports.js";
+import type { RecordedRequest } from "../../../function/recording/index.js";
 import { pathsText } from "../../files/recorded-requests.js";
 import { limitsText } from "../../validate/report.js";
 import { shown } from "../run/log.js";

@@ -2,7 +2,7 @@ import { readdir, readFile, stat } from "node:fs/promises";
 import { join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { packageRoot } from "../../../package-root.js";
+import { packageRoot } from "../../../util/package-root.js";
 
 /** What a module can be written in. */
 export const LANGUAGES = ["go", "rust", "typescript", "python"] as const;

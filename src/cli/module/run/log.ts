@@ -1,5 +1,5 @@
-import { printable } from "../../../errors.js";
-import type { LogFields, Logger } from "../../../ports.js";
+import { printable } from "../../../common/errors.js";
+import type { LogFields, Logger } from "../../../common/ports.js";
 import type { Say } from "../outcome.js";
 
 /** A line that the module wrote, or that the sandbox has to say of it. */

@@ -1,6 +1,6 @@
 import { create, type JsonObject, type JsonValue } from "@bufbuild/protobuf";
 
-import { escaped } from "../../../errors.js";
+import { escaped } from "../../../common/errors.js";
 import {
   type RunFunctionRequest,
   RunFunctionRequestSchema,
@@ -9,7 +9,7 @@ import {
   isRecordedRequest,
   LEFT_OUT,
   parseRecordedRequest,
-} from "../../../recorded-request.js";
+} from "../../../function/recording/index.js";
 import { FileError } from "../../files/error.js";
 import { isObject } from "../../files/fields.js";
 import {

@@ -1,5 +1,5 @@
 import type { JsonObject } from "../../../admission/index.js";
-import type { OciReference } from "../../../ports.js";
+import type { OciReference } from "../../../common/ports.js";
 import { moduleObject } from "../blocks.js";
 import { compositionPolicyFor } from "../composition-policy.js";
 import { grantRules, requiredCredentials } from "../grant-rules.js";

@@ -1,5 +1,5 @@
 import type { JsonValue } from "../../../admission/index.js";
-import { printable } from "../../../errors.js";
+import { printable } from "../../../common/errors.js";
 import {
   type FlatSchema,
   type Flatten,

@@ -1,4 +1,4 @@
-import { printable } from "../../../errors.js";
+import { printable } from "../../../common/errors.js";
 import { writeYaml } from "../../render/write-yaml.js";
 import { configLines } from "./config-lines.js";
 import {

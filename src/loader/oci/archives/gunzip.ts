@@ -1,7 +1,7 @@
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { createGunzip } from "node:zlib";
-import { errorText, escaped } from "../../../errors.js";
+import { errorText, escaped } from "../../../common/errors.js";
 import { refuse } from "../../error.js";
 
 const CHUNK_BYTES = 64 * 1024;

@@ -1,4 +1,4 @@
-import { quoted } from "../../../errors.js";
+import { quoted } from "../../../common/errors.js";
 import type { LoaderError } from "../../error.js";
 import { ownTurn } from "../../turns.js";
 import { badArchive } from "./bad-archive.js";

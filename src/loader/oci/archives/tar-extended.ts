@@ -1,4 +1,4 @@
-import { quoted } from "../../../errors.js";
+import { quoted } from "../../../common/errors.js";
 import { badArchive } from "./bad-archive.js";
 import { parsePaxRecords } from "./pax-records.js";
 import { type TarHeader, textUpToNul } from "./tar-header.js";

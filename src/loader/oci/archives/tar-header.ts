@@ -1,4 +1,4 @@
-import { quoted } from "../../../errors.js";
+import { quoted } from "../../../common/errors.js";
 import { badArchive } from "./bad-archive.js";
 
 /** Headers, and the room that data take up, come in blocks of this size. */

@@ -1,4 +1,4 @@
-import { quoted } from "../../../errors.js";
+import { quoted } from "../../../common/errors.js";
 import { LoaderError, refuse } from "../../error.js";
 import { type ByteReader, byteReader, rest } from "./byte-reader.js";
 import { gunzip } from "./gunzip.js";

@@ -1,8 +1,8 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import type { Readable } from "node:stream";
-import { errnoOf, quoted } from "../../../errors.js";
-import type { Parsed } from "../../../ports.js";
-import { startTimer } from "../../../request-scope.js";
+import { errnoOf, quoted } from "../../../common/errors.js";
+import type { Parsed } from "../../../common/ports.js";
+import { startTimer } from "../../../common/request-scope.js";
 import {
   basicCredential,
   decodeUtf8,

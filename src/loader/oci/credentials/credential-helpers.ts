@@ -1,6 +1,6 @@
 import { LRUCache } from "lru-cache";
 import pLimit from "p-limit";
-import type { Clock, RequestScope } from "../../../ports.js";
+import type { Clock, RequestScope } from "../../../common/ports.js";
 import { createFlights } from "../../flights.js";
 import {
   type HelperAnswer,

@@ -1,5 +1,10 @@
 import { LRUCache } from "lru-cache";
-import type { Clock, Logger, Parsed, RequestScope } from "../../../ports.js";
+import type {
+  Clock,
+  Logger,
+  Parsed,
+  RequestScope,
+} from "../../../common/ports.js";
 import { refuse } from "../../error.js";
 import {
   createIsPlainHttp,

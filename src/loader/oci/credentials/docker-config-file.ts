@@ -8,8 +8,8 @@ import {
   statSync,
 } from "node:fs";
 import path from "node:path";
-import type { Clock, Parsed } from "../../../ports.js";
-import { errnoOf } from "../../../errors.js";
+import type { Clock, Parsed } from "../../../common/ports.js";
+import { errnoOf } from "../../../common/errors.js";
 import { fileStateKey } from "../../hash-file.js";
 import type { IsPlainHttp } from "../../registry-scheme.js";
 import {

@@ -1,4 +1,4 @@
-import { escaped } from "../../../errors.js";
+import { escaped } from "../../../common/errors.js";
 import { parseReference } from "../../reference.js";
 import type { IsPlainHttp } from "../../registry-scheme.js";
 

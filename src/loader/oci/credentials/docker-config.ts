@@ -1,5 +1,5 @@
-import type { Parsed } from "../../../ports.js";
-import { asUtf8 } from "../../../utf8.js";
+import type { Parsed } from "../../../common/ports.js";
+import { asUtf8 } from "../../../util/utf8.js";
 import type { IsPlainHttp } from "../../registry-scheme.js";
 import {
   basicCredential,

@@ -1,4 +1,4 @@
-import type { Parsed, RequestScope } from "../../../ports.js";
+import type { Parsed, RequestScope } from "../../../common/ports.js";
 import { type LoaderError, refuse, withDetail } from "../../error.js";
 import type { CredentialHelpers } from "./credential-helpers.js";
 import type { Credential } from "./credential.js";

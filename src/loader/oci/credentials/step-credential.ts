@@ -1,6 +1,6 @@
-import { quoted } from "../../../errors.js";
-import type { Parsed } from "../../../ports.js";
-import { asUtf8 } from "../../../utf8.js";
+import { quoted } from "../../../common/errors.js";
+import type { Parsed } from "../../../common/ports.js";
+import { asUtf8 } from "../../../util/utf8.js";
 import type { IsPlainHttp } from "../../registry-scheme.js";
 import { basicCredential, decodeUtf8 } from "../sign-in/basic-auth.js";
 import type { Credential, StepCredential } from "./credential.js";

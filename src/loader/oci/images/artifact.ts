@@ -1,5 +1,5 @@
 import { digestOf } from "../../chunks.js";
-import type { Digest } from "../../../ports.js";
+import type { Digest } from "../../../common/ports.js";
 
 /** An OCI artifact that holds a module, ready to be pushed. */
 export interface Artifact {

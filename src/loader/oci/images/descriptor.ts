@@ -1,5 +1,5 @@
-import { quoted } from "../../../errors.js";
-import type { Digest } from "../../../ports.js";
+import { quoted } from "../../../common/errors.js";
+import type { Digest } from "../../../common/ports.js";
 import { parseDigest } from "../../digest.js";
 import { type LoaderError, refuse } from "../../error.js";
 import { isJsonObject, type JsonValue, member } from "./strict-json.js";

@@ -1,5 +1,5 @@
-import { escaped, quoted } from "../../../errors.js";
-import type { Digest } from "../../../ports.js";
+import { escaped, quoted } from "../../../common/errors.js";
+import type { Digest } from "../../../common/ports.js";
 import { parseDigest } from "../../digest.js";
 import { type LoaderError, refuse, withDetail } from "../../error.js";
 import {

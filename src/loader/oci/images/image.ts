@@ -1,4 +1,4 @@
-import type { Digest } from "../../../ports.js";
+import type { Digest } from "../../../common/ports.js";
 import type { Descriptor } from "./descriptor.js";
 import type { ModuleLayers } from "./layer.js";
 

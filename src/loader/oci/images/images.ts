@@ -1,5 +1,10 @@
 import { LRUCache } from "lru-cache";
-import type { Clock, Digest, Logger, RequestScope } from "../../../ports.js";
+import type {
+  Clock,
+  Digest,
+  Logger,
+  RequestScope,
+} from "../../../common/ports.js";
 import { claimKey, type Proofs, type Claim } from "../../proofs.js";
 import { chunksOf, digestOf } from "../../chunks.js";
 import {

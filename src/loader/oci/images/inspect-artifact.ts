@@ -3,7 +3,7 @@ import type {
   ModuleManifestBytes,
   OciReference,
   RequestScope,
-} from "../../../ports.js";
+} from "../../../common/ports.js";
 import { chunksOf, collect, digestOf } from "../../chunks.js";
 import { parseDigest } from "../../digest.js";
 import { refuse } from "../../error.js";

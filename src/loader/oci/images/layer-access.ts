@@ -1,4 +1,4 @@
-import type { Clock, RequestScope } from "../../../ports.js";
+import type { Clock, RequestScope } from "../../../common/ports.js";
 import { ANONYMOUS, claimKey, type Proofs, type Claim } from "../../proofs.js";
 import type { BlobOrigin, Delivery } from "../../blobs.js";
 import { createFlights, FAILURE_HOLDS_MS } from "../../flights.js";

@@ -1,6 +1,6 @@
 import { MAX_MODULE_MANIFEST_BYTES } from "../../limits.js";
-import { quoted } from "../../../errors.js";
-import type { Digest } from "../../../ports.js";
+import { quoted } from "../../../common/errors.js";
+import type { Digest } from "../../../common/ports.js";
 import { type LoaderError, refuse } from "../../error.js";
 import type { Descriptor } from "./descriptor.js";
 import type { ImageManifest } from "./image-manifest.js";

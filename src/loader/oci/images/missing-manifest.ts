@@ -1,5 +1,5 @@
-import type { Digest, RequestScope } from "../../../ports.js";
-import { escaped } from "../../../errors.js";
+import type { Digest, RequestScope } from "../../../common/ports.js";
+import { escaped } from "../../../common/errors.js";
 import { LoaderError, refuse, withDetail } from "../../error.js";
 import type { NamedPart } from "./named-part.js";
 import type { Puller, Registry } from "../registry.js";

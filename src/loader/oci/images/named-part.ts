@@ -1,4 +1,4 @@
-import type { Digest } from "../../../ports.js";
+import type { Digest } from "../../../common/ports.js";
 import type { Image } from "./image.js";
 import type { PackedModules } from "./packed-modules.js";
 import {

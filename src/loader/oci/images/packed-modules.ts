@@ -1,6 +1,6 @@
 import { createReadStream } from "node:fs";
 import { LRUCache } from "lru-cache";
-import type { Clock, Digest, RequestScope } from "../../../ports.js";
+import type { Clock, Digest, RequestScope } from "../../../common/ports.js";
 import type { BlobOrigin, Blobs } from "../../blobs.js";
 import { isUnwritable } from "../../error.js";
 import { createFlights, FAILURE_HOLDS_MS } from "../../flights.js";

@@ -1,5 +1,5 @@
-import { errorText, escaped, quoted } from "../../../errors.js";
-import type { Parsed } from "../../../ports.js";
+import { errorText, escaped, quoted } from "../../../common/errors.js";
+import type { Parsed } from "../../../common/ports.js";
 
 /** What JSON can say. */
 export type JsonValue =

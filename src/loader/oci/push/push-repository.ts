@@ -1,4 +1,4 @@
-import { escaped } from "../../../errors.js";
+import { escaped } from "../../../common/errors.js";
 import { refusalOf } from "../../transport/status.js";
 import type { RetryOptions } from "../../transport/retries.js";
 import type { HttpResponse, Send } from "../../transport/transport.js";

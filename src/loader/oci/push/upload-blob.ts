@@ -1,4 +1,4 @@
-import type { Digest, RequestScope } from "../../../ports.js";
+import type { Digest, RequestScope } from "../../../common/ports.js";
 import { LoaderError, refuse } from "../../error.js";
 import { retrying } from "../../transport/retries.js";
 import type {
@@ -7,7 +7,7 @@ import type {
   Send,
 } from "../../transport/transport.js";
 import { expectStatus, type PushRepository } from "./push-repository.js";
-import { quoted } from "../../../errors.js";
+import { quoted } from "../../../common/errors.js";
 import { parseHost } from "../../host.js";
 
 /** A blob that a repository is to have. */

@@ -1,5 +1,5 @@
 import { digestOf } from "../../chunks.js";
-import type { Digest, RequestScope } from "../../../ports.js";
+import type { Digest, RequestScope } from "../../../common/ports.js";
 import { readBounded } from "../../transport/bounded-body.js";
 import type { HttpResponse } from "../../transport/transport.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../../limits.js";

@@ -1,4 +1,4 @@
-import type { Digest, RequestScope } from "../../../ports.js";
+import type { Digest, RequestScope } from "../../../common/ports.js";
 import type { Send } from "../../transport/transport.js";
 import { LoaderError, refuse } from "../../error.js";
 import type { Artifact, ArtifactLayer } from "../images/artifact.js";

@@ -1,6 +1,6 @@
-import { escaped } from "../../../errors.js";
-import type { Clock, RequestScope } from "../../../ports.js";
-import { createRequestScope } from "../../../request-scope.js";
+import { escaped } from "../../../common/errors.js";
+import type { Clock, RequestScope } from "../../../common/ports.js";
+import { createRequestScope } from "../../../common/request-scope.js";
 import { type LoaderError, refuse, withDetail } from "../../error.js";
 import type {
   HttpRequest,

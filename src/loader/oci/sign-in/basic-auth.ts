@@ -1,4 +1,4 @@
-import type { Parsed } from "../../../ports.js";
+import type { Parsed } from "../../../common/ports.js";
 import type { Credential } from "../credentials/credential.js";
 
 /** Above what servers take as a header. */

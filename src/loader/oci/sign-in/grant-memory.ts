@@ -1,6 +1,6 @@
 import { LRUCache } from "lru-cache";
-import type { Clock, RequestScope } from "../../../ports.js";
-import { untilOver } from "../../../request-scope.js";
+import type { Clock, RequestScope } from "../../../common/ports.js";
+import { untilOver } from "../../../common/request-scope.js";
 import { refuse, timedOut } from "../../error.js";
 
 /** What is sent along after a registry has asked for it. */

@@ -1,6 +1,6 @@
 import { isIP } from "node:net";
-import { escaped } from "../../../errors.js";
-import type { Parsed } from "../../../ports.js";
+import { escaped } from "../../../common/errors.js";
+import type { Parsed } from "../../../common/ports.js";
 import { isLoopbackHost } from "../../host.js";
 
 /**

@@ -1,5 +1,5 @@
-import { escaped } from "../../../errors.js";
-import type { RequestScope } from "../../../ports.js";
+import { escaped } from "../../../common/errors.js";
+import type { RequestScope } from "../../../common/ports.js";
 import { refuse, type LoaderError, withDetail } from "../../error.js";
 import { readBounded } from "../../transport/bounded-body.js";
 import type {

@@ -9,7 +9,7 @@ import { AdmissionError } from "../../../../src/admission/error.js";
 import {
   type CancellableScope,
   createRequestScope,
-} from "../../../../src/request-scope.js";
+} from "../../../../src/common/request-scope.js";
 
 beforeEach(() => {
   vi.useFakeTimers();

@@ -23,7 +23,7 @@ import {
   createTestPolicyEngine,
   startSourceWorker,
 } from "../../../support/policy-engine.js";
-import { createRequestScope } from "../../../../src/request-scope.js";
+import { createRequestScope } from "../../../../src/common/request-scope.js";
 import { createScriptedWorkers } from "./scripted-worker.js";
 
 const monotonicMs = () => performance.now();

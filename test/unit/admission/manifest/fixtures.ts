@@ -1,4 +1,4 @@
-import type { JsonValue } from "../../../../src/admission/json.js";
+import type { JsonValue } from "../../../../src/util/json.js";
 import type {
   ManifestPurpose,
   ModuleManifest,

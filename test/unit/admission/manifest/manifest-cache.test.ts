@@ -2,7 +2,10 @@ import { describe, expect, it, vi } from "vitest";
 
 import { createManifestCache } from "../../../../src/admission/manifest/manifest-cache.js";
 import { readModuleManifest } from "../../../../src/admission/manifest/read-manifest.js";
-import type { Digest, ModuleManifestBytes } from "../../../../src/ports.js";
+import type {
+  Digest,
+  ModuleManifestBytes,
+} from "../../../../src/common/ports.js";
 import { utf8 } from "./fixtures.js";
 
 describe("admission/manifest/manifest-cache", () => {

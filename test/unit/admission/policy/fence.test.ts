@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import type { Question } from "../../../../src/admission/cedar/actions.js";
 import { AdmissionError } from "../../../../src/admission/index.js";
 import { fenceChosenSource } from "../../../../src/admission/policy/fence.js";
-import type { ModuleSource } from "../../../../src/ports.js";
+import type { ModuleSource } from "../../../../src/common/ports.js";
 import { fakeLayer } from "./fixtures.js";
 
 type Fenced = Exclude<ModuleSource, { type: "Path" }>;

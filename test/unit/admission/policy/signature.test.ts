@@ -7,7 +7,7 @@ import {
   type SignatureFlags,
 } from "../../../../src/admission/policy/signature.js";
 import { sourceParsers } from "../../../support/source-parsers.js";
-import type { ModuleSource, Parsed } from "../../../../src/ports.js";
+import type { ModuleSource, Parsed } from "../../../../src/common/ports.js";
 import { recordingLogger } from "../../function/fixtures.js";
 import { compiledPolicy, fakePolicyEngine } from "./fixtures.js";
 

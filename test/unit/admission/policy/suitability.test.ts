@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 
 import { AdmissionError } from "../../../../src/admission/index.js";
 import { runtimeCompatibility } from "../../../../src/admission/manifest/compatibility.js";
-import type { JsonValue } from "../../../../src/admission/json.js";
+import type { JsonValue } from "../../../../src/util/json.js";
 import {
   checkAbi,
   checkSuitability,

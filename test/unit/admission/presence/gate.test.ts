@@ -6,7 +6,7 @@ import {
   createGate,
 } from "../../../../src/admission/presence/gate.js";
 import type { PresenceAnswer } from "../../../../src/admission/presence/host.js";
-import type { ModuleSource } from "../../../../src/ports.js";
+import type { ModuleSource } from "../../../../src/common/ports.js";
 import { recordingLogger } from "../../function/fixtures.js";
 import { type Fields, read, wiki } from "./documents.js";
 

@@ -28,7 +28,7 @@ import {
   type Presence,
   type PresenceOptions,
 } from "../../../../src/admission/presence/host.js";
-import type { ModuleSource } from "../../../../src/ports.js";
+import type { ModuleSource } from "../../../../src/common/ports.js";
 import { sourceParsers } from "../../../support/source-parsers.js";
 import { recordingLogger } from "../../function/fixtures.js";
 import { type Fields, wiki, withdrawn } from "./documents.js";

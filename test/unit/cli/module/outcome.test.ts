@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { AdmissionError } from "../../../../src/admission/index.js";
 import { FileError } from "../../../../src/cli/files/error.js";
 import { isRefusal } from "../../../../src/cli/module/outcome.js";
-import { ConfigError } from "../../../../src/config.js";
+import { ConfigError } from "../../../../src/config/config.js";
 import {
   EngineError,
   type EngineErrorCode,

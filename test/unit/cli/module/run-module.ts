@@ -7,9 +7,13 @@ import { Command } from "commander";
 import { onTestFinished } from "vitest";
 
 import { addModuleCommand } from "../../../../src/cli/module.js";
-import type { Environment } from "../../../../src/config.js";
+import type { Environment } from "../../../../src/config/config.js";
 import type { Engine, EngineOptions } from "../../../../src/engine/index.js";
-import type { Clock, Digest, ModuleFile } from "../../../../src/ports.js";
+import type {
+  Clock,
+  Digest,
+  ModuleFile,
+} from "../../../../src/common/ports.js";
 import { captureWrites } from "../../../support/captured-writes.js";
 import { fakeEngine, realClock } from "../../function/fixtures.js";
 

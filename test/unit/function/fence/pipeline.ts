@@ -8,7 +8,7 @@ import {
   RunFunctionResponseSchema,
   Severity,
 } from "../../../../src/gen/run_function_pb.js";
-import type { Logger } from "../../../../src/ports.js";
+import type { Logger } from "../../../../src/common/ports.js";
 import { createTestPolicyEngine } from "../../../support/policy-engine.js";
 import {
   fakeEngine,

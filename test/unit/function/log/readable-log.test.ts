@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { readableEntry } from "../../../../src/function/log/readable-log.js";
-import type { LogFields } from "../../../../src/ports.js";
+import type { LogFields } from "../../../../src/common/ports.js";
 import { readLogLine } from "../../../support/log-lines.js";
 
 const AT_MS = 1_700_000_000_250;

@@ -8,7 +8,7 @@ import {
 import { service as healthService } from "grpc-health-check";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import type { RequestScope } from "../../../../src/ports.js";
+import type { RequestScope } from "../../../../src/common/ports.js";
 import { createMetrics } from "../../../../src/function/pages/metrics.js";
 import type { CallOutcome } from "../../../../src/function/run-function.js";
 import {

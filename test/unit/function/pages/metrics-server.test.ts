@@ -28,7 +28,7 @@ import {
   type Exposition,
   type MetricsPage,
 } from "../../../../src/function/pages/metrics.js";
-import type { Logger } from "../../../../src/ports.js";
+import type { Logger } from "../../../../src/common/ports.js";
 import { recordOutput } from "../../../support/suite-output.js";
 import { recordingLogger } from "../fixtures.js";
 

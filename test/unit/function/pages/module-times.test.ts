@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 
 import { createMetrics } from "../../../../src/function/pages/metrics.js";
-import type { ModuleSource } from "../../../../src/ports.js";
+import type { ModuleSource } from "../../../../src/common/ports.js";
 import { sourceParsers as parsers } from "../../../support/source-parsers.js";
 import { readMetricsPage } from "../../../support/metrics-page.js";
 

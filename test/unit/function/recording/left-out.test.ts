@@ -3,7 +3,10 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { leaveOutSecrets } from "../../../../src/function/recording/left-out.js";
-import { LEFT_OUT, LEFT_OUT_BASE64 } from "../../../../src/recorded-request.js";
+import {
+  LEFT_OUT,
+  LEFT_OUT_BASE64,
+} from "../../../../src/function/recording/format.js";
 import { findPlantedSecrets } from "../../../support/planted-secret.js";
 
 const PASSWORD = 'hunter2 & "Schlüssel"\n';

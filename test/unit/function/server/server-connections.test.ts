@@ -19,7 +19,7 @@ import {
   type FunctionServer,
   type ServerOptions,
 } from "../../../../src/function/server/server.js";
-import type { RequestScope } from "../../../../src/ports.js";
+import type { RequestScope } from "../../../../src/common/ports.js";
 import {
   fakeEngine,
   pipelineAround,

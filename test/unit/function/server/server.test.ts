@@ -35,7 +35,7 @@ import {
   WireReader,
 } from "../../../../src/function/protobuf/wire.js";
 import { RunFunctionResponseSchema } from "../../../../src/gen/run_function_pb.js";
-import type { RequestScope } from "../../../../src/ports.js";
+import type { RequestScope } from "../../../../src/common/ports.js";
 import { missingTool } from "../../../support/tools.js";
 import { createCertificateMaker } from "../certificates.js";
 import {

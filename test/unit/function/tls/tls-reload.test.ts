@@ -22,7 +22,7 @@ import {
 } from "vitest";
 
 import { followTls } from "../../../../src/function/tls/tls-reload.js";
-import type { Clock } from "../../../../src/ports.js";
+import type { Clock } from "../../../../src/common/ports.js";
 import { missingTool } from "../../../support/tools.js";
 import { createCertificateMaker } from "../certificates.js";
 import { realClock, recordingLogger } from "../fixtures.js";

@@ -35,7 +35,7 @@ import {
   type TlsIdentity,
 } from "../../../../src/function/tls/tls-files.js";
 import { handshakeRefusal } from "../../../../src/function/tls/tls-refusal.js";
-import type { ClientRefusal, Clock } from "../../../../src/ports.js";
+import type { ClientRefusal, Clock } from "../../../../src/common/ports.js";
 import { missingTool } from "../../../support/tools.js";
 import { createCertificateMaker } from "../certificates.js";
 import { realClock, recordingLogger, type LogLine } from "../fixtures.js";

@@ -11,7 +11,7 @@ import {
   it,
 } from "vitest";
 import { textWithDetail } from "../../../../src/loader/error.js";
-import type { Digest } from "../../../../src/ports.js";
+import type { Digest } from "../../../../src/common/ports.js";
 import type { Answer } from "../../../support/registry-exchange.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import {

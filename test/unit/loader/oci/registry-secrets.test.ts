@@ -2,7 +2,7 @@ import { inspect } from "node:util";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { textWithDetail } from "../../../../src/loader/error.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
-import type { Digest, ModuleSource } from "../../../../src/ports.js";
+import type { Digest, ModuleSource } from "../../../../src/common/ports.js";
 import { pinned, tagged, type TestLoader } from "../loading.js";
 import {
   auth,

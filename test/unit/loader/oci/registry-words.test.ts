@@ -4,7 +4,7 @@ import {
   registryWords,
   wordsWithout,
 } from "../../../../src/loader/oci/registry-words.js";
-import { createRequestScope } from "../../../../src/request-scope.js";
+import { createRequestScope } from "../../../../src/common/request-scope.js";
 import { scriptedSend } from "./scripted-send.js";
 
 const SECRET = "hunter2-of-more-than-sixteen-units";

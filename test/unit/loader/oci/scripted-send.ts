@@ -3,7 +3,7 @@ import type {
   HttpResponse,
   Send,
 } from "../../../../src/loader/transport/transport.js";
-import type { RequestScope } from "../../../../src/ports.js";
+import type { RequestScope } from "../../../../src/common/ports.js";
 
 /** What a server of the script answers. */
 export interface ScriptedAnswer {

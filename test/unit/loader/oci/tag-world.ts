@@ -8,7 +8,11 @@ import {
   type LoaderOptions,
   type PullContext,
 } from "../../../../src/loader/index.js";
-import type { Digest, RequestScope, Warning } from "../../../../src/ports.js";
+import type {
+  Digest,
+  RequestScope,
+  Warning,
+} from "../../../../src/common/ports.js";
 import type { PublishedModule } from "../../../support/registry-content.js";
 import type {
   Answer,

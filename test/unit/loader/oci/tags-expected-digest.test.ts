@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, it } from "vitest";
 import { textWithDetail } from "../../../../src/loader/error.js";
-import type { Digest } from "../../../../src/ports.js";
+import type { Digest } from "../../../../src/common/ports.js";
 import { sourceParsers } from "../../../support/source-parsers.js";
 import { openScope } from "../loading.js";
 import {

@@ -1,7 +1,7 @@
 import dns from "node:dns";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { LoaderErrorCode } from "../../../../src/loader/index.js";
-import { createRequestScope } from "../../../../src/request-scope.js";
+import { createRequestScope } from "../../../../src/common/request-scope.js";
 import type { Answer, Reaction } from "../../../support/registry-exchange.js";
 import { createCertificateAuthorities } from "../transport/certificates.js";
 import {

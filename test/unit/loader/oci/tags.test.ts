@@ -11,7 +11,7 @@ import {
   status,
 } from "./tag-world.js";
 import type { PullContext } from "../../../../src/loader/index.js";
-import type { ModuleSource } from "../../../../src/ports.js";
+import type { ModuleSource } from "../../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import { openScope, tagged, type TestLoader } from "../loading.js";
 import { createRig, pull, type Rig, SILENCE, WASM } from "../pulling.js";

@@ -18,7 +18,7 @@ import { openTrustedRoot } from "../../../../src/loader/signatures/keyless.js";
 import { createSignatures } from "../../../../src/loader/signatures/signatures.js";
 import { createSignatureStore } from "../../../../src/loader/store/signature-store.js";
 import { readProxies } from "../../../../src/loader/transport/proxies.js";
-import type { SignatureDemand } from "../../../../src/ports.js";
+import type { SignatureDemand } from "../../../../src/common/ports.js";
 import type { Answer } from "../../../support/registry-exchange.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import { openScope, pinned } from "../loading.js";

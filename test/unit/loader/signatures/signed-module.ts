@@ -1,5 +1,5 @@
 import type { Evidence } from "../../../../src/loader/signatures/evidence.js";
-import type { Digest } from "../../../../src/ports.js";
+import type { Digest } from "../../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import { digestOf } from "../store/store-content.js";
 

@@ -10,7 +10,7 @@ import type {
   Trust,
   TrustedKey,
 } from "../../../../src/loader/signatures/evidence.js";
-import type { Digest } from "../../../../src/ports.js";
+import type { Digest } from "../../../../src/common/ports.js";
 
 /** A key that signs, and what is trusted of it. */
 export interface SigningKey extends TrustedKey {

@@ -8,7 +8,7 @@ import {
 import { initializeTLog } from "@sigstore/mock/dist/rekor/index.js";
 import { initializeTSA } from "@sigstore/mock/dist/timestamp/index.js";
 
-import type { Signer } from "../../../../src/ports.js";
+import type { Signer } from "../../../../src/common/ports.js";
 import { type Envelope, envelopeOf, preAuthEncoding } from "./signing.js";
 
 /** How a keyless signature comes about, where it is not as usual. */

@@ -20,8 +20,11 @@ import {
 } from "vitest";
 import { AdmissionError } from "../../../../src/admission/error.js";
 import type { LoaderOptions } from "../../../../src/loader/index.js";
-import type { ModuleSource, RedirectFence } from "../../../../src/ports.js";
-import { createRequestScope } from "../../../../src/request-scope.js";
+import type {
+  ModuleSource,
+  RedirectFence,
+} from "../../../../src/common/ports.js";
+import { createRequestScope } from "../../../../src/common/request-scope.js";
 import type { Answer } from "../../../support/registry-exchange.js";
 import {
   type ScriptedRegistry,

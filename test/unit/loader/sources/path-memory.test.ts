@@ -18,7 +18,7 @@ import {
   createPathMemory,
   type PathMemory,
 } from "../../../../src/loader/sources/path-memory.js";
-import type { ModuleFile } from "../../../../src/ports.js";
+import type { ModuleFile } from "../../../../src/common/ports.js";
 
 let dir: string;
 let nowMs: number;

@@ -22,8 +22,8 @@ import {
   type LoaderErrorCode,
 } from "../../../../src/loader/index.js";
 import { createPathSource } from "../../../../src/loader/sources/path.js";
-import type { Clock, ModuleFile } from "../../../../src/ports.js";
-import { scopeFromSignal } from "../../../../src/request-scope.js";
+import type { Clock, ModuleFile } from "../../../../src/common/ports.js";
+import { scopeFromSignal } from "../../../../src/common/request-scope.js";
 
 const HOUR_MS = 3_600_000;
 const MAX_BYTES = 1000;

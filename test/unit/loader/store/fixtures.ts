@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, utimesSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { onTestFinished } from "vitest";
-import type { Clock } from "../../../../src/ports.js";
+import type { Clock } from "../../../../src/common/ports.js";
 
 export { recordingLogger } from "../../../support/recorded-log.js";
 

@@ -3,11 +3,11 @@
  * which it answers one by one.
  */
 import { pathToFileURL } from "node:url";
-import { errorText } from "../../../../src/errors.js";
+import { errorText } from "../../../../src/common/errors.js";
 import { createAccessStore } from "../../../../src/loader/store/access-store.js";
 import { createBlobStore } from "../../../../src/loader/store/blob-store.js";
 import { createPointerStore } from "../../../../src/loader/store/pointer-store.js";
-import type { Clock, Digest, Logger } from "../../../../src/ports.js";
+import type { Clock, Digest, Logger } from "../../../../src/common/ports.js";
 import { chunksOf, digestOf } from "./store-content.js";
 
 export const STEPS = ["created", "written", "synced", "renamed"] as const;

@@ -2,7 +2,7 @@ import { readdirSync, utimesSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { startSweeper } from "../../../../src/loader/store/sweeper.js";
-import type { Clock, ModuleSource } from "../../../../src/ports.js";
+import type { Clock, ModuleSource } from "../../../../src/common/ports.js";
 import { recordingLogger, recordingMetrics } from "../../function/fixtures.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import { atUrl, pinned, tagged, type TestLoader } from "../loading.js";

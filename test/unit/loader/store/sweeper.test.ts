@@ -7,7 +7,7 @@ import {
   type Sweeper,
   type SweeperOptions,
 } from "../../../../src/loader/store/sweeper.js";
-import type { Digest } from "../../../../src/ports.js";
+import type { Digest } from "../../../../src/common/ports.js";
 import { handClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
 import { digestOf, fileNameOf } from "./store-content.js";
 

@@ -2,8 +2,8 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { LoaderError, refuse } from "../../../../src/loader/error.js";
 import { answeringWithin } from "../../../../src/loader/transport/answer-timeout.js";
 import type { Send } from "../../../../src/loader/transport/transport.js";
-import type { RequestScope } from "../../../../src/ports.js";
-import { createRequestScope } from "../../../../src/request-scope.js";
+import type { RequestScope } from "../../../../src/common/ports.js";
+import { createRequestScope } from "../../../../src/common/request-scope.js";
 import { answer, endless, get } from "./doubles.js";
 
 const request = get("https://h.test:8443/a?hunter2");

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { LoaderError } from "../../../../src/loader/error.js";
 import { breaking } from "../../../../src/loader/transport/breaker.js";
 import type { HttpResponse } from "../../../../src/loader/transport/transport.js";
-import { createRequestScope } from "../../../../src/request-scope.js";
+import { createRequestScope } from "../../../../src/common/request-scope.js";
 import { handClock } from "../store/fixtures.js";
 import { answer, endless, get, scripted } from "./doubles.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";

@@ -3,8 +3,8 @@ import type {
   HttpResponse,
   Send,
 } from "../../../../src/loader/transport/transport.js";
-import type { RequestScope } from "../../../../src/ports.js";
-import { createRequestScope } from "../../../../src/request-scope.js";
+import type { RequestScope } from "../../../../src/common/ports.js";
+import { createRequestScope } from "../../../../src/common/request-scope.js";
 
 /** An answer that says what was done with it. */
 export interface FakeResponse extends HttpResponse {

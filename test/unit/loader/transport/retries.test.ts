@@ -5,7 +5,7 @@ import type {
   HttpResponse,
   Send,
 } from "../../../../src/loader/transport/transport.js";
-import { createRequestScope } from "../../../../src/request-scope.js";
+import { createRequestScope } from "../../../../src/common/request-scope.js";
 import { answer, get, scripted } from "./doubles.js";
 
 const unreachable = new LoaderError("registry-unreachable", "h.test: reset");

@@ -34,8 +34,8 @@ import {
   createTransport,
   type TransportOptions,
 } from "../../../../src/loader/transport/undici-transport.js";
-import type { Clock, RequestScope } from "../../../../src/ports.js";
-import { createRequestScope } from "../../../../src/request-scope.js";
+import type { Clock, RequestScope } from "../../../../src/common/ports.js";
+import { createRequestScope } from "../../../../src/common/request-scope.js";
 import { endless, get } from "./doubles.js";
 import { createServers, type Servers } from "./servers.js";
 

@@ -4,7 +4,7 @@ import type {
   HelperEnv,
 } from "../../../../../src/loader/oci/credentials/credential-helper.js";
 import { createCredentialHelpers } from "../../../../../src/loader/oci/credentials/credential-helpers.js";
-import { createRequestScope } from "../../../../../src/request-scope.js";
+import { createRequestScope } from "../../../../../src/common/request-scope.js";
 
 const ENV = { PATH: "/bin" };
 const NONE: HelperAnswer = { kind: "none" };

@@ -18,8 +18,8 @@ import {
   createCredentials,
   type Credentials,
 } from "../../../../../src/loader/oci/credentials/credentials.js";
-import type { LogFields, Logger } from "../../../../../src/ports.js";
-import { createRequestScope } from "../../../../../src/request-scope.js";
+import type { LogFields, Logger } from "../../../../../src/common/ports.js";
+import { createRequestScope } from "../../../../../src/common/request-scope.js";
 import { recordingLogger } from "../../../../support/recorded-log.js";
 
 const U_P_AUTH = btoa("u:hunter2");

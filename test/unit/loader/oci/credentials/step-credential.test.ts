@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { Credential } from "../../../../../src/loader/oci/credentials/credential.js";
 import { readStepCredential } from "../../../../../src/loader/oci/credentials/step-credential.js";
 import { createIsPlainHttp } from "../../../../../src/loader/registry-scheme.js";
-import type { Parsed } from "../../../../../src/ports.js";
+import type { Parsed } from "../../../../../src/common/ports.js";
 
 const AUTH = btoa("u:hunter2");
 const U_P = { kind: "basic", username: "u", password: "hunter2" };

@@ -7,7 +7,7 @@ import {
 } from "../../../../../src/loader/oci/images/artifact.js";
 import { chooseLayers } from "../../../../../src/loader/oci/images/layer.js";
 import { readImageManifest } from "../../../../../src/loader/oci/images/image-manifest.js";
-import type { Digest } from "../../../../../src/ports.js";
+import type { Digest } from "../../../../../src/common/ports.js";
 
 const CREATED = new Date("2023-11-14T22:13:20Z");
 const MODULE_DIGEST: Digest = `sha256:${"a1".repeat(32)}`;

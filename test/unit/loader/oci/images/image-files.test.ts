@@ -1,7 +1,7 @@
 import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { textWithDetail } from "../../../../../src/loader/error.js";
-import type { Digest } from "../../../../../src/ports.js";
+import type { Digest } from "../../../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../../../support/scripted-registry.js";
 import { pinned, tagged } from "../../loading.js";
 import { tar, type WrittenEntry } from "../tar-writer.js";

@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import { textWithDetail } from "../../../../../src/loader/error.js";
-import type { Digest } from "../../../../../src/ports.js";
+import type { Digest } from "../../../../../src/common/ports.js";
 import {
   NOWHERE,
   openTagWorld,

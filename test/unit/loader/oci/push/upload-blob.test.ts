@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { HttpResponse } from "../../../../../src/loader/transport/transport.js";
 import { uploadUrl } from "../../../../../src/loader/oci/push/upload-blob.js";
-import type { Digest } from "../../../../../src/ports.js";
+import type { Digest } from "../../../../../src/common/ports.js";
 
 const DIGEST: Digest = `sha256:${"ab".repeat(32)}`;
 const DIGEST_QUERY = `digest=sha256%3A${"ab".repeat(32)}`;

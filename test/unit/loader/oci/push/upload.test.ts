@@ -15,7 +15,7 @@ import {
   type PushProgress,
   type PushTarget,
 } from "../../../../../src/loader/oci/push/upload.js";
-import { createRequestScope } from "../../../../../src/request-scope.js";
+import { createRequestScope } from "../../../../../src/common/request-scope.js";
 import { realClock } from "../../../function/fixtures.js";
 import { nodeSend } from "../node-send.js";
 import {

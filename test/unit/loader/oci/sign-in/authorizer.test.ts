@@ -14,7 +14,7 @@ import {
   type Errand,
 } from "../../../../../src/loader/oci/sign-in/authorizer.js";
 import type { Credential } from "../../../../../src/loader/oci/credentials/credential.js";
-import { createRequestScope } from "../../../../../src/request-scope.js";
+import { createRequestScope } from "../../../../../src/common/request-scope.js";
 import { nodeSend } from "../node-send.js";
 import {
   type ScriptedAnswer,

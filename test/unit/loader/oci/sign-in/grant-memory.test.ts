@@ -5,7 +5,7 @@ import {
   type GrantMemory,
 } from "../../../../../src/loader/oci/sign-in/grant-memory.js";
 import { refuse } from "../../../../../src/loader/error.js";
-import { createRequestScope } from "../../../../../src/request-scope.js";
+import { createRequestScope } from "../../../../../src/common/request-scope.js";
 
 const TOKEN_SERVER = "ghcr.io";
 

@@ -9,7 +9,7 @@ import {
   type Token,
   type TokenRequest,
 } from "../../../../../src/loader/oci/sign-in/token.js";
-import { createRequestScope } from "../../../../../src/request-scope.js";
+import { createRequestScope } from "../../../../../src/common/request-scope.js";
 import { type ScriptedAnswer, scriptedSend } from "../scripted-send.js";
 
 const BASIC = {

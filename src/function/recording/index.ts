@@ -1,0 +1,2 @@
+/** The format of recorded requests. Commands read it without loading the recorder. */
+export * from "./format.js";

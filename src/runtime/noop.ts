@@ -1,0 +1,36 @@
+import type { Logger, Metrics } from "../common/ports.js";
+
+/** For commands that have nothing to say but their result. */
+export const silentLogger: Logger = {
+  debug: () => undefined,
+  info: () => undefined,
+  warn: () => undefined,
+  error: () => undefined,
+  child: () => silentLogger,
+};
+
+/** Nobody asks a command for its metrics. */
+export const noMetrics: Metrics = {
+  requestEnded: () => undefined,
+  moduleFetched: () => undefined,
+  tagResolved: () => undefined,
+  blobLookedUp: () => undefined,
+  compiledLookedUp: () => undefined,
+  artifactLookedUp: () => undefined,
+  cacheSwept: () => undefined,
+  compileEnded: () => undefined,
+  snapshotEnded: () => undefined,
+  codeObtained: () => undefined,
+  moduleLoaded: () => undefined,
+  runQueued: () => undefined,
+  runsInFlight: () => undefined,
+  runEnded: () => undefined,
+  memoryDenied: () => undefined,
+  egressEnded: () => undefined,
+  policyReloaded: () => undefined,
+  certificatesReloaded: () => undefined,
+  presenceDecided: () => undefined,
+  signedManifests: () => undefined,
+  clientRefused: () => undefined,
+  requestRecorded: () => undefined,
+};

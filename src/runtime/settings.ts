@@ -1,0 +1,339 @@
+import { X509Certificate } from "node:crypto";
+import { statSync } from "node:fs";
+import { createSecureContext } from "node:tls";
+
+import type { Command } from "commander";
+
+import type { InputCeilings, SignatureFlags } from "../admission/index.js";
+import { readBoundedFileSync } from "../util/bounded-file.js";
+import {
+  type Config,
+  ConfigError,
+  configFrom,
+  type Environment,
+  isGiven,
+  originOf,
+} from "../config/config.js";
+import { type FlagName } from "../config/flags.js";
+import type { EngineOptions } from "../engine/index.js";
+import { errorText, quoted } from "../common/errors.js";
+import { maxReceivableBytes } from "../function/index.js";
+import {
+  dockerConfigFileOf,
+  type FlagFile,
+  type LoaderOptions,
+  type SchemeOptions,
+  type TrustFiles,
+} from "../loader/index.js";
+import type { ModuleSource, SourceParsers } from "../common/ports.js";
+import { asUtf8 } from "../util/utf8.js";
+
+/** What a command goes by. */
+export interface Settings extends Config {
+  /**
+   * What follows a flag's name in messages: ` (MODULE_DIR)`, its variable, when its value comes from
+   * there; else nothing.
+   */
+  readonly origin: (flag: FlagName) => string;
+  /** Whether somebody has set a flag or its variable. */
+  readonly isGiven: (flag: FlagName) => boolean;
+}
+
+/**
+ * What a parsed command and the environment ask for.
+ * @param names the flags that the command has; all by default
+ * @throws ConfigError flag-invalid
+ */
+export function readSettings(
+  command: Command,
+  env: Environment,
+  names?: readonly FlagName[],
+): Settings {
+  const config = configFrom(command, env, names);
+  const origin = (name: FlagName) => originOf(name, command);
+  return Object.freeze<Settings>({
+    ...{ ...config, origin },
+    isGiven: (name) => isGiven(name, command, env),
+  });
+}
+
+/** What a configuration allows an Input. */
+export function inputCeilings(config: Config): InputCeilings {
+  return {
+    timeoutMs: config.moduleTimeoutMs,
+    timeoutText: config.moduleTimeoutText,
+    memoryBytes: config.moduleMemoryBytes,
+    memoryText: config.moduleMemoryText,
+    moduleDirSet: config.moduleDir !== null,
+    allowUnpinnedTags: config.allowUnpinnedTags,
+  };
+}
+
+/** What a configuration has for verifying signatures. */
+export function signatureFlags(config: Config): SignatureFlags {
+  return {
+    hasKey: config.cosignKey !== null,
+    hasTrustedRoot: config.cosignTrustedRoot !== null,
+  };
+}
+
+/** The files of {@link signatureFlags}; null = neither flag is set. */
+export function trustFiles(config: Settings): TrustFiles | null {
+  const keys = flagFile("cosign-key", config.cosignKey, config);
+  const root = flagFile(
+    "cosign-trusted-root",
+    config.cosignTrustedRoot,
+    config,
+  );
+  return keys === null && root === null ? null : { keys, root };
+}
+
+/** The keys whose compiled code a configuration has run; null = nobody's. */
+export function codeKeysFile(config: Settings): FlagFile | null {
+  const { compiledCodePublicKey } = config;
+  return flagFile("compiled-code-public-key", compiledCodePublicKey, config);
+}
+
+function flagFile(
+  name: FlagName,
+  file: string | null,
+  { origin }: Settings,
+): FlagFile | null {
+  return file === null ? null : { flag: `--${name}${origin(name)}`, file };
+}
+
+/**
+ * The sandbox that a configuration asks for.
+ * @throws ConfigError flag-invalid when --artifact-key-file cannot be used
+ */
+export function engineOptions(config: Settings): EngineOptions {
+  return {
+    cacheDir: config.cacheDir,
+    artifactKey: readArtifactKey(config),
+    trustCacheDir: config.trustCacheDir,
+    engineWorkers: config.engineWorkers,
+    memoryLimitBytes: config.moduleMemoryBytes,
+    stackLimitBytes: config.moduleStackBytes,
+    // Beyond what Crossplane can receive, so that the refusal can name what makes it large.
+    maxResponseBytes: 4 * maxReceivableBytes,
+    maxConcurrentRuns: config.maxConcurrentRuns,
+    maxTotalRunMemoryBytes: config.maxTotalRunMemoryBytes,
+    keepsIdleModules: config.enableMemoryCache,
+    maxCachedModules: config.maxCachedModules,
+    maxConcurrentCompiles: config.maxConcurrentCompiles,
+    timeoutLimitMs: config.moduleTimeoutMs,
+    snapshots: config.snapshots,
+    fastFirstCompile: config.fastFirstCompile,
+  };
+}
+
+/** How signed module manifests are looked at; off = not at all. */
+export interface PresenceSettings {
+  readonly mode: "audit" | "enforce";
+  readonly coordinate: string;
+  readonly keysFile: string;
+  readonly inboxDir: string | null;
+  readonly stateDir: string | null;
+  readonly reservedAliases: readonly string[];
+}
+
+/**
+ * What a configuration says of signed module manifests; null = nobody looks.
+ * @param needed what --signed-manifests=audit and enforce need
+ * @throws ConfigError flag-invalid also when they are set up and --signed-manifests is not: a gate must not
+ *   stand open by omission
+ */
+export function presenceSettings(
+  config: Settings,
+  needed: readonly (keyof typeof presenceFlags)[],
+): PresenceSettings | null {
+  const { reservedAliases, signedManifests: mode } = config;
+  if (mode === "off") return null;
+  if (mode === null) {
+    const names = Object.keys(presenceFlags) as (keyof typeof presenceFlags)[];
+    const given =
+      names.find((name) => config[presenceFlags[name]] !== null) ??
+      (reservedAliases.length > 0 ? "reserved-alias" : undefined);
+    if (given === undefined) return null;
+    throw new ConfigError(
+      "flag-invalid",
+      `--${given}${config.origin(given)} is set and --signed-manifests (SIGNED_MANIFESTS) is not: set that to enforce or audit, or to off if nobody is to look`,
+    );
+  }
+  const missing = needed.find((name) => config[presenceFlags[name]] === null);
+  const { hostCoordinate: coordinate, signedManifestKeys: keysFile } = config;
+  if (missing !== undefined || coordinate === null || keysFile === null) {
+    throw new ConfigError(
+      "flag-invalid",
+      `--signed-manifests${config.origin("signed-manifests")} is ${mode}, and needs --${missing ?? "host-coordinate"}`,
+    );
+  }
+  return {
+    ...{ mode, coordinate, keysFile, reservedAliases },
+    inboxDir: config.signedManifestDir,
+    stateDir: config.signedManifestStateDir,
+  };
+}
+
+const presenceFlags = {
+  "host-coordinate": "hostCoordinate",
+  "signed-manifest-keys": "signedManifestKeys",
+  "signed-manifest-dir": "signedManifestDir",
+  "signed-manifest-state-dir": "signedManifestStateDir",
+} as const satisfies Partial<Record<FlagName, keyof Config>>;
+
+/**
+ * How a configuration has servers spoken to.
+ * @throws ConfigError flag-invalid when a file of --registry-ca cannot be used
+ */
+export function schemeOptions(config: Settings): SchemeOptions {
+  const origin = config.origin("registry-ca");
+  return {
+    insecureHosts: config.insecureRegistries,
+    tokenServers: config.tokenServers,
+    registryCas: new Map(
+      config.registryCas.map(({ host, file }) => [
+        host,
+        readCa(file, `--registry-ca${origin} ${host}`),
+      ]),
+    ),
+  };
+}
+
+/** Where a configuration has modules looked for, and kept. */
+export function loaderOptions(
+  config: Config,
+  scheme: SchemeOptions,
+  env: Environment,
+): LoaderOptions {
+  return {
+    ...scheme,
+    mirrors: config.registryMirrors,
+    mirrorOnly: config.registryMirrorOnly,
+    moduleDir: config.moduleDir,
+    maxModuleBytes: config.maxModuleBytes,
+    cacheDir: config.cacheDir,
+    tags: {
+      resolveIntervalMs: config.tagResolveIntervalMs,
+      maxStalenessMs: config.maxTagStalenessMs,
+    },
+    accessRecheckIntervalMs: config.accessRecheckIntervalMs,
+    dockerConfigFile: dockerConfigFileOf(env),
+    env,
+  };
+}
+
+/**
+ * The modules of --warm-modules.
+ * @param onUnpinned told of each that has no digest and is passed over: who moves here may have tags,
+ *   and nothing but the first request is slower without
+ * @throws ConfigError flag-invalid
+ */
+export function warmSources(
+  { warmModules, moduleDir, origin }: Settings,
+  parsers: SourceParsers,
+  onUnpinned: (reason: string) => void,
+): readonly ModuleSource[] {
+  return warmModules.flatMap((text): ModuleSource[] => {
+    const subject = `--warm-modules${origin("warm-modules")} ${quoted(text)}`;
+    const refuse = (reason: string) =>
+      new ConfigError("flag-invalid", `${subject}: ${reason}`);
+    if (text.startsWith("path:")) {
+      if (moduleDir === null)
+        throw refuse("a file needs --module-dir (MODULE_DIR)");
+      const path = text.slice("path:".length);
+      return [{ type: "Path", path, manifestPath: null }];
+    }
+    const ref = parsers.parseReference(text);
+    if (ref.kind === "error") throw refuse(ref.message);
+    if (ref.value.digest === null) {
+      onUnpinned(
+        `${subject}: expected a reference with a digest, or path:<file>`,
+      );
+      return [];
+    }
+    const pinned = { expectedDigest: null, credentials: null };
+    return [{ type: "OCI", ref: ref.value, ...pinned }];
+  });
+}
+
+/**
+ * What every `Path` module lies under has to be there before a server says that it is ready, or a
+ * command says that there is no such module.
+ * @throws ConfigError flag-invalid
+ */
+export function requireModuleDir({ moduleDir, origin }: Settings): void {
+  if (moduleDir === null) return;
+  const refuse = (reason: string, cause?: unknown) => {
+    const message = `--module-dir${origin("module-dir")}: ${reason}`;
+    return new ConfigError("flag-invalid", message, { cause });
+  };
+  let isDirectory: boolean;
+  try {
+    isDirectory = statSync(moduleDir).isDirectory();
+  } catch (cause) {
+    throw refuse(errorText(cause), cause);
+  }
+  if (isDirectory) return;
+  throw refuse(`expected a directory, got ${moduleDir}`);
+}
+
+/** More than the authorities of all the world. */
+const maxCaBytes = 1024 * 1024;
+
+/** @param flag what messages begin with */
+function readCa(file: string, flag: string): string {
+  const refuse = (reason: string, cause?: unknown) =>
+    new ConfigError("flag-invalid", `${flag}: ${reason}`, { cause });
+  let pem: string;
+  try {
+    pem = asUtf8(readBoundedFileSync(file, maxCaBytes)).toString();
+  } catch (cause) {
+    throw refuse(errorText(cause), cause);
+  }
+  try {
+    // What does not parse here would make every connection fail later, or none.
+    for (const [certificate] of pem.matchAll(certificatePattern))
+      new X509Certificate(certificate);
+    createSecureContext({ ca: pem });
+  } catch (cause) {
+    throw refuse(`${file} does not parse: ${errorText(cause)}`, cause);
+  }
+  const found = [...pem.matchAll(certificatePattern)].length;
+  if (found === 0)
+    throw refuse(`expected certificates in PEM in ${file}, got none`);
+  // What does not look like one would be passed over.
+  if (found !== pem.split("-----BEGIN ").length - 1)
+    throw refuse(
+      `expected nothing but certificates in PEM in ${file}, got a cut one or something else`,
+    );
+  return pem;
+}
+
+const certificatePattern =
+  /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----/g;
+
+/** As long as the HMAC's own output. */
+const minKeyBytes = 32;
+const maxKeyBytes = 64 * 1024;
+
+function readArtifactKey({
+  artifactKeyFile: file,
+  origin,
+}: Settings): Uint8Array | null {
+  if (file === null) return null;
+  const refuse = (reason: string, cause?: unknown) => {
+    const message = `--artifact-key-file${origin("artifact-key-file")}: ${reason}`;
+    return new ConfigError("flag-invalid", message, { cause });
+  };
+  let key: Uint8Array;
+  try {
+    key = readBoundedFileSync(file, maxKeyBytes);
+  } catch (cause) {
+    throw refuse(errorText(cause), cause);
+  }
+  if (key.length >= minKeyBytes) return key;
+  throw refuse(
+    `expected at least ${minKeyBytes} bytes in ${file}, got ${key.length}`,
+  );
+}

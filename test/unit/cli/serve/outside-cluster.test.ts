@@ -1,0 +1,121 @@
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import {
+  pageAddressesOf,
+  sharedCacheOf,
+} from "../../../../src/cli/serve/outside-cluster.js";
+import type { Environment } from "../../../../src/config/config.js";
+import { settingsOf } from "../settings-of.js";
+
+const IN_CLUSTER = { KUBERNETES_SERVICE_HOST: "10.0.0.1" };
+const LOCAL = ["--insecure", "--address", "127.0.0.1:9443"];
+
+describe("cli/outside-cluster pages", () => {
+  const everywhere = (port: number) => ({ host: null, port });
+  const beside = (host: string, port: number) => ({
+    ...{ host, port, orFreePort: true },
+  });
+  const pagesOf = (argv: readonly string[], env: Environment = {}) =>
+    pageAddressesOf(settingsOf(argv, env), env);
+
+  it.each(["127.0.0.1", "127.1.2.3", "localhost", "[::1]"])(
+    "are for this machine alone when the server is: %s",
+    (host) => {
+      const bare = host.replace(/[[\]]/gu, "");
+
+      expect(pagesOf(["--insecure", "--address", `${host}:1`])).toEqual({
+        metrics: beside(bare, 8080),
+        health: beside(bare, 8081),
+      });
+    },
+  );
+
+  it.each<{ name: string; argv: readonly string[]; env?: Environment }>([
+    { name: "in a cluster", argv: LOCAL, env: IN_CLUSTER },
+    { name: "with TLS", argv: LOCAL.slice(1) },
+    { name: "of a server for all", argv: ["--insecure"] },
+    {
+      name: "of a server for a network",
+      argv: ["--insecure", "--address", "192.0.2.1:9443"],
+    },
+  ])("are where the flags have them $name", ({ argv, env }) => {
+    expect(pagesOf(argv, env)).toEqual({
+      metrics: everywhere(8080),
+      health: everywhere(8081),
+    });
+  });
+
+  it("are where somebody wants them, or nowhere", () => {
+    const env = { METRICS_ADDRESS: ":8080" };
+
+    expect(pagesOf([...LOCAL, "--health-address="], env)).toEqual({
+      ...{ metrics: everywhere(8080), health: null },
+    });
+  });
+});
+
+describe("cli/outside-cluster cache", () => {
+  function home(): string {
+    const dir = mkdtempSync(join(tmpdir(), "outside-cluster-"));
+    onTestFinished(() => {
+      rmSync(dir, { recursive: true });
+    });
+    return dir;
+  }
+  const cacheOf = (env: Environment, ...argv: readonly string[]) =>
+    sharedCacheOf(settingsOf(argv, env), env);
+
+  it("is that of the user, closed to others, with one key for all", async () => {
+    const HOME = home();
+
+    const caches = await Promise.all(
+      Array.from({ length: 20 }, () => cacheOf({ HOME })),
+    );
+
+    const [first] = caches;
+    expect(first?.cacheDir).toBe(join(HOME, ".cache/function-wasm"));
+    expect(first?.artifactKey).toHaveLength(32);
+    for (const cache of caches) expect(cache).toEqual(first);
+    const modeOf = (path: string) =>
+      statSync(join(HOME, ".cache/function-wasm", path)).mode & 0o777;
+    expect([modeOf("compiled"), modeOf("compiled/key")]).toEqual([
+      ...[0o700, 0o600],
+    ]);
+  });
+
+  it("gets a new key where a full disk has left half of one", async () => {
+    const HOME = home();
+    const compiled = join(HOME, ".cache/function-wasm/compiled");
+    mkdirSync(compiled, { recursive: true });
+    writeFileSync(join(compiled, "key"), "half");
+
+    const cache = await cacheOf({ HOME });
+
+    expect(cache?.artifactKey).toHaveLength(32);
+    expect(await cacheOf({ HOME })).toEqual(cache);
+    expect(readdirSync(compiled)).toEqual(["key"]);
+  });
+
+  it.each<{ name: string; env?: Environment; argv?: readonly string[] }>([
+    { name: "in a cluster", env: IN_CLUSTER },
+    { name: "with --cache-dir", argv: ["--cache-dir", "/x"] },
+    { name: "with CACHE_DIR", env: { CACHE_DIR: "/x" } },
+    { name: "with --artifact-key-file", argv: ["--artifact-key-file", "/x"] },
+    { name: "with --trust-cache-dir", argv: ["--trust-cache-dir"] },
+    { name: "without a home", env: { HOME: undefined } },
+    { name: "with a home that is no directory", env: { HOME: "/dev/null" } },
+  ])("is the server's own $name", async ({ argv = [], env }) => {
+    expect(await cacheOf({ HOME: home(), ...env }, ...argv)).toBeNull();
+  });
+});
