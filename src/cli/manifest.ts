@@ -11,7 +11,7 @@ import {
   type SignedManifest,
   signManifest,
 } from "../admission/presence/index.js";
-import { outputOption } from "./options.js";
+import { outputOption } from "./common/options.js";
 import { FileError } from "./files/error.js";
 import { readBytes } from "./manifest/files.js";
 import {

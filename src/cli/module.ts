@@ -2,7 +2,7 @@ import type { Command } from "commander";
 
 import { declare } from "./outline.js";
 import type { LocalHost } from "../runtime/local.js";
-import type { ModuleHost } from "./module/host.js";
+import type { ModuleHost } from "./common/host.js";
 import { addCompareCommand } from "./module/compare.js";
 import { addCompileCommand } from "./module/compile.js";
 import { addExplainCommand } from "./module/explain.js";

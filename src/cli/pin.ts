@@ -5,9 +5,9 @@ import { type FlagName } from "../config/flags.js";
 import { createSourceParsers } from "../loader/index.js";
 import type { Clock } from "../common/ports.js";
 import { createRequestScope } from "../common/request-scope.js";
-import { outputOption } from "./options.js";
+import { outputOption } from "./common/options.js";
 import { FileError } from "./files/error.js";
-import { openPublisher } from "./module/open-publisher.js";
+import { openPublisher } from "./common/open-publisher.js";
 import { declare } from "./outline.js";
 import {
   type Compositions,
@@ -18,7 +18,7 @@ import { type Answer, lookUpTags, tagText } from "./pin/look-up.js";
 import { hasTag, type NamedModule, placeText } from "./pin/named-modules.js";
 import { pinsOf } from "./pin/pins.js";
 import { reportLine } from "./pin/report.js";
-import { failureText } from "./reason.js";
+import { failureText } from "./common/error-text.js";
 import { readSettings, schemeOptions } from "../runtime/settings.js";
 
 /** The outside world, as far as pinning needs it. */

@@ -1,7 +1,7 @@
 import { unwatchFile, watchFile } from "node:fs";
 
 import { createPolicyEngine } from "../admission/index.js";
-import type { ModuleHost } from "./module/host.js";
+import type { ModuleHost } from "./common/host.js";
 import type { ServeHost } from "./serve.js";
 import type { Environment } from "../config/config.js";
 import { createEgress } from "../egress/index.js";

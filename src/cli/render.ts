@@ -23,7 +23,7 @@ import { runPipeline } from "./render/pipeline.js";
 import { sayOnce } from "./render/requirements.js";
 import { idleXr } from "./render/stored-xr.js";
 import { declare } from "./outline.js";
-import { append, appendPair, type Pair } from "./options.js";
+import { append, appendPair, type Pair } from "./common/options.js";
 
 /** What `render` prints, and its exit code: 0 rendered, 1 the pipeline failed, 2 anything else. */
 interface RenderOutcome {

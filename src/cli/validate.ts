@@ -10,7 +10,7 @@ import {
   refuseUnsupportedFlags,
 } from "../config/unsupported-flags.js";
 import { DECIDING_FLAGS } from "../runtime/admission.js";
-import { append, outputOption } from "./options.js";
+import { append, outputOption } from "./common/options.js";
 import { namingFlag } from "./files/naming-flag.js";
 import { readRecordings } from "./files/recorded-requests.js";
 import { refuseSecondStdin } from "./files/text.js";

@@ -21,7 +21,7 @@ import {
 import { type FlagName } from "../../config/flags.js";
 import { escaped } from "../../common/errors.js";
 import { createSourceParsers } from "../../loader/text/index.js";
-import { jsonLine } from "../json-line.js";
+import { jsonLine } from "../common/json-line.js";
 import { fail, judgeFiles } from "./judge.js";
 import type { Format } from "./report.js";
 

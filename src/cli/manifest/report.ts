@@ -1,5 +1,5 @@
 import { escaped } from "../../common/errors.js";
-import { jsonLine } from "../json-line.js";
+import { jsonLine } from "../common/json-line.js";
 
 /** What is told of one file. */
 export interface FileVerdict {

@@ -4,7 +4,7 @@ import pLimit from "p-limit";
 import { addFlags, ConfigError } from "../../config/config.js";
 import type { FlagName } from "../../config/flags.js";
 import { type LocalHost, openLocalFunction } from "../../runtime/local.js";
-import { append, appendPair, outputOption } from "../options.js";
+import { append, appendPair, outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
 import { silentLogger } from "../../runtime/noop.js";
 import { openUserCache } from "../../runtime/user-cache.js";
@@ -22,8 +22,12 @@ import {
   findVersion,
   newlyRequired,
 } from "./compare/versions.js";
-import { attemptVerdict, type ExitCode, type Say } from "./outcome.js";
-import { sayingSo } from "./run/log.js";
+import {
+  attemptVerdict,
+  type ExitCode,
+  type Say,
+} from "../common/exit-code.js";
+import { sayingSo } from "../common/guest-log.js";
 import { readPool } from "./run/request.js";
 
 const FLAG_NAMES: readonly FlagName[] = [

@@ -9,14 +9,14 @@ import {
   type CodeOptions,
   openCodeShop,
   subjectAt,
-} from "./compiled-code.js";
-import { fetchModule } from "./fetched-module.js";
-import type { ModuleHost } from "./host.js";
-import { openPublisher } from "./open-publisher.js";
-import { attempt, type Say } from "./outcome.js";
-import { namingPlaceOnce } from "./place-once.js";
-import { readFullReference } from "./references.js";
-import { withTemporaryDir } from "./temporary-dir.js";
+} from "./compile/precompile.js";
+import { fetchModule } from "./shared/fetched-module.js";
+import type { ModuleHost } from "../common/host.js";
+import { openPublisher } from "../common/open-publisher.js";
+import { attempt, type Say } from "../common/exit-code.js";
+import { namingPlaceOnce } from "../common/registry-errors.js";
+import { readFullReference } from "../common/references.js";
+import { withTemporaryDir } from "../files/temporary-dir.js";
 
 const FLAG_NAMES: readonly FlagName[] = [
   "max-module-size",

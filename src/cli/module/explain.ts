@@ -16,10 +16,10 @@ import {
   requestOf,
 } from "../files/recorded-requests.js";
 import { readFileText } from "../files/text.js";
-import { jsonLine } from "../json-line.js";
+import { jsonLine } from "../common/json-line.js";
 import { DECIDING_FLAGS } from "../../runtime/admission.js";
 import { type LocalHost, openLocalFunction } from "../../runtime/local.js";
-import { outputOption } from "../options.js";
+import { outputOption } from "../common/options.js";
 import { replay } from "../../runtime/replay.js";
 import {
   engineOptions,
@@ -30,8 +30,12 @@ import {
 import { type CommandCache, openUserCache } from "../../runtime/user-cache.js";
 import { TOOL_FAILURES } from "../validate/mistakes.js";
 import { type Explained, explainedText } from "./explain/report.js";
-import { attemptVerdict, type ExitCode, type Say } from "./outcome.js";
-import { loggedText, moduleLogger, sayingSo } from "./run/log.js";
+import {
+  attemptVerdict,
+  type ExitCode,
+  type Say,
+} from "../common/exit-code.js";
+import { loggedText, moduleLogger, sayingSo } from "../common/guest-log.js";
 import { requestIn } from "./run/request.js";
 
 /** Adds `module explain`, which prints the way of one request through the runtime. */

@@ -12,7 +12,7 @@ import {
   type NewFile,
   readTemplate,
 } from "./init/template.js";
-import { attempt, type Say } from "./outcome.js";
+import { attempt, type Say } from "../common/exit-code.js";
 
 /** Adds `module init`, which writes a module to begin with. */
 export function addInitCommand(group: Command): void {

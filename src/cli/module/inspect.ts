@@ -1,6 +1,6 @@
 import { type Command } from "commander";
 
-import { outputOption } from "../options.js";
+import { outputOption } from "../common/options.js";
 import { configSchemaOf, type JsonValue } from "../../admission/index.js";
 import { addFlags, ConfigError } from "../../config/config.js";
 import { codeKinds } from "../../engine/index.js";
@@ -8,22 +8,22 @@ import { type FlagName } from "../../config/flags.js";
 import { LoaderError } from "../../loader/index.js";
 import type { OciReference } from "../../common/ports.js";
 import { createRequestScope } from "../../common/request-scope.js";
-import { failureText } from "../reason.js";
+import { failureText } from "../common/error-text.js";
 import { readSettings, type Settings } from "../../runtime/settings.js";
-import { refuseOptionWithItsNo } from "./exclusive-options.js";
-import type { ModuleHost } from "./host.js";
+import { refuseOptionWithItsNo } from "../common/exclusive-options.js";
+import type { ModuleHost } from "../common/host.js";
 import {
   artifactReport,
   fileReport,
   publishedCode,
   schemaReport,
-} from "./inspect-report.js";
-import { checkModule, judgeModule } from "./local-module.js";
-import type { ManifestOption } from "./manifest-file.js";
-import { openPublisher } from "./open-publisher.js";
-import { attempt, type Say } from "./outcome.js";
-import { readArtifact } from "./read-artifact.js";
-import { isFile, readSubject } from "./references.js";
+} from "./inspect/report.js";
+import { checkModule, judgeModule } from "./shared/local-module.js";
+import type { ManifestOption } from "./shared/manifest-file.js";
+import { openPublisher } from "../common/open-publisher.js";
+import { attempt, type Say } from "../common/exit-code.js";
+import { readArtifact } from "./shared/read-artifact.js";
+import { isFile, readSubject } from "../common/references.js";
 
 const FLAG_NAMES: readonly FlagName[] = [
   "max-module-size",

@@ -5,36 +5,36 @@ import { dirname, extname, join } from "node:path";
 import type { JsonObject } from "@bufbuild/protobuf";
 import { type Command } from "commander";
 
-import { outputOption } from "../options.js";
+import { outputOption } from "../common/options.js";
 import { addFlags, ConfigError } from "../../config/config.js";
 import { type FlagName } from "../../config/flags.js";
 import { escaped, quoted } from "../../common/errors.js";
 import type { ModuleFile, OciReference } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
-import { writeYaml } from "../render/write-yaml.js";
+import { writeYaml } from "../files/write-yaml.js";
 import { readSettings, schemeOptions } from "../../runtime/settings.js";
 import {
   moduleBlock,
   moduleObject,
   requiresBlock,
   requiresObject,
-} from "./blocks.js";
-import { fetchModule, type FetchedModule } from "./fetched-module.js";
-import { refuseOptionWithItsNo } from "./exclusive-options.js";
-import type { ModuleHost } from "./host.js";
-import { jsonLine } from "../json-line.js";
-import { MANIFEST_NAME, type ManifestOption } from "./manifest-file.js";
-import { attempt, type Say } from "./outcome.js";
+} from "./shared/yaml-snippets.js";
+import { fetchModule, type FetchedModule } from "./shared/fetched-module.js";
+import { refuseOptionWithItsNo } from "../common/exclusive-options.js";
+import type { ModuleHost } from "../common/host.js";
+import { jsonLine } from "../common/json-line.js";
+import { MANIFEST_NAME, type ManifestOption } from "./shared/manifest-file.js";
+import { attempt, type Say } from "../common/exit-code.js";
 import {
   isSameOutputFile,
   type OutputContent,
   type OutputFile,
   requireWritable,
   writeOutputFiles,
-} from "./output-file.js";
-import { namingPlaceOnce } from "./place-once.js";
-import { readFullReference } from "./references.js";
-import { withTemporaryDir } from "./temporary-dir.js";
+} from "../files/output-file.js";
+import { namingPlaceOnce } from "../common/registry-errors.js";
+import { readFullReference } from "../common/references.js";
+import { withTemporaryDir } from "../files/temporary-dir.js";
 
 const FLAG_NAMES: readonly FlagName[] = [
   "max-module-size",

@@ -12,37 +12,37 @@ import {
 import type { Digest, OciReference, Parsed } from "../../common/ports.js";
 import { createRequestScope } from "../../common/request-scope.js";
 import { readSettings, schemeOptions } from "../../runtime/settings.js";
-import { annotationsOf, parseAnnotations } from "./annotations.js";
+import { annotationsOf, parseAnnotations } from "./push/annotations.js";
 import {
   moduleBlock,
   moduleObject,
   requiresBlock,
   requiresObject,
-} from "./blocks.js";
+} from "./shared/yaml-snippets.js";
 import type { CodeForOthers } from "../../engine/index.js";
 import {
   addCodeOptions,
   type CodeOptions,
   openCodeShop,
   publishCode,
-} from "./compiled-code.js";
-import { refuseOptionWithItsNo } from "./exclusive-options.js";
-import type { ModuleHost } from "./host.js";
-import { jsonLine } from "../json-line.js";
+} from "./compile/precompile.js";
+import { refuseOptionWithItsNo } from "../common/exclusive-options.js";
+import type { ModuleHost } from "../common/host.js";
+import { jsonLine } from "../common/json-line.js";
 import {
   describeForPublication,
   judgeModule,
   type LocalModule,
-} from "./local-module.js";
+} from "./shared/local-module.js";
 import { pinPublished, requireNaming } from "../pin/published.js";
-import { openPublisher } from "./open-publisher.js";
-import { append, outputOption } from "../options.js";
-import { attempt, type Say } from "./outcome.js";
-import { namingPlaceOnce } from "./place-once.js";
-import { pinnedText, readReference } from "./references.js";
-import { progressText } from "./progress-text.js";
-import { createdDate } from "./reproducible-date.js";
-import { withTemporaryDir } from "./temporary-dir.js";
+import { openPublisher } from "../common/open-publisher.js";
+import { append, outputOption } from "../common/options.js";
+import { attempt, type Say } from "../common/exit-code.js";
+import { namingPlaceOnce } from "../common/registry-errors.js";
+import { pinnedText, readReference } from "../common/references.js";
+import { progressText } from "./shared/progress-text.js";
+import { createdDate } from "./push/reproducible-date.js";
+import { withTemporaryDir } from "../files/temporary-dir.js";
 
 const FLAG_NAMES: readonly FlagName[] = [
   "max-module-size",

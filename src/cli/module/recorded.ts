@@ -6,8 +6,8 @@ import {
   noSuchModule,
   readRecordedRequests,
 } from "../files/recorded-requests.js";
-import { jsonLine } from "../json-line.js";
-import { attempt, type Say } from "./outcome.js";
+import { jsonLine } from "../common/json-line.js";
+import { attempt, type Say } from "../common/exit-code.js";
 
 /** Adds `module recorded`, which prints the requests that a server keeps in `--record-dir`. */
 export function addRecordedCommand(group: Command): void {

@@ -17,20 +17,24 @@ import {
   openLocalFunction,
 } from "../../runtime/local.js";
 import { callUntilStable } from "../render/requirements.js";
-import { append, appendPair, outputOption } from "../options.js";
+import { append, appendPair, outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
 import { openUserCache } from "../../runtime/user-cache.js";
-import { refuseOptionWithItsNo } from "./exclusive-options.js";
-import { requireModuleFile } from "./local-module.js";
-import { exists, MANIFEST_NAME, type ManifestOption } from "./manifest-file.js";
-import { attempt, type ExitCode, type Say } from "./outcome.js";
+import { refuseOptionWithItsNo } from "../common/exclusive-options.js";
+import { requireModuleFile } from "./shared/local-module.js";
+import {
+  exists,
+  MANIFEST_NAME,
+  type ManifestOption,
+} from "./shared/manifest-file.js";
+import { attempt, type ExitCode, type Say } from "../common/exit-code.js";
 import {
   loggedText,
   type LoggedLine,
   moduleLogger,
   sayingSo,
   shown,
-} from "./run/log.js";
+} from "../common/guest-log.js";
 import {
   isInline,
   readPool,

@@ -1,17 +1,17 @@
 import { type Command } from "commander";
 
-import { outputOption } from "../options.js";
+import { outputOption } from "../common/options.js";
 import { addFlags } from "../../config/config.js";
 import type { FlagName } from "../../config/flags.js";
 import { createRequestScope } from "../../common/request-scope.js";
-import { jsonLine } from "../json-line.js";
+import { jsonLine } from "../common/json-line.js";
 import { readSettings, schemeOptions } from "../../runtime/settings.js";
-import type { ModuleHost } from "./host.js";
-import { requireRuntime } from "./manifest-file.js";
-import { openPublisher } from "./open-publisher.js";
-import { attempt, type Say } from "./outcome.js";
-import { readArtifact } from "./read-artifact.js";
-import { readFullReference } from "./references.js";
+import type { ModuleHost } from "../common/host.js";
+import { requireRuntime } from "./shared/manifest-file.js";
+import { openPublisher } from "../common/open-publisher.js";
+import { attempt, type Say } from "../common/exit-code.js";
+import { readArtifact } from "./shared/read-artifact.js";
+import { readFullReference } from "../common/references.js";
 import {
   credentialObject,
   type ModuleStep,

@@ -1,8 +1,8 @@
 import type { Digest, SourceParsers } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
 import { yamlFilesBelow } from "../files/text.js";
-import { createPassedOver } from "../validate/passed-over.js";
-import { chooseByInput, type StepChoice } from "../validate/subject.js";
+import { createPassedOver } from "../files/skipped.js";
+import { chooseByInput, type StepChoice } from "../files/steps.js";
 import { applyEdits, digestEdits } from "./digest-edits.js";
 import {
   findModules,

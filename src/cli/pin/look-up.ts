@@ -2,7 +2,7 @@ import pLimit from "p-limit";
 
 import type { Publisher, TaggedReference } from "../../loader/index.js";
 import type { Digest, RequestScope } from "../../common/ports.js";
-import { namingPlaceOnce } from "../module/place-once.js";
+import { namingPlaceOnce } from "../common/registry-errors.js";
 
 /** Enough for a folder of Compositions; registries count what comes at once. */
 const MAX_QUESTIONS = 4;

@@ -6,14 +6,14 @@ import type { OciReference, SourceParsers } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
 import { objectOrEmpty } from "../files/fields.js";
 import { readYaml, type WrittenObject } from "../files/yaml.js";
-import type { PassedOver } from "../validate/passed-over.js";
+import type { PassedOver } from "../files/skipped.js";
 import {
   findHolders,
   findSubjects,
   type Holder,
   type StepChoice,
   type Subject,
-} from "../validate/subject.js";
+} from "../files/steps.js";
 
 /** A text with Compositions or Inputs, and where its objects are written. */
 export interface ReadText {

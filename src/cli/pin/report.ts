@@ -1,5 +1,5 @@
 import { escaped } from "../../common/errors.js";
-import { jsonLine } from "../json-line.js";
+import { jsonLine } from "../common/json-line.js";
 import { placeText } from "./named-modules.js";
 import type { Pin } from "./pins.js";
 

@@ -12,7 +12,7 @@ import {
   type OutputFile,
   requireWritable,
   writeOutputFiles,
-} from "../module/output-file.js";
+} from "../files/output-file.js";
 
 /** A text file that may be written again. */
 export interface TextFile {

@@ -18,8 +18,8 @@ import {
   type Step,
   type StepCredential,
 } from "./composition.js";
-import type { Say } from "../module/outcome.js";
-import { isOurs } from "../validate/subject.js";
+import type { Say } from "../common/exit-code.js";
+import { isOurs } from "../files/steps.js";
 import { type FunctionTargets, readFunctions } from "./functions.js";
 import { readXr, type XrLocations } from "./read-xr.js";
 import type { Pool } from "./requirements.js";

@@ -2,7 +2,7 @@ import type { Command } from "commander";
 
 import type { FlagName } from "../../config/flags.js";
 import { type LocalHost, openLocalFunction } from "../../runtime/local.js";
-import { loggedText, moduleLogger, sayingSo } from "../module/run/log.js";
+import { loggedText, moduleLogger, sayingSo } from "../common/guest-log.js";
 import { readSettings } from "../../runtime/settings.js";
 import { openUserCache } from "../../runtime/user-cache.js";
 import type { FunctionClient } from "./function-client.js";

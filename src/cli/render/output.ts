@@ -10,7 +10,7 @@ import { RENDER_API, type RenderInputs } from "./inputs.js";
 import { operationResources } from "./operation.js";
 import type { PipelineOutcome, StepResult } from "./pipeline.js";
 import { compare } from "./requirements.js";
-import { writeYaml } from "./write-yaml.js";
+import { writeYaml } from "../files/write-yaml.js";
 
 /** What to print besides the composite and composed resources. */
 export interface OutputOptions {

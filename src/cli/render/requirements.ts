@@ -17,7 +17,7 @@ import type { Selector } from "./composition.js";
 import { RenderError } from "./error.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { asWritten } from "../files/rounded.js";
-import type { Say } from "../module/outcome.js";
+import type { Say } from "../common/exit-code.js";
 import type { FindSchema, SchemaSelector } from "./schemas.js";
 
 /** Calls a function once. */

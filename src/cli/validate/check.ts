@@ -26,7 +26,7 @@ import type { Findings, ModuleFinding, Verdict } from "./finding.js";
 import { mistakesFrom, thrownBy } from "./mistakes.js";
 import { compositeOf, credentialsOf } from "./recorded.js";
 import { resolveModule, type ResolveParts } from "./resolve.js";
-import type { CompositeType, Subject } from "./subject.js";
+import type { CompositeType, Subject } from "../files/steps.js";
 import {
   inputWarnings,
   policyWarnings,

@@ -1,5 +1,5 @@
 import type { ModuleSource, RunLimits } from "../../common/ports.js";
-import type { Subject } from "./subject.js";
+import type { Subject } from "../files/steps.js";
 import type { Warning } from "./warning.js";
 
 /** What came of judging one Input. */

@@ -5,9 +5,9 @@ import type { Recordings } from "../files/recorded-requests.js";
 import { readFileText, readStreamText, yamlFilesBelow } from "../files/text.js";
 import { rememberLines, type WrittenLines } from "../files/written-lines.js";
 import { readYaml } from "../files/yaml.js";
-import { failureText } from "../reason.js";
+import { failureText } from "../common/error-text.js";
 import { type CheckParts, checkSubject } from "./check.js";
-import { createPassedOver, type PassedOver } from "./passed-over.js";
+import { createPassedOver, type PassedOver } from "../files/skipped.js";
 import { recordedSubjects, withRequests } from "./recorded.js";
 import { placeOf, type Report } from "./report.js";
 import {
@@ -17,7 +17,7 @@ import {
   type Holder,
   type StepChoice,
   type Subject,
-} from "./subject.js";
+} from "../files/steps.js";
 import type { Warning } from "./warning.js";
 
 /** How files are judged. */

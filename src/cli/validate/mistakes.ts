@@ -1,6 +1,6 @@
 import { AdmissionError } from "../../admission/index.js";
 import { fatalFrom } from "../../function/index.js";
-import { detailOf } from "../reason.js";
+import { detailOf } from "../common/error-text.js";
 import type { Mistake } from "./finding.js";
 
 /** What a piece of work throws, for whoever goes on all the same: one thing or nothing. */

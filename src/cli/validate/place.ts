@@ -6,7 +6,7 @@ import {
 import { objectOrEmpty } from "../files/fields.js";
 import type { WrittenLines } from "../files/written-lines.js";
 import type { Mistake } from "./finding.js";
-import type { Subject } from "./subject.js";
+import type { Subject } from "../files/steps.js";
 import type { Warning } from "./warning.js";
 
 /** Where people and programs find what is wrong with an Input, or may be. */

@@ -16,7 +16,7 @@ import {
   isOfModule,
   type Recording,
 } from "../files/recorded-requests.js";
-import type { PipelineStep, Subject } from "./subject.js";
+import type { PipelineStep, Subject } from "../files/steps.js";
 
 /** The recorded requests with the Inputs that they had: the newest of each composite resource for each module. */
 export function recordedSubjects(requests: readonly Recording[]): Subject[] {

@@ -36,7 +36,7 @@ import type {
   SignatureDemand,
 } from "../../common/ports.js";
 import { type Recording, requestOf } from "../files/recorded-requests.js";
-import { reasonText, warningText } from "../reason.js";
+import { reasonText, warningText } from "../common/error-text.js";
 import { replay, unmetBy } from "../../runtime/replay.js";
 import type { Findings } from "./finding.js";
 import { thrownBy } from "./mistakes.js";

@@ -7,7 +7,7 @@ import { quoted } from "../../common/errors.js";
 import { withheldNames } from "../../function/index.js";
 import type { ModuleSource } from "../../common/ports.js";
 import { objectOrEmpty } from "../files/fields.js";
-import type { Subject } from "./subject.js";
+import type { Subject } from "../files/steps.js";
 
 /** What is admitted, and may all the same not be meant. Never changes the exit code. */
 export interface Warning {

@@ -34,7 +34,7 @@ import { namingFlag } from "../../files/naming-flag.js";
 import { packageName } from "../../files/package-name.js";
 import { onlyOf } from "../../files/recorded-requests.js";
 import { yamlFilesBelow } from "../../files/text.js";
-import type { Pair } from "../../options.js";
+import type { Pair } from "../../common/options.js";
 import {
   chooseComposition,
   fits,
@@ -50,7 +50,7 @@ import {
 import { runPipeline } from "../../render/pipeline.js";
 import { compare } from "../../render/requirements.js";
 import { replay } from "../../../runtime/replay.js";
-import { isOurs } from "../../validate/subject.js";
+import { isOurs } from "../../files/steps.js";
 import { readPool } from "../run/request.js";
 import type { Bench } from "./rounds.js";
 import type { Sample, SampleChoice, Samples } from "./samples.js";

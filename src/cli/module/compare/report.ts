@@ -1,9 +1,9 @@
 import type { JsonValue } from "@bufbuild/protobuf";
 
 import { listed, printable } from "../../../common/errors.js";
-import { jsonLine } from "../../json-line.js";
-import type { ExitCode } from "../outcome.js";
-import { shown } from "../run/log.js";
+import { jsonLine } from "../../common/json-line.js";
+import type { ExitCode } from "../../common/exit-code.js";
+import { shown } from "../../common/guest-log.js";
 import { type Difference, holderOf } from "./differences.js";
 import type { Finding } from "./judge.js";
 import type { Both, Version } from "./versions.js";

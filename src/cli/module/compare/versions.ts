@@ -15,10 +15,10 @@ import type {
 import { createRequestScope } from "../../../common/request-scope.js";
 import { readFileText } from "../../files/text.js";
 import type { FunctionParts } from "../../../runtime/local.js";
-import { warningText } from "../../reason.js";
+import { warningText } from "../../common/error-text.js";
 import type { Settings } from "../../../runtime/settings.js";
-import { exists, MANIFEST_NAME } from "../manifest-file.js";
-import { isFile, readSubject } from "../references.js";
+import { exists, MANIFEST_NAME } from "../shared/manifest-file.js";
+import { isFile, readSubject } from "../../common/references.js";
 
 export const SIDES = ["old", "new"] as const;
 

@@ -4,7 +4,7 @@ import type { CacheTier, Digest } from "../../../common/ports.js";
 import type { RecordedRequest } from "../../../function/recording/index.js";
 import { pathsText } from "../../files/recorded-requests.js";
 import { limitsText } from "../../validate/report.js";
-import { shown } from "../run/log.js";
+import { shown } from "../../common/guest-log.js";
 
 /** The way of a request on this machine. */
 export interface Explained extends Explanation {

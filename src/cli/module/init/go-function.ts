@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
-import { exists } from "../manifest-file.js";
+import { exists } from "../shared/manifest-file.js";
 import { type NewFile, readTemplate } from "./template.js";
 
 /** What makes a function of Crossplane's Go SDK a module. */

@@ -5,12 +5,12 @@ import {
   type RunFunctionResponse,
   Severity,
 } from "../../../gen/run_function_pb.js";
-import { jsonLine } from "../../json-line.js";
+import { jsonLine } from "../../common/json-line.js";
 import { objectOrEmpty } from "../../files/fields.js";
 import { RENDER_API, RESOURCE_NAME_ANNOTATION } from "../../render/inputs.js";
 import { severityName } from "../../render/output.js";
-import { writeYaml } from "../../render/write-yaml.js";
-import type { LoggedLine } from "./log.js";
+import { writeYaml } from "../../files/write-yaml.js";
+import type { LoggedLine } from "../../common/guest-log.js";
 
 /** The message of the result that ends the pipeline; null = it goes on. */
 export function fatalMessage({ results }: RunFunctionResponse): string | null {

@@ -22,10 +22,10 @@ import { namingFlag } from "../../files/naming-flag.js";
 import { requestOf } from "../../files/recorded-requests.js";
 import { readFileText } from "../../files/text.js";
 import { readYaml } from "../../files/yaml.js";
-import type { Pair } from "../../options.js";
+import type { Pair } from "../../common/options.js";
 import { readContext, readObserved } from "../../render/inputs.js";
 import { type Pool, sayOnce } from "../../render/requirements.js";
-import type { Say } from "../outcome.js";
+import type { Say } from "../../common/exit-code.js";
 
 /** The options that say what a module is asked. */
 export interface RequestOptions {

@@ -1,6 +1,6 @@
 import type { JsonValue } from "../../../admission/index.js";
-import { writeYaml } from "../../render/write-yaml.js";
-import { jsonLine } from "../../json-line.js";
+import { writeYaml } from "../../files/write-yaml.js";
+import { jsonLine } from "../../common/json-line.js";
 import type { ConfigField } from "./config-field.js";
 import { commented, indented, linesOf } from "./text-lines.js";
 

@@ -1,10 +1,10 @@
 import type { JsonObject } from "../../../admission/index.js";
 import type { OciReference } from "../../../common/ports.js";
-import { moduleObject } from "../blocks.js";
-import { compositionPolicyFor } from "../composition-policy.js";
-import { grantRules, requiredCredentials } from "../grant-rules.js";
-import type { ArtifactOfModule } from "../read-artifact.js";
-import { pinnedText } from "../references.js";
+import { moduleObject } from "../shared/yaml-snippets.js";
+import { compositionPolicyFor } from "../shared/composition-policy.js";
+import { grantRules, requiredCredentials } from "../shared/grant-rules.js";
+import type { ArtifactOfModule } from "../shared/read-artifact.js";
+import { pinnedText } from "../../common/references.js";
 import {
   type ConfigField,
   configFields,

@@ -6,8 +6,8 @@ import {
   findModules,
   readCompositionText,
 } from "../../../../src/cli/pin/named-modules.js";
-import { createPassedOver } from "../../../../src/cli/validate/passed-over.js";
-import { chooseByInput } from "../../../../src/cli/validate/subject.js";
+import { createPassedOver } from "../../../../src/cli/files/skipped.js";
+import { chooseByInput } from "../../../../src/cli/files/steps.js";
 import { createSourceParsers } from "../../../../src/loader/index.js";
 
 const OLD = `sha256:${"0".repeat(64)}`;

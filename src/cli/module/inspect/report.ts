@@ -1,0 +1,195 @@
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import type { JsonValue, ModuleManifest } from "../../../admission/index.js";
+import type { CpuCode } from "../../../engine/index.js";
+import { escaped, quoted } from "../../../common/errors.js";
+import type { InspectedArtifact, ListedCode } from "../../../loader/index.js";
+import type { OciReference } from "../../../common/ports.js";
+import { requiresBlock, requiresObject } from "../shared/yaml-snippets.js";
+import { declaredLines, declaredFields } from "../shared/declarations.js";
+import { jsonLine, jsonLines } from "../../common/json-line.js";
+import type { LocalModule } from "../shared/local-module.js";
+import { pinnedText } from "../../common/references.js";
+
+type Format = "text" | "json";
+
+const MAX_TEXT_CHARS = 300;
+const MAX_ANNOTATIONS = 50;
+
+/** What is told of a module in a file. */
+export function fileReport(
+  { abi, file, manifest }: LocalModule,
+  format: Format,
+): string {
+  const read = manifest?.manifest ?? null;
+  if (format === "json") {
+    return jsonLine({
+      moduleDigest: file.digest,
+      sizeBytes: file.sizeBytes,
+      abi,
+      ...manifestFields(read),
+    });
+  }
+  return text([
+    `module: ${file.digest} (${file.sizeBytes} bytes)`,
+    `abi: ${abi}`,
+    ...manifestLines(read),
+  ]);
+}
+
+/** The schema of a module's config, as JSON in both formats. */
+export function schemaReport(schema: JsonValue, format: Format): string {
+  return format === "json" ? jsonLine(schema) : jsonLines(schema);
+}
+
+/** What is told of an artifact; all text in it is somebody else's. */
+export function artifactReport(
+  ref: OciReference,
+  artifact: InspectedArtifact,
+  manifest: ModuleManifest | null,
+  code: readonly PublishedCode[],
+  format: Format,
+): string {
+  const { config, digest, image, layers, mediaType, sizeBytes } = artifact;
+  const pinned = pinnedText(ref, digest);
+  if (format === "json") {
+    return jsonLine({
+      ref: pinned,
+      digest,
+      mediaType,
+      sizeBytes,
+      ...(image && { image: descriptorObject(image) }),
+      config: descriptorObject(config),
+      layers: layers.map((layer) => ({
+        ...descriptorObject(layer),
+        role: layer.role,
+      })),
+      annotations: Object.fromEntries(artifact.annotations),
+      abi: manifest?.abi ?? null,
+      ...manifestFields(manifest),
+      compiledCode: code.map((one) => ({ ...one })),
+    });
+  }
+  return text([
+    `artifact: ${pinned}`,
+    `manifest: ${descriptorText({ digest, mediaType, sizeBytes })}`,
+    ...(image === null ? [] : [`image: ${descriptorText(image)}`]),
+    `config: ${descriptorText(config)}`,
+    ...layers.map(
+      (layer) => `layer: ${descriptorText(layer)}${ROLE_TEXTS[layer.role]}`,
+    ),
+    ...annotationLines(artifact.annotations),
+    `abi: ${manifest?.abi ?? "not told, the module has no manifest"}`,
+    ...manifestLines(manifest),
+    ...code.map(
+      ({ cpu, hasSnapshot, isTaken, wasmtime }) =>
+        `compiled code: wasmtime ${escaped(wasmtime)}, ${escaped(cpu)}${hasSnapshot ? ", with a snapshot" : ""}${isTaken ? "; a server like this takes it, if it has the key" : ""}`,
+    ),
+  ]);
+}
+
+/** Machine code that lies beside a module; its texts are the publisher's. */
+export interface PublishedCode {
+  readonly wasmtime: string;
+  readonly cpu: string;
+  readonly hasSnapshot: boolean;
+  /** Whether a server of this version on this processor would take it, if it had the key. */
+  readonly isTaken: boolean;
+}
+
+/** What is told of published code. */
+export function publishedCode(
+  listed: readonly ListedCode[],
+  kinds: readonly CpuCode[],
+): readonly PublishedCode[] {
+  const hashOf = ({ statement }: ListedCode) => statement.compatibilityHash;
+  const plain = listed.filter(({ statement }) => statement.variant === "plain");
+  const best = kinds.find(
+    ({ compatibilityHash, runsHere }) =>
+      runsHere && plain.some((one) => hashOf(one) === compatibilityHash),
+  );
+  return plain.map((one) => ({
+    wasmtime: one.statement.wasmtime,
+    cpu: one.statement.cpu,
+    hasSnapshot: listed.some(
+      (other) =>
+        other.statement.variant === "snapshot" && hashOf(other) === hashOf(one),
+    ),
+    isTaken: hashOf(one) === best?.compatibilityHash,
+  }));
+}
+
+const ROLE_TEXTS = {
+  module: ", the module",
+  "module-in-tar": ", the module in a tar archive",
+  "module-manifest": ", the manifest of the module",
+  other: "",
+} as const;
+
+interface ShownDescriptor {
+  readonly digest: string;
+  readonly mediaType: string;
+  readonly sizeBytes: number;
+}
+
+function descriptorText(descriptor: ShownDescriptor): string {
+  const { digest, mediaType, sizeBytes } = descriptor;
+  return `${digest} ${escaped(mediaType)} (${sizeBytes} bytes)`;
+}
+
+function descriptorObject(descriptor: ShownDescriptor): JsonObject {
+  const { digest, mediaType, sizeBytes } = descriptor;
+  return { digest, mediaType, sizeBytes };
+}
+
+function annotationLines(
+  annotations: ReadonlyMap<string, string>,
+): readonly string[] {
+  const shown = [...annotations].slice(0, MAX_ANNOTATIONS);
+  const others = annotations.size - shown.length;
+  return [
+    ...shown.map(
+      ([key, value]) =>
+        `annotation: ${escaped(key)}=${quoted(value, MAX_TEXT_CHARS)}`,
+    ),
+    ...(others > 0 ? [`annotation: ${others} more`] : []),
+  ];
+}
+
+function manifestFields(manifest: ModuleManifest | null): JsonObject {
+  return {
+    hasManifest: manifest !== null,
+    name: manifest?.name ?? null,
+    version: manifest?.version ?? null,
+    source: manifest?.source ?? null,
+    minRuntime: manifest?.minRuntime ?? null,
+    snapshot: manifest?.snapshot ?? null,
+    hasConfigSchema: manifest !== null && manifest.configSchema !== null,
+    requires: manifest && requiresObject(manifest),
+    declares: manifest && declaredFields(manifest),
+  };
+}
+
+function manifestLines(manifest: ModuleManifest | null): readonly string[] {
+  if (manifest === null)
+    return ["it has no manifest", requiresBlock(null).trimEnd()];
+  const { configSchema, minRuntime, name, source, version } = manifest;
+  return [
+    ...line("name", name),
+    ...line("version", version),
+    ...line("source", source),
+    ...line("minRuntime", minRuntime),
+    ...line("snapshot", manifest.snapshot ? null : "off"),
+    ...(configSchema === null ? [] : ["config: has a schema"]),
+    requiresBlock(requiresObject(manifest)).trimEnd(),
+    ...declaredLines(manifest),
+  ];
+}
+
+function line(label: string, value: string | null): readonly string[] {
+  return value === null ? [] : [`${label}: ${escaped(value, MAX_TEXT_CHARS)}`];
+}
+
+function text(lines: readonly string[]): string {
+  return lines.map((each) => `${each}\n`).join("");
+}

@@ -1,0 +1,72 @@
+import type { ModuleManifest } from "../../../admission/index.js";
+import { forbidRules, grantRules } from "./grant-rules.js";
+import { permitRule } from "./permit-rule.js";
+
+type Manifest = Pick<ModuleManifest, "declares" | "requires">;
+
+const EMPTY_MANIFEST: Manifest = {
+  requires: { privateTmp: false, egress: [], env: [], credentials: [] },
+  declares: { composes: [], resources: [] },
+};
+
+/**
+ * The compositionPolicy for a module. It permits what the manifest requires and declares, forbids every
+ * other capability, and ends with a comment that lists what it does not restrict.
+ * @param manifest null = the module has none, and so requires nothing
+ */
+export function compositionPolicyFor(manifest: Manifest | null): string {
+  const known = manifest ?? EMPTY_MANIFEST;
+  return [
+    ...grantRules(known),
+    ...resourceRules(known),
+    forbidRules(known).join(""),
+    unrestrictedComment(known),
+  ]
+    .filter((text) => text !== "")
+    .join("\n");
+}
+
+/** Permits the declared resources. Other kinds are refused once a rule names the action. */
+function resourceRules({
+  declares: { composes, resources },
+}: Manifest): readonly string[] {
+  return [
+    ...composes.map(({ kind, changes }) => {
+      const words = changes.map((change) => JSON.stringify(change)).join(", ");
+      return kindRule(
+        "composeResource",
+        kind,
+        `[${words}].contains(context.change)`,
+      );
+    }),
+    ...resources.map(({ kind, by }) =>
+      kindRule(
+        "requireResource",
+        kind,
+        by.map((way) => `context has ${way}`).join(" || "),
+      ),
+    ),
+  ];
+}
+
+/** A manifest's kinds have no character that ends a string. */
+function kindRule(action: string, kind: string, condition: string): string {
+  return permitRule(action, `Kind::"${kind}"`, `when { ${condition} }`);
+}
+
+function unrestrictedComment({
+  declares: { composes, resources },
+}: Manifest): string {
+  const items = [
+    ...(composes.length === 0
+      ? ["composed resources (composeResource): the manifest lists none"]
+      : []),
+    ...(resources.length === 0
+      ? ["required resources (requireResource): the manifest lists none"]
+      : []),
+    "the namespaces and names of objects",
+    "conditions (setCondition)",
+    "the pipeline context (setContext)",
+  ];
+  return `// Not restricted by this policy:\n${items.map((item) => `// - ${item}\n`).join("")}`;
+}

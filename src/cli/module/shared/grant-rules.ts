@@ -1,0 +1,97 @@
+import type { ModuleManifest } from "../../../admission/index.js";
+import { permitRule } from "./permit-rule.js";
+
+type Requires = ModuleManifest["requires"];
+
+/**
+ * Cedar rules that permit what a manifest requires and no more. Both policies can have them; no rule
+ * can say for which module it is, because Cedar is asked on behalf of the composite resource.
+ */
+export function grantRules({
+  requires,
+}: Pick<ModuleManifest, "requires">): readonly string[] {
+  return Object.values(rulesFor).flatMap((rules) => rules(requires));
+}
+
+/**
+ * Cedar rules that forbid each capability that a manifest does not require. A compositionPolicy restricts
+ * only the actions that it names, so without them a later version could add any of these. They are not
+ * for the operator policy, which denies by default and applies to every module.
+ */
+export function forbidRules({
+  requires,
+}: Pick<ModuleManifest, "requires">): readonly string[] {
+  return (Object.keys(rulesFor) as (keyof Requires)[])
+    .filter((field) => rulesFor[field](requires).length === 0)
+    .map((field) => FORBID_RULES[field]);
+}
+
+/** The step credentials that a module's request has to carry, each once. */
+export function requiredCredentials({
+  requires,
+}: Pick<ModuleManifest, "requires">): readonly string[] {
+  const { credentials, env } = requires;
+  const ofEnv = env.map(({ credential }) => credential);
+  return [...new Set([...ofEnv, ...credentials])];
+}
+
+/** Which of them come from where does not matter to a rule: env and credentials share theirs. */
+const rulesFor = {
+  privateTmp: ({ privateTmp }: Requires) =>
+    privateTmp ? [permitRule("usePrivateTmp", 'Capability::"privateTmp"')] : [],
+
+  egress: ({ egress }: Requires) =>
+    egress.map(({ host, methods, pathPrefix, port, scheme }) =>
+      permitRule(
+        "grantEgress",
+        `HostPattern::${literal(host)}`,
+        `when { ${setOf(methods)}.contains(context.method) && context.path == ${literal(pathPrefix)}
+       && context.scheme == ${literal(scheme)} && context.port == ${port} }`,
+      ),
+    ),
+
+  env: ({ env }: Requires) =>
+    env.length === 0
+      ? []
+      : [
+          permitRule(
+            "setEnv",
+            'Capability::"env"',
+            `when { ${setOf(env.map(({ name }) => name))}.containsAll(context.keys) }`,
+          ),
+        ],
+
+  // To pull with it is another matter, which has a repository.
+  credentials: (requires: Requires) =>
+    requiredCredentials({ requires }).map((name) =>
+      permitRule(
+        "spendCredential",
+        `Credential::${literal(name)}`,
+        "unless { context has repository }",
+      ),
+    ),
+} satisfies Record<keyof Requires, (requires: Requires) => string[]>;
+
+const FORBID_RULES: Readonly<Record<keyof Requires, string>> = {
+  privateTmp: forbidRule("usePrivateTmp"),
+  egress: forbidRule("grantEgress"),
+  env: forbidRule("setEnv"),
+  // A pull credential is not a capability of the module.
+  credentials: forbidRule(
+    "spendCredential",
+    "\nunless { context has repository }",
+  ),
+};
+
+function forbidRule(action: string, condition = ""): string {
+  return `forbid (principal, action == Action::"${action}", resource)${condition};\n`;
+}
+
+function setOf(texts: readonly string[]): string {
+  return `[${texts.map(literal).join(", ")}]`;
+}
+
+/** A manifest's texts have no character that Cedar and JSON escape in two ways. */
+function literal(text: string): string {
+  return JSON.stringify(text);
+}

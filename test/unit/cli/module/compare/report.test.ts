@@ -1,0 +1,149 @@
+import { isDeepStrictEqual } from "node:util";
+
+import { create, type JsonObject } from "@bufbuild/protobuf";
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+
+import { differencesOf } from "../../../../../src/cli/module/compare/differences.js";
+import { REPORTS } from "../../../../../src/cli/module/compare/report.js";
+import {
+  Ready,
+  RunFunctionResponseSchema,
+} from "../../../../../src/gen/run_function_pb.js";
+
+const answer = (resource: JsonObject, more = {}) =>
+  create(RunFunctionResponseSchema, {
+    desired: { resources: { a: { resource, ...more } } },
+  });
+
+function report(
+  format: keyof typeof REPORTS,
+  answers: Parameters<typeof differencesOf>,
+  { count = 1, isInFull = false } = {},
+) {
+  const version = { name: "a.wasm", found: { module: {} } } as never;
+  const finding = {
+    name: "X/a",
+    verdict: "changed",
+    reason: null,
+    resources: 1,
+    remarks: [],
+    differences: differencesOf(...answers),
+  } as const;
+  return REPORTS[format]({
+    versions: { old: version, new: version },
+    findings: Array.from({ length: count }, () => finding),
+    remarks: [],
+    isInFull,
+  });
+}
+
+describe("cli/module/compare/report", () => {
+  it("has a difference exactly where two values are not equal", () => {
+    const { value } = fc.letrec((tie) => ({
+      value: fc.oneof(
+        { maxDepth: 3 },
+        fc.constantFrom(null, 0, "", "0", false),
+        fc.array(tie("value"), { maxLength: 3 }),
+        fc.dictionary(
+          fc.constantFrom("a", "constructor", "__proto__"),
+          tie("value"),
+        ),
+      ),
+    }));
+    const context = value.map(
+      (a) => JSON.parse(JSON.stringify({ a })) as JsonObject,
+    );
+    fc.assert(
+      fc.property(context, context, (a, b) => {
+        expect(differencesOf({ context: a }, { context: b }).length === 0).toBe(
+          isDeepStrictEqual(a, b),
+        );
+      }),
+    );
+  });
+
+  it.each([
+    {
+      name: "an item that is put in",
+      a: ["x", "y"],
+      b: ["w", "x", "y"],
+      want: "v[0]: (none) → w",
+    },
+    { name: "a number that becomes text", a: 3, b: "3", want: 'v: 3 → "3"' },
+    {
+      name: "a key with dots",
+      a: {},
+      b: { "a.b": null },
+      want: 'v["a.b"]: (none) → null',
+    },
+    {
+      name: "the end of a long text",
+      a: `${"x".repeat(500)}a`,
+      b: `${"x".repeat(500)}b`,
+      want: `v: …${"x".repeat(20)}a → …${"x".repeat(20)}b`,
+    },
+  ])("shows $name in one line", ({ a, b, want }) => {
+    expect(
+      report("text", [answer({ v: a }), answer({ v: b })])
+        .split("\n")
+        .slice(1, -2),
+    ).toEqual([`  a    ${want}`]);
+  });
+
+  it.each(["text", "json", "markdown"] as const)(
+    "shows no secret in %s",
+    (format) => {
+      const manifests = [{ kind: "Secret", data: { key: "hunter2" } }];
+      const connectionDetails = { key: Buffer.from("hunter2") };
+
+      const text = report(format, [
+        answer({ manifests: "none" }),
+        answer({ manifests }, { connectionDetails, ready: Ready.TRUE }),
+      ]);
+
+      expect(text.match(/\(secret\)/gu)).toHaveLength(2);
+      expect(text).toContain("(ready)");
+      expect(text).not.toMatch(/hunter2|aHVudGVyM/u);
+    },
+  );
+
+  it("keeps what tenants wrote text in Markdown", () => {
+    const text = report("markdown", [
+      answer({}),
+      answer({ v: "`` @all\n# <img>\u202e" }),
+    ]);
+
+    expect(text).toContain(
+      '  - `a` ``` v: (none) → "`` @all\\n# <img>\\u{202e}" ```\n',
+    );
+  });
+
+  it("says what it cuts", () => {
+    const many = answer({ v: Array.from({ length: 30 }, (_, at) => at) });
+
+    const comment = report("markdown", [answer({}), many], { count: 500 });
+
+    expect(comment.length).toBeLessThan(65_536);
+    expect(comment).toMatch(/10 more: --only shows all.*- and \d+ more/su);
+    expect(report("text", [answer({}), many], { isInFull: true })).toContain(
+      "v[29]",
+    );
+  });
+});
+
+describe("cli/module/compare/report Secret spellings", () => {
+  it.each([
+    { kind: "secret", field: "data" },
+    { kind: "secret", field: "stringData" },
+    { kind: "secretList", field: "items" },
+    { kind: "SecretList", field: "data" },
+  ])("redacts $field of a $kind", ({ kind, field }) => {
+    const version = (password: string) =>
+      answer({ apiVersion: "/v1", kind, [field]: { password } });
+
+    const text = report("text", [version("hunter2-a"), version("hunter2-b")]);
+
+    expect(text).toContain("(secret) → (secret)");
+  });
+});
