@@ -11,7 +11,7 @@ import {
   signManifest,
 } from "../../src/admission/presence/index.js";
 import { silentLogger } from "../../src/runtime/noop.js";
-import { createSourceParsers } from "../../src/loader/text/index.js";
+import { createSourceParsers } from "../../src/loader/reference/index.js";
 import type { ModuleSource } from "../../src/common/ports.js";
 import type { Bench, Case } from "../bench.js";
 import { formatRatio, formatUs, judge, type Row } from "../table.js";

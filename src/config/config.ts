@@ -3,7 +3,7 @@ import { availableParallelism, totalmem } from "node:os";
 import { Command, CommanderError, Option } from "commander";
 
 import { quoted, WasmFunctionError } from "../common/errors.js";
-import type { RegistryCa } from "../loader/text/index.js";
+import type { RegistryCa } from "../loader/reference/index.js";
 import {
   parseAddress,
   parseBoolean,

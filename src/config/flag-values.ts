@@ -8,7 +8,7 @@ import {
   parseRegistryCas,
   parseTokenServers,
   type RegistryCa,
-} from "../loader/text/index.js";
+} from "../loader/reference/index.js";
 
 /** What a flag's text means, or what was expected instead. */
 export type FlagValue<T> =

@@ -20,30 +20,33 @@ export {
   type ResolvedModule,
 } from "./loader.js";
 export { COMMAND_BUDGET_MS } from "./limits.js";
-export { findModuleFile, lookAtModuleFile } from "./module-file.js";
-export type { ListedCode } from "./code/find-code.js";
-export type { CodeSubject } from "./code/push-code.js";
+export {
+  findModuleFile,
+  lookAtModuleFile,
+} from "./sources/path/module-file.js";
+export type { ListedCode } from "./precompiled/find-code.js";
+export type { CodeSubject } from "./precompiled/push-code.js";
 export {
   createPublisher,
   type Publication,
   type Publisher,
   type TaggedReference,
 } from "./publisher.js";
-export { createSourceParsers } from "./source-parsers.js";
+export { createSourceParsers } from "./reference/source-parsers.js";
 export type { PublishedModule } from "./oci/images/artifact.js";
 export { dockerConfigFileOf } from "./oci/credentials/docker-config-file.js";
 export type { InspectedArtifact } from "./oci/images/inspect-artifact.js";
 export type { PushProgress } from "./oci/push/upload.js";
-export type { SchemeOptions } from "./registry-scheme.js";
+export type { SchemeOptions } from "./reference/registry-scheme.js";
 export {
   fingerprintsOf,
   followCodeKeys,
   publicFingerprintOf,
   readCodeKeys,
   readSigningKey,
-} from "./code/code-keys.js";
-export type { CodeKey, CodeStatement } from "./code/statement.js";
-export type { FlagFile } from "./key-file.js";
+} from "./precompiled/code-keys.js";
+export type { CodeKey, CodeStatement } from "./precompiled/statement.js";
+export type { FlagFile } from "./signatures/key-file.js";
 export type { Trust } from "./signatures/evidence.js";
 export { followTrust, readTrust, type TrustFiles } from "./signatures/trust.js";
 export {

@@ -13,16 +13,19 @@ import type {
   Warning,
 } from "../common/ports.js";
 import type { Followed } from "../util/watched-file.js";
-import { createProofs } from "./proofs.js";
-import { createBlobs } from "./blobs.js";
+import { createProofs } from "./cache/access-checks.js";
+import { createBlobs } from "./cache/blobs.js";
 import { createHttpModules } from "./sources/http.js";
 import { type Proxies, readProxies, type Way } from "./transport/proxies.js";
 import { RESOLVE_BUDGET_MS } from "./limits.js";
-import { createModuleManifestBlobs } from "./module-manifest-blobs.js";
-import { createModuleManifestFiles } from "./module-manifest-file.js";
+import { createModuleManifestBlobs } from "./cache/module-manifest-blobs.js";
+import { createModuleManifestFiles } from "./sources/path/module-manifest-file.js";
 import { describeSource } from "../common/describe-source.js";
-import { createMirroredModules, type MirrorOptions } from "./mirrors.js";
-import { createNetwork } from "./network.js";
+import {
+  createMirroredModules,
+  type MirrorOptions,
+} from "./sources/mirrors.js";
+import { createNetwork } from "./transport/network.js";
 import { createCredentials } from "./oci/credentials/credentials.js";
 import { credentialPlaces } from "./oci/credentials/docker-config-file.js";
 import { createImages } from "./oci/images/images.js";
@@ -31,11 +34,11 @@ import { createOciModules, type CredentialReader } from "./sources/oci.js";
 import { createPackedModules } from "./oci/images/packed-modules.js";
 import { createRegistry } from "./oci/registry.js";
 import { createTags, type TagOptions } from "./oci/tags.js";
-import { createCodeFinder } from "./code/find-code.js";
-import type { CodeKey } from "./code/statement.js";
-import { createPathSource } from "./sources/path.js";
-import type { SchemeOptions } from "./registry-scheme.js";
-import { createSourceParsers } from "./source-parsers.js";
+import { createCodeFinder } from "./precompiled/find-code.js";
+import type { CodeKey } from "./precompiled/statement.js";
+import { createPathSource } from "./sources/path/path.js";
+import type { SchemeOptions } from "./reference/registry-scheme.js";
+import { createSourceParsers } from "./reference/source-parsers.js";
 import { createAccessStore } from "./store/access-store.js";
 import { createBlobStore, type BlobStore } from "./store/blob-store.js";
 import { createFileDigests } from "./store/file-digests.js";
@@ -44,7 +47,7 @@ import { createPointerStore } from "./store/pointer-store.js";
 import type { SweptDirectory } from "./store/sweep-cache.js";
 import { createSignatures } from "./signatures/signatures.js";
 import type { Trust } from "./signatures/evidence.js";
-import { createUseLog } from "./use-log.js";
+import { createUseLog } from "./cache/use-log.js";
 import { startTimer } from "../common/request-scope.js";
 import { refuse, namingSource } from "./error.js";
 

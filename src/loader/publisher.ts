@@ -16,7 +16,7 @@ import { createTransport } from "./transport/undici-transport.js";
 import { COMMAND_BUDGET_MS } from "./limits.js";
 import { naming } from "./error.js";
 import { buildArtifact, type PublishedModule } from "./oci/images/artifact.js";
-import { createAuthorizer, type Authorized } from "./oci/sign-in/authorizer.js";
+import { createAuthorizer, type Authorized } from "./oci/auth/authorizer.js";
 import { createCredentials } from "./oci/credentials/credentials.js";
 import { credentialPlaces } from "./oci/credentials/docker-config-file.js";
 import { identityOf } from "./oci/credentials/identity.js";
@@ -34,15 +34,18 @@ import {
   type PushProgress,
   pushRepository,
 } from "./oci/push/upload.js";
-import { listCode, type ListedCode } from "./code/find-code.js";
+import { listCode, type ListedCode } from "./precompiled/find-code.js";
 import {
   type CodeFile,
   type CodeSubject,
   missingCode,
   pushCode,
-} from "./code/push-code.js";
-import type { CodeKey, CodeStatement } from "./code/statement.js";
-import { createIsPlainHttp, type SchemeOptions } from "./registry-scheme.js";
+} from "./precompiled/push-code.js";
+import type { CodeKey, CodeStatement } from "./precompiled/statement.js";
+import {
+  createIsPlainHttp,
+  type SchemeOptions,
+} from "./reference/registry-scheme.js";
 
 /** A module to be published. */
 export interface Publication {

@@ -20,7 +20,7 @@ import {
 } from "../../config/config.js";
 import { type FlagName } from "../../config/flags.js";
 import { escaped } from "../../common/errors.js";
-import { createSourceParsers } from "../../loader/text/index.js";
+import { createSourceParsers } from "../../loader/reference/index.js";
 import { jsonLine } from "../common/json-line.js";
 import { fail, judgeFiles } from "./judge.js";
 import type { Format } from "./report.js";

@@ -1,5 +1,5 @@
 import type { Digest, RequestScope } from "../../common/ports.js";
-import { parseDigest } from "../digest.js";
+import { parseDigest } from "../reference/digest.js";
 import { LoaderError, refuse } from "../error.js";
 import {
   type ImageManifest,

@@ -1,13 +1,13 @@
 import { escaped } from "../../common/errors.js";
 import type { Digest, OciReference, RequestScope } from "../../common/ports.js";
-import { withoutContent } from "../blobs.js";
+import { withoutContent } from "../cache/blobs.js";
 import { readBounded, streamBounded } from "../transport/bounded-body.js";
 import { refusalAfterRedirects } from "../transport/status.js";
 import type { HttpResponse } from "../transport/transport.js";
 import { whatIs } from "../transport/delivered-bytes.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../limits.js";
 import { refuse, withDetail, withRedirect } from "../error.js";
-import type { Authorizer } from "./sign-in/authorizer.js";
+import type { Authorizer } from "./auth/authorizer.js";
 import type { Credential } from "./credentials/credential.js";
 import {
   INDEX_MEDIA_TYPES,

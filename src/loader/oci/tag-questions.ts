@@ -1,6 +1,6 @@
 import { LRUCache } from "lru-cache";
 import type { Digest, OciReference, RequestScope } from "../../common/ports.js";
-import { parseDigest } from "../digest.js";
+import { parseDigest } from "../reference/digest.js";
 import { isRefusal, type LoaderError } from "../error.js";
 import type { PointerStore } from "../store/pointer-store.js";
 import type { Image } from "./images/image.js";

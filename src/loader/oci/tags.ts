@@ -18,8 +18,8 @@ import {
   withDetail,
   withRedirect,
 } from "../error.js";
-import { createFlights, FAILURE_HOLDS_MS } from "../flights.js";
-import type { Proofs, Refusable } from "../proofs.js";
+import { createFlights, FAILURE_HOLDS_MS } from "../single-flight.js";
+import type { Proofs, Refusable } from "../cache/access-checks.js";
 import { whatIs } from "../transport/delivered-bytes.js";
 import type { PointerStore } from "../store/pointer-store.js";
 import type { Image } from "./images/image.js";

@@ -13,7 +13,7 @@ import type {
   SignatureDemand,
 } from "../../common/ports.js";
 import { LoaderError, refuse } from "../error.js";
-import { createFlights, FAILURE_HOLDS_MS } from "../flights.js";
+import { createFlights, FAILURE_HOLDS_MS } from "../single-flight.js";
 import type { Puller, Registry } from "../oci/registry.js";
 import type { SignatureStore } from "../store/signature-store.js";
 import { type Evidence, examine, type Trust } from "./evidence.js";

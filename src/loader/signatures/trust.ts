@@ -10,7 +10,7 @@ import {
   readFlagFile,
   readKeyFile,
   unusable,
-} from "../key-file.js";
+} from "./key-file.js";
 import type { Trust, TrustedKey, TrustedRoot } from "./evidence.js";
 
 /** The two files; null = the flag is not set. */

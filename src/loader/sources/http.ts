@@ -11,13 +11,13 @@ import type {
   RedirectFence,
   RequestScope,
 } from "../../common/ports.js";
-import { ANONYMOUS, type Proofs } from "../proofs.js";
+import { ANONYMOUS, type Proofs } from "../cache/access-checks.js";
 import {
   type BlobOrigin,
   type Blobs,
   type Delivery,
   manifestOrigin,
-} from "../blobs.js";
+} from "../cache/blobs.js";
 import {
   LoaderError,
   type LoaderErrorCode,
@@ -32,7 +32,7 @@ import { refusalAfterRedirects } from "../transport/status.js";
 import type { HttpResponse, Send } from "../transport/transport.js";
 import { watched } from "../transport/delivered-bytes.js";
 import { MAX_MODULE_MANIFEST_BYTES } from "../limits.js";
-import type { ModuleManifestBlobs } from "../module-manifest-blobs.js";
+import type { ModuleManifestBlobs } from "../cache/module-manifest-blobs.js";
 import { detachedScope } from "../../common/request-scope.js";
 
 /** What a step names on a web server. */

@@ -9,12 +9,12 @@ import type {
   SignatureDemand,
   Warning,
 } from "../../common/ports.js";
-import { type BlobOrigin, type Blobs, manifestOrigin } from "../blobs.js";
-import type { ModuleManifestBlobs } from "../module-manifest-blobs.js";
+import { type BlobOrigin, type Blobs, manifestOrigin } from "../cache/blobs.js";
+import type { ModuleManifestBlobs } from "../cache/module-manifest-blobs.js";
 import { refuse, namingSource } from "../error.js";
 import type { StoredBlob } from "../store/blob-store.js";
 import { detachedScope } from "../../common/request-scope.js";
-import type { UseLog } from "../use-log.js";
+import type { UseLog } from "../cache/use-log.js";
 import type { StepCredential } from "../oci/credentials/credential.js";
 import type { Credentials } from "../oci/credentials/credentials.js";
 import { identityOf } from "../oci/credentials/identity.js";
@@ -26,7 +26,7 @@ import type { LayerAccess } from "../oci/images/layer-access.js";
 import type { PackedModules } from "../oci/images/packed-modules.js";
 import type { Puller } from "../oci/registry.js";
 import type { Tags } from "../oci/tags.js";
-import type { CodeFinder } from "../code/find-code.js";
+import type { CodeFinder } from "../precompiled/find-code.js";
 import type { Signatures } from "../signatures/signatures.js";
 
 /** What a step names in a registry. */

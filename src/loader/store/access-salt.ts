@@ -12,7 +12,7 @@ import {
 import path from "node:path";
 import { errnoOf } from "../../common/errors.js";
 import { temporaryName } from "./temporary-file.js";
-import { READ_UNFOLLOWED } from "../open-flags.js";
+import { READ_UNFOLLOWED } from "./open-flags.js";
 
 const FILE_NAME = "salt";
 const SALT_BYTES = 32;

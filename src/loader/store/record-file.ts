@@ -1,5 +1,5 @@
 import { open } from "node:fs/promises";
-import { READ_UNFOLLOWED } from "../open-flags.js";
+import { READ_UNFOLLOWED } from "./open-flags.js";
 
 /** What a record says. */
 export interface RecordFile {

@@ -3,7 +3,7 @@ import type { BigIntStats } from "node:fs";
 import { type FileHandle, lstat, open, unlink } from "node:fs/promises";
 import type { Digest } from "../../common/ports.js";
 import { errnoOf } from "../../common/errors.js";
-import { READ_UNFOLLOWED } from "../open-flags.js";
+import { READ_UNFOLLOWED } from "./open-flags.js";
 
 /** What a file that should have a certain content has. */
 export type Verification =

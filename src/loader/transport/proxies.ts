@@ -1,6 +1,6 @@
 import { BlockList, isIP } from "node:net";
 import { domainToASCII } from "node:url";
-import { isLoopbackHost } from "../host.js";
+import { isLoopbackHost } from "../reference/host.js";
 
 /** A proxy that tunnels to servers. */
 export interface Proxy {

@@ -7,7 +7,7 @@ import {
   withDetail,
   withRedirect,
 } from "../error.js";
-import { hostOf, parseHost } from "../host.js";
+import { hostOf, parseHost } from "../reference/host.js";
 import type { HttpRequest, HttpResponse, Send } from "./transport.js";
 
 const MAX_HOPS = 5;

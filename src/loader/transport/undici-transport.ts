@@ -14,7 +14,7 @@ import {
   refuse,
   withDetail,
 } from "../error.js";
-import { allowsPlainHttp, hostOf, settingFor } from "../host.js";
+import { allowsPlainHttp, hostOf, settingFor } from "../reference/host.js";
 import { contentLengthOf } from "./bounded-body.js";
 import { type ExchangeWatch, watchScope } from "./exchange-watch.js";
 import { failureOf } from "./failure.js";

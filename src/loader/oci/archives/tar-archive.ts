@@ -1,6 +1,6 @@
 import { quoted } from "../../../common/errors.js";
 import type { LoaderError } from "../../error.js";
-import { ownTurn } from "../../turns.js";
+import { ownTurn } from "./yield.js";
 import { badArchive } from "./bad-archive.js";
 import type { ByteReader } from "./byte-reader.js";
 import { nameOf, refuseGlobals } from "./tar-extended.js";

@@ -7,7 +7,7 @@ import {
   basicCredential,
   decodeUtf8,
   tokenCredential,
-} from "../sign-in/basic-auth.js";
+} from "../auth/basic-auth.js";
 import type { Credential } from "./credential.js";
 
 /** What a credential helper knows about a registry. */

@@ -1,7 +1,7 @@
 import { LRUCache } from "lru-cache";
 import pLimit from "p-limit";
 import type { Clock, RequestScope } from "../../../common/ports.js";
-import { createFlights } from "../../flights.js";
+import { createFlights } from "../../single-flight.js";
 import {
   type HelperAnswer,
   type HelperEnv,

@@ -9,7 +9,7 @@ import { refuse } from "../../error.js";
 import {
   createIsPlainHttp,
   type SchemeOptions,
-} from "../../registry-scheme.js";
+} from "../../reference/registry-scheme.js";
 import { createCredentialHelpers } from "./credential-helpers.js";
 import type { Credential, StepCredential } from "./credential.js";
 import {

@@ -10,8 +10,8 @@ import {
 import path from "node:path";
 import type { Clock, Parsed } from "../../../common/ports.js";
 import { errnoOf } from "../../../common/errors.js";
-import { fileStateKey } from "../../hash-file.js";
-import type { IsPlainHttp } from "../../registry-scheme.js";
+import { fileStateKey } from "../../store/hash-file.js";
+import type { IsPlainHttp } from "../../reference/registry-scheme.js";
 import {
   type DockerConfig,
   MAX_CONFIG_BYTES,

@@ -1,6 +1,6 @@
 import { escaped } from "../../../common/errors.js";
-import { parseReference } from "../../reference.js";
-import type { IsPlainHttp } from "../../registry-scheme.js";
+import { parseReference } from "../../reference/reference.js";
+import type { IsPlainHttp } from "../../reference/registry-scheme.js";
 
 /** Which pulls an entry of a Docker config is for. */
 export interface DockerConfigKey {

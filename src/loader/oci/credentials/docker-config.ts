@@ -1,12 +1,12 @@
 import type { Parsed } from "../../../common/ports.js";
 import { asUtf8 } from "../../../util/utf8.js";
-import type { IsPlainHttp } from "../../registry-scheme.js";
+import type { IsPlainHttp } from "../../reference/registry-scheme.js";
 import {
   basicCredential,
   decodeUtf8,
   parseBasicAuth,
   tokenCredential,
-} from "../sign-in/basic-auth.js";
+} from "../auth/basic-auth.js";
 import type { Credential } from "./credential.js";
 import {
   type DockerConfigKey,

@@ -1,4 +1,4 @@
-import { ANONYMOUS } from "../../proofs.js";
+import { ANONYMOUS } from "../../cache/access-checks.js";
 import type { Credential } from "./credential.js";
 import { partsDigest } from "../images/parts-digest.js";
 

@@ -1,6 +1,6 @@
 import { quoted } from "../../../common/errors.js";
 import type { Digest } from "../../../common/ports.js";
-import { parseDigest } from "../../digest.js";
+import { parseDigest } from "../../reference/digest.js";
 import { type LoaderError, refuse } from "../../error.js";
 import { isJsonObject, type JsonValue, member } from "./strict-json.js";
 

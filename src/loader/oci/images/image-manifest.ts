@@ -1,6 +1,6 @@
 import { escaped, quoted } from "../../../common/errors.js";
 import type { Digest } from "../../../common/ports.js";
-import { parseDigest } from "../../digest.js";
+import { parseDigest } from "../../reference/digest.js";
 import { type LoaderError, refuse, withDetail } from "../../error.js";
 import {
   type Descriptor,

@@ -5,7 +5,11 @@ import type {
   Logger,
   RequestScope,
 } from "../../../common/ports.js";
-import { claimKey, type Proofs, type Claim } from "../../proofs.js";
+import {
+  claimKey,
+  type Proofs,
+  type Claim,
+} from "../../cache/access-checks.js";
 import { chunksOf, digestOf } from "../../chunks.js";
 import {
   isRefusal,
@@ -15,7 +19,7 @@ import {
   withDetail,
   withRedirect,
 } from "../../error.js";
-import { createFlights, FAILURE_HOLDS_MS } from "../../flights.js";
+import { createFlights, FAILURE_HOLDS_MS } from "../../single-flight.js";
 import { whatIs } from "../../transport/delivered-bytes.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../../limits.js";
 import { type BlobStore, storeIfPossible } from "../../store/blob-store.js";

@@ -5,7 +5,7 @@ import type {
   RequestScope,
 } from "../../../common/ports.js";
 import { chunksOf, collect, digestOf } from "../../chunks.js";
-import { parseDigest } from "../../digest.js";
+import { parseDigest } from "../../reference/digest.js";
 import { refuse } from "../../error.js";
 import type { Descriptor } from "./descriptor.js";
 import { type FreshManifest, identified, otherManifest } from "./images.js";

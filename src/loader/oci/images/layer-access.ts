@@ -1,7 +1,12 @@
 import type { Clock, RequestScope } from "../../../common/ports.js";
-import { ANONYMOUS, claimKey, type Proofs, type Claim } from "../../proofs.js";
-import type { BlobOrigin, Delivery } from "../../blobs.js";
-import { createFlights, FAILURE_HOLDS_MS } from "../../flights.js";
+import {
+  ANONYMOUS,
+  claimKey,
+  type Proofs,
+  type Claim,
+} from "../../cache/access-checks.js";
+import type { BlobOrigin, Delivery } from "../../cache/blobs.js";
+import { createFlights, FAILURE_HOLDS_MS } from "../../single-flight.js";
 import { watched } from "../../transport/delivered-bytes.js";
 import type { Layer } from "./image.js";
 import type { Puller, Registry } from "../registry.js";

@@ -1,9 +1,9 @@
 import { createReadStream } from "node:fs";
 import { LRUCache } from "lru-cache";
 import type { Clock, Digest, RequestScope } from "../../../common/ports.js";
-import type { BlobOrigin, Blobs } from "../../blobs.js";
+import type { BlobOrigin, Blobs } from "../../cache/blobs.js";
 import { isUnwritable } from "../../error.js";
-import { createFlights, FAILURE_HOLDS_MS } from "../../flights.js";
+import { createFlights, FAILURE_HOLDS_MS } from "../../single-flight.js";
 import type { BlobStore, StoredBlob } from "../../store/blob-store.js";
 import type { FileInLayer } from "./image-files.js";
 import { moduleInLayer } from "../archives/tar-layer.js";

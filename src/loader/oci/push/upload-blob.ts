@@ -8,7 +8,7 @@ import type {
 } from "../../transport/transport.js";
 import { expectStatus, type PushRepository } from "./push-repository.js";
 import { quoted } from "../../../common/errors.js";
-import { parseHost } from "../../host.js";
+import { parseHost } from "../../reference/host.js";
 
 /** A blob that a repository is to have. */
 export interface PushedBlob {

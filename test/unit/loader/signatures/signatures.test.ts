@@ -11,7 +11,7 @@ import {
 } from "vitest";
 
 import { LoaderError } from "../../../../src/loader/error.js";
-import { createNetwork } from "../../../../src/loader/network.js";
+import { createNetwork } from "../../../../src/loader/transport/network.js";
 import { createRegistry } from "../../../../src/loader/oci/registry.js";
 import type { Trust } from "../../../../src/loader/signatures/evidence.js";
 import { openTrustedRoot } from "../../../../src/loader/signatures/keyless.js";

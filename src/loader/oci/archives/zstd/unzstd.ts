@@ -1,4 +1,4 @@
-import { ownTurn } from "../../../turns.js";
+import { ownTurn } from "../yield.js";
 import type { ByteReader } from "../byte-reader.js";
 import { SLACK_BYTES } from "./bits.js";
 import { corrupt } from "./corrupt.js";

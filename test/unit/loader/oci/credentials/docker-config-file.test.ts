@@ -25,7 +25,7 @@ import {
   credentialPlaces,
   dockerConfigFileOf,
 } from "../../../../../src/loader/oci/credentials/docker-config-file.js";
-import { createIsPlainHttp } from "../../../../../src/loader/registry-scheme.js";
+import { createIsPlainHttp } from "../../../../../src/loader/reference/registry-scheme.js";
 
 let dir: string;
 let file: string;

@@ -3,8 +3,8 @@ import {
   mostSpecific,
   parseDockerConfigKey,
 } from "../../../../../src/loader/oci/credentials/docker-config-key.js";
-import { parseReference } from "../../../../../src/loader/reference.js";
-import { createIsPlainHttp } from "../../../../../src/loader/registry-scheme.js";
+import { parseReference } from "../../../../../src/loader/reference/reference.js";
+import { createIsPlainHttp } from "../../../../../src/loader/reference/registry-scheme.js";
 
 const isPlainHttp = createIsPlainHttp({
   insecureHosts: ["plain.example.com", "plain"],

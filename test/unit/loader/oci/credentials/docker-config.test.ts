@@ -4,7 +4,7 @@ import {
   parseDockerConfig,
   parseLegacyDockerConfig,
 } from "../../../../../src/loader/oci/credentials/docker-config.js";
-import { createIsPlainHttp } from "../../../../../src/loader/registry-scheme.js";
+import { createIsPlainHttp } from "../../../../../src/loader/reference/registry-scheme.js";
 
 const AUTH = btoa("u:hunter2");
 const U_P = { kind: "basic", username: "u", password: "hunter2" };

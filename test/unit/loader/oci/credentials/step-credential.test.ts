@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { Credential } from "../../../../../src/loader/oci/credentials/credential.js";
 import { readStepCredential } from "../../../../../src/loader/oci/credentials/step-credential.js";
-import { createIsPlainHttp } from "../../../../../src/loader/registry-scheme.js";
+import { createIsPlainHttp } from "../../../../../src/loader/reference/registry-scheme.js";
 import type { Parsed } from "../../../../../src/common/ports.js";
 
 const AUTH = btoa("u:hunter2");

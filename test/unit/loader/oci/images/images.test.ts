@@ -1,7 +1,7 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
-import { createProofs } from "../../../../../src/loader/proofs.js";
+import { createProofs } from "../../../../../src/loader/cache/access-checks.js";
 import {
   createImages,
   type FreshManifest,

@@ -1,0 +1,235 @@
+import { LRUCache } from "lru-cache";
+import type {
+  Clock,
+  Digest,
+  Logger,
+  OciReference,
+  Parsed,
+} from "../../common/ports.js";
+import {
+  isUnreachable,
+  LoaderError,
+  type LoaderErrorCode,
+  refuse,
+  textWithDetail,
+  withDetail,
+} from "../error.js";
+import type { FoundInRegistry, OciModules, OciSource } from "./oci.js";
+import { parseReference } from "../reference/reference.js";
+import type { IsPlainHttp } from "../reference/registry-scheme.js";
+import { detachedScope } from "../../common/request-scope.js";
+
+/** What the operator set. */
+export interface MirrorOptions {
+  /** `--registry-mirror`: where the repositories of a registry are, too, by registry. */
+  readonly mirrors?: ReadonlyMap<string, string>;
+  /** `--registry-mirror-only`: whether a registry that has a mirror is never asked itself. */
+  readonly mirrorOnly?: boolean;
+}
+
+/** What {@link createMirroredModules} works with. */
+export interface MirroredModulesParts {
+  /** Finds modules where a source says. */
+  readonly modules: OciModules;
+  /** The same, without falling back to what a tag led to before: there is somebody else to ask. */
+  readonly freshModules: OciModules;
+  readonly isPlainHttp: IsPlainHttp;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** What a mirror may fail with and another registry make up for. */
+const MADE_UP_FOR: readonly LoaderErrorCode[] = [
+  "registry-unreachable",
+  "registry-auth-failed",
+  "module-not-found",
+  "expected-digest-mismatch",
+  "access-unproven",
+];
+/** How long a mirror is not asked again for a digest that it did not give. */
+const PASSED_OVER_MS = 10 * 60_000;
+const SAID_AGAIN_MS = 10 * 60_000;
+const MAX_REMEMBERED = 2_000;
+
+/**
+ * Finds modules in the mirrors of their registries first. A mirror is a place of its own, and so are
+ * the proofs of who may have what it delivered; it is asked with the runtime's own credential for it.
+ * What is found is called by the name that the step gave it.
+ */
+export function createMirroredModules(
+  { mirrors = new Map(), mirrorOnly = false }: MirrorOptions,
+  parts: MirroredModulesParts,
+): OciModules {
+  const { clock, freshModules, isPlainHttp, logger, modules } = parts;
+  const places = new Map(
+    [...mirrors].map(([registry, place]) => [
+      registryOf(registry, isPlainHttp),
+      place,
+    ]),
+  );
+  const passedOverAtMs = new LRUCache<string, number>({ max: MAX_REMEMBERED });
+  const saidAtMs = new LRUCache<string, number>({ max: MAX_REMEMBERED });
+
+  function isRecent(atMs: number | undefined, forMs: number): boolean {
+    return atMs !== undefined && clock.monotonicMs() - atMs < forMs;
+  }
+
+  /** Whoever set a mirror up wants to know that it is of no use, and not for every module. */
+  function passOver({ ref }: OciSource, failure: LoaderError): void {
+    if (ref.digest !== null) passedOverAtMs.set(ref.text, clock.monotonicMs());
+    // That a mirror lacks something is its everyday life.
+    if (failure.code === "module-not-found") return;
+
+    if (isRecent(saidAtMs.get(ref.registry), SAID_AGAIN_MS)) return;
+    saidAtMs.set(ref.registry, clock.monotonicMs());
+    logger.warn(
+      {
+        mirror: ref.registry,
+        code: failure.code,
+        reason: textWithDetail(failure),
+      },
+      "a mirror was of no use, the registry itself is asked",
+    );
+  }
+
+  return {
+    async resolve(source, context, scope) {
+      const place = places.get(source.ref.registry);
+      const { credentials: name } = source;
+      // That the step lacks a credential it names is said whoever has the module.
+      if (
+        place === undefined ||
+        (name !== null && context.credentialOf(name) === null)
+      )
+        return await modules.resolve(source, context, scope);
+      const ref = mirrored(source.ref, place, isPlainHttp);
+      if (ref.kind === "error") {
+        if (mirrorOnly) throw refuse("module-not-found", ref.message);
+        return await modules.resolve(source, context, scope);
+      }
+      const atMirror = { ...source, ref: ref.value, credentials: null };
+      if (mirrorOnly)
+        return named(source, await modules.resolve(atMirror, context, scope));
+
+      const atOrigin = (digest: Digest) =>
+        modules.resolve(
+          pinnedTo(source, digest),
+          context,
+          detachedScope(scope),
+        );
+      const either = { ...context, alsoAt: source };
+      let failure: LoaderError | null = null;
+      if (!isRecent(passedOverAtMs.get(atMirror.ref.text), PASSED_OVER_MS)) {
+        try {
+          const found = await freshModules.resolve(atMirror, either, scope);
+          return named(source, orElse(found, atOrigin));
+        } catch (thrown) {
+          if (!isMadeUpFor(thrown)) throw thrown;
+          passOver(atMirror, thrown);
+          failure = thrown;
+        }
+      }
+      try {
+        return await modules.resolve(source, context, scope);
+      } catch (thrown) {
+        if (!isSilence(thrown)) throw withMirror(thrown, failure);
+        // Nobody answers: now what the mirror said before is good enough.
+        return await modules
+          .resolve(atMirror, either, scope)
+          .then((found) => named(source, found))
+          .catch(() => {
+            throw withMirror(thrown, failure);
+          });
+      }
+    },
+  };
+}
+
+/** A registry as references have it. */
+function registryOf(text: string, isPlainHttp: IsPlainHttp): string {
+  const ref = parseReference(`${text}/a/b`, isPlainHttp);
+  return ref.kind === "ok" ? ref.value.registry : text;
+}
+
+/** The same at a mirror; an error when its name gets too long. */
+function mirrored(
+  { repository, tag, digest }: OciReference,
+  place: string,
+  isPlainHttp: IsPlainHttp,
+): Parsed<OciReference> {
+  const end = `${tag === null ? "" : `:${tag}`}${digest === null ? "" : `@${digest}`}`;
+  const ref = parseReference(`${place}/${repository}${end}`, isPlainHttp);
+  return ref.kind === "ok"
+    ? ref
+    : { kind: "error", message: `--registry-mirror ${place}: ${ref.message}` };
+}
+
+function pinnedTo(source: OciSource, digest: Digest): OciSource {
+  const { location } = source.ref;
+  const ref = {
+    ...source.ref,
+    tag: null,
+    digest,
+    text: `${location}@${digest}`,
+  };
+  return { ...source, ref, expectedDigest: null };
+}
+
+/** With the name that the step gave it, which policies, signatures and people go by. */
+function named({ ref }: OciSource, found: FoundInRegistry): FoundInRegistry {
+  const digest = ref.digest === null ? `@${found.imageDigest}` : "";
+  const description = `OCI ${ref.text}${digest}`;
+  const { module } = found;
+  return {
+    ...found,
+    module: {
+      ...module,
+      description,
+      locate: async () => ({ ...(await module.locate()), description }),
+    },
+  };
+}
+
+/** What the mirror does not deliver when it is needed comes from where it is kept. */
+function orElse(
+  found: FoundInRegistry,
+  atOrigin: (digest: Digest) => Promise<FoundInRegistry>,
+): FoundInRegistry {
+  const either = async <T>(
+    take: (from: FoundInRegistry) => Promise<T>,
+  ): Promise<T> => {
+    try {
+      return await take(found);
+    } catch (thrown) {
+      if (!isMadeUpFor(thrown)) throw thrown;
+      return await take(await atOrigin(found.imageDigest));
+    }
+  };
+  return {
+    ...found,
+    module: {
+      ...found.module,
+      locate: () => either(({ module }) => module.locate()),
+    },
+    readModuleManifest: (asking) =>
+      either((from) => from.readModuleManifest(asking)),
+  };
+}
+
+/** Nobody answered, whether or not the module is here. */
+function isSilence(thrown: unknown): boolean {
+  return (
+    isUnreachable(thrown) ||
+    (thrown instanceof LoaderError && thrown.code === "access-unproven")
+  );
+}
+
+function isMadeUpFor(thrown: unknown): thrown is LoaderError {
+  return thrown instanceof LoaderError && MADE_UP_FOR.includes(thrown.code);
+}
+
+/** The operator is told why the mirror did not help either. */
+function withMirror(thrown: unknown, failure: LoaderError | null): unknown {
+  if (!(thrown instanceof LoaderError) || failure === null) return thrown;
+  return withDetail(thrown, `its mirror: ${textWithDetail(failure)}`);
+}
