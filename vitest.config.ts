@@ -5,9 +5,10 @@ import { defineConfig } from "vitest/config";
  * instance serves a process) or count what the whole process has done. The others share two.
  */
 const unitAlone = [
-  "test/unit/admission/cedar/{cedar,folded,judge,literals,policy-engine,structure,validation}.test.ts",
+  "test/unit/admission/cedar/{cedar,folded,judge,literals,structure,validation}.test.ts",
+  "test/unit/admission/cedar/worker/policy-engine.test.ts",
   "test/unit/engine/{compiler,compiler-process,engine,native}.test.ts",
-  "test/unit/function/pages/metrics-server.test.ts",
+  "test/unit/function/metrics/metrics-server.test.ts",
   "test/unit/loader/loader-asked-once.test.ts",
   "test/unit/loader/loader-full-disk.test.ts",
   "test/unit/loader/store/temporary-file.test.ts",

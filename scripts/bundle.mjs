@@ -38,7 +38,7 @@ await build({
   outdir,
   entryPoints: {
     main: "src/main.ts",
-    "policy-worker": "src/admission/cedar/policy-worker.ts",
+    "policy-worker": "src/admission/cedar/worker/policy-worker.ts",
     "record-worker": "src/function/recording/record-worker.ts",
     // For bench/, which measures it alone.
     loader: "src/loader/index.ts",

@@ -1,12 +1,12 @@
-import { startPolicyThread } from "../../src/admission/cedar/start-worker.js";
+import { startPolicyThread } from "../../src/admission/cedar/worker/start-worker.js";
 import {
   createPolicyEngine,
   type PolicyEngine,
 } from "../../src/admission/index.js";
-import { createAnswerFence } from "../../src/admission/policy/answer-fence.js";
+import { createAnswerFence } from "../../src/admission/policy/response-policy.js";
 import { createLayer } from "../../src/admission/policy/layer.js";
 import { silentLogger } from "../../src/runtime/noop.js";
-import { holdToFence } from "../../src/function/fence/index.js";
+import { holdToFence } from "../../src/function/response-policy/index.js";
 import { generatedName, scanRequest } from "../../src/function/index.js";
 import { bytesField } from "../../src/function/protobuf/wire.js";
 import type { Case } from "../bench.js";

@@ -9,7 +9,7 @@ import {
   openPresence,
   readSignedManifest,
   signManifest,
-} from "../../src/admission/presence/index.js";
+} from "../../src/admission/signed-manifests/index.js";
 import { silentLogger } from "../../src/runtime/noop.js";
 import { createSourceParsers } from "../../src/loader/reference/index.js";
 import type { ModuleSource } from "../../src/common/ports.js";

@@ -27,7 +27,7 @@ import {
   type AnswerFence,
   createAnswerFence,
   judgesAnswers,
-} from "./policy/answer-fence.js";
+} from "./policy/response-policy.js";
 import { declaredRefusals } from "./policy/declared-refusals.js";
 import { fenceChosenSource, fenceRedirect } from "./policy/fence.js";
 import { grantRequirements, type Grants, type Layers } from "./policy/grant.js";
@@ -39,7 +39,7 @@ import {
   NO_SIGNATURE_FLAGS,
   type SignatureFlags,
 } from "./policy/signature.js";
-import type { Gate } from "./presence/gate.js";
+import type { Gate } from "./signed-manifests/gate.js";
 
 /** What admission works with. */
 export interface AdmissionOptions {

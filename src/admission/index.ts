@@ -16,7 +16,7 @@ export {
 } from "./admission.js";
 export type { ResourceKind } from "./cedar/actions.js";
 export type { CompiledPolicy, PolicyEngine } from "./cedar/policy.js";
-export { createPolicyEngine } from "./cedar/policy-engine.js";
+export { createPolicyEngine } from "./cedar/worker/policy-engine.js";
 export type { Exposure } from "./cedar/response-rules.js";
 export {
   claimOf,
@@ -47,7 +47,7 @@ export {
   type DesiredChange,
   type ObjectIdentity,
   type RequiredResource,
-} from "./policy/answer-fence.js";
+} from "./policy/response-policy.js";
 export { NO_GRANTS, type Grants } from "./policy/grant.js";
 export {
   compileOperatorPolicy,

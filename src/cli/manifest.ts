@@ -10,7 +10,7 @@ import {
   readSignedManifest,
   type SignedManifest,
   signManifest,
-} from "../admission/presence/index.js";
+} from "../admission/signed-manifests/index.js";
 import { outputOption } from "./common/options.js";
 import { FileError } from "./files/error.js";
 import { readBytes } from "./manifest/files.js";

@@ -10,7 +10,7 @@ import {
   createAuditLog,
   createGate,
   openPresence,
-} from "../admission/presence/index.js";
+} from "../admission/signed-manifests/index.js";
 import {
   type Config,
   ConfigError,

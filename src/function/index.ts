@@ -22,7 +22,7 @@ export {
   createMetrics,
   startHealthServer,
   startMetricsServer,
-} from "./pages/index.js";
+} from "./metrics/index.js";
 export { createRecorder } from "./recording/recorder.js";
 export { isSecretKind } from "./recording/secret-fields.js";
 export {

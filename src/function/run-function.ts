@@ -34,7 +34,7 @@ import { FunctionError } from "./error.js";
 import type { Explainer } from "./explain/explainer.js";
 import { Trail } from "./explain/explanation.js";
 import { fatalFrom, type Fatal, namingModule } from "./fatal.js";
-import { holdToFence } from "./fence/index.js";
+import { holdToFence } from "./response-policy/index.js";
 import { createInputCache, type AdmittedStep } from "./input-cache.js";
 import type { Recorder } from "./recording/recorder.js";
 import {

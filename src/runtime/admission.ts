@@ -6,7 +6,10 @@ import {
   createAdmission,
   type PolicyEngine,
 } from "../admission/index.js";
-import { createGate, openPresence } from "../admission/presence/index.js";
+import {
+  createGate,
+  openPresence,
+} from "../admission/signed-manifests/index.js";
 import type { FlagName } from "../config/flags.js";
 import {
   type CodeKey,

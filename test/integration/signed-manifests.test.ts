@@ -6,7 +6,10 @@ import { fileURLToPath } from "node:url";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { guest } from "../support/guests.js";
-import { createSigner, keysFile } from "../unit/admission/presence/signing.js";
+import {
+  createSigner,
+  keysFile,
+} from "../unit/admission/signed-manifests/signing.js";
 import { usePrograms } from "./loader/program.js";
 
 const PROGRAM = fileURLToPath(new URL("../../dist/main.js", import.meta.url));

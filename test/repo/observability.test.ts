@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { beforeAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { createMetrics } from "../../src/function/pages/metrics.js";
+import { createMetrics } from "../../src/function/metrics/metrics.js";
 import {
   rawServiceDefinition,
   serviceNames,

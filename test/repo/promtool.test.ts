@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { createMetrics } from "../../src/function/pages/metrics.js";
+import { createMetrics } from "../../src/function/metrics/metrics.js";
 import { missingTool } from "../support/tools.js";
 
 const rulesFile = fileURLToPath(

@@ -16,7 +16,7 @@ import {
   namespacedXr,
   object,
   useRefusals,
-} from "../unit/function/fence/pipeline.js";
+} from "../unit/function/response-policy/pipeline.js";
 import { textOf } from "./committed-files.js";
 
 const DOC = textOf("docs/cedar-policy.md");

@@ -3,16 +3,16 @@ import { fileURLToPath } from "node:url";
 import {
   createPolicyEngine,
   type PolicyEngineOptions,
-} from "../../src/admission/cedar/policy-engine.js";
+} from "../../src/admission/cedar/worker/policy-engine.js";
 import type { PolicyEngine } from "../../src/admission/cedar/policy.js";
 import {
   type PolicyWorker,
   startPolicyThread,
-} from "../../src/admission/cedar/start-worker.js";
+} from "../../src/admission/cedar/worker/start-worker.js";
 import { bundled } from "./bundled.js";
 
 const program = new URL(
-  "../../src/admission/cedar/policy-worker.ts",
+  "../../src/admission/cedar/worker/policy-worker.ts",
   import.meta.url,
 );
 

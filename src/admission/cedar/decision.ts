@@ -1,5 +1,5 @@
 import { actionOf, type Question } from "./actions.js";
-import type { Verdict } from "./messages.js";
+import type { Verdict } from "./worker/messages.js";
 import type { PolicyRule } from "./structure.js";
 import type { CompiledPolicy, Decision, Principal } from "./policy.js";
 

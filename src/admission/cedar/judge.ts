@@ -6,7 +6,7 @@ import { cedarMessage } from "./cedar-message.js";
 import { compileDialAddress } from "./dial-address.js";
 import { foldedProblem } from "./folded.js";
 import { literalProblem } from "./literals.js";
-import type { JobReply, PolicyJob, Verdict } from "./messages.js";
+import type { JobReply, PolicyJob, Verdict } from "./worker/messages.js";
 import {
   actionNamed,
   actionNames,

@@ -1,7 +1,7 @@
 import { LRUCache } from "lru-cache";
 
 import type { RequestScope } from "../../common/ports.js";
-import { waitWithin, whyOver } from "./wait.js";
+import { waitWithin, whyOver } from "./worker/wait.js";
 
 /** What some work came to, and for how long that may be relied on. */
 export interface Remembered<T> {

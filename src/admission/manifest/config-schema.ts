@@ -1,10 +1,10 @@
 import type { JsonValue } from "../../util/json.js";
 import type { ConfigSchema, ManifestPurpose } from "./manifest.js";
-import { compileSchema } from "./schema/compile.js";
-import { type Failure, failureText } from "./schema/failure.js";
-import { rootPlace } from "./schema/place.js";
-import { Run, WorkExceeded } from "./schema/run.js";
-import { evaluate } from "./schema/schema.js";
+import { compileSchema } from "../json-schema/compile.js";
+import { type Failure, failureText } from "../json-schema/failure.js";
+import { rootPlace } from "../json-schema/place.js";
+import { Run, WorkExceeded } from "../json-schema/run.js";
+import { evaluate } from "../json-schema/schema.js";
 
 /** Each is an event of the composite resource. */
 const maxRemarks = 10;

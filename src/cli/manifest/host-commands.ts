@@ -10,7 +10,7 @@ import {
   readKeysFile,
   recordsIn,
   verifyCarrier,
-} from "../../admission/presence/index.js";
+} from "../../admission/signed-manifests/index.js";
 import {
   addFlags,
   type Config,

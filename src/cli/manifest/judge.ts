@@ -1,4 +1,4 @@
-import { PresenceError } from "../../admission/presence/index.js";
+import { PresenceError } from "../../admission/signed-manifests/index.js";
 import { errorText, escaped, WasmFunctionError } from "../../common/errors.js";
 import { refuseSecondStdin } from "../files/text.js";
 import { nameOf, readBytes } from "./files.js";

@@ -19,7 +19,7 @@ import {
   createOpenStreams,
 } from "./connections.js";
 import { refuseCompression } from "./grpc-encoding.js";
-import type { GrpcMetrics } from "../pages/index.js";
+import type { GrpcMetrics } from "../metrics/index.js";
 import { noteDeadline } from "./grpc-timeout.js";
 import { addHealth } from "./health.js";
 import {

@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { createMetrics } from "../../../src/function/pages/metrics.js";
+import { createMetrics } from "../../../src/function/metrics/metrics.js";
 import { keyOf, readMetricsPage } from "../../support/metrics-page.js";
 import {
   MiB,

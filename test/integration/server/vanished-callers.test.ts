@@ -6,7 +6,7 @@ import { setTimeout as delay } from "node:timers/promises";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { createMetrics } from "../../../src/function/pages/metrics.js";
+import { createMetrics } from "../../../src/function/metrics/metrics.js";
 import { startServer } from "../../../src/function/server/server.js";
 import type { FoundModule } from "../../../src/common/ports.js";
 import { clock, MiB, startEngine } from "../../support/engine.js";

@@ -13,8 +13,11 @@ import {
   type Fields,
   wiki,
   withdrawn,
-} from "../admission/presence/documents.js";
-import { createSigner, keysFile } from "../admission/presence/signing.js";
+} from "../admission/signed-manifests/documents.js";
+import {
+  createSigner,
+  keysFile,
+} from "../admission/signed-manifests/signing.js";
 import { dirOf } from "./module/run-module.js";
 
 const signer = createSigner();

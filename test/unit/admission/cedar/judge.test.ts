@@ -5,7 +5,7 @@ import {
   loadCedar,
 } from "../../../../src/admission/cedar/cedar.js";
 import { createJudge } from "../../../../src/admission/cedar/judge.js";
-import type { PolicyJob } from "../../../../src/admission/cedar/messages.js";
+import type { PolicyJob } from "../../../../src/admission/cedar/worker/messages.js";
 import type { Question } from "../../../../src/admission/cedar/actions.js";
 
 const PULL = { action: "pullModule", location: "ghcr.io/example/a" } as const;

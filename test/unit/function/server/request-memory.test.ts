@@ -3,7 +3,7 @@ import { PassThrough } from "node:stream";
 import { Client, credentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { createMetrics } from "../../../../src/function/pages/metrics.js";
+import { createMetrics } from "../../../../src/function/metrics/metrics.js";
 import { createRequestMemory } from "../../../../src/function/server/request-memory.js";
 import {
   startServer,

@@ -13,7 +13,7 @@ import { status } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { EngineError } from "../../../../src/engine/index.js";
-import { createMetrics } from "../../../../src/function/pages/metrics.js";
+import { createMetrics } from "../../../../src/function/metrics/metrics.js";
 import {
   startServer,
   type FunctionServer,

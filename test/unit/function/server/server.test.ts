@@ -24,7 +24,7 @@ import {
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { EngineError, type Engine } from "../../../../src/engine/index.js";
-import { createMetrics } from "../../../../src/function/pages/metrics.js";
+import { createMetrics } from "../../../../src/function/metrics/metrics.js";
 import {
   startServer,
   type FunctionServer,

@@ -1,0 +1,69 @@
+import type { JsonValue } from "../../util/json.js";
+import { type Keyword, unexpected } from "./keyword.js";
+import { keywords } from "./keywords.js";
+import {
+  additionalItemsKeyword,
+  containsWithoutTrace,
+  itemsOrTupleKeyword,
+} from "./lists.js";
+
+/** A release of JSON Schema, as far as a config schema may be written in it. */
+export interface Draft {
+  /** In the order in which they are checked. */
+  readonly keywords: ReadonlyMap<string, Keyword>;
+  /** Whether `$ref` has an object to itself: what is beside it is there for other references only. */
+  readonly loneRef: boolean;
+}
+
+/** The releases in their order; a keyword without a line here is in all of them. */
+const since: ReadonlyMap<string, number> = new Map([
+  ["if", 7],
+  ["then", 7],
+  ["else", 7],
+  ["dependentRequired", 2019],
+  ["dependentSchemas", 2019],
+  ["minContains", 2019],
+  ["maxContains", 2019],
+  ["unevaluatedItems", 2019],
+  ["unevaluatedProperties", 2019],
+  ["prefixItems", 2020],
+]);
+
+/** What these keywords were before 2020-12. */
+const before2020: ReadonlyMap<string, Keyword> = new Map([
+  ["items", itemsOrTupleKeyword],
+  ["additionalItems", additionalItemsKeyword],
+  ["contains", containsWithoutTrace],
+]);
+
+/** What a schema is written in that does not say so. */
+export const currentDraft: Draft = { keywords, loneRef: false };
+
+const drafts: ReadonlyMap<string, Draft> = new Map([
+  ["json-schema.org/draft-06/schema", earlierDraft(6)],
+  ["json-schema.org/draft-07/schema", earlierDraft(7)],
+  ["json-schema.org/draft/2019-09/schema", earlierDraft(2019)],
+  ["json-schema.org/draft/2020-12/schema", currentDraft],
+]);
+
+function earlierDraft(release: number): Draft {
+  const known = [...keywords]
+    .filter(([name]) => (since.get(name) ?? 0) <= release)
+    .map(([name, keyword]) => [name, before2020.get(name) ?? keyword] as const);
+  return { keywords: new Map(known), loneRef: release < 2019 };
+}
+
+/**
+ * The draft that a `$schema` names.
+ * @throws AdmissionError input-invalid
+ */
+export function draftOf(value: JsonValue, pointer: string): Draft {
+  const name =
+    typeof value === "string" ? value.replace(/^https?:\/\/|#$/g, "") : "";
+  const draft = drafts.get(name);
+  if (draft !== undefined) return draft;
+  throw unexpected(
+    { value, pointer },
+    "draft 2020-12, 2019-09, 07 or 06 of JSON Schema",
+  );
+}

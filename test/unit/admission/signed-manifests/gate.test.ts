@@ -1,0 +1,183 @@
+import { describe, expect, it } from "vitest";
+
+import type { Requirements } from "../../../../src/admission/manifest/manifest.js";
+import {
+  createAuditLog,
+  createGate,
+} from "../../../../src/admission/signed-manifests/gate.js";
+import type { PresenceAnswer } from "../../../../src/admission/signed-manifests/host.js";
+import type { ModuleSource } from "../../../../src/common/ports.js";
+import { recordingLogger } from "../../function/fixtures.js";
+import { type Fields, read, wiki } from "./documents.js";
+
+const source: ModuleSource = {
+  type: "Path",
+  path: "m.wasm",
+  manifestPath: null,
+};
+const nothing: Requirements = {
+  egress: [],
+  privateTmp: false,
+  env: [],
+  credentials: [],
+};
+
+const asking = (audience: string, operations: Fields): PresenceAnswer => {
+  const bindings = [{ id: "it", audience, operations }];
+  const authority = { principal: "wiki", bindings };
+  return { kind: "present", manifest: read({ ...wiki, authority }) };
+};
+
+function gateOf(answer: PresenceAnswer, isAudit = false) {
+  const decided: string[] = [];
+  const { lines, logger } = recordingLogger();
+  const gate = createGate({
+    presence: { coordinate: "example-org/prod", find: () => answer },
+    audit: isAudit ? createAuditLog() : null,
+    onDecided: (answer) => decided.push(answer),
+  });
+  return {
+    decided,
+    lines,
+    admit: () => gate.admit(source, logger),
+    authorise: (requires: Partial<Requirements>) =>
+      gate.authorise(
+        source,
+        { ...nothing, ...requires },
+        "Path m.wasm",
+        logger,
+      ),
+  };
+}
+
+function refusal(work: () => void) {
+  try {
+    work();
+    return null;
+  } catch (thrown) {
+    const { code, message } = thrown as { code: string; message: string };
+    return { code, message };
+  }
+}
+
+const absent = { kind: "absent", place: "path:m.wasm" } as const;
+
+describe("admission/presence/gate", () => {
+  it("lets a module in that is present", () => {
+    const { admit, decided } = gateOf(asking("db", { headless: ["a:b"] }));
+
+    admit();
+
+    expect(decided).toEqual(["present"]);
+  });
+
+  it.each([
+    {
+      answer: absent,
+      code: "module-absent",
+      message:
+        'module Path m.wasm is not present on host "example-org/prod": no signed module manifest declares path:m.wasm',
+    },
+    {
+      answer: {
+        kind: "ambiguous",
+        bindings: ["acme.prod.a", "acme.prod.b"],
+      } as const,
+      code: "module-ambiguous",
+      message:
+        'module Path m.wasm is declared by more than one signed module manifest on host "example-org/prod": acme.prod.a, acme.prod.b',
+    },
+  ])("refuses with $code, or logs it once", ({ answer, code, message }) => {
+    const enforced = gateOf(answer);
+    expect(refusal(enforced.admit)).toEqual({ code, message });
+    expect(enforced.decided).toEqual([code]);
+
+    const audited = gateOf(answer, true);
+    audited.admit();
+    audited.admit();
+    expect(audited.decided).toEqual([code, code]);
+    expect(audited.lines).toEqual([
+      {
+        level: "warn",
+        message: "--signed-manifests=enforce would refuse this module",
+        fields: { code, reason: message },
+      },
+    ]);
+  });
+
+  const egress = {
+    host: "api.example.com",
+    methods: ["GET", "POST"],
+    pathPrefix: "",
+    scheme: "https",
+    port: 443,
+  } as const;
+  const get = ["egress.http:get"];
+
+  it.each([
+    ["a credential", { credentials: ["cmdb"] }, "cmdb", ["credential:spend"]],
+    [
+      "a variable's",
+      { env: [{ name: "A", credential: "cmdb", key: "k" }] },
+      "cmdb",
+      ["credential:spend"],
+    ],
+    [
+      "a private /tmp",
+      { privateTmp: true },
+      "sandbox",
+      ["filesystem.private_tmp:use"],
+    ],
+    [
+      "egress",
+      { egress: [egress] },
+      "api.example.com",
+      [...get, "egress.http:post"],
+    ],
+  ] as [string, Partial<Requirements>, string, string[]][])(
+    "grants %s only to a run that its signed manifest asks it for",
+    (_name, requires, audience, scopes) => {
+      const outcomes = [
+        asking(audience, { headless: scopes }),
+        asking("other", { headless: scopes }),
+        asking(audience, { invoke: scopes, lookup: scopes }),
+        asking(audience, { headless: ["other:x"] }),
+      ].map(
+        (answer) => refusal(() => gateOf(answer).authorise(requires))?.code,
+      );
+
+      expect(outcomes).toEqual([
+        undefined,
+        ...Array<string>(3).fill("authority-refused"),
+      ]);
+    },
+  );
+
+  it("says what to ask for", () => {
+    const { authorise } = gateOf(
+      asking("db", { headless: ["credential:spend"] }),
+    );
+
+    expect(refusal(() => authorise({ credentials: ["cmdb"] }))?.message).toBe(
+      'module Path m.wasm requires credential "cmdb" (requires.credentials[0]), which its signed module manifest acme.local.wiki does not ask for: expected credential:spend for audience "cmdb"',
+    );
+  });
+
+  it("needs one method after the other", () => {
+    const { authorise } = gateOf(asking("api.example.com", { headless: get }));
+
+    expect(refusal(() => authorise({ egress: [egress] }))?.message).toContain(
+      "expected egress.http:post",
+    );
+  });
+
+  it("refuses what was withdrawn meanwhile, and asks nothing for nothing", () => {
+    const { authorise, decided } = gateOf(absent);
+
+    authorise({});
+    expect(decided).toEqual([]);
+    expect(refusal(() => authorise({ privateTmp: true }))?.code).toBe(
+      "module-absent",
+    );
+  });
+});
