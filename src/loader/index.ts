@@ -5,7 +5,7 @@
  * Owns: reading references and URLs into what is fenced and fetched, finding a module, proving which
  * bytes it is (its digest) and that whoever asks could have had them from there, the caches on disk,
  * and the words for what it could not find.
- * Every request to a registry passes oci/sign-in/authorizer.ts, and every one that goes out
+ * Every request to a registry passes oci/auth/authorizer.ts, and every one that goes out
  * transport/undici-transport.ts.
  * Never: decides whether a step may name the module (src/admission), looks inside it or runs it
  * (src/engine).

@@ -39,7 +39,9 @@ describe("docs/compiled-code.md", () => {
 
   it("quotes reasons that the program has", () => {
     const said = committedFiles()
-      .filter((file) => /^(?:src\/loader\/code|native\/\S+\/src)\//.test(file))
+      .filter((file) =>
+        /^(?:src\/loader\/precompiled|native\/\S+\/src)\//.test(file),
+      )
       .map(textOf)
       .join("\n");
     const [, section = ""] = DOC.split(

@@ -8,7 +8,7 @@ import { handClock } from "./store/fixtures.js";
 
 const failure = new LoaderError("module-not-found", "there is none");
 
-describe("loader/flights", () => {
+describe("loader/single-flight", () => {
   it("does the work once for all who ask meanwhile", async () => {
     const { share, works } = flights();
 

@@ -71,7 +71,7 @@ function refusalOf(call: () => unknown): ConfigError {
   throw new Error("expected a refusal, there was none");
 }
 
-describe("cli/settings schemeOptions", () => {
+describe("runtime/settings schemeOptions", () => {
   it("names nobody by default", () => {
     expect(schemeWith()).toEqual({
       insecureHosts: [],
@@ -190,7 +190,7 @@ describe("cli/settings schemeOptions", () => {
   });
 });
 
-describe("cli/settings requireModuleDir", () => {
+describe("runtime/settings requireModuleDir", () => {
   const requireDir = (...argv: readonly string[]) => {
     requireModuleDir(settingsOf(argv));
   };
@@ -242,7 +242,7 @@ describe("cli/settings requireModuleDir", () => {
   });
 });
 
-describe("cli/settings refusals", () => {
+describe("runtime/settings refusals", () => {
   const flagsAndCalls = [
     {
       flag: "--module-dir",
@@ -307,7 +307,7 @@ describe("cli/settings refusals", () => {
   );
 });
 
-describe("cli/settings loaderOptions", () => {
+describe("runtime/settings loaderOptions", () => {
   it("hands on what the flags say, in bytes and milliseconds", () => {
     const config = settingsOf([
       "--module-dir=/modules",
@@ -347,7 +347,7 @@ describe("cli/settings loaderOptions", () => {
   });
 });
 
-describe("cli/settings warmSources", () => {
+describe("runtime/settings warmSources", () => {
   const digest = `sha256:${"a".repeat(64)}`;
   const passedOver: string[] = [];
   const warm = (text: string, ...argv: readonly string[]) => {

@@ -29,7 +29,7 @@ function home(): string {
 
 const nameOf = (letter: string) => `sha256-${letter.repeat(64)}`;
 
-describe("cli/user-cache", () => {
+describe("runtime/user-cache", () => {
   it("lets go what was used the longest time ago when a command ends, and nothing that others use", async () => {
     const cache = await openUserCache({ HOME: home() }, realClock);
     const compiledDir = join(cache.cacheDir, "compiled/engine");

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 
 import { isMultiple } from "../../../../src/admission/json-schema/decimal.js";
 
-describe("admission/manifest/schema/decimal", () => {
+describe("admission/json-schema/decimal", () => {
   it.each([
     { value: 6, divisor: 3, want: true },
     { value: 7, divisor: 3, want: false },

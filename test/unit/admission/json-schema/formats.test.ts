@@ -5,7 +5,7 @@ import { formats } from "../../../../src/admission/json-schema/formats.js";
 
 const matches = (name: string, text: string) => formats.get(name)?.(text);
 
-describe("admission/manifest/schema/formats", () => {
+describe("admission/json-schema/formats", () => {
   it.each([
     { name: "uri", text: "https://example.com/a?b=c#d" },
     { name: "uri", text: "mailto:me@example.com" },

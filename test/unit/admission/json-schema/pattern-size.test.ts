@@ -9,7 +9,7 @@ const PARTS =
     " ",
   );
 
-describe("admission/manifest/schema/pattern-size", () => {
+describe("admission/json-schema/pattern-size", () => {
   it("is never less than what RE2 makes of it", () => {
     const pattern = fc
       .array(fc.constantFrom(...PARTS), { maxLength: 16 })

@@ -9,7 +9,7 @@ import {
 const BACKTRACKING = "(RE2 syntax, without lookaround and backreferences)";
 const TOO_LARGE = "it is too large, or all of them together are";
 
-describe("admission/manifest/schema/pattern", () => {
+describe("admission/json-schema/pattern", () => {
   it.each([
     { name: "anywhere in the text", source: "b+", text: "abbc", want: true },
     { name: "nowhere", source: "b+", text: "ac", want: false },

@@ -26,7 +26,7 @@ function outcome(work: () => unknown): unknown {
   }
 }
 
-describe("admission/presence/admit", () => {
+describe("admission/signed-manifests/admit", () => {
   it.each([
     ["A1", null, wiki, "accept"],
     ["A2", null, withdrawn, "accept"],
@@ -78,7 +78,7 @@ describe("admission/presence/admit", () => {
   );
 });
 
-describe("admission/presence/admit alias", () => {
+describe("admission/signed-manifests/admit alias", () => {
   const other = { ...wiki, binding: "acme.local.other" };
 
   it.each([

@@ -327,7 +327,7 @@ const vectors: [id: string, fields: Fields, bytes: number, sha256: string][] = [
   ],
 ];
 
-describe("admission/presence/canonical", () => {
+describe("admission/signed-manifests/canonical", () => {
   it.each(vectors)("[%s] writes the same bytes as everybody", (...vector) => {
     const [, fields, length, sha256] = vector;
     const bytes = canonicalBytes(read(fields));

@@ -95,7 +95,7 @@ function codeOf(text: string, pins = keys): string {
 
 const text = payload.toString();
 
-describe("admission/presence/carrier", () => {
+describe("admission/signed-manifests/carrier", () => {
   it.each([
     ["D1", {}, "valid"],
     ["D2", { keyid: "ec", sig: D2 }, "valid"],

@@ -62,7 +62,7 @@ function refusal(work: () => void) {
 
 const absent = { kind: "absent", place: "path:m.wasm" } as const;
 
-describe("admission/presence/gate", () => {
+describe("admission/signed-manifests/gate", () => {
   it("lets a module in that is present", () => {
     const { admit, decided } = gateOf(asking("db", { headless: ["a:b"] }));
 

@@ -95,7 +95,7 @@ function oci(text: string): ModuleSource {
 const source = oci("ghcr.io/a/greeter:v1");
 const kindOf = (presence: Presence, of = source) => presence.find(of).kind;
 
-describe("admission/presence/host", () => {
+describe("admission/signed-manifests/host", () => {
   it("has a module where a signed manifest was delivered, also after a restart without it", async () => {
     const first = await open();
     expect(kindOf(first)).toBe("absent");

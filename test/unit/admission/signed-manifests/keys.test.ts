@@ -6,7 +6,7 @@ import { readPinnedKeys } from "../../../../src/admission/signed-manifests/keys.
 
 const ed25519 = generateKeyPairSync("ed25519");
 
-describe("admission/presence/keys", () => {
+describe("admission/signed-manifests/keys", () => {
   const key = {
     id: "a",
     domains: ["obin"],

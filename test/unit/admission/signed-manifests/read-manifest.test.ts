@@ -327,7 +327,7 @@ const accepted: [id: string, change: Fields][] = [
   ],
 ];
 
-describe("admission/presence/read-manifest", () => {
+describe("admission/signed-manifests/read-manifest", () => {
   it.each(refused)("[%s] refuses %j, naming the field", (...row) => {
     const [, change, path] = row;
     const { code, message } = refusalOf({ ...wiki, ...change });

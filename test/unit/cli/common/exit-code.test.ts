@@ -16,7 +16,7 @@ import {
 const engine = (code: EngineErrorCode) => new EngineError(code, "");
 const loader = (code: LoaderErrorCode) => new LoaderError(code, "");
 
-describe("cli/module/outcome", () => {
+describe("cli/common/exit-code", () => {
   it.each([
     new AdmissionError("manifest-invalid", ""),
     new AdmissionError("abi-mismatch", ""),

@@ -6,7 +6,7 @@ import { sourceParsers } from "../../../support/source-parsers.js";
 
 const DIGEST = `sha256:${"0".repeat(64)}`;
 
-describe("cli/module/place-once", () => {
+describe("cli/common/registry-errors", () => {
   it.each([
     {
       name: "a registry that does not begin to answer",

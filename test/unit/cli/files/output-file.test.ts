@@ -37,7 +37,7 @@ async function write(...contents: readonly OutputContent[]) {
   return written;
 }
 
-describe("cli/module/output-file writeOutputFiles", () => {
+describe("cli/files/output-file writeOutputFiles", () => {
   it("writes all chunks, and leaves nothing else", async () => {
     const dir = await dirOf();
     const path = join(dir, "f");
@@ -138,7 +138,7 @@ describe("cli/module/output-file writeOutputFiles", () => {
   });
 });
 
-describe("cli/module/output-file requireWritable", () => {
+describe("cli/files/output-file requireWritable", () => {
   it("takes a place in a directory, and one that it may replace, and writes nothing", async () => {
     const dir = await dirOf({ old: "old" });
 

@@ -21,7 +21,7 @@ import { settingsOf } from "../settings-of.js";
 const IN_CLUSTER = { KUBERNETES_SERVICE_HOST: "10.0.0.1" };
 const LOCAL = ["--insecure", "--address", "127.0.0.1:9443"];
 
-describe("cli/outside-cluster pages", () => {
+describe("cli/serve/outside-cluster pages", () => {
   const everywhere = (port: number) => ({ host: null, port });
   const beside = (host: string, port: number) => ({
     ...{ host, port, orFreePort: true },
@@ -65,7 +65,7 @@ describe("cli/outside-cluster pages", () => {
   });
 });
 
-describe("cli/outside-cluster cache", () => {
+describe("cli/serve/outside-cluster cache", () => {
   function home(): string {
     const dir = mkdtempSync(join(tmpdir(), "outside-cluster-"));
     onTestFinished(() => {

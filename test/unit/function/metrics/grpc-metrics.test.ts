@@ -105,7 +105,7 @@ async function counted(): Promise<Record<string, number>> {
   );
 }
 
-describe("function/pages/grpc-metrics", () => {
+describe("function/metrics/grpc-metrics", () => {
   it("knows every method the server has, by its type", async () => {
     const family = (await page()).find(
       ({ name }) => name === "grpc_server_started_total",

@@ -41,7 +41,7 @@ async function ask({ address }: PageServer, path: string, method = "GET") {
   };
 }
 
-describe("function/pages/health-server", () => {
+describe("function/metrics/health-server", () => {
   it("says that it lives, ready or not", async () => {
     const server = await serve(() => false);
 

@@ -11,7 +11,7 @@ const prometheusDefault =
 const prometheusTextFirst =
   "text/plain;version=0.0.4;q=0.6,application/openmetrics-text;version=1.0.0;q=0.5,*/*;q=0.2";
 
-describe("function/pages/metrics-format", () => {
+describe("function/metrics/metrics-format", () => {
   it.each([
     { name: "no header", accept: undefined, want: "openmetrics" },
     { name: "an empty header", accept: "", want: "openmetrics" },

@@ -117,7 +117,7 @@ async function readUntil(socket: Socket, end: string): Promise<string> {
   return received;
 }
 
-describe("function/pages/metrics-server", () => {
+describe("function/metrics/metrics-server", () => {
   const openMetrics = {
     contentType: "application/openmetrics-text; version=1.0.0; charset=utf-8",
     type: "# TYPE function_wasm_module_requests counter\n",

@@ -119,7 +119,7 @@ const formats = [
   },
 ];
 
-describe("function/pages/metrics", () => {
+describe("function/metrics/metrics", () => {
   it.each(formats)(
     "has every series of the list from the start, and no other, as $name",
     async ({ accept, contentType }) => {

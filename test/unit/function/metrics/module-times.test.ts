@@ -48,7 +48,7 @@ function countsIn(page: string): Readonly<Record<string, number>> {
   );
 }
 
-describe("function/pages/module-times", () => {
+describe("function/metrics/module-times", () => {
   it("measures no module by itself by default", async () => {
     const page = await pageAfter([oci("ghcr.io/a/b:v1")], false);
 

@@ -90,7 +90,7 @@ const closed = (socket: Socket | undefined) =>
     ? Promise.resolve()
     : once(socket.resume(), "close");
 
-describe("function/pages/page-server", () => {
+describe("function/metrics/page-server", () => {
   describe("more than 64 connections", () => {
     it("close the oldest", async () => {
       const { server } = await serve();

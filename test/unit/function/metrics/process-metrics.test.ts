@@ -21,7 +21,7 @@ function work(ms: number): void {
   while (performance.now() < endMs);
 }
 
-describe("function/pages/process-metrics", () => {
+describe("function/metrics/process-metrics", () => {
   it("tells how much CPU time was used since the start, however often it is asked", async () => {
     const read = setUp();
 

@@ -21,7 +21,7 @@ const rule = (effect: string, action: string, when = "true") =>
   `${effect} (principal, action == Action::"${action}", resource) when { ${when} };`;
 const fatal = [{ severity: Severity.FATAL, message: "own" }];
 
-describe("function/fence setCondition", () => {
+describe("function/response-policy setCondition", () => {
   const none = rule("forbid", "setCondition");
   const approved = { type: "Approved", status: Status.CONDITION_TRUE };
   const refused = (status: string) =>
@@ -169,7 +169,7 @@ describe("function/fence setCondition", () => {
   });
 });
 
-describe("function/fence setContext", () => {
+describe("function/response-policy setContext", () => {
   const key = "apiextensions.crossplane.io/environment";
   const context = {
     [key]: { domain: "example.org", zones: ["a", "b"] },

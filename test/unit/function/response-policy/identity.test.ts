@@ -24,7 +24,7 @@ const refusalOf = useRefusals();
 const permit = (when: string) =>
   `permit (principal, action == Action::"composeResource", resource) when { ${when} };`;
 
-describe("function/fence object identity", () => {
+describe("function/response-policy object identity", () => {
   const is = (attribute: string, value: string | null) =>
     value === null
       ? `!(context has ${attribute})`
@@ -373,7 +373,7 @@ describe("function/fence object identity", () => {
   });
 });
 
-describe("function/fence one object under two composition resource names", () => {
+describe("function/response-policy one object under two composition resource names", () => {
   const addOnly = permit('context.change == "add"');
   const platform = configMap({ name: "settings", namespace: "team-a" });
   const aliased = (what: string) =>

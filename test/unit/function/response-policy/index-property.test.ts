@@ -173,7 +173,7 @@ const rolling = (rolls: Iterator<number>): Dice => {
   return () => Number(rolls.next().value);
 };
 
-describe("function/fence, whatever a desired state is", () => {
+describe("function/response-policy, whatever a desired state is", () => {
   it("finds no change in one that is written differently", async () => {
     await fc.assert(
       fc.asyncProperty(anyResources, dice, dice, async (resources, a, b) => {

@@ -116,7 +116,7 @@ const noReads = rule("forbid", "requireResource");
 const byComposition = (action: string) =>
   `, which the compositionPolicy does not permit (${action})`;
 
-describe("function/fence composeResource", () => {
+describe("function/response-policy composeResource", () => {
   const M = "module Path greeter.wasm";
   const refused = (what: string) =>
     `${M} composed ${what}${byComposition("composeResource")}`;
@@ -267,7 +267,7 @@ describe("function/fence composeResource", () => {
   });
 });
 
-describe("function/fence requireResource", () => {
+describe("function/response-policy requireResource", () => {
   const M = "module Path greeter.wasm";
   const refused = (what: string) =>
     `${M} required ${what}${byComposition("requireResource")}`;

@@ -23,22 +23,31 @@ const rule = (effect: string, rest = "") =>
   `${effect} (principal, action in [Action::"composeResource", Action::"requireResource"], resource) ${rest};`;
 const whenKind = (kind: string) => `when { resource == Kind::"${kind}" }`;
 
-describe.each(uses)("function/fence kind spellings: %s", (use, response) => {
-  describe.each([
-    ["a forbid", rule("permit") + rule("forbid", whenKind("core/Secret"))],
-    ["an unless", rule("permit", 'unless { resource == Kind::"core/Secret" }')],
-    [
-      "a lower-case literal",
-      rule("permit") + rule("forbid", whenKind("core/secret")),
-    ],
-    [
-      "an unconstrained action",
-      `forbid (principal, action, resource) ${whenKind("core/Secret")};`,
-    ],
-  ])("%s", (_, composition) => {
-    it.each(["Secret", "secret", "SecretList", "secretList", "SecretListList"])(
-      "refuses %s",
-      async (kind) => {
+describe.each(uses)(
+  "function/response-policy kind spellings: %s",
+  (use, response) => {
+    describe.each([
+      ["a forbid", rule("permit") + rule("forbid", whenKind("core/Secret"))],
+      [
+        "an unless",
+        rule("permit", 'unless { resource == Kind::"core/Secret" }'),
+      ],
+      [
+        "a lower-case literal",
+        rule("permit") + rule("forbid", whenKind("core/secret")),
+      ],
+      [
+        "an unconstrained action",
+        `forbid (principal, action, resource) ${whenKind("core/Secret")};`,
+      ],
+    ])("%s", (_, composition) => {
+      it.each([
+        "Secret",
+        "secret",
+        "SecretList",
+        "secretList",
+        "SecretListList",
+      ])("refuses %s", async (kind) => {
         for (const apiVersion of ["v1", "/v1"])
           expect(
             await refusalOf({
@@ -46,49 +55,49 @@ describe.each(uses)("function/fence kind spellings: %s", (use, response) => {
               response: response(apiVersion, kind),
             }),
           ).toContain(`core/${kind} `);
-      },
-    );
-
-    it("permits other kinds", async () => {
-      for (const kind of ["ConfigMap", "SecretStore"])
-        expect(
-          await refusalOf({ composition, response: response("v1", kind) }),
-        ).toBe("");
-    });
-  });
-
-  it("permits a real kind that ends in List, and not its stem", async () => {
-    const composition = rule(
-      "permit",
-      whenKind("ec2.example.org/ManagedPrefixList"),
-    );
-    const refusal = (kind: string) =>
-      refusalOf({
-        composition,
-        response: response("ec2.example.org/v1", kind),
       });
 
-    expect(await refusal("ManagedPrefixList")).toBe("");
-    expect(await refusal("ManagedPrefix")).toContain("does not permit");
-    expect(await refusal("managedprefixlist")).toContain("does not permit");
-  });
-
-  it("applies a forbid of the stem to a permitted real kind only when Crossplane lists", async () => {
-    const composition =
-      rule("permit", whenKind("example.org/AccessList")) +
-      rule("forbid", whenKind("example.org/Access"));
-
-    const refusal = await refusalOf({
-      composition,
-      response: response("example.org/v1", "AccessList"),
+      it("permits other kinds", async () => {
+        for (const kind of ["ConfigMap", "SecretStore"])
+          expect(
+            await refusalOf({ composition, response: response("v1", kind) }),
+          ).toBe("");
+      });
     });
 
-    expect(refusal !== "").toBe(use === "list");
-  });
-});
+    it("permits a real kind that ends in List, and not its stem", async () => {
+      const composition = rule(
+        "permit",
+        whenKind("ec2.example.org/ManagedPrefixList"),
+      );
+      const refusal = (kind: string) =>
+        refusalOf({
+          composition,
+          response: response("ec2.example.org/v1", kind),
+        });
+
+      expect(await refusal("ManagedPrefixList")).toBe("");
+      expect(await refusal("ManagedPrefix")).toContain("does not permit");
+      expect(await refusal("managedprefixlist")).toContain("does not permit");
+    });
+
+    it("applies a forbid of the stem to a permitted real kind only when Crossplane lists", async () => {
+      const composition =
+        rule("permit", whenKind("example.org/AccessList")) +
+        rule("forbid", whenKind("example.org/Access"));
+
+      const refusal = await refusalOf({
+        composition,
+        response: response("example.org/v1", "AccessList"),
+      });
+
+      expect(refusal !== "").toBe(use === "list");
+    });
+  },
+);
 
 describe.each(["composition", "operator"])(
-  "function/fence forbid with an unconstrained action: %s layer",
+  "function/response-policy forbid with an unconstrained action: %s layer",
   (layer) => {
     const refusal = (policy: string, response: Response) =>
       refusalOf({ [layer]: policy, response });

@@ -50,7 +50,7 @@ afterEach(() => {
   rmSync(dir, { recursive: true, force: true });
 });
 
-describe("loader/proofs", () => {
+describe("loader/cache/access-checks", () => {
   const byCredential: Claim = {
     place: "ghcr.io/a/b",
     digest: digestOf("module"),
@@ -211,7 +211,7 @@ describe("loader/proofs", () => {
   });
 });
 
-describe("loader/proofs: while the store is being read", () => {
+describe("loader/cache/access-checks: while the store is being read", () => {
   const claim: Claim = {
     place: "ghcr.io/a/b",
     digest: digestOf("module"),
@@ -253,7 +253,7 @@ describe("loader/proofs: while the store is being read", () => {
   }
 });
 
-describe("loader/proofs: who was refused", () => {
+describe("loader/cache/access-checks: who was refused", () => {
   const tag = { place: "ghcr.io/a/b:v1", identity: "f".repeat(64) };
 
   function open() {
@@ -300,7 +300,7 @@ describe("loader/proofs: who was refused", () => {
   });
 });
 
-describe("loader/proofs, through the loader", () => {
+describe("loader/cache/access-checks, through the loader", () => {
   const WASM = Buffer.from("\0asm\x01\0\0\0 a private module");
   const MANIFEST = '{"private":"manifest"}';
   const OWNER: Login = { username: "owner", password: "hunter2-right" };

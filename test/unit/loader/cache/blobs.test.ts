@@ -96,7 +96,7 @@ async function keep(): Promise<void> {
   await store.write(DIGEST, chunksOf(CONTENT));
 }
 
-describe("loader/blobs", () => {
+describe("loader/cache/blobs", () => {
   it("takes what is here, counts a hit and asks nobody", async () => {
     await keep();
     const from = origin([]);

@@ -77,7 +77,7 @@ async function textFrom(from: BlobOrigin, digest: Digest = DIGEST) {
   return [form, Buffer.from(bytes).toString(), got];
 }
 
-describe("loader/module-manifest-blobs", () => {
+describe("loader/cache/module-manifest-blobs", () => {
   it("fetches once, and then has it in memory", async () => {
     const from = origin([CONTENT]);
 

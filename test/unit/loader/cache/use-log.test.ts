@@ -3,7 +3,7 @@ import { createUseLog } from "../../../../src/loader/cache/use-log.js";
 import { handClock } from "../store/fixtures.js";
 import { digestOf } from "../store/store-content.js";
 
-describe("loader/use-log", () => {
+describe("loader/cache/use-log", () => {
   it("knows what was used since a time, to ten seconds", () => {
     const clock = handClock();
     const log = createUseLog(clock);

@@ -5,7 +5,7 @@ import {
   parseRegistryCas,
 } from "../../../../src/loader/reference/flag-hosts.js";
 
-describe("loader/transport/flag-hosts", () => {
+describe("loader/reference/flag-hosts", () => {
   it.each([
     { text: "h.test", want: ["h.test"] },
     { text: "H.Test.:5000", want: ["h.test:5000"] },

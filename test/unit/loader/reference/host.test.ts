@@ -5,7 +5,7 @@ import {
   settingFor,
 } from "../../../../src/loader/reference/host.js";
 
-describe("loader/host", () => {
+describe("loader/reference/host", () => {
   it.each([
     { url: "https://h.test:443/a", want: "h.test" },
     { url: "https://h.test:8443/a?b", want: "h.test:8443" },

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseHttpUrl } from "../../../../src/loader/reference/http-url.js";
 
-describe("loader/http-url", () => {
+describe("loader/reference/http-url", () => {
   describe("reads", () => {
     it.each([
       { text: "https://h.test/a.wasm", want: "https://h.test/a.wasm" },

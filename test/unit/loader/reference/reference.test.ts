@@ -6,7 +6,7 @@ import { createIsPlainHttp } from "../../../../src/loader/reference/registry-sch
 const HEX = "0123456789abcdef".repeat(4);
 const DIGEST = `sha256:${HEX}`;
 
-describe("loader/reference", () => {
+describe("loader/reference/reference", () => {
   describe("reads", () => {
     it.each([
       // Docker Hub

@@ -4,7 +4,7 @@ import {
   plainOnLoopback,
 } from "../../../../src/loader/reference/registry-scheme.js";
 
-describe("loader/registry-scheme", () => {
+describe("loader/reference/registry-scheme", () => {
   const isPlainHttp = createIsPlainHttp({
     insecureHosts: ["plain.test", "port.test:5000", "both.test", "[fd00::1]"],
     registryCas: new Map([

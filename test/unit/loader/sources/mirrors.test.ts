@@ -27,7 +27,7 @@ beforeEach(async () => {
 });
 afterEach(() => rig.close());
 
-describe("loader/mirrors", () => {
+describe("loader/sources/mirrors", () => {
   it("asks the mirror alone when that has the module, and calls it by its own name", async () => {
     const { manifestDigest } = publish(WASM);
     const loading = mirrored();

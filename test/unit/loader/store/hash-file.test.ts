@@ -26,7 +26,7 @@ const LARGE_BYTES = 128 * 1024 * 1024;
 let file: string;
 let dir: string;
 
-describe("loader/hash-file", () => {
+describe("loader/store/hash-file", () => {
   beforeEach(() => {
     dir = mkdtempSync(path.join(tmpdir(), "function-wasm-hash-"));
     file = path.join(dir, "a.wasm");
@@ -146,7 +146,7 @@ describe("loader/hash-file", () => {
   });
 });
 
-describe("loader/hash-file fileStateKey", () => {
+describe("loader/store/hash-file fileStateKey", () => {
   it.each(["dev", "ino", "size", "mtimeNs", "ctimeNs"] as const)(
     "depends on %s",
     (field) => {

@@ -42,7 +42,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-describe("admission/cedar/job-queue", () => {
+describe("admission/cedar/worker/job-queue", () => {
   it("starts a worker with the first job, and no other", async () => {
     const { queue, workers } = open();
     expect(workers).toHaveLength(0);

@@ -34,7 +34,7 @@ const PULL = { action: "pullModule", location: "ghcr.io/example/a" } as const;
 const TOO_COMPLEX =
   "it is too complex for Cedar to judge: use more and simpler rules";
 
-describe("admission/cedar/policy-engine", () => {
+describe("admission/cedar/worker/policy-engine", () => {
   describe("with Cedar", () => {
     let engine: PolicyEngine;
     let workersStarted = 0;

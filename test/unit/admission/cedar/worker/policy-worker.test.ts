@@ -12,7 +12,7 @@ const PERMIT_ALL = "permit (principal, action, resource);";
 
 let worker: PolicyWorker;
 
-describe("admission/cedar/policy-worker", () => {
+describe("admission/cedar/worker/policy-worker", () => {
   beforeEach(async () => {
     worker = startSourceWorker();
     expect(await nextMessage()).toEqual({ kind: "ready" });

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 
 import { wasmFlags } from "../../../../../src/admission/cedar/worker/start-worker.js";
 
-describe("admission/cedar/start-worker", () => {
+describe("admission/cedar/worker/start-worker", () => {
   it.each([
     { name: "Node 20", version: "11.3.244.8-node.38", want: true },
     { name: "Node 22", version: "12.4.254.21-node.56", want: true },

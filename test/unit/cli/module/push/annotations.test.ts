@@ -9,7 +9,7 @@ import {
 const PREFIX = "org.opencontainers.image.";
 const created = new Date(Date.UTC(2026, 0, 2, 3, 4, 5));
 
-describe("cli/module/annotations", () => {
+describe("cli/module/push/annotations", () => {
   it("reads keys up to the first =, and anything after it", () => {
     expect(parseAnnotations(["a.b/c=d=e f", "empty=", "x=\n"])).toEqual({
       kind: "ok",

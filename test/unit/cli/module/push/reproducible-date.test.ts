@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { createdDate } from "../../../../../src/cli/module/push/reproducible-date.js";
 
-describe("cli/module/reproducible-date", () => {
+describe("cli/module/push/reproducible-date", () => {
   it.each([
     { name: "nothing", env: {}, want: "1970-01-01T00:00:00.000Z" },
     {

@@ -10,7 +10,7 @@ import {
 import { assembleText, guest } from "../../../../support/guests.js";
 import { dirOf } from "../run-module.js";
 
-describe("cli/module/component-names", () => {
+describe("cli/module/shared/component-names", () => {
   it.each([
     {
       name: "v2/hello",

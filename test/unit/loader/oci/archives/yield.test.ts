@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { ownTurn } from "../../../../../src/loader/oci/archives/yield.js";
 
-describe("loader/turns", () => {
+describe("loader/oci/archives/yield", () => {
   it("gives everybody who waits a turn of their own, in order", async () => {
     const { turn, stop } = countTurns();
     const had: { name: string; turn: number }[] = [];

@@ -43,7 +43,7 @@ const clouds = [
   },
 ];
 
-describe("loader/oci/sign-in/authorizer: registries of the clouds", () => {
+describe("loader/oci/auth/authorizer: registries of the clouds", () => {
   let rig: Rig;
   let registry: ScriptedRegistry;
   beforeEach(async () => {

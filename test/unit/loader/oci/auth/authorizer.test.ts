@@ -41,7 +41,7 @@ const OK: ScriptedAnswer = { status: 200 };
 
 let nowMs: number;
 
-describe("loader/oci/sign-in/authorizer", () => {
+describe("loader/oci/auth/authorizer", () => {
   beforeEach(() => {
     nowMs = 0;
   });

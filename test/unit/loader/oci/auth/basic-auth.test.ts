@@ -8,7 +8,7 @@ import {
 const base64 = (text: string | Uint8Array): string =>
   Buffer.from(text).toString("base64");
 
-describe("loader/oci/sign-in/basic-auth", () => {
+describe("loader/oci/auth/basic-auth", () => {
   it.each([
     { name: "with padding", auth: "dTpwOnc=", password: "p:w" },
     { name: "without padding", auth: "dTpwOnc", password: "p:w" },

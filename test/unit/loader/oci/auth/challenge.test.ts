@@ -3,7 +3,7 @@ import { parseChallenges } from "../../../../../src/loader/oci/auth/challenge.js
 
 const REALM = "https://ghcr.io/token";
 
-describe("loader/oci/sign-in/challenge", () => {
+describe("loader/oci/auth/challenge", () => {
   it.each([
     {
       name: "commas inside quotes",

@@ -12,7 +12,7 @@ const TOKEN_SERVER = "ghcr.io";
 let nowMs: number;
 let memory: GrantMemory;
 
-describe("loader/oci/sign-in/grant-memory", () => {
+describe("loader/oci/auth/grant-memory", () => {
   beforeEach(() => {
     nowMs = 1000;
     memory = createGrantMemory({ nowMs: () => 0, monotonicMs: () => nowMs });

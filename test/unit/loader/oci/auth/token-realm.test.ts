@@ -7,7 +7,7 @@ import {
 
 const INSECURE = ["127.0.0.1:5000", "127.0.0.1", "reg.local:5000", "[::1]"];
 
-describe("loader/oci/sign-in/token-realm", () => {
+describe("loader/oci/auth/token-realm", () => {
   it.each([
     { registry: "ghcr.io", realm: "https://ghcr.io/token" },
     { registry: "ghcr.io", realm: "HTTPS://GHCR.IO:443/token" },

@@ -24,7 +24,7 @@ const IDENTITY = {
 const SECRETS = /hunter2|aHVudGVyM/u;
 const scope = createRequestScope({ deadlineAtMs: Infinity });
 
-describe("loader/oci/sign-in/token", () => {
+describe("loader/oci/auth/token", () => {
   it("asks without a credential", async () => {
     const { requests } = await ask({});
 

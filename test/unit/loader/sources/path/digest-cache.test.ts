@@ -33,7 +33,7 @@ let nowMs: number;
 let cache: DigestCache;
 let hashed: number[];
 
-describe("loader/digest-cache", () => {
+describe("loader/sources/path/digest-cache", () => {
   beforeEach(() => {
     dir = mkdtempSync(path.join(tmpdir(), "function-wasm-digests-"));
     file = path.join(dir, "a.wasm");

@@ -24,7 +24,7 @@ afterEach(() => {
   rmSync(dir, { recursive: true });
 });
 
-describe("loader/module-file", () => {
+describe("loader/sources/path/module-file", () => {
   it("finds a file, also behind a link", async () => {
     writeFileSync(path.join(dir, "fn.wasm"), "12345678");
     symlinkSync("fn.wasm", path.join(dir, "link"));

@@ -37,7 +37,7 @@ let root: string;
 /** --module-dir, a real path. */
 let dir: string;
 
-describe("loader/module-manifest-file", () => {
+describe("loader/sources/path/module-manifest-file", () => {
   beforeEach(() => {
     root = realpathSync(
       mkdtempSync(path.join(tmpdir(), "function-wasm-manifest-")),

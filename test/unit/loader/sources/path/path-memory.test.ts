@@ -24,7 +24,7 @@ let dir: string;
 let nowMs: number;
 let memory: PathMemory;
 
-describe("loader/sources/path-memory", () => {
+describe("loader/sources/path/path-memory", () => {
   beforeEach(() => {
     dir = mkdtempSync(path.join(tmpdir(), "function-wasm-memory-"));
     nowMs = 1_000_000;

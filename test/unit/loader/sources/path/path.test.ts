@@ -33,7 +33,7 @@ let root: string;
 /** --module-dir, a real path. */
 let dir: string;
 
-describe("loader/sources/path", () => {
+describe("loader/sources/path/path", () => {
   beforeEach(() => {
     root = realpathSync(
       mkdtempSync(path.join(tmpdir(), "function-wasm-path-")),
