@@ -172,7 +172,7 @@ describe("support/output-check in a run of vitest", () => {
     );
     expect(output).toContain('has kept no output of the kind "log"');
     expect(output).not.toContain("hunter2");
-    expect(code).toBe(3);
+    expect(code).toBe(1);
   });
 
   it("leaves a run of some files alone, whatever they wrote, if it is no secret", async () => {
@@ -183,16 +183,11 @@ describe("support/output-check in a run of vitest", () => {
   });
 
   it.each([
-    { name: "a test", a: fails, want: 1 },
-    {
-      name: "a test, and a program wrote a secret",
-      a: says("hunter2") + fails,
-    },
-    { name: "a test, and nobody handled an error", a: isNotHandled + fails },
+    { name: "a test", a: fails },
     { name: "nothing, but nobody handled an error", a: isNotHandled },
-  ])("tells by the exit code that $name failed", async ({ a, want = 3 }) => {
+  ])("tells by the exit code that $name failed", async ({ a }) => {
     const { code, output } = await runSuite({ a, b: fine }, "a");
 
-    expect(code, output).toBe(want);
+    expect(code, output).toBe(1);
   });
 });

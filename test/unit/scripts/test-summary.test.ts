@@ -3,9 +3,9 @@ import { describe, expect, it } from "vitest";
 import {
   countCargo,
   countVitest,
-  failedFiles,
+  failedTests,
   summary,
-} from "../../../scripts/lib/test-counts.mjs";
+} from "../../../scripts/lib/test-summary.mjs";
 
 const passingFile = testFile("passing.test.ts", "passed", {
   "says yes": "passed",
@@ -17,87 +17,62 @@ const failingFile = testFile("failing.test.ts", "failed", {
 });
 const fileThatDoesNotLoad = testFile("broken.test.ts", "failed", {});
 
-describe("scripts/test-counts", () => {
+describe("scripts/test-summary", () => {
   it.each([
     {
       name: "all pass",
-      reports: [report(passingFile)],
+      json: report(passingFile),
       exitCode: 0,
       want: { passed: 2, failed: 0 },
     },
     {
       name: "one is skipped",
-      reports: [report(testFile("a.test.ts", "passed", { a: "skipped" }))],
+      json: report(testFile("a.test.ts", "passed", { a: "skipped" })),
       exitCode: 0,
       want: { passed: 0, failed: 0 },
     },
     {
       name: "one fails",
-      reports: [report(passingFile, failingFile)],
+      json: report(passingFile, failingFile),
       exitCode: 1,
       want: { passed: 3, failed: 1 },
     },
     {
       name: "a file does not load",
-      reports: [report(failingFile, fileThatDoesNotLoad)],
+      json: report(failingFile, fileThatDoesNotLoad),
       exitCode: 1,
       want: { passed: 1, failed: 2 },
     },
     {
       name: "it failed outside any test",
-      reports: [report(passingFile)],
+      json: report(passingFile),
       exitCode: 1,
       want: { passed: 2, failed: 1 },
     },
     {
       name: "it never ran",
-      reports: [""],
+      json: "",
       exitCode: 1,
       want: { passed: 0, failed: 1 },
     },
-    {
-      name: "what failed passes when run again",
-      reports: [
-        report(passingFile, failingFile),
-        report(
-          testFile("failing.test.ts", "passed", {
-            "comes in time": "passed",
-            "comes at all": "passed",
-          }),
-        ),
-      ],
-      exitCode: 0,
-      want: { passed: 4, failed: 0 },
-    },
-    {
-      name: "it fails again",
-      reports: [report(passingFile, failingFile), report(failingFile)],
-      exitCode: 1,
-      want: { passed: 3, failed: 1 },
-    },
-    {
-      name: "running it again came to nothing",
-      reports: [report(passingFile, failingFile), ""],
-      exitCode: 1,
-      want: { passed: 3, failed: 1 },
-    },
-  ])("reads vitest's reports when $name", ({ reports, exitCode, want }) => {
-    expect(countVitest(reports, exitCode)).toEqual(want);
+  ])("reads vitest's report when $name", ({ json, exitCode, want }) => {
+    expect(countVitest(json, exitCode)).toEqual(want);
   });
 
   it("names what failed", () => {
-    const failed = failedFiles(
+    const failed = failedTests(
       report(passingFile, failingFile, fileThatDoesNotLoad),
+      ".",
     );
 
     expect(failed).toEqual([
-      { file: "failing.test.ts", tests: ["comes in time: AssertionError: no"] },
-      { file: "broken.test.ts", tests: ["(the file itself)"] },
+      "failing.test.ts: comes in time: AssertionError: no",
+      "broken.test.ts: (the file itself)",
     ]);
   });
 
   it("names nothing in a report that is not there", () => {
-    expect(failedFiles("")).toEqual([]);
+    expect(failedTests("", ".")).toEqual([]);
   });
 
   it.each([

@@ -1,3 +1,5 @@
+import { relative } from "node:path";
+
 /**
  * @typedef {{ passed: number, failed: number }} Counts
  *
@@ -10,17 +12,13 @@
 /**
  * A test file that could not even be loaded has no tests to count, so it counts as one failure.
  *
- * @param {string[]} reports JSON reports of vitest, the later one about files that failed in the
- *   earlier ones; an empty one = it did not get that far
- * @param {number} exitCode of the last one
+ * @param {string} report of vitest, in JSON; empty if vitest wrote none
+ * @param {number} exitCode
  * @returns {Counts}
  */
-export function countVitest(reports, exitCode) {
-  const files = new Map(
-    reports.flatMap(testFiles).map((file) => [file.name, file]),
-  );
+export function countVitest(report, exitCode) {
   const counts = { passed: 0, failed: 0 };
-  for (const file of files.values()) {
+  for (const file of testFiles(report)) {
     const passed = file.assertionResults.filter(
       ({ status }) => status === "passed",
     );
@@ -32,13 +30,13 @@ export function countVitest(reports, exitCode) {
 
 /**
  * @param {string} report of vitest, in JSON
- * @returns {{ file: string, tests: string[] }[]} what failed: path, and its tests, each with
- *   the first line of what was wrong
+ * @param {string} root paths are relative to it
+ * @returns {string[]} for each failure: the file, the test and the first line of the error
  */
-export function failedFiles(report) {
-  return testFiles(report)
-    .map((file) => ({ file: file.name, tests: failures(file) }))
-    .filter(({ tests }) => tests.length > 0);
+export function failedTests(report, root) {
+  return testFiles(report).flatMap((file) =>
+    failures(file).map((test) => `${relative(root, file.name)}: ${test}`),
+  );
 }
 
 /**
