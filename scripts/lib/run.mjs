@@ -15,6 +15,8 @@ const HEARTBEAT_MS = 10_000;
  * @param {Record<string, string | undefined>} [options.env] default the machine's
  * @param {(line: string) => boolean} [options.onLine] sees each line the program writes to stderr
  *   and returns true to have it printed; without it all output goes straight through
+ * @param {(line: string) => void} [options.onOutputLine] receives each line of stdout, which is
+ *   then not printed
  * @param {() => string} [options.progress] what to say every ten seconds, after the elapsed time
  * @returns {Promise<void>} rejects with SetupError
  */
@@ -24,8 +26,15 @@ export async function run(machine, command, options) {
   const child = spawn(program, args, {
     cwd: machine.root,
     env: options.env ?? machine.env,
-    stdio: ["ignore", "inherit", options.onLine ? "pipe" : "inherit"],
+    stdio: [
+      "ignore",
+      options.onOutputLine ? "pipe" : "inherit",
+      options.onLine ? "pipe" : "inherit",
+    ],
   });
+  if (child.stdout !== null && options.onOutputLine) {
+    createInterface({ input: child.stdout }).on("line", options.onOutputLine);
+  }
   if (child.stderr !== null) {
     const { onLine } = options;
     createInterface({ input: child.stderr }).on("line", (line) => {

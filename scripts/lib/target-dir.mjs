@@ -63,14 +63,15 @@ export function cargoEnv(machine) {
  * @template T
  * @param {import("./setup.mjs").Machine} machine
  * @param {() => Promise<T>} work runs cargo
+ * @param {string} [noteName] a command with artifacts of its own, such as Clippy, needs its own note
  * @returns {Promise<T>}
  */
-export async function withTargetDir(machine, work) {
+export async function withTargetDir(machine, work, noteName = "sources.json") {
   const dir = path.join(cargoTargetDir(machine), "function-wasm");
   mkdirSync(dir, { recursive: true });
   const unlock = await lock(machine, path.join(dir, "lock"));
   try {
-    const noteFile = path.join(dir, "sources.json");
+    const noteFile = path.join(dir, noteName);
     const nativeDir = path.join(machine.root, "native");
     const now = hashFiles(nativeDir);
     const before = readNote(noteFile);
