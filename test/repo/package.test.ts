@@ -104,7 +104,7 @@ describe("Dockerfile", () => {
     const names = runtime?.instructions.map(({ name }) => name);
 
     expect(names).toEqual([
-      ...["ENV", "WORKDIR", "COPY", "EXPOSE", "USER", "ENTRYPOINT"],
+      ...["ENV", "ENV", "WORKDIR", "COPY", "EXPOSE", "USER", "ENTRYPOINT"],
     ]);
   });
 
@@ -120,7 +120,10 @@ describe("Dockerfile", () => {
     expect(ids).toHaveLength(2);
     expect(ids.every((id) => Number.isInteger(id) && id > 0)).toBe(true);
     expect(of(runtime, "WORKDIR")).toEqual(["/app"]);
-    expect(of(runtime, "ENV")).toEqual(["NODE_ENV=production"]);
+    expect(of(runtime, "ENV")).toEqual([
+      "NODE_ENV=production",
+      "UV_THREADPOOL_SIZE=8",
+    ]);
   });
 
   it("exposes the ports that the program has by default", () => {
@@ -137,7 +140,11 @@ describe("Dockerfile", () => {
       .filter(({ name }) => name === "ARG" || name === "ENV")
       .map(({ rest }) => rest.split("=")[0]);
 
-    expect(variables).toEqual(["CARGO_TARGET_DIR", "NODE_ENV"]);
+    expect(variables).toEqual([
+      "CARGO_TARGET_DIR",
+      "NODE_ENV",
+      "UV_THREADPOOL_SIZE",
+    ]);
     expect(all.flatMap(({ flags: given }) => given)).toEqual([
       "--from=native",
       "--from=build",

@@ -103,9 +103,11 @@ function settings(root, node, { config }) {
     WorkingDir: `/${APP_DIR}`,
     Env: [
       ...(Array.isArray(Env) ? Env : []).filter(
-        (variable) => !String(variable).startsWith("NODE_ENV="),
+        (variable) =>
+          !/^(NODE_ENV|UV_THREADPOOL_SIZE)=/u.test(String(variable)),
       ),
       "NODE_ENV=production",
+      "UV_THREADPOOL_SIZE=8",
     ],
     ExposedPorts: { "9443/tcp": {}, "8080/tcp": {}, "8081/tcp": {} },
     Labels: {

@@ -1,11 +1,17 @@
-import dns, { type LookupAddress, type LookupOptions } from "node:dns";
+import type { LookupAddress, LookupOptions } from "node:dns";
 import { stat } from "node:fs";
 import type { LookupFunction } from "node:net";
 import { LRUCache } from "lru-cache";
-import pLimit from "p-limit";
 import type { Clock } from "../../common/ports.js";
 import { startTimer } from "../../common/request-scope.js";
 import { errnoOf } from "../../common/errors.js";
+import {
+  createDnsResolver,
+  dnsQueues,
+  systemLookup,
+  type DnsQueue,
+  type Lookup,
+} from "../../util/dns.js";
 
 /** Finds addresses, and says what those that were not found in time wait for. */
 export interface Names {
@@ -14,17 +20,9 @@ export interface Names {
   waitingFor(host: string): "thread" | "answer" | null;
 }
 
-/** All addresses of a host; rejects with a code, such as ENOTFOUND. */
-type FindAddresses = (
-  host: string,
-  options: LookupOptions,
-) => Promise<readonly LookupAddress[]>;
-
 interface Known {
   readonly addresses: readonly LookupAddress[];
   readonly atMs: number;
-  /** Whether the last look-up took no long time. */
-  readonly isQuick: boolean;
 }
 
 const MAX_HOSTS = 1_000;
@@ -32,67 +30,38 @@ const MAX_HOSTS = 1_000;
 const LATE_MS = 500;
 /** How long addresses may be used in the stead of an answer. */
 const USABLE_MS = 10 * 60_000;
-const QUICK_MS = 1_000;
 /** Whoever waited longer to begin has gone: that is how long a connection may take. */
 const WAIT_MS = 4_000;
 
 /**
- * Finds addresses the system's way, without leaving everybody to whoever's names take long: the
- * system looks up two names at a time, and one whose server does not answer takes it ten seconds.
- *
- * So names that are not known to be answered quickly are looked up one at a time. A host that was
- * found in the last ten minutes, and is not found again within half a second, is where it was.
- * @param find for tests
+ * Resolves hostnames for registries and module servers. If DNS fails temporarily or takes more than half
+ * a second, addresses from the last ten minutes are used. `find` and `queue` are for tests.
  */
 export function createNames(
   clock: Clock,
-  find: FindAddresses = findAll,
+  find: Lookup = systemLookup,
+  queue: DnsQueue = dnsQueues.registry,
 ): Names {
   const known = new LRUCache<string, Known>({ max: MAX_HOSTS });
-  const running = new Map<string, Promise<readonly LookupAddress[]>>();
-  const oneAtATime = pLimit(1);
+  const resolver = createDnsResolver(clock, queue, WAIT_MS, ask);
   /** Asked for while all threads that could do it hang in a file system. */
   const threadless = new Set<string>();
 
   async function ask(
     host: string,
     options: LookupOptions,
-    askedAtMs: number,
   ): Promise<readonly LookupAddress[]> {
-    const startedAtMs = clock.monotonicMs();
-    if (startedAtMs - askedAtMs > WAIT_MS) throw tooManyAsk();
     threadless.add(host);
     // Any work for these threads: names have half of them at most, so it waits for files alone.
     stat("/", () => threadless.delete(host));
     try {
       const addresses = await find(host, options);
-      const atMs = clock.monotonicMs();
-      const isQuick = atMs - startedAtMs < QUICK_MS;
-      known.set(host, { addresses, atMs, isQuick });
+      known.set(host, { addresses, atMs: clock.monotonicMs() });
       return addresses;
     } catch (thrown) {
-      const before = known.get(host);
       if (errnoOf(thrown) === "ENOTFOUND") known.delete(host);
-      else if (before !== undefined)
-        known.set(host, { ...before, isQuick: false });
       throw thrown;
     }
-  }
-
-  function share(
-    host: string,
-    options: LookupOptions,
-  ): Promise<readonly LookupAddress[]> {
-    const shared = running.get(host);
-    if (shared !== undefined) return shared;
-    const askedAtMs = clock.monotonicMs();
-    const work = () => ask(host, options, askedAtMs);
-    const isQuick = known.get(host)?.isQuick === true;
-    const flight = (isQuick ? work() : oneAtATime(work)).finally(() =>
-      running.delete(host),
-    );
-    running.set(host, flight);
-    return flight;
   }
 
   async function addressesOf(
@@ -100,7 +69,7 @@ export function createNames(
     options: LookupOptions,
   ): Promise<readonly LookupAddress[]> {
     const before = known.get(host);
-    const answer = share(host, options);
+    const answer = resolver.resolve(host, options);
     if (before === undefined || clock.monotonicMs() - before.atMs >= USABLE_MS)
       return await answer;
     let stopTimer = (): void => undefined;
@@ -130,26 +99,8 @@ export function createNames(
       );
     },
     waitingFor(host) {
-      if (!running.has(host)) return null;
+      if (!resolver.isPending(host)) return null;
       return threadless.has(host) ? "thread" : "answer";
     },
   };
-}
-
-function findAll(
-  host: string,
-  options: LookupOptions,
-): Promise<readonly LookupAddress[]> {
-  return new Promise((resolve, reject) => {
-    dns.lookup(host, { ...options, all: true }, (error, addresses) => {
-      if (error === null) resolve(addresses);
-      else reject(error);
-    });
-  });
-}
-
-function tooManyAsk(): NodeJS.ErrnoException {
-  return Object.assign(new Error("other names take long to look up"), {
-    code: "EAI_AGAIN",
-  });
 }

@@ -1,18 +1,22 @@
-import { describe, expect, it } from "vitest";
+import type { LookupAddress } from "node:dns";
+import { describe, expect, it, vi } from "vitest";
 
 import { createNames } from "../../../src/egress/names.js";
+import { createDnsQueues } from "../../../src/util/dns.js";
 
 /** A resolver that answers when it is told to. */
 function scripted() {
   let nowMs = 0;
   const asked: string[] = [];
-  const waiting = new Map<string, (addresses: readonly string[]) => void>();
+  const waiting = new Map<string, (found: readonly LookupAddress[]) => void>();
   const find = createNames(
     { nowMs: () => 0, monotonicMs: () => nowMs },
     (host) => {
       asked.push(host);
       return new Promise((resolve) => waiting.set(host, resolve));
     },
+    // The pool size of the runtime image.
+    createDnsQueues("8").module,
   );
   return {
     asked,
@@ -20,7 +24,7 @@ function scripted() {
     async answer(host: string, afterMs: number) {
       await turn();
       nowMs += afterMs;
-      waiting.get(host)?.(["93.184.215.14"]);
+      waiting.get(host)?.([{ address: "93.184.215.14", family: 4 }]);
       await turn();
     },
   };
@@ -57,11 +61,25 @@ describe("egress/names", () => {
     expect(asked).toEqual(["a"]);
   });
 
+  it("never uses stale addresses", async () => {
+    const lookup = vi
+      .fn()
+      .mockResolvedValueOnce([{ address: "93.184.215.14", family: 4 }])
+      .mockRejectedValue(Object.assign(new Error(), { code: "EAI_AGAIN" }));
+    const find = createNames({ nowMs: () => 0, monotonicMs: () => 0 }, lookup);
+    await find("a");
+
+    await expect(find("a")).rejects.toMatchObject({ code: "EAI_AGAIN" });
+  });
+
   it("does not look up for those who have gone", async () => {
     const { answer, asked, find } = scripted();
     void find("slow");
     const late = find("late");
-    const refusal = expect(late).rejects.toThrow("other names take long");
+    const refusal = expect(late).rejects.toMatchObject({
+      outcome: "error",
+      message: "other names take long to look up",
+    });
 
     await answer("slow", 10_001);
 

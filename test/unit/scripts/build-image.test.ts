@@ -98,7 +98,11 @@ describe("scripts/build-image", () => {
         Cmd: null,
         User: "65532:65532",
         WorkingDir: "/app",
-        Env: ["PATH=/nodejs/bin", "NODE_ENV=production"],
+        Env: [
+          "PATH=/nodejs/bin",
+          "NODE_ENV=production",
+          "UV_THREADPOOL_SIZE=8",
+        ],
         ExposedPorts: { "9443/tcp": {}, "8080/tcp": {}, "8081/tcp": {} },
         Labels: {
           kept: "yes",

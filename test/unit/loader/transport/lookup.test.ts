@@ -1,7 +1,8 @@
 import type { LookupAddress } from "node:dns";
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { createNames } from "../../../../src/loader/transport/lookup.js";
 import { handClock } from "../store/fixtures.js";
+import { createDnsQueues } from "../../../../src/util/dns.js";
 
 const ONE = [{ address: "192.0.2.1", family: 4 }];
 const TWO = [...ONE, { address: "2001:db8::2", family: 6 }];
@@ -68,7 +69,7 @@ describe("loader/transport/lookup", () => {
     const again = ask("h.test");
 
     await vi.waitFor(() => expect(asked).toHaveLength(2));
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await new Promise((resolve) => setImmediate(resolve));
     expect(asked).toEqual(["h.test", "a.evil.test"]);
     await answer("a.evil.test", ONE);
     await slow;
@@ -100,13 +101,22 @@ describe("loader/transport/lookup", () => {
       await first;
       clock.advance(599_999);
 
-      const startedAtMs = performance.now();
-      expect(await ask("h.test")).toEqual(ONE);
+      vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+      onTestFinished(() => void vi.useRealTimers());
+      const resolved = vi.fn();
 
-      expect(performance.now() - startedAtMs).toBeGreaterThan(450);
+      void ask("h.test").then(resolved);
+
+      await vi.advanceTimersByTimeAsync(499);
+      expect(resolved).not.toHaveBeenCalled();
+      await vi.advanceTimersByTimeAsync(1);
+      expect(resolved).toHaveBeenCalledWith(ONE);
       // What comes late is no second answer to who asked, and news to the next one.
       await answer("h.test", TWO);
-      expect(await ask("h.test")).toEqual(TWO);
+      await new Promise((resolve) => setImmediate(resolve));
+      const next = ask("h.test");
+      await vi.advanceTimersByTimeAsync(500);
+      expect(await next).toEqual(TWO);
     });
 
     it("gives what it was when nobody can tell", async () => {
@@ -178,7 +188,7 @@ function held() {
 
 function asking(find: (host: string) => Promise<readonly LookupAddress[]>) {
   const clock = handClock();
-  const { lookup } = createNames(clock, find);
+  const { lookup } = createNames(clock, find, createDnsQueues().registry);
   const ask = (host: string, all = true): Promise<LookupAddress[]> =>
     new Promise((resolve, reject) => {
       lookup(host, { all }, (error, found, family) => {

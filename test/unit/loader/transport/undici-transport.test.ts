@@ -555,8 +555,12 @@ describe("loader/transport/undici-transport", () => {
   describe("says of a name that takes too long", () => {
     async function failureFor(host: string): Promise<unknown> {
       // It never answers.
-      vi.spyOn(dns, "lookup").mockReturnValue(undefined);
-      onTestFinished(() => void vi.restoreAllMocks());
+      const lookup = vi.spyOn(dns, "lookup").mockReturnValue(undefined);
+      onTestFinished(() => {
+        // Frees the slot in the process-wide DNS queue.
+        for (const call of lookup.mock.calls) call.at(-1)(new Error("ended"));
+        vi.restoreAllMocks();
+      });
       const options = { connectTimeoutMs: 50 };
       return await create(options)
         .send(get(`https://${host}/`), endless())

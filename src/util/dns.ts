@@ -1,0 +1,103 @@
+/** Limits concurrent `getaddrinfo` calls (decision 0012). */
+import dns, { type LookupAddress, type LookupOptions } from "node:dns";
+
+import { LRUCache } from "lru-cache";
+import pLimit from "p-limit";
+
+import type { Clock } from "../common/ports.js";
+
+/** Resolves to all addresses of a host; rejects with a code, such as ENOTFOUND. */
+export type Lookup = (
+  host: string,
+  options: LookupOptions,
+) => Promise<readonly LookupAddress[]>;
+
+/** Runs a lookup when it has a slot. Hostnames that are not known to be fast run one at a time. */
+export type DnsQueue = <T>(
+  isFast: boolean,
+  run: () => Promise<T>,
+) => Promise<T>;
+
+export interface DnsResolver {
+  /** Concurrent calls for one host share a lookup. */
+  readonly resolve: Lookup;
+  /** Whether a lookup of the host is queued or running. */
+  isPending(host: string): boolean;
+}
+
+/** The lookup was dropped because it was queued for longer than its caller waits. */
+export class DnsQueueTimeout extends Error {
+  readonly code = "EAI_AGAIN";
+}
+
+const MAX_HOSTS = 1_000;
+const FAST_MS = 1_000;
+
+/**
+ * libuv runs lookups on half of its threads, rounded up, and keeps the rest for file I/O. Modules get
+ * half of those slots, even for hostnames that were fast, so registries always have the others.
+ * @param threadPoolSize the value of UV_THREADPOOL_SIZE
+ */
+export function createDnsQueues(
+  threadPoolSize = "4",
+): Readonly<Record<"module" | "registry", DnsQueue>> {
+  const slots = Math.ceil((Number.parseInt(threadPoolSize, 10) || 1) / 2);
+  return {
+    module: createQueue(Math.max(1, Math.floor(slots / 2))),
+    registry: createQueue(Infinity),
+  };
+}
+
+/** The queues of this process: all resolvers share one thread pool. */
+// eslint-disable-next-line no-restricted-properties -- libuv reads the real environment, not a Config
+export const dnsQueues = createDnsQueues(process.env["UV_THREADPOOL_SIZE"]);
+
+function createQueue(slots: number): DnsQueue {
+  const all = pLimit(slots);
+  const slow = pLimit(1);
+  return (isFast, run) => (isFast ? all(run) : slow(() => all(run)));
+}
+
+/** @param maxWaitMs lookups that were queued for longer reject with {@link DnsQueueTimeout} */
+export function createDnsResolver(
+  clock: Clock,
+  queue: DnsQueue,
+  maxWaitMs: number,
+  lookup: Lookup,
+): DnsResolver {
+  const fast = new LRUCache<string, true>({ max: MAX_HOSTS });
+  const pending = new Map<string, ReturnType<Lookup>>();
+
+  const enqueue: Lookup = (host, options) => {
+    const queuedAtMs = clock.monotonicMs();
+    return queue(fast.has(host), async () => {
+      const startedAtMs = clock.monotonicMs();
+      if (startedAtMs - queuedAtMs > maxWaitMs)
+        throw new DnsQueueTimeout("other names take long to look up");
+      fast.delete(host);
+      const addresses = await lookup(host, options);
+      if (clock.monotonicMs() - startedAtMs < FAST_MS) fast.set(host, true);
+      return addresses;
+    });
+  };
+
+  return {
+    resolve(host, options) {
+      const result =
+        pending.get(host) ??
+        enqueue(host, options).finally(() => pending.delete(host));
+      pending.set(host, result);
+      return result;
+    },
+    isPending: (host) => pending.has(host),
+  };
+}
+
+/** Calls `getaddrinfo`. Pass it to {@link createDnsResolver}; a direct call bypasses the limits. */
+export const systemLookup: Lookup = (host, options) =>
+  new Promise((resolve, reject) => {
+    dns.lookup(host, { ...options, all: true }, (error, addresses) => {
+      if (error === null) resolve(addresses);
+      else reject(error);
+    });
+  });
