@@ -14,6 +14,7 @@ import { dirname, join, resolve } from "node:path";
 import { errnoOf, errorText, escaped } from "../common/errors.js";
 import type { Clock, Digest, Logger } from "../common/ports.js";
 import { makePrivateDirs } from "../util/private-dirs.js";
+import { isLeftover, temporaryName } from "../util/atomic-file.js";
 import { EngineError } from "./error.js";
 
 const PRIVATE_MODE = 0o700;
@@ -22,10 +23,7 @@ const SET_GROUP_ID = 0o2000;
 const GROUP_WRITE = 0o020;
 const WORLD_WRITE = 0o002;
 const WORLD_MODE_BITS = 0o007;
-const TEMPORARY_PREFIX = ".tmp-";
 const FALLBACK_PREFIX = "function-wasm-artifacts-";
-/** Another process may be compiling into a younger one. */
-const LEFTOVER_AGE_MS = 3_600_000;
 
 /** Where compiled artifacts lie: one directory per engine compatibility hash. */
 export interface ArtifactStore {
@@ -123,10 +121,6 @@ function makeFallback(): string {
 
 function fileNameOf(digest: Digest): string {
   return digest.replace(":", "-");
-}
-
-function temporaryName(): string {
-  return TEMPORARY_PREFIX + randomName();
 }
 
 function randomName(): string {
@@ -228,11 +222,10 @@ function requirePrivate(path: string, trusted: boolean): void {
 /** Best effort: on a disk that cannot be written, leftovers are no reason not to start. */
 function sweep(directory: string, nowMs: number, logger: Logger): void {
   for (const name of readdirSync(directory)) {
-    if (!name.startsWith(TEMPORARY_PREFIX)) continue;
     const path = join(directory, name);
     try {
       const stat = lstatSync(path, { throwIfNoEntry: false });
-      if (stat !== undefined && nowMs - stat.mtimeMs > LEFTOVER_AGE_MS)
+      if (stat !== undefined && isLeftover(name, stat.mtimeMs, nowMs))
         rmSync(path, { force: true });
     } catch (thrown) {
       logger.debug(

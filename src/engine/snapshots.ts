@@ -1,5 +1,3 @@
-import { rename, writeFile } from "node:fs/promises";
-
 import pLimit from "p-limit";
 
 import { errorText } from "../common/errors.js";
@@ -12,6 +10,7 @@ import type {
   ModuleFile,
   ModuleKind,
 } from "../common/ports.js";
+import { writeFileAtomic } from "../util/atomic-file.js";
 import { createArtifactMaker } from "./artifact-maker.js";
 import type { ArtifactStore } from "./artifact-store.js";
 import type { Compiler, TakenSnapshot } from "./compiler.js";
@@ -137,15 +136,13 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
   }
 
   async function markAsNone(digest: Digest): Promise<void> {
-    const emptyPath = artifacts.temporaryPath();
     const { filePath } = snapshotOf({
-      filePath: artifacts.pathBeside(emptyPath, digest),
+      filePath: artifacts.pathBeside(artifacts.temporaryPath(), digest),
       digest,
     });
     try {
-      await writeFile(emptyPath, "", { mode: 0o600 });
       // Never written in place: there may be one that runs use.
-      await rename(emptyPath, filePath);
+      await writeFileAtomic(filePath, "", { fsync: "none" });
     } catch (thrown) {
       logger.debug(
         { digest, reason: errorText(thrown) },

@@ -1,15 +1,12 @@
 import { randomBytes } from "node:crypto";
 import {
   chmod,
-  link,
   lstat,
   mkdir,
   mkdtemp,
   readFile,
-  rename,
   rm,
   stat,
-  writeFile,
 } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { isAbsolute, join } from "node:path";
@@ -23,6 +20,7 @@ import {
   type SweeperOptions,
 } from "../loader/index.js";
 import type { Clock, Metrics } from "../common/ports.js";
+import { writeFileAtomic } from "../util/atomic-file.js";
 import { noMetrics, silentLogger } from "./noop.js";
 
 /** Where a user's commands and local servers keep what they compile, so that each module is compiled once. */
@@ -137,16 +135,12 @@ async function keyIn(directory: string): Promise<Uint8Array> {
   const file = join(directory, "key");
   const known = await readFile(file).catch(() => null);
   if (known?.length === KEY_BYTES) return known;
-  const made = join(directory, `.tmp-${randomBytes(12).toString("hex")}`);
-  await writeFile(made, randomBytes(KEY_BYTES), { flag: "wx", mode: 0o600 });
   try {
     // The first one counts, and is whole from the start. One that is not, as a full disk leaves it, goes.
-    if (known === null) await link(made, file);
-    else await rename(made, file);
+    const exclusive = known === null;
+    await writeFileAtomic(file, randomBytes(KEY_BYTES), { exclusive });
   } catch (thrown) {
     if (errnoOf(thrown) !== "EEXIST") throw thrown;
-  } finally {
-    await rm(made, { force: true });
   }
   return await readFile(file);
 }

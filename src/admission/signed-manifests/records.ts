@@ -1,8 +1,9 @@
 import { randomBytes } from "node:crypto";
-import { link, mkdir, open, readdir, readFile, rm } from "node:fs/promises";
+import { mkdir, readdir, readFile, rm } from "node:fs/promises";
 import path from "node:path";
 
 import { errnoOf, errorText, quoted } from "../../common/errors.js";
+import { writeFileAtomic } from "../../util/atomic-file.js";
 import { PresenceError } from "./error.js";
 
 /** The file of one generation of one binding. */
@@ -81,35 +82,14 @@ async function writeOnce(
   name: string,
   bytes: Uint8Array,
 ): Promise<boolean> {
-  const unfinished = path.join(
-    dir,
-    `.${randomBytes(8).toString("hex")}.unfinished`,
-  );
   try {
-    const handle = await open(unfinished, "wx", 0o600);
-    try {
-      await handle.writeFile(bytes);
-      await handle.sync();
-    } finally {
-      await handle.close();
-    }
-    await link(unfinished, path.join(dir, name));
-    await syncDirectory(dir);
-    return true;
+    return await writeFileAtomic(path.join(dir, name), bytes, {
+      exclusive: true,
+      fsync: "strict",
+    });
   } catch (thrown) {
     if (errnoOf(thrown) === "EEXIST") return false;
     throw thrown;
-  } finally {
-    await rm(unfinished, { force: true });
-  }
-}
-
-async function syncDirectory(dir: string): Promise<void> {
-  const handle = await open(dir, "r");
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
   }
 }
 

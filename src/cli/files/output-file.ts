@@ -1,17 +1,12 @@
-import { randomBytes } from "node:crypto";
 import type { Stats } from "node:fs";
-import {
-  link,
-  lstat,
-  open,
-  realpath,
-  rename,
-  rm,
-  stat,
-} from "node:fs/promises";
+import { lstat, realpath, stat } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 
 import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
+import {
+  createTemporaryFile,
+  type TemporaryFile,
+} from "../../util/atomic-file.js";
 import { FileError } from "./error.js";
 
 /** A file that is to be written. */
@@ -34,8 +29,8 @@ export interface OutputContent {
 }
 
 const MAX_SHOWN_CHARS = 1_000;
-/** Of the final name, so that one that is as long as names may be has a temporary one, too. */
-const MAX_NAME_CHARS = 40;
+/** The mode of any new file, before the umask. */
+const DEFAULT_MODE = 0o666;
 
 /**
  * Looks whether a file could be written, and leaves nothing: its directory is there and can be written
@@ -91,15 +86,14 @@ export async function writeOutputFiles(
       onWritten(each.file.path, each.sizeBytes);
     }
   } finally {
-    for (const { temporary } of staged) await rm(temporary, { force: true });
+    for (const { temporary } of staged) await temporary.discard();
   }
 }
 
 /** A file that is complete but for its name. */
 interface StagedFile {
   readonly file: OutputFile;
-  /** Beside its place, where a rename is all that is missing. */
-  readonly temporary: string;
+  readonly temporary: TemporaryFile;
   readonly sizeBytes: number;
 }
 
@@ -112,39 +106,27 @@ async function stage({
   const fail = (thrown: unknown): never => {
     throw unwritable(file, thrown);
   };
-  const temporary = temporaryFor(file);
-  const handle = await open(temporary, "wx").catch(fail);
+  const temporary = await createTemporaryFile(dirname(file.path), {
+    mode: DEFAULT_MODE,
+    exclusive: !file.replaces,
+  }).catch(fail);
   let sizeBytes = 0;
   try {
-    try {
-      for await (const chunk of chunks) {
-        await handle.writeFile(chunk).catch(fail);
-        sizeBytes += chunk.length;
-      }
-      if (mode !== undefined) await handle.chmod(mode).catch(fail);
-      await handle.sync().catch(fail);
-    } finally {
-      await handle.close();
+    for await (const chunk of chunks) {
+      await temporary.append(chunk).catch(fail);
+      sizeBytes += chunk.length;
     }
+    if (mode !== undefined) await temporary.chmod(mode).catch(fail);
+    await temporary.finish().catch(fail);
   } catch (thrown) {
-    await rm(temporary, { force: true });
+    await temporary.discard();
     throw thrown;
   }
   return { file, temporary, sizeBytes };
 }
 
-/** A name beside the file's that nothing has. */
-function temporaryFor({ path }: OutputFile): string {
-  const suffix = randomBytes(6).toString("hex");
-  const name = `.${basename(path).slice(0, MAX_NAME_CHARS)}.${suffix}`;
-  return join(dirname(path), name);
-}
-
 async function giveName({ file, temporary }: StagedFile): Promise<void> {
-  const { path, replaces } = file;
-  // A link takes nobody's place.
-  const naming = replaces ? rename(temporary, path) : link(temporary, path);
-  await naming.catch((thrown: unknown) => {
+  await temporary.publish(file.path).catch((thrown: unknown) => {
     throw errnoOf(thrown) === "EEXIST"
       ? isThere(file)
       : unwritable(file, thrown);
@@ -164,9 +146,7 @@ async function requireDirectory(file: OutputFile): Promise<void> {
     const found = await stat(dir);
     if (!found.isDirectory()) throw refuse(`${shown} is none`);
     // Only trying tells: a mount may be read-only, a quota used up.
-    const temporary = temporaryFor(file);
-    await (await open(temporary, "wx")).close();
-    await rm(temporary);
+    await (await createTemporaryFile(dir)).discard();
   } catch (thrown) {
     if (thrown instanceof FileError) throw thrown;
     const code = errnoOf(thrown);

@@ -1,19 +1,16 @@
-import { createHash, randomBytes } from "node:crypto";
+import { createHash } from "node:crypto";
 import {
   accessSync,
-  closeSync,
   constants,
   existsSync,
   lstatSync,
-  openSync,
   readdirSync,
-  renameSync,
   rmSync,
-  writeFileSync,
 } from "node:fs";
 import path from "node:path";
 
 import { makePrivateDirs } from "../../util/private-dirs.js";
+import { isLeftover, writeFileAtomicSync } from "../../util/atomic-file.js";
 
 /** The files of recorded requests in a directory that other processes may write to, too. */
 export interface RecordStore {
@@ -35,17 +32,9 @@ export interface RecordStoreOptions {
 }
 
 const RECORD_NAME = /^[0-9a-f]{16}-[0-9a-f]{32}\.json$/u;
-const UNFINISHED_PREFIX = ".tmp-";
-/** Another process may be writing to a younger one. */
-const LEFTOVER_AGE_MS = 3_600_000;
 /** How late it is seen what others wrote and removed. */
 const LOOK_EVERY_MS = 30_000;
 const BLOCK_BYTES = 4_096;
-const OPEN_FLAGS =
-  constants.O_WRONLY |
-  constants.O_CREAT |
-  constants.O_EXCL |
-  constants.O_NOFOLLOW;
 
 /** A store that has not looked at its directory yet. */
 export function createRecordStore(options: RecordStoreOptions): RecordStore {
@@ -60,10 +49,8 @@ export function createRecordStore(options: RecordStoreOptions): RecordStore {
       const stats = lstatSync(path.join(dir, name), { throwIfNoEntry: false });
       return stats?.isFile() === true ? [{ name, stats }] : [];
     });
-    for (const { name, stats } of found) {
-      const isOld = nowMs - stats.mtimeMs > LEFTOVER_AGE_MS;
-      if (isOld && name.startsWith(UNFINISHED_PREFIX)) remove(name);
-    }
+    for (const { name, stats } of found)
+      if (isLeftover(name, stats.mtimeMs, nowMs)) remove(name);
     files = new Map(
       found
         .filter(({ name }) => RECORD_NAME.test(name))
@@ -102,7 +89,7 @@ export function createRecordStore(options: RecordStoreOptions): RecordStore {
       files.delete(name);
       makeRoom(moduleHash, bytes);
       try {
-        writeWhole(dir, name, content);
+        writeFileAtomicSync(path.join(dir, name), content, { fsync: "none" });
       } catch (error) {
         // The directory may be another one when it works again.
         lookedAtMs = -Infinity;
@@ -117,28 +104,6 @@ export function createRecordStore(options: RecordStoreOptions): RecordStore {
 export function openRecordDir(dir: string): void {
   makePrivateDirs(dir);
   accessSync(dir, constants.W_OK | constants.X_OK);
-}
-
-function writeWhole(dir: string, name: string, content: string): void {
-  const unfinished = path.join(
-    dir,
-    UNFINISHED_PREFIX + randomBytes(12).toString("hex"),
-  );
-  const file = openSync(unfinished, OPEN_FLAGS, 0o600);
-  try {
-    try {
-      writeFileSync(file, content);
-    } finally {
-      closeSync(file);
-    }
-    const final = path.join(dir, name);
-    // In place of an existing file ext4 would have it on the disk first, which takes ten times as long.
-    rmSync(final, { force: true });
-    renameSync(unfinished, final);
-  } catch (error) {
-    rmSync(unfinished, { force: true });
-    throw error;
-  }
 }
 
 function hashOf(text: string, digits: number): string {

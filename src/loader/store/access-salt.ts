@@ -1,17 +1,8 @@
 import { randomBytes } from "node:crypto";
-import {
-  closeSync,
-  fstatSync,
-  fsyncSync,
-  linkSync,
-  openSync,
-  readSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { closeSync, fstatSync, openSync, readSync, rmSync } from "node:fs";
 import path from "node:path";
 import { errnoOf } from "../../common/errors.js";
-import { temporaryName } from "./temporary-file.js";
+import { writeFileAtomicSync } from "../../util/atomic-file.js";
 import { READ_UNFOLLOWED } from "./open-flags.js";
 
 const FILE_NAME = "salt";
@@ -26,7 +17,12 @@ export function openSalt(directory: string): Buffer {
   const present = readSalt(filePath);
   if (present.kind === "ok") return present.salt;
   if (present.kind === "damaged") rmSync(filePath, { force: true });
-  makeSalt(directory, filePath);
+  try {
+    writeFileAtomicSync(filePath, randomBytes(SALT_BYTES), { exclusive: true });
+  } catch (error) {
+    // Another process created it first.
+    if (errnoOf(error) !== "EEXIST") throw error;
+  }
   const made = readSalt(filePath);
   if (made.kind === "ok") return made.salt;
   throw new Error(`the salt is ${made.kind} although it was just made`);
@@ -54,25 +50,5 @@ function readSalt(filePath: string): ReadSalt {
     return { kind: "ok", salt: buffer.subarray(0, SALT_BYTES) };
   } finally {
     closeSync(file);
-  }
-}
-
-/** Linking fails when there is one, so the first process wins and nobody sees half of one. */
-function makeSalt(directory: string, filePath: string): void {
-  const temporaryPath = path.join(directory, temporaryName());
-  try {
-    const file = openSync(temporaryPath, "wx", 0o600);
-    try {
-      // All of them, or it throws: a disk that is full takes what it has room for.
-      writeFileSync(file, randomBytes(SALT_BYTES));
-      fsyncSync(file);
-    } finally {
-      closeSync(file);
-    }
-    linkSync(temporaryPath, filePath);
-  } catch (error) {
-    if (errnoOf(error) !== "EEXIST") throw error;
-  } finally {
-    rmSync(temporaryPath, { force: true });
   }
 }

@@ -4,12 +4,13 @@ import path from "node:path";
 import { LRUCache } from "lru-cache";
 import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, Logger } from "../../common/ports.js";
+import { writeFileAtomic } from "../../util/atomic-file.js";
 import { type AccessKey, createAccessName } from "./access-name.js";
 import { openSalt } from "./access-salt.js";
 import { openCacheDir } from "./cache-dir.js";
 import { createKeyedQueue } from "./keyed-queue.js";
 import { readRecord, readTime, timeText } from "./record-file.js";
-import { replaceFile, tidyStore } from "./temporary-file.js";
+import { tidyStore } from "./tidy-store.js";
 
 /** When certain bytes were last delivered at a certain place to a certain identity. */
 export interface AccessStore {
@@ -128,7 +129,9 @@ export function createAccessStore(
         remember(name, atMs);
         if (salt === null) return;
         const content = JSON.stringify({ provedAt: timeText(atMs) });
-        await replaceFile(directory, name, content).catch(warnOnce);
+        await writeFileAtomic(path.join(directory, name), content).catch(
+          warnOnce,
+        );
       });
     },
     async forget(key) {

@@ -12,13 +12,13 @@ import {
   textWithDetail,
   withDetail,
 } from "../error.js";
-import { openCacheDir } from "./cache-dir.js";
 import {
   createTemporaryFile,
   type OnStep,
   type TemporaryFile,
-  tidyStore,
-} from "./temporary-file.js";
+} from "../../util/atomic-file.js";
+import { openCacheDir } from "./cache-dir.js";
+import { tidyStore } from "./tidy-store.js";
 import { verifyFile } from "./verified-file.js";
 
 /** Content that was on the disk, and hashed to its name, a moment ago. */
@@ -99,7 +99,7 @@ export function createBlobStore(
       try {
         return {
           directory,
-          file: await createTemporaryFile(directory, onStep),
+          file: await createTemporaryFile(directory, { onStep }),
         };
       } catch (cause) {
         const errno = errnoOf(cause);
@@ -117,7 +117,7 @@ export function createBlobStore(
   async function createElsewhere(reason: string): Promise<OpenFile> {
     try {
       fallback ??= makeFallback(reason);
-      const file = await createTemporaryFile(fallback, onStep);
+      const file = await createTemporaryFile(fallback, { onStep });
       return { directory: fallback, file };
     } catch (cause) {
       const also = `${reason}; in the temporary directory ${errnoOf(cause)}`;

@@ -4,10 +4,10 @@ import path from "node:path";
 import { errnoOf, errorText } from "../../common/errors.js";
 import type { Digest, Logger } from "../../common/ports.js";
 import { parseDigest } from "../reference/digest.js";
+import { writeFileAtomic } from "../../util/atomic-file.js";
 import { fileStateKey } from "./hash-file.js";
 import { openCacheDir } from "./cache-dir.js";
 import { readRecord } from "./record-file.js";
-import { replaceFile } from "./temporary-file.js";
 
 /**
  * What large files held in the state that their `lstat` gave, written down so that a restart need not
@@ -58,7 +58,10 @@ export function createFileDigests(
       const mac = macOf(file, digest, key).toString("hex");
       const content = JSON.stringify({ file, digest, mac });
       try {
-        await replaceFile(directory, fileNameOf(file, key), content);
+        await writeFileAtomic(
+          path.join(directory, fileNameOf(file, key)),
+          content,
+        );
       } catch (error) {
         logger.debug(
           { directory, reason: errnoOf(error) },

@@ -3,10 +3,11 @@ import path from "node:path";
 import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
 import { parseDigest } from "../reference/digest.js";
+import { type OnStep, writeFileAtomic } from "../../util/atomic-file.js";
 import { openCacheDir } from "./cache-dir.js";
 import { createKeyedQueue } from "./keyed-queue.js";
 import { readRecord, readTime, timeText } from "./record-file.js";
-import { type OnStep, replaceFile, tidyStore } from "./temporary-file.js";
+import { tidyStore } from "./tidy-store.js";
 
 /** What a tag led to when it was last resolved. */
 export interface Pointer {
@@ -93,12 +94,10 @@ export function createPointerStore(
         try {
           // Looked at once more just before the file is put in place: writing takes long enough for
           // another process to have written a later one.
-          const isWritten = await replaceFile(
-            directory,
-            fileNameOf(key),
+          const isWritten = await writeFileAtomic(
+            path.join(directory, fileNameOf(key)),
             JSON.stringify(record),
-            onStep,
-            isNews,
+            { onStep, shouldPublish: isNews },
           );
           return isWritten ? "written" : "kept";
         } catch (error) {

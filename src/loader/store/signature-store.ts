@@ -4,10 +4,11 @@ import path from "node:path";
 import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
 import type { Evidence } from "../signatures/evidence.js";
+import { writeFileAtomic } from "../../util/atomic-file.js";
 import { openCacheDir } from "./cache-dir.js";
 import { createKeyedQueue } from "./keyed-queue.js";
 import { readRecord } from "./record-file.js";
-import { replaceFile, tidyStore } from "./temporary-file.js";
+import { tidyStore } from "./tidy-store.js";
 
 /**
  * Signatures that were good once, by the digest that they are for. Lying here makes none good: each
@@ -70,7 +71,7 @@ export function createSignatureStore(
         const signatures = [evidence, ...others].slice(0, MAX_KEPT);
         const content = JSON.stringify({ signatures });
         try {
-          await replaceFile(directory, nameOf(digest), content);
+          await writeFileAtomic(path.join(directory, nameOf(digest)), content);
         } catch (error) {
           if (hasWarned) return;
           hasWarned = true;

@@ -3,7 +3,7 @@ import { lstat, readdir, rmdir, unlink, lutimes } from "node:fs/promises";
 import path from "node:path";
 import type { Clock, Logger } from "../../common/ports.js";
 import { errnoOf } from "../../common/errors.js";
-import { isLeftover } from "./temporary-file.js";
+import { isLeftover } from "../../util/atomic-file.js";
 
 /** A directory of files that can be fetched or compiled again. */
 export interface SweptDirectory {

@@ -1,12 +1,5 @@
-import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
-import {
-  copyFile,
-  mkdir,
-  readFile,
-  rename,
-  utimes,
-  writeFile,
-} from "node:fs/promises";
+import { createHmac, timingSafeEqual } from "node:crypto";
+import { mkdir, readFile, utimes } from "node:fs/promises";
 import { join } from "node:path";
 
 import type { CodeForOthers, CpuCode } from "../../../engine/index.js";
@@ -14,6 +7,7 @@ import { findModuleFile } from "../../../loader/index.js";
 import type { Clock, Digest } from "../../../common/ports.js";
 import { createRequestScope } from "../../../common/request-scope.js";
 import type { UserCache } from "../../../runtime/user-cache.js";
+import { writeFileAtomic } from "../../../util/atomic-file.js";
 
 /**
  * Machine code for other machines in the user's cache: whoever publishes a module once more, or in another
@@ -82,27 +76,20 @@ export function openKeptCode(
       const place = placeOf(wanted);
       try {
         await mkdir(place.directory, { recursive: true, mode: 0o700 });
-        const put = async (
-          filePath: string,
-          write: (temporaryPath: string) => Promise<void>,
-        ): Promise<void> => {
-          const name = `.tmp-${randomBytes(12).toString("hex")}`;
-          const temporaryPath = join(place.directory, name);
-          await write(temporaryPath);
-          await rename(temporaryPath, filePath);
-        };
         const kept: KeptFile[] = [];
         for (const code of made) {
           const packedPath = `${place.record}.${code.variant}`;
           const digest = await digestOf(code.packedPath);
-          await put(packedPath, (to) => copyFile(code.packedPath, to));
+          await writeFileAtomic(packedPath, await readFile(code.packedPath), {
+            fsync: "none",
+          });
           kept.push({ digest, code: { ...code, packedPath } });
         }
         const text = JSON.stringify(kept);
         const mac = macOf(place, text).toString("hex");
-        await put(place.record, (to) =>
-          writeFile(to, `${text}\n${mac}`, { mode: 0o600 }),
-        );
+        await writeFileAtomic(place.record, `${text}\n${mac}`, {
+          fsync: "none",
+        });
       } catch {
         // The next one compiles it.
       }

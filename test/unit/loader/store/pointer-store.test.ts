@@ -16,7 +16,7 @@ import {
   createPointerStore,
   type PointerStore,
 } from "../../../../src/loader/store/pointer-store.js";
-import type { OnStep } from "../../../../src/loader/store/temporary-file.js";
+import type { OnStep } from "../../../../src/util/atomic-file.js";
 import { handClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
 import { digestOf } from "./store-content.js";
 
