@@ -7,9 +7,12 @@
 //! When a snapshot is asked for, a second line follows: `{"snapshot":true}`, or
 //! `{"snapshot":false,"reason":…}`. What is compiled for other machines is packed, and both lines have
 //! `code` with the digest and size that it had before.
+//!
+//! With `unzstd` as its first argument it decompresses an image layer instead; see [`unzstd`].
 
 mod artifact;
 mod limits;
+mod unzstd;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -116,6 +119,10 @@ struct Refusal {
 }
 
 fn main() -> ExitCode {
+    let mut arguments = std::env::args().skip(1);
+    if arguments.next().as_deref() == Some("unzstd") {
+        return unzstd::main(arguments.next());
+    }
     let Err(Refusal { code, message }) = job().and_then(|job| perform(&job)) else {
         return ExitCode::SUCCESS;
     };
