@@ -11,6 +11,7 @@ const unitAlone = [
   "test/unit/function/metrics/metrics-server.test.ts",
   "test/unit/loader/loader-asked-once.test.ts",
   "test/unit/loader/loader-full-disk.test.ts",
+  "test/unit/loader/oci/archives/unzstd-process.test.ts",
   "test/unit/loader/store/temporary-file.test.ts",
   "test/unit/support/tools.test.ts",
 ];

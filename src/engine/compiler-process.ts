@@ -1,15 +1,17 @@
-import { spawn, type ChildProcess } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { readFileSync } from "node:fs";
-import type { Readable } from "node:stream";
 
 import { errnoOf, errorText, escaped, printable } from "../common/errors.js";
 import type { Digest, ModuleKind } from "../common/ports.js";
+import {
+  collectText,
+  type Ending,
+  startNativeProcess,
+} from "../util/native-process.js";
 import { compilerPath } from "./native.js";
 
 const MEBIBYTE = 1024 * 1024;
-const MAX_OUTPUT_BYTES = 64 * 1024;
 const MAX_REASON_CHARS = 1_000;
-const HEAP_ARENAS = 2;
 const LOOK_EVERY_MS = 10_000;
 /** In a row. Counted, since a server that stood still itself has not looked. */
 const MAX_IDLE_LOOKS = 12;
@@ -152,16 +154,13 @@ async function untilEnded(
   let child: ChildProcess;
   let ended: Promise<Ending>;
   try {
-    child = spawn(compilerPath, [JSON.stringify(job)], {
-      env: { MALLOC_ARENA_MAX: String(HEAP_ARENAS) },
-      stdio: ["ignore", "pipe", "pipe"],
-    });
-    ended = endOf(child);
+    const args = [JSON.stringify(job)];
+    ({ child, ended } = startNativeProcess(compilerPath, args, "ignore"));
   } catch (thrown) {
     return notStarted(thrown);
   }
-  collect(child.stdout, onOutput);
-  const stderr = collect(child.stderr);
+  collectText(child.stdout, onOutput);
+  const stderr = collectText(child.stderr);
   const kill = () => child.kill("SIGKILL");
   const idle = new AbortController();
   const stopWatching = whenIdle(child.pid, () => {
@@ -212,20 +211,6 @@ function cpuTimeOf(pid: number | undefined): string | null {
   } catch {
     return null;
   }
-}
-
-interface Ending {
-  readonly code: number | null;
-  readonly signal: string | null;
-}
-
-function endOf(child: ChildProcess): Promise<Ending> {
-  return new Promise((resolve, reject) => {
-    child.once("error", reject);
-    child.once("close", (code, signal) => {
-      resolve({ code, signal });
-    });
-  });
 }
 
 function notStarted(thrown: unknown): CompileFailure {
@@ -334,18 +319,4 @@ function died(
 function firstLine(stderr: string): string {
   const [line = ""] = stderr.trim().split("\n");
   return line.replace(/ \(\d+\)/, "").replace(/ \/\S*\//, " ");
-}
-
-/** Keeps the first {@link MAX_OUTPUT_BYTES} of a stream; a child that could not start has none. */
-function collect(
-  stream: Readable | null | undefined,
-  onText?: (text: string) => void,
-): () => string {
-  let text = "";
-  stream?.setEncoding("utf8");
-  stream?.on("data", (chunk: string) => {
-    text += chunk.slice(0, MAX_OUTPUT_BYTES - text.length);
-    onText?.(text);
-  });
-  return () => text;
 }

@@ -6,7 +6,7 @@ import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 
 import { errorText } from "../common/errors.js";
-import { packageRoot } from "../util/package-root.js";
+import { nativeDir } from "../util/native-process.js";
 import type {
   Digest,
   EnvVariable,
@@ -202,19 +202,14 @@ export interface NativeError {
   text: string;
 }
 
-const buildDir = new URL("build/native/", packageRoot);
-
-/** The compiler program, built beside the addon. */
-export const compilerPath = fileURLToPath(
-  new URL("wasmtime-compile", buildDir),
-);
+export { compilerPath } from "../util/native-process.js";
 
 /**
  * Loads the addon. Once per process, and on the main thread only.
  * @throws EngineError engine-fault, which says how to build it
  */
 export function loadAddon(): NativeAddon {
-  const path = fileURLToPath(new URL("wasmtime-node.node", buildDir));
+  const path = fileURLToPath(new URL("wasmtime-node.node", nativeDir));
   try {
     return createRequire(import.meta.url)(path) as NativeAddon;
   } catch (thrown) {

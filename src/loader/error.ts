@@ -67,7 +67,9 @@ export type LoaderErrorCode =
   /** --cosign-key or --cosign-trusted-root cannot be used; the program does not start. */
   | "signature-trust-invalid"
   /** Nothing on this machine can be written. */
-  | "cache-unwritable";
+  | "cache-unwritable"
+  /** The process that decompresses zstd layers could not start, crashed or was killed. */
+  | "load-failed";
 
 /**
  * Thrown by everything in `src/loader/`. The message becomes a result, and a changed result triggers a

@@ -3,7 +3,7 @@ import { LoaderError, refuse } from "../../error.js";
 import { type ByteReader, byteReader, rest } from "./byte-reader.js";
 import { gunzip } from "./gunzip.js";
 import { tarArchive, type TarEntry } from "./tar-archive.js";
-import { isZstd, unzstd } from "./zstd/unzstd.js";
+import { isZstd, unzstd } from "./unzstd.js";
 
 /** The only spellings of the module's name; nothing is cut off or cleaned up to get at one. */
 const MODULE_NAMES: readonly string[] = ["fn.wasm", "./fn.wasm", "/fn.wasm"];
@@ -32,8 +32,9 @@ export class NoModuleInLayer extends LoaderError {
  * layer may come after it. Closing the generator closes `chunks`.
  * @param options.maxExpandedBytes of the archive, compressed or not; default 8 × `maxModuleBytes`
  * @param options.path the module's name in the archive, to the letter, where it is another one
- * @throws NoModuleInLayer; LoaderError artifact-invalid, module-too-large, module-empty; and what
- *   `chunks` throws
+ * @param options.signal kills the process that decompresses zstd
+ * @throws NoModuleInLayer; LoaderError artifact-invalid, module-too-large, module-empty, load-failed;
+ *   and what `chunks` throws
  */
 export async function* moduleInLayer(
   chunks: AsyncIterable<Uint8Array>,
@@ -41,6 +42,7 @@ export async function* moduleInLayer(
     readonly maxModuleBytes: number;
     readonly maxExpandedBytes?: number;
     readonly path?: string | null;
+    readonly signal?: AbortSignal;
   },
 ): AsyncGenerator<Uint8Array> {
   const { maxModuleBytes, path = null } = options;
@@ -50,7 +52,7 @@ export async function* moduleInLayer(
     expandedBytes: 0,
   };
   const delivered = byteReader(chunks);
-  const expanded = byteReader(expand(delivered, bounds));
+  const expanded = byteReader(expand(delivered, bounds, options.signal));
   try {
     yield* moduleIn(expanded, path === null ? MODULE_NAMES : [path], bounds);
   } finally {
@@ -139,9 +141,10 @@ export function whatIsThere(names: readonly string[]): string {
 async function* expand(
   delivered: ByteReader,
   bounds: Bounds,
+  signal: AbortSignal | undefined,
 ): AsyncGenerator<Uint8Array> {
   const { maxExpandedBytes } = bounds;
-  for await (const chunk of decompressed(delivered, maxExpandedBytes)) {
+  for await (const chunk of decompressed(delivered, maxExpandedBytes, signal)) {
     bounds.expandedBytes += chunk.length;
     if (bounds.expandedBytes > maxExpandedBytes) {
       throw refuse(
@@ -156,9 +159,11 @@ async function* expand(
 async function* decompressed(
   delivered: ByteReader,
   maxExpandedBytes: number,
+  signal: AbortSignal | undefined,
 ): AsyncGenerator<Uint8Array> {
   const head = await delivered.peek(4);
   if (head[0] === 0x1f && head[1] === 0x8b) yield* gunzip(rest(delivered));
-  else if (isZstd(head)) yield* unzstd(delivered, maxExpandedBytes);
+  else if (isZstd(head))
+    yield* unzstd(rest(delivered), maxExpandedBytes, signal);
   else yield* rest(delivered);
 }

@@ -75,7 +75,7 @@ export async function inspectArtifact(
   const module =
     form === "wasm"
       ? modules[0]
-      : await findLayer(modules, maxModuleBytes, (layer) =>
+      : await findLayer(modules, maxModuleBytes, scope.signal, (layer) =>
           fetchBlob(layer, "its layer", registry, puller, scope),
         );
   const roleOf = (layer: Descriptor): InspectedLayer["role"] => {
@@ -154,6 +154,7 @@ async function fetchIdentified(
 async function findLayer(
   layers: readonly Descriptor[],
   maxModuleBytes: number,
+  signal: AbortSignal,
   fetch: (layer: Descriptor) => Promise<Uint8Array>,
 ): Promise<Descriptor> {
   const { file } = await findInImage(
@@ -162,7 +163,7 @@ async function findLayer(
     async ({ layer, path }, maxExpandedBytes) => {
       checkLayerSize(layer, maxModuleBytes);
       const chunks = chunksOf(await fetch(layer));
-      const options = { maxModuleBytes, maxExpandedBytes, path };
+      const options = { maxModuleBytes, maxExpandedBytes, path, signal };
       await collect(moduleInLayer(chunks, options));
     },
   );

@@ -62,6 +62,7 @@ export function createPackedModules(
       maxModuleBytes,
       maxExpandedBytes,
       path: file.path,
+      signal: AbortSignal.timeout(UNPACK_BUDGET_MS),
     });
     modules.set(keyOf(file), module);
     return module;

@@ -672,7 +672,7 @@ describe("loader/oci/registry: layers", () => {
     );
 
     expect(error.code).toBe("artifact-invalid");
-    expect(error.message).toContain(String(2 ** 31));
+    expect(error.message).toContain("its window is larger than 8388608 bytes");
   });
 
   it.each([

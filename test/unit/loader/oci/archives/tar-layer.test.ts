@@ -443,7 +443,7 @@ describe("loader/oci/archives/tar-layer", () => {
       {
         name: "something after zstd",
         layer: Buffer.concat([storedZstd(tar(FN)), Buffer.from("trailing")]),
-        want: "the layer's zstd data is bad: something else follows it",
+        want: "the layer's zstd data is bad: unknown frame descriptor",
       },
     ])("$name", async ({ layer, code = "artifact-invalid", want }) => {
       const refusal = {

@@ -1,10 +1,8 @@
 import fc from "fast-check";
 import * as zlib from "node:zlib";
 import { describe, expect, it } from "vitest";
-import { byteReader } from "../../../../../../src/loader/oci/archives/byte-reader.js";
-import { LoaderError } from "../../../../../../src/loader/error.js";
-import { unzstd } from "../../../../../../src/loader/oci/archives/zstd/unzstd.js";
-import { chunkSource, collect, pieces } from "../../chunks.js";
+import { unzstd } from "../../../../../src/loader/oci/archives/unzstd.js";
+import { chunkSource, collect, pieces } from "../chunks.js";
 import {
   blockHeader,
   compressedBlock,
@@ -13,14 +11,16 @@ import {
   singleSegmentFrame,
   skippableFrame,
   zstdFrame,
-} from "../../zstd-writer.js";
-import { lines, mixed } from "./contents.js";
-import { REFERENCE_FRAMES } from "./reference-frames.js";
+} from "../zstd-writer.js";
+import { lines, mixed } from "./zstd-contents.js";
+import { REFERENCE_FRAMES } from "./zstd-reference-frames.js";
 
 const MIB = 1024 * 1024;
+const CORRUPT = "data corruption detected";
+const WINDOW_TOO_LARGE = "its window is larger than 8388608 bytes";
 const HELLO = zstdFrame([rawBlock(Buffer.from("hello"), true)]);
 
-describe("loader/oci/archives/zstd/unzstd", () => {
+describe("loader/oci/archives/unzstd", () => {
   describe("reads what the reference encoder makes", () => {
     it.each(REFERENCE_FRAMES)("$name ($made)", async ({ content, base64 }) => {
       const bytes = Buffer.from(base64, "base64");
@@ -56,6 +56,11 @@ describe("loader/oci/archives/zstd/unzstd", () => {
           HELLO,
         ],
         want: "hellohello",
+      },
+      {
+        name: "a skippable frame that is larger than a block",
+        bytes: [HELLO, skippableFrame(Buffer.alloc(300_000))],
+        want: "hello",
       },
       {
         name: "blocks of one byte and empty ones",
@@ -123,7 +128,7 @@ describe("loader/oci/archives/zstd/unzstd", () => {
 
     expect([...atTheEnd.subarray(-3)]).toEqual([120, 120, 120]);
     expect(atTheEnd.length).toBe(16 * MIB + 3);
-    await expect(beyond).rejects.toThrow("a match lies too far back");
+    await expect(beyond).rejects.toThrow(CORRUPT);
   });
 
   describe("refuses", () => {
@@ -131,72 +136,72 @@ describe("loader/oci/archives/zstd/unzstd", () => {
       {
         name: "a window of 2 GiB",
         bytes: zstdFrame([rawBlock(Buffer.from("x"), true)], 21 << 3),
-        want: "its window has 2147483648 bytes, at most 8388608 are allowed",
+        want: WINDOW_TOO_LARGE,
       },
       {
         name: "a window just above 8 MiB",
         bytes: zstdFrame([rawBlock(Buffer.from("x"), true)], 0x69),
-        want: "its window has 9437184 bytes",
+        want: WINDOW_TOO_LARGE,
       },
       {
         name: "a window of 2 TiB, which overflows 32 bits",
         bytes: zstdFrame([rawBlock(Buffer.from("x"), true)], 31 << 3),
-        want: "its window has 2199023255552 bytes",
+        want: WINDOW_TOO_LARGE,
       },
       {
         name: "a content of 4 GiB that is its own window",
         bytes: singleSegmentFrame(0xffffffff, [repeatedBlock(0, 9, true)]),
-        want: "its window has 4294967295 bytes",
+        want: WINDOW_TOO_LARGE,
       },
       {
         name: "the second frame's window",
         bytes: Buffer.concat([HELLO, zstdFrame([], 0x70)]),
-        want: "its window has 16777216 bytes",
+        want: WINDOW_TOO_LARGE,
       },
       {
         name: "a dictionary",
         bytes: Buffer.from([0x28, 0xb5, 0x2f, 0xfd, 1, 0x50, 7, 1, 0, 0]),
-        want: "it needs the dictionary 7, there are none",
+        want: "dictionary mismatch",
       },
       {
         name: "a reserved bit",
         bytes: Buffer.from([0x28, 0xb5, 0x2f, 0xfd, 8, 0x50, 1, 0, 0]),
-        want: "a reserved bit is set",
+        want: "unsupported frame parameter",
       },
       {
         name: "a reserved block type",
         bytes: zstdFrame([blockHeader(3, 0, true)]),
-        want: "a block is of a reserved type",
+        want: CORRUPT,
       },
       {
         name: "a block above 128 KiB",
         bytes: zstdFrame([repeatedBlock(0, 131_073, true)]),
-        want: "a block is too long",
+        want: CORRUPT,
       },
       {
         name: "a block above the window",
         bytes: singleSegmentFrame(5, [repeatedBlock(0, 6, true)]),
-        want: "a block is too long",
+        want: "destination buffer is too small",
       },
       {
         name: "a content that is not as long as it says",
         bytes: singleSegmentFrame(6, [rawBlock(Buffer.from("hello"), true)]),
-        want: "a frame has 5 bytes and claims 6",
+        want: CORRUPT,
       },
       {
         name: "what is no frame after a frame",
         bytes: Buffer.concat([HELLO, Buffer.from("trailing")]),
-        want: "something else follows it",
+        want: "unknown frame descriptor",
       },
       {
         name: "zeros after a frame",
         bytes: Buffer.concat([HELLO, Buffer.alloc(8)]),
-        want: "something else follows it",
+        want: "unknown frame descriptor",
       },
       {
         name: "a match before the frame",
         bytes: zstdFrame([compressedBlock([0, 1, 0x54, 0, 0, 0, 1], true)]),
-        want: "a match lies too far back",
+        want: CORRUPT,
       },
       {
         name: "a match into the frame before",
@@ -204,7 +209,7 @@ describe("loader/oci/archives/zstd/unzstd", () => {
           HELLO,
           zstdFrame([compressedBlock([0, 1, 0x54, 0, 0, 0, 1], true)]),
         ]),
-        want: "a match lies too far back",
+        want: CORRUPT,
       },
       {
         name: "a match with no offset",
@@ -213,29 +218,29 @@ describe("loader/oci/archives/zstd/unzstd", () => {
           rawBlock(Buffer.from("hello"), false),
           compressedBlock([0, 1, 0x54, 0, 1, 0, 3], true),
         ]),
-        want: "a match has no offset",
+        want: CORRUPT,
       },
       {
         name: "a tree of an earlier block that there is not",
         bytes: zstdFrame([compressedBlock([0x13, 0x40, 0, 1, 0], true)]),
-        want: "a block reuses no Huffman tree",
+        want: "dictionary is corrupted",
       },
       {
         name: "a table of an earlier block that there is not",
         bytes: zstdFrame([compressedBlock([0, 1, 0xfc, 1], true)]),
-        want: "a block reuses no table",
+        want: CORRUPT,
       },
       {
         name: "bits after the last sequence",
         bytes: zstdFrame([
           compressedBlock([0x19, 97, 1, 0x54, 3, 0, 0, 2], true),
         ]),
-        want: "sequences do not fill their stream",
+        want: CORRUPT,
       },
       {
         name: "bytes after the last sequence",
         bytes: zstdFrame([compressedBlock([0, 0, 7], true)]),
-        want: "a block has more bytes than it needs",
+        want: CORRUPT,
       },
     ])("$name", async ({ bytes, want }) => {
       await expect(expanded(bytes)).rejects.toMatchObject({
@@ -255,31 +260,67 @@ describe("loader/oci/archives/zstd/unzstd", () => {
 
       for (let length = 1; length < whole.length; length += 1) {
         await expect(expanded(whole.subarray(0, length))).rejects.toThrow(
-          "it is cut short",
+          "it is truncated",
         );
       }
     });
 
-    it("a window before it reads on or makes room for it", async () => {
+    it("a large window without reading the rest of the frame", async () => {
       const source = chunkSource(function* () {
-        yield Buffer.from([0x28, 0xb5, 0x2f, 0xfd, 0, 31 << 3]);
-        throw new Error("read on");
+        yield zstdFrame([], 31 << 3);
+        for (;;) yield rawBlock(Buffer.alloc(65_536), false);
       });
 
-      const result = collect(unzstd(byteReader(source.chunks), MIB));
+      const result = collect(unzstd(source.chunks, MIB));
 
-      await expect(result).rejects.toThrow("its window has");
+      await expect(result).rejects.toThrow(WINDOW_TOO_LARGE);
+      expect(source.readBytes()).toBeLessThan(MIB);
     });
 
-    it("blocks without end that make nothing", async () => {
+    // libzstd skips the window check when it gets such a frame in one call.
+    it.each([1, 1000])(
+      "a large window of a small frame, in chunks of %i bytes",
+      async (chunkBytes) => {
+        const header = [0x28, 0xb5, 0x2f, 0xfd, 0x80, 0x70, 1, 0, 0, 0];
+        const bytes = Buffer.from([...header, ...repeatedBlock(0, 1, true)]);
+
+        await expect(expanded(bytes, chunkBytes)).rejects.toThrow(
+          WINDOW_TOO_LARGE,
+        );
+      },
+    );
+
+    it("a wrong content checksum", async () => {
+      const header = [0x28, 0xb5, 0x2f, 0xfd, 4, 0x50];
+      const checksum = [0, 0, 0, 0];
+      const bytes = [...header, ...repeatedBlock(0, 1, true), ...checksum];
+
+      await expect(expanded(Buffer.from(bytes))).rejects.toThrow(
+        "restored data doesn't match checksum",
+      );
+    });
+
+    it.each([
+      { name: "blocks", head: zstdFrame([]), unit: blockHeader(0, 0, false) },
+      {
+        name: "frames",
+        head: HELLO,
+        unit: zstdFrame([blockHeader(0, 0, true)]),
+      },
+      {
+        name: "skippable frames",
+        head: HELLO,
+        unit: skippableFrame(Buffer.alloc(0)),
+      },
+    ])("endless empty $name", async ({ head, unit }) => {
       const source = chunkSource(function* () {
-        yield zstdFrame([]);
-        for (;;) yield rawBlock(Buffer.alloc(0), false);
+        yield head;
+        for (;;) yield unit;
       });
 
-      const result = collect(unzstd(byteReader(source.chunks), MIB));
+      const result = collect(unzstd(source.chunks, MIB));
 
-      await expect(result).rejects.toThrow("it has more than 1128 blocks");
+      await expect(result).rejects.toThrow("it has too many blocks");
     });
 
     // Each of these keeps a decoder that does not count busy for minutes, or for ever.
@@ -292,9 +333,7 @@ describe("loader/oci/archives/zstd/unzstd", () => {
         zstdFrame([compressedBlock([...literals, 0, 0, 0], true)]),
       );
 
-      await expect(result).rejects.toThrow(
-        "a Huffman tree has too many weights",
-      );
+      await expect(result).rejects.toThrow(CORRUPT);
     });
 
     it("a hundred thousand sequences of the longest lengths from nothing", async () => {
@@ -304,45 +343,11 @@ describe("loader/oci/archives/zstd/unzstd", () => {
         zstdFrame([compressedBlock([0, ...sequences], true)]),
       );
 
-      await expect(result).rejects.toThrow(
-        "a sequence asks for more than there is",
-      );
+      await expect(result).rejects.toThrow(CORRUPT);
     });
   });
 
-  it("lets others have their turn while it works", async () => {
-    let turns = 0;
-    const timer = setInterval(() => (turns += 1), 0);
-    const blocks = Array.from({ length: 200 }, () =>
-      repeatedBlock(0, 131_072, false),
-    );
-
-    await expanded(zstdFrame([...blocks, repeatedBlock(0, 1, true)]));
-    clearInterval(timer);
-
-    expect(turns).toBeGreaterThan(0);
-  });
-
-  it("keeps others waiting for one block, however many frames it expands at once", async () => {
-    let turns = 0;
-    let isOver = false;
-    const count = (): void => {
-      turns += 1;
-      if (!isOver) setImmediate(count);
-    };
-    setImmediate(count);
-    const blocks = Array.from({ length: 20 }, () =>
-      repeatedBlock(0, 131_072, false),
-    );
-    const frame = zstdFrame([...blocks, repeatedBlock(0, 1, true)]);
-
-    await Promise.all(Array.from({ length: 10 }, () => expanded(frame)));
-    isOver = true;
-
-    expect(turns).toBeGreaterThan(10 * 20);
-  });
-
-  it("never throws but a LoaderError, whatever is done to a frame", async () => {
+  it("decodes a mutated frame or refuses it as invalid, and never crashes", async () => {
     const frames = REFERENCE_FRAMES.slice(0, 4).map(({ base64 }) => base64);
     const change = fc.record({
       at: fc.nat(1000),
@@ -362,7 +367,7 @@ describe("loader/oci/archives/zstd/unzstd", () => {
           );
 
           if (!Buffer.isBuffer(error))
-            expect(error).toBeInstanceOf(LoaderError);
+            expect(error).toMatchObject({ code: "artifact-invalid" });
         },
       ),
       { numRuns: 200 },
@@ -372,7 +377,7 @@ describe("loader/oci/archives/zstd/unzstd", () => {
 
 function expanded(bytes: Uint8Array, chunkBytes?: number): Promise<Buffer> {
   const { chunks } = chunkSource(() => pieces(bytes, chunkBytes));
-  return collect(unzstd(byteReader(chunks), 64 * MIB));
+  return collect(unzstd(chunks, 64 * MIB));
 }
 
 /** What does not compress. */

@@ -1,4 +1,4 @@
-import { halfBytes, lines, mixed } from "./contents.js";
+import { halfBytes, lines, mixed } from "./zstd-contents.js";
 
 /** What the reference encoder makes of some contents, so that CI needs none. */
 export const REFERENCE_FRAMES = [

@@ -1,0 +1,66 @@
+import { type ChildProcess, spawn } from "node:child_process";
+import type { Readable } from "node:stream";
+import { fileURLToPath } from "node:url";
+
+import { packageRoot } from "./package-root.js";
+
+const MAX_OUTPUT_BYTES = 64 * 1024;
+const HEAP_ARENAS = 2;
+
+/** Holds the addon and the compiler program. */
+export const nativeDir: URL = new URL("build/native/", packageRoot);
+
+/** The program that compiles modules and decompresses zstd. It sets its own resource limits. */
+export const compilerPath: string = fileURLToPath(
+  new URL("wasmtime-compile", nativeDir),
+);
+
+/** How a process ended. */
+export interface Ending {
+  readonly code: number | null;
+  readonly signal: string | null;
+}
+
+/** A child process with piped stdout and stderr. */
+export interface NativeProcess {
+  /** Its streams may be missing if it could not start. */
+  readonly child: ChildProcess;
+  /** Resolves once it has exited and its streams are closed. Rejects if it could not start. */
+  readonly ended: Promise<Ending>;
+}
+
+/**
+ * Starts a program that handles untrusted input. It inherits none of this process's environment.
+ * @throws the system errors that `spawn` reports synchronously, such as ENOMEM
+ */
+export function startNativeProcess(
+  path: string,
+  args: readonly string[],
+  stdin: "ignore" | "pipe",
+): NativeProcess {
+  const child = spawn(path, args, {
+    env: { MALLOC_ARENA_MAX: String(HEAP_ARENAS) },
+    stdio: [stdin, "pipe", "pipe"],
+  });
+  const ended = new Promise<Ending>((resolve, reject) => {
+    child.once("error", reject);
+    child.once("close", (code, signal) => {
+      resolve({ code, signal });
+    });
+  });
+  return { child, ended };
+}
+
+/** Keeps the first {@link MAX_OUTPUT_BYTES} of a stream; a child that could not start has none. */
+export function collectText(
+  stream: Readable | null | undefined,
+  onText?: (text: string) => void,
+): () => string {
+  let text = "";
+  stream?.setEncoding("utf8");
+  stream?.on("data", (chunk: string) => {
+    text += chunk.slice(0, MAX_OUTPUT_BYTES - text.length);
+    onText?.(text);
+  });
+  return () => text;
+}
