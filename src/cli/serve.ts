@@ -192,7 +192,7 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
       presence &&
       createGate({
         presence,
-        audit: signed.mode === "audit" ? createAuditLog() : null,
+        audit: signed.mode === "audit" ? createAuditLog(clock) : null,
         onDecided: (answer) => {
           metrics.presenceDecided(answer);
         },

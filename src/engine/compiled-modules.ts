@@ -41,6 +41,7 @@ import {
 import type { FetchedModule, PublishedModules } from "./published-code.js";
 import type { Snapshots } from "./snapshots.js";
 import { startTimer, untilOver } from "../common/request-scope.js";
+import { createLogOnce } from "../util/log-once.js";
 
 /** How long a failure that will not go away by itself is remembered. */
 const REMEMBERED_MS = 600_000;
@@ -115,7 +116,7 @@ export function createCompiledModules(
   const flights = new Map<Digest, Flight>();
   /** Modules that run already, and whose better code is being made. */
   const improving = new Map<Digest, Promise<void>>();
-  let hasToldOfCopies = false;
+  const copyWarning = createLogOnce();
   const failures = new LRUCache<Digest, Unloadable>({
     max: MAX_REMEMBERED,
     ttl: REMEMBERED_MS,
@@ -458,8 +459,7 @@ export function createCompiledModules(
     { digest, filePath }: ArtifactRef,
     { reason, sizeBytes }: CopiedArtifact,
   ): void {
-    if (hasToldOfCopies) return;
-    hasToldOfCopies = true;
+    if (!copyWarning.shouldLog()) return;
     logger.warn(
       { digest, path: filePath, reason, sizeBytes },
       "compiled modules are copied to memory, each as a whole: give --cache-dir a place that is not mounted noexec",

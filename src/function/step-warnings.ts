@@ -1,8 +1,7 @@
-import { LRUCache } from "lru-cache";
-
 import type { Admission, Grants } from "../admission/index.js";
 import { escaped } from "../common/errors.js";
 import type { Logger, ModuleSource } from "../common/ports.js";
+import { createLogOnce } from "../util/log-once.js";
 import { credentialNames, withheldNames } from "./credentials.js";
 import { type AdmittedStep, stepId } from "./input-cache.js";
 import type { ScannedRequest } from "./request.js";
@@ -27,19 +26,18 @@ export interface StepWarnings {
   ): void;
 }
 
-const MAX_REMEMBERED_STEPS = 4_096;
 const MAX_LOGGED_NAMES = 10;
 
 export function createStepWarnings(
   admission: Pick<Admission, "unrestricted">,
 ): StepWarnings {
-  const checked = new LRUCache<string, true>({ max: MAX_REMEMBERED_STEPS });
-  const withheld = new WeakSet<AdmittedStep>();
+  const checked = createLogOnce();
+  const withheld = createLogOnce();
   return {
     async unrestricted({ step, logger }) {
       const { module } = step.input;
-      if (module.kind !== "from" || checked.get(stepId(step.input))) return;
-      checked.set(stepId(step.input), true);
+      if (module.kind !== "from" || !checked.shouldLog(stepId(step.input)))
+        return;
       const unrestricted = await admission.unrestricted(step.input);
       if (unrestricted.length === 0) return;
       logger.warn(
@@ -49,14 +47,16 @@ export function createStepWarnings(
     },
 
     withheldCredentials({ step, request, logger }, source, grants, module) {
-      if (request.credentials.length === 0 || withheld.has(step)) return;
+      if (request.credentials.length === 0) return;
       const names = withheldNames(
         credentialNames(request),
         grants.carried,
         source,
       );
       if (names.length === 0) return;
-      withheld.add(step);
+      // Sorted, because Crossplane serializes maps in random order.
+      const key = JSON.stringify([stepId(step.input), names.toSorted()]);
+      if (!withheld.shouldLog(key)) return;
       const credentials = names
         .slice(0, MAX_LOGGED_NAMES)
         .map((name) => escaped(name));

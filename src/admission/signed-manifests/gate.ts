@@ -1,12 +1,11 @@
-import { LRUCache } from "lru-cache";
-
 import { describeSource } from "../../common/describe-source.js";
 import { escaped, quoted } from "../../common/errors.js";
-import type { Logger, ModuleSource } from "../../common/ports.js";
+import type { Clock, Logger, ModuleSource } from "../../common/ports.js";
 import { actionOf, type Authority } from "../cedar/actions.js";
 import { AdmissionError, type AdmissionErrorCode } from "../error.js";
 import type { Requirements } from "../manifest/manifest.js";
 import { requirementsOf } from "../policy/requirements.js";
+import { createLogOnce } from "../../util/log-once.js";
 import type { Presence } from "./host.js";
 import type { SignedManifest } from "./manifest.js";
 
@@ -45,16 +44,16 @@ export interface GateOptions {
   readonly onDecided: (decision: PresenceDecision) => void;
 }
 
-/** So many different refusals are logged once each, for ten minutes. */
-const maxTold = 1_000;
-const toldForMs = 600_000;
+const auditRepeatMs = 600_000;
 
 /** Logs what would be refused, and not for every reconcile. */
-export function createAuditLog(): Audit {
-  const told = new LRUCache<string, true>({ max: maxTold, ttl: toldForMs });
+export function createAuditLog(clock: Clock): Audit {
+  const logOnce = createLogOnce({
+    afterMs: auditRepeatMs,
+    nowMs: () => clock.monotonicMs(),
+  });
   return ({ code, message }, logger) => {
-    if (told.has(message)) return;
-    told.set(message, true);
+    if (!logOnce.shouldLog(message)) return;
     logger.warn(
       { code, reason: message },
       "--signed-manifests=enforce would refuse this module",

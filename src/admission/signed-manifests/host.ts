@@ -4,6 +4,7 @@ import type {
   ModuleSource,
   SourceParsers,
 } from "../../common/ports.js";
+import { createLogOnce, type LogOnce } from "../../util/log-once.js";
 import {
   type AppliedBinding,
   type AppliedState,
@@ -13,7 +14,6 @@ import { createDeliveries } from "./deliveries.js";
 import { createInbox } from "./inbox.js";
 import { followKeys } from "./keys-file.js";
 import type { SignedManifest } from "./manifest.js";
-import { createNews, type News } from "./news.js";
 import { createPlaces, declaredPlaces } from "./places.js";
 import { openRecords, recordsIn } from "./records.js";
 
@@ -77,7 +77,7 @@ export async function openPresence(
     inboxDir === null
       ? null
       : createDeliveries(createInbox(inboxDir), applied, logger);
-  const news = createNews();
+  const logOnce = createLogOnce();
   let declared: ReadonlyMap<string, readonly SignedManifest[]> = new Map();
   let changesBefore = 0;
 
@@ -85,7 +85,7 @@ export async function openPresence(
     const { isNew, pinned } = await keys.look();
     try {
       await applied.refresh(pinned);
-      news.forget("records");
+      logOnce.forget("records");
     } catch (thrown) {
       const reason = errorText(thrown);
       // A host that was never started has none.
@@ -93,7 +93,7 @@ export async function openPresence(
         throw new Error(`--signed-manifest-state-dir: ${reason}`, {
           cause: thrown,
         });
-      if (news.isNew("records", reason)) {
+      if (logOnce.shouldLog("records", reason)) {
         logger.error(
           { reason },
           "cannot read the records of signed module manifests",
@@ -102,13 +102,13 @@ export async function openPresence(
     }
     try {
       await deliveries?.look(pinned, isNew);
-      news.forget("inbox");
+      logOnce.forget("inbox");
     } catch (thrown) {
       const reason = errorText(thrown);
       if (!options.writes)
         throw new Error(`--signed-manifest-dir: ${reason}`, { cause: thrown });
       // Absence is never removal.
-      if (news.isNew("inbox", reason)) {
+      if (logOnce.shouldLog("inbox", reason)) {
         logger.error(
           { reason },
           "cannot read the delivered signed module manifests",
@@ -117,7 +117,7 @@ export async function openPresence(
     }
     const bindings = [...applied.all()];
     if (applied.changes() !== changesBefore) {
-      for (const binding of bindings) tellOf(binding, news, logger);
+      for (const binding of bindings) tellOf(binding, logOnce, logger);
       declared = declaredBy(bindings);
       changesBefore = applied.changes();
     }
@@ -194,11 +194,11 @@ function countStates(
 
 function tellOf(
   { binding, generation, message, state }: AppliedBinding,
-  news: News,
+  logOnce: LogOnce,
   logger: Logger,
 ): void {
   const fields = { binding, generation: String(generation), state };
-  if (!news.isNew(`binding ${binding}`, `${state} ${fields.generation}`))
+  if (!logOnce.shouldLog(`binding ${binding}`, `${state} ${fields.generation}`))
     return;
   if (state === "live" || state === "withdrawn")
     logger.info(fields, "a signed module manifest counts");

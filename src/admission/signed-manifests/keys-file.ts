@@ -2,10 +2,10 @@ import { readFile } from "node:fs/promises";
 
 import { errorText } from "../../common/errors.js";
 import type { Logger } from "../../common/ports.js";
+import { createLogOnce } from "../../util/log-once.js";
 import type { Keys } from "./applied.js";
 import { PresenceError } from "./error.js";
 import { readPinnedKeys } from "./keys.js";
-import { createNews } from "./news.js";
 
 /**
  * Reads the file of keys once.
@@ -43,7 +43,7 @@ export async function followKeys(file: string, logger: Logger) {
   if (keys.size === 0)
     throw keysRefusal(file, "expected at least one key, got an empty list");
   let isFirst = true;
-  const news = createNews();
+  const logOnce = createLogOnce();
   return {
     async look(): Promise<{ readonly pinned: Keys; readonly isNew: boolean }> {
       let isNew = isFirst;
@@ -59,10 +59,10 @@ export async function followKeys(file: string, logger: Logger) {
             "keys of signed module manifests reloaded",
           );
         }
-        news.forget("keys");
+        logOnce.forget("keys");
       } catch (thrown) {
         const reason = errorText(thrown);
-        if (news.isNew("keys", reason)) {
+        if (logOnce.shouldLog("keys", reason)) {
           logger.error(
             { file, reason },
             "cannot reload the keys of signed module manifests, the last good ones stay",

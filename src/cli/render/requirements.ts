@@ -18,6 +18,7 @@ import { RenderError } from "./error.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { asWritten } from "../files/rounded.js";
 import type { Say } from "../common/exit-code.js";
+import { createLogOnce } from "../../util/log-once.js";
 import type { FindSchema, SchemaSelector } from "./schemas.js";
 
 /** Calls a function once. */
@@ -40,10 +41,9 @@ export interface Pool {
 
 /** Says each line once: every call of a function may be a reason for it. */
 export function sayOnce(say: Say): Say {
-  const said = new Set<string>();
+  const logOnce = createLogOnce();
   return (line) => {
-    if (!said.has(line)) say(line);
-    said.add(line);
+    if (logOnce.shouldLog(line)) say(line);
   };
 }
 

@@ -1,6 +1,7 @@
 import type { X509Certificate } from "node:crypto";
 
 import type { Clock, Logger } from "../../common/ports.js";
+import { createLogOnce } from "../../util/log-once.js";
 import { notAfterOf } from "./certificate.js";
 import type { TlsIdentity } from "./tls-files.js";
 
@@ -24,7 +25,7 @@ export function createExpiryWarning(
   clock: Clock,
   logger: Logger,
 ): (identity: TlsIdentity) => void {
-  const toldAtMs = new Map<string, number>();
+  const logOnce = createLogOnce({ afterMs: dayMs, nowMs: () => clock.nowMs() });
   let watched: readonly Watched[] = [];
   let watchedIn: TlsIdentity | null = null;
   return (identity) => {
@@ -32,7 +33,6 @@ export function createExpiryWarning(
     if (watchedIn !== identity) {
       watchedIn = identity;
       watched = certificatesOf(identity);
-      forgetBefore(nowMs - dayMs);
     }
     for (const certificate of watched) {
       if (certificate.endsAtMs - nowMs < soonMs) warn(certificate, nowMs);
@@ -40,19 +40,11 @@ export function createExpiryWarning(
   };
 
   function warn({ key, file, endsAtMs, notAfter }: Watched, nowMs: number) {
-    const atMs = toldAtMs.get(key);
-    if (atMs !== undefined && nowMs - atMs < dayMs) return;
-    toldAtMs.set(key, nowMs);
+    if (!logOnce.shouldLog(key)) return;
     logger.warn(
       { file, notAfter },
       endsAtMs < nowMs ? "certificate has expired" : "certificate expires soon",
     );
-  }
-
-  function forgetBefore(limitMs: number): void {
-    for (const [key, atMs] of toldAtMs) {
-      if (atMs <= limitMs) toldAtMs.delete(key);
-    }
   }
 }
 

@@ -22,6 +22,7 @@ import { createFlights, FAILURE_HOLDS_MS } from "../single-flight.js";
 import type { Proofs, Refusable } from "../cache/access-checks.js";
 import { whatIs } from "../transport/delivered-bytes.js";
 import type { PointerStore } from "../store/pointer-store.js";
+import { createLogOnce } from "../../util/log-once.js";
 import type { Image } from "./images/image.js";
 import type { Images } from "./images/images.js";
 import {
@@ -130,6 +131,7 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
   const reusable = new LRUCache<string, Reusable>({ max: MAX_REMEMBERED });
   /** Outages that go on, by tag. */
   const outages = new LRUCache<string, Outage>({ max: MAX_REMEMBERED });
+  const logOnce = createLogOnce();
   /** The digest that each tag led to last, so that the log can say when a tag is moved. */
   const seen = new LRUCache<string, Digest>({ max: MAX_REMEMBERED });
   /**
@@ -283,7 +285,7 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
       reusable.set(askedKey(ref, puller), { digest, askedAtMs });
     await proofs.setRefused(tagOf(ref, puller), false);
     const key = pointerKey(ref);
-    outages.delete(expectedKey(ref));
+    logOnce.forget(pointerKey(ref));
     if (outages.delete(key))
       logger.info(
         { ...logFields, ref: key, digest },
@@ -317,9 +319,7 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
       );
     }
     metrics.tagResolved("cache");
-    const key = expectedKey(ref);
-    if (outages.get(key)?.digest !== expected) {
-      outages.set(key, { digest: expected, isSaid: true });
+    if (logOnce.shouldLog(pointerKey(ref), expected)) {
       logger.info(
         {
           ...logFields,
@@ -450,11 +450,6 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
 
 function misnaming({ name, whole }: NamedPart): string {
   return `that is the digest of ${name} in that ${whole}: expected the ${whole}'s own`;
-}
-
-/** The key of an outage for steps that expect a digest. For all others it is the tag's own. */
-function expectedKey(ref: TagReference): string {
-  return `expected ${pointerKey(ref)}`;
 }
 
 function tagOf(ref: TagReference, { identity }: Puller): Refusable {

@@ -18,6 +18,7 @@ import type { FoundInRegistry, OciModules, OciSource } from "./oci.js";
 import { parseReference } from "../reference/reference.js";
 import type { IsPlainHttp } from "../reference/registry-scheme.js";
 import { detachedScope } from "../../common/request-scope.js";
+import { createLogOnce } from "../../util/log-once.js";
 
 /** What the operator set. */
 export interface MirrorOptions {
@@ -68,10 +69,13 @@ export function createMirroredModules(
     ]),
   );
   const passedOverAtMs = new LRUCache<string, number>({ max: MAX_REMEMBERED });
-  const saidAtMs = new LRUCache<string, number>({ max: MAX_REMEMBERED });
+  const logOnce = createLogOnce({
+    afterMs: SAID_AGAIN_MS,
+    nowMs: () => clock.monotonicMs(),
+  });
 
-  function isRecent(atMs: number | undefined, forMs: number): boolean {
-    return atMs !== undefined && clock.monotonicMs() - atMs < forMs;
+  function isRecent(atMs: number | undefined): boolean {
+    return atMs !== undefined && clock.monotonicMs() - atMs < PASSED_OVER_MS;
   }
 
   /** Whoever set a mirror up wants to know that it is of no use, and not for every module. */
@@ -80,8 +84,7 @@ export function createMirroredModules(
     // That a mirror lacks something is its everyday life.
     if (failure.code === "module-not-found") return;
 
-    if (isRecent(saidAtMs.get(ref.registry), SAID_AGAIN_MS)) return;
-    saidAtMs.set(ref.registry, clock.monotonicMs());
+    if (!logOnce.shouldLog(ref.registry)) return;
     logger.warn(
       {
         mirror: ref.registry,
@@ -119,7 +122,7 @@ export function createMirroredModules(
         );
       const either = { ...context, alsoAt: source };
       let failure: LoaderError | null = null;
-      if (!isRecent(passedOverAtMs.get(atMirror.ref.text), PASSED_OVER_MS)) {
+      if (!isRecent(passedOverAtMs.get(atMirror.ref.text))) {
         try {
           const found = await freshModules.resolve(atMirror, either, scope);
           return named(source, orElse(found, atOrigin));

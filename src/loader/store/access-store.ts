@@ -5,6 +5,7 @@ import { LRUCache } from "lru-cache";
 import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, Logger } from "../../common/ports.js";
 import { writeFileAtomic } from "../../util/atomic-file.js";
+import { createLogOnce } from "../../util/log-once.js";
 import { type AccessKey, createAccessName } from "./access-name.js";
 import { openSalt } from "./access-salt.js";
 import { openCacheDir } from "./cache-dir.js";
@@ -51,7 +52,7 @@ export function createAccessStore(
   const inTurn = createKeyedQueue();
   /** `null`: forgotten, but its file could not be removed. */
   const known = new LRUCache<string, Known>({ max: MAX_IN_MEMORY });
-  let hasWarned = false;
+  const logOnce = createLogOnce();
   const salt = attemptSalt();
   const nameOf = createAccessName(salt ?? randomBytes(32));
 
@@ -70,8 +71,7 @@ export function createAccessStore(
   }
 
   function warnOnce(error: unknown): void {
-    if (hasWarned) return;
-    hasWarned = true;
+    if (!logOnce.shouldLog()) return;
     logger.warn(
       { directory, reason: errnoOf(error) },
       "cannot write down who may have what is in the cache: a restart forgets it",

@@ -4,6 +4,7 @@ import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
 import { parseDigest } from "../reference/digest.js";
 import { type OnStep, writeFileAtomic } from "../../util/atomic-file.js";
+import { createLogOnce } from "../../util/log-once.js";
 import { openCacheDir } from "./cache-dir.js";
 import { createKeyedQueue } from "./keyed-queue.js";
 import { readRecord, readTime, timeText } from "./record-file.js";
@@ -53,7 +54,10 @@ export function createPointerStore(
 ): PointerStore {
   const directory = openCacheDir(cacheDir, "refs");
   const inTurn = createKeyedQueue();
-  const warnedAtMs = new Map<string, number>();
+  const logOnce = createLogOnce({
+    afterMs: WARN_EVERY_MS,
+    nowMs: () => clock.monotonicMs(),
+  });
   tidyStore(directory, null, clock.nowMs(), logger);
 
   async function read(key: string): Promise<Pointer | null> {
@@ -71,10 +75,7 @@ export function createPointerStore(
   }
 
   function warnNowAndThen(errno: string): void {
-    const atMs = clock.monotonicMs();
-    const lastMs = warnedAtMs.get(errno) ?? -Infinity;
-    if (atMs - lastMs < WARN_EVERY_MS) return;
-    warnedAtMs.set(errno, atMs);
+    if (!logOnce.shouldLog(errno)) return;
     logger.warn(
       { directory, reason: errno },
       "cannot write down what a tag led to, for when its registry cannot be reached",

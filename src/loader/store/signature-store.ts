@@ -5,6 +5,7 @@ import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
 import type { Evidence } from "../signatures/evidence.js";
 import { writeFileAtomic } from "../../util/atomic-file.js";
+import { createLogOnce } from "../../util/log-once.js";
 import { openCacheDir } from "./cache-dir.js";
 import { createKeyedQueue } from "./keyed-queue.js";
 import { readRecord } from "./record-file.js";
@@ -41,7 +42,7 @@ export function createSignatureStore(
   const directory = openCacheDir(cacheDir, "signatures");
   tidyStore(directory, RECORD_NAME, clock.nowMs(), logger);
   const inTurn = createKeyedQueue();
-  let hasWarned = false;
+  const logOnce = createLogOnce();
   const nameOf = (digest: Digest) => `${digest.slice("sha256:".length)}.json`;
 
   async function read(digest: Digest): Promise<readonly Evidence[]> {
@@ -73,8 +74,7 @@ export function createSignatureStore(
         try {
           await writeFileAtomic(path.join(directory, nameOf(digest)), content);
         } catch (error) {
-          if (hasWarned) return;
-          hasWarned = true;
+          if (!logOnce.shouldLog()) return;
           logger.warn(
             { directory, reason: errnoOf(error) },
             "cannot keep the signatures of modules: after a restart their registry must answer",

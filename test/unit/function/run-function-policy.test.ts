@@ -212,12 +212,16 @@ const credentials = {
 };
 
 /** A request with three step credentials. */
-function credentialRequest(config: object = {}): Uint8Array {
+function credentialRequest(
+  config: object = {},
+  input: object = greeterInput,
+  entries = Object.entries(credentials),
+): Uint8Array {
   return requestBytes({
     meta: { tag: "a-tag" },
-    input: { ...greeterInput, config } as never,
+    input: { ...input, config } as never,
     credentials: Object.fromEntries(
-      Object.entries(credentials).map(([name, data]) => [
+      entries.map(([name, data]) => [
         name,
         {
           source: {
@@ -279,8 +283,9 @@ describe("function/run-function manifest", () => {
     async ({ manifest, want }) => {
       const { answer, lines } = setUp(() => true, manifest);
 
-      for (const greeting of ["hi", "hi", "hello"])
-        await answer(credentialRequest({ greeting }));
+      const otherStep = { ...greeterInput, limits: { timeout: "500ms" } };
+      for (const input of [greeterInput, greeterInput, otherStep])
+        await answer(credentialRequest({}, input));
 
       const line = {
         level: "warn",
@@ -292,6 +297,35 @@ describe("function/run-function manifest", () => {
       expect(warnings).toMatchObject([line, line]);
     },
   );
+
+  it("warns of withheld credentials once when Crossplane reorders map entries", async () => {
+    const { answer, lines } = setUp();
+    const reordered = {
+      module: { path: "greeter.wasm", type: "Path" },
+      kind: "Input",
+      apiVersion: "wasm.fn.crossplane.io/v1",
+    };
+    const reversed = Object.entries(credentials).reverse();
+
+    await answer(credentialRequest({ a: 1, b: 2 }));
+    await answer(credentialRequest({ b: 2, a: 1 }));
+    await answer(credentialRequest({ a: 1, b: 2 }, reordered, reversed));
+
+    expect(lines.filter(({ level }) => level === "warn")).toHaveLength(1);
+  });
+
+  it("warns separately for steps that share an Input but not their credentials", async () => {
+    const { answer, lines } = setUp();
+
+    for (const entry of Object.entries(credentials))
+      await answer(credentialRequest({}, greeterInput, [entry]));
+
+    expect(lines.filter(({ level }) => level === "warn")).toMatchObject(
+      Object.keys(credentials).map((name) => ({
+        fields: { credentials: [name] },
+      })),
+    );
+  });
 
   it.each([
     { manifest: null, want: true },

@@ -17,6 +17,7 @@ import {
   credentialPlaces,
 } from "./docker-config-file.js";
 import { partsDigest } from "../images/parts-digest.js";
+import { createLogOnce } from "../../../util/log-once.js";
 import {
   createRuntimeCredentials,
   type WarnOnce,
@@ -52,13 +53,16 @@ export interface CredentialsOptions extends Pick<
 }
 
 const MAX_STEP_CREDENTIALS = 500;
-const MAX_WARNINGS = 1_000;
 
 /** Remembers what it has read; it holds nothing that needs closing. */
 export function createCredentials(options: CredentialsOptions): Credentials {
   const { clock, env, logger } = options;
   const isPlainHttp = createIsPlainHttp(options);
-  const warnOnce = createWarnOnce(logger);
+  const logOnce = createLogOnce();
+  const warnOnce: WarnOnce = (fields, message) => {
+    if (logOnce.shouldLog(JSON.stringify([message, fields])))
+      logger.warn(fields, message);
+  };
   const ofRuntime = createRuntimeCredentials({
     files: credentialPlaces(options).map(({ kind, filePath }) => ({
       kind,
@@ -112,17 +116,6 @@ export function createCredentials(options: CredentialsOptions): Credentials {
         ? await ofRuntime(registry, repository, scope)
         : ofStep(step, registry, repository);
     },
-  };
-}
-
-/** Says a thing once, not on every pull. */
-function createWarnOnce(logger: Logger): WarnOnce {
-  const said = new LRUCache<string, true>({ max: MAX_WARNINGS });
-  return (fields, message) => {
-    const key = JSON.stringify([message, fields]);
-    if (said.has(key)) return;
-    said.set(key, true);
-    logger.warn(fields, message);
   };
 }
 

@@ -33,7 +33,9 @@ function gateOf(answer: PresenceAnswer, isAudit = false) {
   const { lines, logger } = recordingLogger();
   const gate = createGate({
     presence: { coordinate: "example-org/prod", find: () => answer },
-    audit: isAudit ? createAuditLog() : null,
+    audit: isAudit
+      ? createAuditLog({ nowMs: () => 0, monotonicMs: () => 0 })
+      : null,
     onDecided: (answer) => decided.push(answer),
   });
   return {
