@@ -8,8 +8,11 @@ export interface JsonObject {
 }
 
 /** Whether `value` is an object, not a list or null. */
-export function isJsonObject(
-  value: JsonValue | undefined,
-): value is JsonObject {
+export function isJsonObject(value: unknown): value is JsonObject {
   return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/** An own property's value. A missing one is `null`, as Go's encoders treat the two alike. */
+export function member(object: JsonObject, name: string): JsonValue {
+  return Object.hasOwn(object, name) ? (object[name] ?? null) : null;
 }

@@ -1,5 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
+import { isJsonObject } from "../../util/json.js";
 import { FileError } from "./error.js";
 
 /** A value of a file, or its absence, with the place that messages name. */
@@ -34,7 +35,7 @@ export function path(object: Field, ...names: string[]): Field {
 /** Nothing counts as an absent one. */
 export function optionalObject({ value, where }: Field): JsonObject | null {
   if (value === undefined || value === null) return null;
-  if (!isObject(value)) throw unexpected("an object", value, where);
+  if (!isJsonObject(value)) throw unexpected("an object", value, where);
   return value;
 }
 
@@ -66,14 +67,9 @@ export function texts(field: Field): Map<string, string> {
   return new Map(names.map((name) => [name, text0(member(field, name))]));
 }
 
-/** Whether a value is an object, not a list or null. */
-export function isObject(value: JsonValue | undefined): value is JsonObject {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
 /** The object, or an empty one where there is something else. */
 export function objectOrEmpty(value: JsonValue | undefined): JsonObject {
-  return isObject(value) ? value : {};
+  return isJsonObject(value) ? value : {};
 }
 
 /** The text, or an empty one where there is something else. */

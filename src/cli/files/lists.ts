@@ -1,4 +1,5 @@
-import { type Field, isObject, list, member, objectOrEmpty } from "./fields.js";
+import { isJsonObject } from "../../util/json.js";
+import { type Field, list, member, objectOrEmpty } from "./fields.js";
 
 /** The objects inside `List`s, `CompositionList`s and the like, as kubectl writes them; everything else as it is. */
 export function* unpackLists(object: Field): Generator<Field> {
@@ -17,7 +18,8 @@ export function* unpackLists(object: Field): Generator<Field> {
   for (const { value, where } of list(member(object, "items"))) {
     // One that says it itself stays the object that was read.
     const isBare =
-      isObject(value) && !["apiVersion", "kind"].every((name) => name in value);
+      isJsonObject(value) &&
+      !["apiVersion", "kind"].every((name) => name in value);
     const item = isBare ? { ...type, ...value } : (value ?? null);
     yield* unpackLists({ value: item, where });
   }

@@ -17,8 +17,9 @@ import {
   parseRecordedRequest,
   type RecordedRequest,
 } from "../../function/recording/index.js";
+import { isJsonObject } from "../../util/json.js";
 import { FileError } from "./error.js";
-import { isObject, objectOrEmpty } from "./fields.js";
+import { objectOrEmpty } from "./fields.js";
 import { packageName } from "./package-name.js";
 import { readRecordingBytes, recordingFilesBelow } from "./text.js";
 
@@ -206,7 +207,8 @@ export function requestOf(
   where: string,
 ): RunFunctionRequest {
   const { configFrom, ...input } = objectOrEmpty(request["input"]);
-  const isConfigTwice = configFrom !== undefined && isObject(input["config"]);
+  const isConfigTwice =
+    configFrom !== undefined && isJsonObject(input["config"]);
   try {
     return fromJson(
       RunFunctionRequestSchema,

@@ -1,6 +1,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { type Field, isObject, placeIn } from "./fields.js";
+import { isJsonObject } from "../../util/json.js";
+import { type Field, placeIn } from "./fields.js";
 import type { KubernetesObject } from "./kubernetes-object.js";
 
 /**
@@ -23,7 +24,7 @@ export function asWritten(
     const inner = (key: string | number, item: JsonValue) =>
       restore({ value: item, where: placeIn(where, key) });
     if (Array.isArray(value)) return value.map((item, i) => inner(i, item));
-    if (!isObject(value)) return value;
+    if (!isJsonObject(value)) return value;
     return Object.fromEntries(
       Object.entries(value).map(([key, item]) => [key, inner(key, item)]),
     );

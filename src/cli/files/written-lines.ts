@@ -1,6 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { isObject } from "./fields.js";
+import { isJsonObject } from "../../util/json.js";
 import type { OnWrittenObject, WrittenObject } from "./yaml.js";
 
 /** Remembers in which lines of their files the fields of objects are. */
@@ -38,7 +38,7 @@ export function rememberLines(): WrittenLines {
       let line = written === undefined ? null : written.lineOf(written.start);
       let value: JsonValue | undefined = object;
       for (const name of path) {
-        if (!isObject(value)) break;
+        if (!isJsonObject(value)) break;
         line = lineOfField(value, name) ?? line;
         value = Object.hasOwn(value, name) ? value[name] : undefined;
       }

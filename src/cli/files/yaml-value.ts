@@ -11,8 +11,8 @@ import {
 
 import { quoted } from "../../common/errors.js";
 import { Anchors, isMergeKey } from "../../util/yaml-documents.js";
+import { isJsonObject } from "../../util/json.js";
 import type { FileError } from "./error.js";
-import { isObject } from "./fields.js";
 import { readPlainScalar, roundedInteger, type ScalarValue } from "./scalar.js";
 
 /** Levels of objects and lists a document may have: an Input's `config` may have 128 of its own. */
@@ -188,7 +188,7 @@ function merge(
   const value = read(reading, node);
   const sources = Array.isArray(value) ? value : [value];
   return sources.toReversed().map((source) => {
-    if (!isObject(source as JsonValue)) {
+    if (!isJsonObject(source)) {
       throw reading.refuse(
         node.range[0],
         "expected an object, or a list of objects, to merge",

@@ -3,13 +3,9 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { quoted } from "../../common/errors.js";
 import { COMPOSITE_LABEL, generatedName } from "../../function/index.js";
 import { RenderError } from "./error.js";
-import {
-  isObject,
-  objectOrEmpty,
-  textOrEmpty,
-  without,
-} from "../files/fields.js";
+import { objectOrEmpty, textOrEmpty, without } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
+import { isJsonObject } from "../../util/json.js";
 import { isName, NAME_RULE, uidOf } from "./identity.js";
 import { RESOURCE_NAME_ANNOTATION } from "./inputs.js";
 
@@ -110,9 +106,11 @@ function ownerReferences(
   const uid = uidOf(xr);
   const existing = metadata["ownerReferences"];
   const others = (Array.isArray(existing) ? existing : []).filter(
-    (owner) => isObject(owner) && owner["uid"] !== uid,
+    (owner) => isJsonObject(owner) && owner["uid"] !== uid,
   );
-  if (others.some((owner) => isObject(owner) && owner["controller"] === true)) {
+  if (
+    others.some((owner) => isJsonObject(owner) && owner["controller"] === true)
+  ) {
     throw new RenderError(
       "desired-invalid",
       `the composed resource ${quoted(name)} is controlled by something else than the composite resource`,

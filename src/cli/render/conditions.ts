@@ -1,7 +1,8 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { type Condition, Status } from "../../gen/run_function_pb.js";
-import { isObject, objectOrEmpty } from "../files/fields.js";
+import { objectOrEmpty } from "../files/fields.js";
+import { isJsonObject } from "../../util/json.js";
 
 /** What stands for now: the field is required, and equal inputs must make equal requests and outputs. */
 const NOW = "2024-01-01T00:00:00Z";
@@ -59,7 +60,9 @@ export function withConditions(
   about: JsonObject = {},
 ): JsonObject[] {
   const { generation } = about;
-  const merged = Array.isArray(existing) ? existing.filter(isObject) : [];
+  const merged = Array.isArray(existing)
+    ? existing.filter((item) => isJsonObject(item))
+    : [];
   for (const each of conditions) {
     const condition = {
       ...each,

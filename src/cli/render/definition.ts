@@ -2,7 +2,6 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { FileError } from "../files/error.js";
 import {
-  isObject,
   list,
   member,
   objectOrEmpty,
@@ -11,6 +10,7 @@ import {
   text,
 } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
+import { isJsonObject } from "../../util/json.js";
 import { claimRefusal } from "./claim.js";
 
 /**
@@ -106,7 +106,7 @@ function fillIn(value: JsonValue, schema: Schema): JsonValue {
     if (items === null) return value;
     return value.map((item) => fillIn(valueOr(item, items) ?? null, items));
   }
-  if (!isObject(value)) return value;
+  if (!isJsonObject(value)) return value;
   const properties = objectOrEmpty(schema.properties);
   const others = schemaOrNone(schema.additionalProperties);
   const filled: JsonObject = {};
@@ -123,7 +123,7 @@ function fillIn(value: JsonValue, schema: Schema): JsonValue {
 }
 
 function schemaOrNone(schema: JsonValue | undefined): Schema | null {
-  return isObject(schema) ? schema : null;
+  return isJsonObject(schema) ? schema : null;
 }
 
 /** A value, or the default where there is none. Null is none, unless the schema allows it. */

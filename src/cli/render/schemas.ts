@@ -2,8 +2,9 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
-import { isObject, objectOrEmpty } from "../files/fields.js";
+import { objectOrEmpty } from "../files/fields.js";
 import { jsonFilesBelow, readFileText } from "../files/text.js";
+import { isJsonObject } from "../../util/json.js";
 
 /** The kind whose schema a function requires. */
 export interface SchemaSelector {
@@ -47,7 +48,7 @@ function parse(text: string, file: string): JsonObject {
   } catch {
     // Told below.
   }
-  if (isObject(value)) return value;
+  if (isJsonObject(value)) return value;
   throw new FileError(
     "file-invalid",
     `${escaped(file, 4096)}: expected an OpenAPI document in JSON, as kubectl get --raw /openapi/v3/<group-version> writes it`,
@@ -98,13 +99,13 @@ function writeOut(
   const { properties, items, additionalProperties } = schema;
   return {
     ...schema,
-    ...(isObject(properties) && {
+    ...(isJsonObject(properties) && {
       properties: Object.fromEntries(
         Object.entries(properties).map(([name, part]) => [name, inner(part)]),
       ),
     }),
-    ...(isObject(items) && { items: inner(items) }),
-    ...(isObject(additionalProperties) && {
+    ...(isJsonObject(items) && { items: inner(items) }),
+    ...(isJsonObject(additionalProperties) && {
       additionalProperties: inner(additionalProperties),
     }),
   };

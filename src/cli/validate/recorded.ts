@@ -5,18 +5,14 @@ import {
   type CompositeResource,
   textOf,
 } from "../../admission/index.js";
-import {
-  isObject,
-  objectOrEmpty,
-  textOrEmpty,
-  without,
-} from "../files/fields.js";
+import { objectOrEmpty, textOrEmpty, without } from "../files/fields.js";
 import {
   firstOfEach,
   isOfModule,
   type Recording,
 } from "../files/recorded-requests.js";
 import type { PipelineStep, Subject } from "../files/steps.js";
+import { isJsonObject } from "../../util/json.js";
 
 /** The recorded requests with the Inputs that they had: the newest of each composite resource for each module. */
 export function recordedSubjects(requests: readonly Recording[]): Subject[] {
@@ -61,7 +57,7 @@ export function withRequests(
 export function compositeOf({ request }: Recording): CompositeResource {
   const { composite } = objectOrEmpty(request["observed"]);
   const { resource } = objectOrEmpty(composite);
-  return compositeFromJson(isObject(resource) ? resource : undefined);
+  return compositeFromJson(isJsonObject(resource) ? resource : undefined);
 }
 
 /** The names of the credentials that an Input's request carries; null = nobody knows. */

@@ -2,6 +2,7 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../common/errors.js";
 import type { Digest, ModuleSource, Parsed } from "../../common/ports.js";
+import { isJsonObject } from "../../util/json.js";
 
 const KIND = "RecordedRequest";
 const VERSION = 1;
@@ -70,7 +71,7 @@ export function recordedText(
 
 /** Whether a value says that it is a recorded request, of whatever version. */
 export function isRecordedRequest(value: JsonValue | undefined): boolean {
-  return isObject(value) && value["kind"] === KIND;
+  return isJsonObject(value) && value["kind"] === KIND;
 }
 
 /**
@@ -80,7 +81,7 @@ export function isRecordedRequest(value: JsonValue | undefined): boolean {
 export function parseRecordedRequest(
   value: JsonValue | undefined,
 ): Parsed<RecordedRequest> {
-  if (!isObject(value)) return wrong("", "a recorded request", value);
+  if (!isJsonObject(value)) return wrong("", "a recorded request", value);
   const { kind, version, time, resource, module, outcome, leftOut, request } =
     value;
   if (kind !== KIND) return wrong("kind", KIND, kind);
@@ -90,7 +91,7 @@ export function parseRecordedRequest(
     return wrong("time", "a time such as 2026-12-24T10:11:12.345Z", time);
   if (resource !== null && typeof resource !== "string")
     return wrong("resource", "text or null", resource);
-  if (!isObject(module)) return wrong("module", "an object", module);
+  if (!isJsonObject(module)) return wrong("module", "an object", module);
   const { type, location, digest, artifact = null } = module;
   if (!isOneOf(TYPES, type))
     return wrong("module.type", TYPES.join(", "), type);
@@ -104,12 +105,8 @@ export function parseRecordedRequest(
     return wrong("outcome", OUTCOMES.join(", "), outcome);
   if (!Array.isArray(leftOut) || !leftOut.every((at) => typeof at === "string"))
     return wrong("leftOut", "a list of texts", leftOut);
-  if (!isObject(request)) return wrong("request", "an object", request);
+  if (!isJsonObject(request)) return wrong("request", "an object", request);
   return { kind: "ok", value: value as unknown as RecordedRequest };
-}
-
-function isObject(value: JsonValue | undefined): value is JsonObject {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function isOneOf(
@@ -138,6 +135,6 @@ function wrong(
 function described(value: JsonValue | undefined): string {
   if (value === undefined) return "nothing";
   if (Array.isArray(value)) return "a list";
-  if (isObject(value)) return "an object";
+  if (isJsonObject(value)) return "an object";
   return typeof value === "string" ? quoted(value, 40) : String(value);
 }

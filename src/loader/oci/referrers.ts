@@ -1,12 +1,12 @@
 import type { Digest, RequestScope } from "../../common/ports.js";
 import { parseDigest } from "../reference/digest.js";
 import { LoaderError, refuse } from "../error.js";
+import { isJsonObject, type JsonValue, member } from "../../util/json.js";
 import {
   type ImageManifest,
   readImageManifest,
 } from "./images/image-manifest.js";
 import { identified } from "./images/images.js";
-import { isJsonObject, type JsonValue, member } from "./images/strict-json.js";
 import type { Puller, Registry } from "./registry.js";
 
 /** Where something is looked for, and by whom. */

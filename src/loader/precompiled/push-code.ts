@@ -7,12 +7,6 @@ import { findModuleFile } from "../sources/path/module-file.js";
 import { IMAGE_MANIFEST } from "../oci/images/artifact.js";
 import { OCI_INDEX } from "../oci/images/image-manifest.js";
 import {
-  isJsonObject,
-  type JsonObject,
-  type JsonValue,
-  member,
-} from "../oci/images/strict-json.js";
-import {
   expectStatus,
   type PushRepository,
 } from "../oci/push/push-repository.js";
@@ -20,6 +14,12 @@ import type { PushProgress } from "../oci/push/upload.js";
 import { uploadBlob } from "../oci/push/upload-blob.js";
 import { findTag, uploadManifest } from "../oci/push/upload-manifest.js";
 import { listReferrers, type Place, tagFor } from "../oci/referrers.js";
+import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+  member,
+} from "../../util/json.js";
 import {
   buildCodeArtifact,
   CODE_ARTIFACT,

@@ -7,13 +7,13 @@ import {
   signedBytes,
   writeEnvelope,
 } from "../signatures/dsse.js";
+import { parseStrictJson } from "../oci/images/strict-json.js";
 import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
   member,
-  parseStrictJson,
-} from "../oci/images/strict-json.js";
+} from "../../util/json.js";
 
 /** What is said, and signed, of machine code that was compiled for others. */
 export interface CodeStatement {

@@ -1,9 +1,6 @@
+import { isJsonObject, type JsonValue, member } from "../../util/json.js";
+
 /** Envelopes of signed bytes, as https://github.com/secure-systems-lab/dsse has them, with one signature. */
-import {
-  isJsonObject,
-  type JsonValue,
-  member,
-} from "../oci/images/strict-json.js";
 
 /** What an envelope has in it. */
 export interface Envelope {

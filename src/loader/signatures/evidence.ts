@@ -4,13 +4,13 @@ import { type KeyObject, verify } from "node:crypto";
 import { errorText, escaped, quoted } from "../../common/errors.js";
 import type { Digest, Signer } from "../../common/ports.js";
 import { fromBase64, readEnvelope, signedBytes } from "./dsse.js";
+import { parseStrictJson } from "../oci/images/strict-json.js";
 import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
   member,
-  parseStrictJson,
-} from "../oci/images/strict-json.js";
+} from "../../util/json.js";
 
 /** What signatures are verified with at the moment. */
 export interface Trust {

@@ -13,9 +13,10 @@ import {
   Target,
 } from "../../../gen/run_function_pb.js";
 import { LAST_APPLIED, pathBelow } from "../../../function/recording/index.js";
-import { isObject, objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import { severityName } from "../../render/output.js";
 import { compare } from "../../render/requirements.js";
+import { isJsonObject } from "../../../util/json.js";
 
 /** One thing in which two answers differ. */
 export interface Difference {
@@ -189,8 +190,8 @@ function walk(a: Value, b: Value, place: Place, found: Difference[]): void {
   if (!hasMembers(a) && !hasMembers(b)) {
     found.push({ ...place, change: changeOf(a, b), old: a, new: b });
   } else if (
-    (a === undefined || isObject(a)) &&
-    (b === undefined || isObject(b))
+    (a === undefined || isJsonObject(a)) &&
+    (b === undefined || isJsonObject(b))
   ) {
     for (const [name, x, y] of membersOf(a ?? {}, b ?? {}))
       walk(x, y, below(name), found);

@@ -11,7 +11,6 @@ import {
   parseRecordedRequest,
 } from "../../../function/recording/index.js";
 import { FileError } from "../../files/error.js";
-import { isObject } from "../../files/fields.js";
 import {
   type KubernetesObject,
   parseManifest,
@@ -26,6 +25,7 @@ import type { Pair } from "../../common/options.js";
 import { readContext, readObserved } from "../../render/inputs.js";
 import { type Pool, sayOnce } from "../../render/requirements.js";
 import type { Say } from "../../common/exit-code.js";
+import { isJsonObject } from "../../../util/json.js";
 
 /** The options that say what a module is asked. */
 export interface RequestOptions {
@@ -153,7 +153,7 @@ export function requestIn(text: string, file: string): JsonObject {
 function asJson(text: string): JsonObject | null {
   try {
     const value = JSON.parse(text) as JsonValue;
-    return isObject(value) ? value : null;
+    return isJsonObject(value) ? value : null;
   } catch {
     return null;
   }
@@ -162,7 +162,7 @@ function asJson(text: string): JsonObject | null {
 function onlyObject(yaml: string, source: string): JsonObject {
   const documents = readYaml(yaml, source);
   const [only] = documents;
-  if (documents.length === 1 && isObject(only?.value)) return only.value;
+  if (documents.length === 1 && isJsonObject(only?.value)) return only.value;
   throw new FileError(
     "file-invalid",
     `${escaped(source, 1_000)}: expected one YAML object`,

@@ -7,6 +7,7 @@ import {
   parseBasicAuth,
   tokenCredential,
 } from "../auth/basic-auth.js";
+import { isJsonObject } from "../../../util/json.js";
 import type { Credential } from "./credential.js";
 import {
   type DockerConfigKey,
@@ -101,13 +102,13 @@ function parseObject(text: Uint8Array): Parsed<Fields> {
     // What it throws quotes the text.
     return error("it is not JSON");
   }
-  return isFields(value) ? ok(value) : error("expected a JSON object");
+  return isJsonObject(value) ? ok(value) : error("expected a JSON object");
 }
 
 /** Go's reader, whose format this is, takes null for a field that is not there. */
 function mapOf(name: string, value: unknown): Parsed<Fields> {
   const fields = value ?? {};
-  if (!isFields(fields)) return error(`${name}: expected a JSON object`);
+  if (!isJsonObject(fields)) return error(`${name}: expected a JSON object`);
   const count = Object.keys(fields).length;
   return count <= MAX_ENTRIES
     ? ok(fields)
@@ -139,7 +140,7 @@ function authEntry(key: DockerConfigKey, value: unknown): AuthEntry {
  */
 function parseAuth(value: unknown): Parsed<Credential | null> {
   const fields = value ?? {};
-  if (!isFields(fields)) return error("expected a JSON object");
+  if (!isJsonObject(fields)) return error("expected a JSON object");
   const texts = new Map<string, string>();
   for (const name of SECRET_FIELDS) {
     const text = fields[name] ?? "";
@@ -182,10 +183,6 @@ function helperEntries(
         : error(`the helper for ${key.text} is no string`);
     return [{ key, name }];
   });
-}
-
-function isFields(value: unknown): value is Fields {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function ok<T>(value: T): { kind: "ok"; value: T } {

@@ -2,7 +2,7 @@ import { quoted } from "../../../common/errors.js";
 import type { Digest } from "../../../common/ports.js";
 import { parseDigest } from "../../reference/digest.js";
 import { type LoaderError, refuse } from "../../error.js";
-import { isJsonObject, type JsonValue, member } from "./strict-json.js";
+import { isJsonObject, type JsonValue, member } from "../../../util/json.js";
 
 /** Names a blob of a repository. Its `urls` and `data` are ignored: bytes come from the registry only. */
 export interface Descriptor {

@@ -3,18 +3,18 @@ import type { Digest } from "../../../common/ports.js";
 import { parseDigest } from "../../reference/digest.js";
 import { type LoaderError, refuse, withDetail } from "../../error.js";
 import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+  member,
+} from "../../../util/json.js";
+import {
   type Descriptor,
   readAnnotations,
   readDescriptor,
   unexpected,
 } from "./descriptor.js";
-import {
-  isJsonObject,
-  type JsonObject,
-  type JsonValue,
-  member,
-  parseStrictJson,
-} from "./strict-json.js";
+import { parseStrictJson } from "./strict-json.js";
 
 /** An OCI or Docker image manifest, as far as a module needs it. */
 export interface ImageManifest {

@@ -1,12 +1,8 @@
 import type { Digest } from "../../../common/ports.js";
+import { isJsonObject, type JsonValue, member } from "../../../util/json.js";
 import type { Image } from "./image.js";
 import type { PackedModules } from "./packed-modules.js";
-import {
-  isJsonObject,
-  type JsonValue,
-  member,
-  parseStrictJson,
-} from "./strict-json.js";
+import { parseStrictJson } from "./strict-json.js";
 
 /** What people pin by mistake: something that a manifest or an index names, or what is in that. */
 export interface NamedPart {

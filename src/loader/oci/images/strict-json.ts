@@ -1,14 +1,6 @@
 import { errorText, escaped, quoted } from "../../../common/errors.js";
 import type { Parsed } from "../../../common/ports.js";
-
-/** What JSON can say. */
-export type JsonValue =
-  null | boolean | number | string | readonly JsonValue[] | JsonObject;
-
-/** Only own properties count: ask {@link member}. */
-export interface JsonObject {
-  readonly [name: string]: JsonValue;
-}
+import type { JsonValue } from "../../../util/json.js";
 
 const MAX_LEVELS = 32;
 /** What takes time to read is how many values there are. Manifests have a few dozen, rarely hundreds. */
@@ -49,18 +41,6 @@ export function parseStrictJson(
   }
   const message = hazardIn(text);
   return message === null ? { kind: "ok", value } : { kind: "error", message };
-}
-
-/** Whether `value` is an object, not a list or null. */
-export function isJsonObject(
-  value: JsonValue | undefined,
-): value is JsonObject {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
-/** What an object says under a name; `null` also when it says nothing, as writers in Go mean it. */
-export function member(object: JsonObject, name: string): JsonValue {
-  return Object.hasOwn(object, name) ? (object[name] ?? null) : null;
 }
 
 /** Of the characters that stand before or after a value, outside of strings. */

@@ -1,9 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import {
-  member,
-  parseStrictJson,
-} from "../../../../../src/loader/oci/images/strict-json.js";
+import { parseStrictJson } from "../../../../../src/loader/oci/images/strict-json.js";
+import { member } from "../../../../../src/util/json.js";
 
 const nested = (levels: number) => "[".repeat(levels) + "]".repeat(levels);
 
