@@ -17,6 +17,7 @@ import {
   readSignedManifest,
 } from "./read-manifest.js";
 import type { Digest } from "../../common/ports.js";
+import { fromBase64, signedBytes } from "../../util/dsse.js";
 
 /** A manifest that somebody signed whose key is pinned. */
 export interface VerifiedManifest {
@@ -42,7 +43,7 @@ export function signManifest(
   const payload = canonicalBytes(manifest);
   const signature = sign(
     algorithmOf(privateKey),
-    preAuthentication(payload),
+    signedBytes({ payload, payloadType }),
     privateKey,
   );
   const envelope = {
@@ -76,7 +77,7 @@ export function verifyCarrier(
     throw unsigned(`the key ${quoted(keyId)} is not pinned`);
   const isGenuine = verify(
     algorithmOf(key.publicKey),
-    preAuthentication(payload),
+    signedBytes({ payload, payloadType }),
     key.publicKey,
     signature,
   );
@@ -211,15 +212,9 @@ function decodeBase64(value: JsonValue | undefined, path: string): Buffer {
   const standard = /[+/]/u.test(text)
     ? text
     : text.replaceAll("-", "+").replaceAll("_", "/");
-  const bytes = Buffer.from(standard, "base64");
-  if (bytes.toString("base64") === standard) return bytes;
+  const bytes = fromBase64(standard);
+  if (bytes !== null) return bytes;
   throw unsigned(`${path}: expected base64`);
-}
-
-/** DSSE v1. */
-function preAuthentication(payload: Buffer): Buffer {
-  const head = `DSSEv1 ${String(payloadType.length)} ${payloadType} ${String(payload.length)} `;
-  return Buffer.concat([Buffer.from(head), payload]);
 }
 
 /** Ed25519 hashes by itself. */

@@ -2,11 +2,7 @@ import { type KeyObject, sign, verify } from "node:crypto";
 
 import type { Digest, ModuleKind } from "../../common/ports.js";
 import { parseDigest } from "../reference/digest.js";
-import {
-  readEnvelope,
-  signedBytes,
-  writeEnvelope,
-} from "../signatures/dsse.js";
+import { readEnvelope, signedBytes, writeEnvelope } from "../../util/dsse.js";
 import { parseStrictJson } from "../oci/images/strict-json.js";
 import {
   isJsonObject,

@@ -3,7 +3,7 @@ import { type KeyObject, verify } from "node:crypto";
 
 import { errorText, escaped, quoted } from "../../common/errors.js";
 import type { Digest, Signer } from "../../common/ports.js";
-import { fromBase64, readEnvelope, signedBytes } from "./dsse.js";
+import { fromBase64, readEnvelope, signedBytes } from "../../util/dsse.js";
 import { parseStrictJson } from "../oci/images/strict-json.js";
 import {
   isJsonObject,

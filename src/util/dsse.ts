@@ -1,4 +1,4 @@
-import { isJsonObject, type JsonValue, member } from "../../util/json.js";
+import { isJsonObject, type JsonValue, member } from "./json.js";
 
 /** Envelopes of signed bytes, as https://github.com/secure-systems-lab/dsse has them, with one signature. */
 
