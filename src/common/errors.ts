@@ -30,6 +30,14 @@ export function errorText(thrown: unknown): string {
   return text.replace(/\s*[\r\n]+\s*/g, " ");
 }
 
+/** A message followed by its detail, for logs and the CLI. Results omit the detail. */
+export function appendDetail(
+  message: string,
+  detail: string | undefined,
+): string {
+  return detail === undefined ? message : `${message} (${detail})`;
+}
+
 /** The operating system's name for a failure, such as `EACCES`; `unknown error` when it has none. */
 export function errnoOf(error: unknown): string {
   const code =

@@ -1,4 +1,8 @@
-import { errorText, WasmFunctionError } from "../common/errors.js";
+import {
+  appendDetail,
+  errorText,
+  WasmFunctionError,
+} from "../common/errors.js";
 
 /**
  * Why a module's bytes could not be found. `docs/errors.md` says what to do about each.
@@ -141,9 +145,7 @@ export function withDetail(
 /** The message of anything thrown, followed by a LoaderError's detail. Never put it in a result. */
 export function textWithDetail(thrown: unknown): string {
   const detail = thrown instanceof LoaderError ? thrown.detail : undefined;
-  return detail === undefined
-    ? errorText(thrown)
-    : `${errorText(thrown)} (${detail})`;
+  return appendDetail(errorText(thrown), detail);
 }
 
 /**

@@ -1,4 +1,9 @@
-import { errorText, escaped, WasmFunctionError } from "../../common/errors.js";
+import {
+  appendDetail,
+  errorText,
+  escaped,
+  WasmFunctionError,
+} from "../../common/errors.js";
 import type { Warning } from "../../common/ports.js";
 
 /**
@@ -27,12 +32,4 @@ export function failureText(thrown: unknown): string {
 /** A loader's warning with the detail that results omit. */
 export function warningText({ text, detail }: Warning): string {
   return appendDetail(text, detail);
-}
-
-/** How the CLI prints a message together with its detail. */
-export function appendDetail(
-  message: string,
-  detail: string | undefined,
-): string {
-  return detail === undefined ? message : `${message} (${detail})`;
 }

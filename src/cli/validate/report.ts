@@ -1,8 +1,7 @@
-import { escaped } from "../../common/errors.js";
+import { appendDetail, escaped } from "../../common/errors.js";
 import type { WrittenLines } from "../files/written-lines.js";
 import { jsonLine } from "../common/json-line.js";
 import type { RunLimits } from "../../common/ports.js";
-import { appendDetail } from "../common/error-text.js";
 import type { Mistake, Verdict } from "./finding.js";
 import { placeOfFinding } from "./place.js";
 import type { Subject } from "../files/steps.js";
