@@ -7,12 +7,15 @@ import {
   readFileSync,
   statSync,
 } from "node:fs";
+import { createRequire } from "node:module";
 import path from "node:path";
 
 import { filesBelow, sha256 } from "./content.mjs";
 
-/** Folders of examples/. */
-const LANGUAGES = ["go", "python", "rust", "typescript"];
+/** The choices of `module init --lang`, which are folders of examples/. */
+const LANGUAGES = /** @type {string[]} */ (
+  createRequire(import.meta.url)("../../src/cli/module/init/languages.json")
+);
 
 /** What builds and tests leave in them. */
 const BUILT = new Set([

@@ -6,12 +6,8 @@ import { type Command, Option } from "commander";
 import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { isGoFunction, missingInGoFunction } from "./init/go-function.js";
-import {
-  type Language,
-  LANGUAGES,
-  type NewFile,
-  readTemplate,
-} from "./init/template.js";
+import LANGUAGES from "./init/languages.json" with { type: "json" };
+import { type NewFile, readTemplate } from "./init/template.js";
 import { attempt, type Say } from "../common/exit-code.js";
 
 /** Adds `module init`, which writes a module to begin with. */
@@ -31,7 +27,7 @@ export function addInitCommand(group: Command): void {
         .makeOptionMandatory(),
     )
     .addHelpText("after", HELP)
-    .action(async (path: string, { lang }: { lang: Language }) => {
+    .action(async (path: string, { lang }: { lang: string }) => {
       process.exitCode = await attempt("module init", (say) =>
         init(path, lang, say),
       );
@@ -44,7 +40,7 @@ init . --lang go), it adds what makes that function a module, and changes no fil
 
 Exit code: 0 it is written, 2 it is not.`;
 
-async function init(path: string, lang: Language, say: Say): Promise<void> {
+async function init(path: string, lang: string, say: Say): Promise<void> {
   const folder = resolve(path);
   if (lang === "go" && (await isGoFunction(folder))) {
     await addToFunction(folder, path, say);

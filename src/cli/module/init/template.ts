@@ -4,10 +4,6 @@ import { fileURLToPath } from "node:url";
 
 import { packageRoot } from "../../../util/package-root.js";
 
-/** What a module can be written in. */
-export const LANGUAGES = ["go", "rust", "typescript", "python"] as const;
-export type Language = (typeof LANGUAGES)[number];
-
 /** A file that `module init` writes. */
 export interface NewFile {
   /** Below the module's folder. */
@@ -21,7 +17,7 @@ const TEMPLATE_NAME = "greeter";
 
 /** The files of `examples/<language>`, for a module of another name. */
 export async function readTemplate(
-  language: Language,
+  language: string,
   name: string,
 ): Promise<NewFile[]> {
   const root = fileURLToPath(new URL(`dist/init/${language}/`, packageRoot));
