@@ -270,16 +270,19 @@ mod tests {
 
     #[test]
     fn waits_are_not_the_guests_time() {
+        let before = Instant::now();
         let deadline = deadline(30 * MS, None);
+        // Holds however long the thread is preempted between the waits.
+        let excludes = |waits: Duration| deadline.compute() + waits <= before.elapsed();
         sleep(40 * MS);
-        assert_eq!(deadline.stop(), None, "waiting for the first poll");
+        assert!(excludes(40 * MS), "waiting for the first poll");
 
         deadline.begin();
         deadline.credit.begin();
         sleep(40 * MS);
-        assert_eq!(deadline.stop(), None, "a wait that is going on");
+        assert!(excludes(80 * MS), "a wait that is going on");
         deadline.credit.end();
-        assert_eq!(deadline.stop(), None, "a wait that has ended");
+        assert!(excludes(80 * MS), "a wait that has ended");
 
         sleep(40 * MS);
         assert_eq!(deadline.stop(), Some(Stop::ComputeBudget));
