@@ -12,6 +12,7 @@ import { compare } from "./compare.js";
 import { deadline } from "./deadline.js";
 import { egress } from "./egress.js";
 import { burstMemory, hostMemory } from "./host-memory.js";
+import { hostile } from "./hostile.js";
 import { load } from "./load.js";
 import { fence } from "./fence.js";
 import { loader } from "./loader.js";
@@ -49,6 +50,7 @@ export function casesFor(guests: Guests): readonly Case[] {
     ...built.filter(({ name }) => name === "go-sdk").map(compare),
     deadline,
     besideSpinners,
+    hostile,
     memory,
     hostMemory,
     burstMemory,
