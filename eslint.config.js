@@ -27,6 +27,23 @@ const noWallClock = {
     "NewExpression[callee.name='Date'][arguments.length=0], CallExpression[callee.object.name='performance'][callee.property.name='now']",
   message: "take a Clock (src/common/ports.ts) as an argument",
 };
+const upperBound =
+  "CallExpression[callee.property.name=/^toBeLessThan/] > MemberExpression.callee > CallExpression.object";
+const noElapsedTimeBound = {
+  selector: [
+    // Durations by their names. `...AtMs` is a point in time.
+    "Identifier[name=/^(ms|us|took.*|elapsed.*|.*(?<!At)(Ms|Us))$/]",
+    "BinaryExpression[operator='-'] > CallExpression.left[callee.property.name=/^(now|bigint)$/]",
+  ]
+    .map((duration) => `${upperBound} ${duration}`)
+    .join(", "),
+  message:
+    "an upper bound on elapsed time fails on a busy machine: assert on events, order or counts, use a fake clock, or measure it in bench/",
+};
+const noTestRetry = {
+  selector: "Property[key.name='retry'][value.type='Literal']",
+  message: "a retry hides races: make the test deterministic",
+};
 
 // Servers are made with createServer; whatever calls out goes through the loader or egress client.
 const useTheClient =
@@ -95,6 +112,15 @@ export default defineConfig(
     files: ["test/**"],
     extends: [tseslint.configs.disableTypeChecked],
     languageOptions: { parserOptions: { projectService: false } },
+    rules: {
+      "no-restricted-syntax": [
+        "error",
+        noCrashSignals,
+        noDefaultExport,
+        noElapsedTimeBound,
+        noTestRetry,
+      ],
+    },
   },
   {
     files: ["src/**"],
@@ -191,6 +217,6 @@ export default defineConfig(
     // Tools want their configuration as a default export.
     files: ["**/*.config.ts", "*.config.js", ".dependency-cruiser.mjs"],
     languageOptions: { globals: { process: "readonly" } },
-    rules: { "no-restricted-syntax": ["error", noCrashSignals] },
+    rules: { "no-restricted-syntax": ["error", noCrashSignals, noTestRetry] },
   },
 );

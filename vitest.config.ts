@@ -18,7 +18,7 @@ const unitAlone = [
 
 /** These measure the whole machine, so they have it to themselves. */
 const integrationAlone = ["test/integration/soak.test.ts"];
-const integration = { testTimeout: 120_000, hookTimeout: 180_000 };
+const integration = { testTimeout: 300_000, hookTimeout: 600_000 };
 
 /** A file for a report in JSON, as .ci/run wants it. */
 const report = process.env["VITEST_REPORT"];
@@ -27,13 +27,16 @@ export default defineConfig({
   test: {
     // A process for each test file: the addon's signal handlers are not made for worker threads.
     pool: "forks",
-    testTimeout: 30_000,
-    hookTimeout: 60_000,
+    // Timeouts only end a test that hangs, so they leave room for a busy machine.
+    testTimeout: 60_000,
+    hookTimeout: 120_000,
+    expect: { poll: { timeout: 30_000 } },
     passWithNoTests: false,
     // What the programs under test write is kept, and searched for secrets at the end.
     setupFiles: [
       "test/support/record-output.ts",
       "test/support/property-runs.ts",
+      "test/support/wait-timeouts.ts",
     ],
     globalSetup: ["test/support/output-check.ts"],
     reporters:

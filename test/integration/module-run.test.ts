@@ -201,11 +201,9 @@ spec:
     const { child, said } = start(at("watched.wasm"), "--watch");
     const closed = once(child, "close");
     try {
-      await expect.poll(() => said.stderr, { timeout: 20_000 }).not.toBe("");
+      await expect.poll(() => said.stderr).not.toBe("");
       writeFileSync(at("watched.wasm"), await guest("v1/hello"));
-      await expect
-        .poll(() => said.stdout, { timeout: 20_000 })
-        .toContain("hello world");
+      await expect.poll(() => said.stdout).toContain("hello world");
     } finally {
       child.kill("SIGTERM");
       await closed;

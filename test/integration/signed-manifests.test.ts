@@ -87,10 +87,7 @@ describe("integration/signed-manifests", () => {
     deliver(greeter(2, "removed: true\n"));
     process.kill(program.pid, "SIGHUP");
     await expect
-      .poll(
-        async () => (await program.call(step("greeter.wasm"))).messages[0],
-        { timeout: 5_000 },
-      )
+      .poll(async () => (await program.call(step("greeter.wasm"))).messages[0])
       .toContain("is not present");
     await program.stop();
   });

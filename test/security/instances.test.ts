@@ -29,17 +29,15 @@ describe("security/instances", () => {
   });
   afterEach(() => engine.close());
 
-  /** The promise's outcome, and the slowest answer of a quick guest meanwhile. */
+  /** The promise's outcome, while a quick guest keeps running. The `hostile` benchmark measures its latency. */
   async function beside<T>(work: Promise<T>) {
     const running = { over: false };
     const done = timed(work).finally(() => (running.over = true));
-    let slowestMs = 0;
     do {
-      const { outcome, ms } = await timed(engine.run(quick));
+      const { outcome } = await timed(engine.run(quick));
       expect(outcome.status).toBe("fulfilled");
-      slowestMs = Math.max(slowestMs, ms);
     } while (!running.over);
-    return { ...(await done), slowestMs };
+    return await done;
   }
 
   it.each([
@@ -62,9 +60,7 @@ describe("security/instances", () => {
     const module = await engine.write(await assembleText(text));
     const resident = watchResident();
 
-    const { outcome, ms, slowestMs } = await beside(
-      engine.engine.load(module, scope()),
-    );
+    const { outcome } = await beside(engine.engine.load(module, scope()));
 
     expect(outcome.status).toBe("rejected");
     const error = (outcome as PromiseRejectedResult).reason as Error;
@@ -74,8 +70,6 @@ describe("security/instances", () => {
       ) as string,
     });
     expect(error.message).toMatch(want);
-    expect(ms).toBeLessThan(30_000);
-    expect(slowestMs).toBeLessThan(1_000);
     expect(resident.stop()).toBeLessThan(200 * MiB);
   });
 
@@ -85,7 +79,7 @@ describe("security/instances", () => {
     );
     const resident = watchResident();
 
-    const { outcome, ms, slowestMs } = await beside(engine.run(lease));
+    const { outcome } = await beside(engine.run(lease));
 
     expect(outcome).toMatchObject({
       reason: {
@@ -95,8 +89,6 @@ describe("security/instances", () => {
         ) as string,
       },
     });
-    expect(ms).toBeLessThan(1_000);
-    expect(slowestMs).toBeLessThan(1_000);
     expect(resident.stop()).toBeLessThan(200 * MiB);
     lease.release();
   });
@@ -106,7 +98,7 @@ describe("security/instances", () => {
     expect(bytes.length).toBeLessThan(7_000);
     const resident = watchResident();
 
-    const { outcome, ms, slowestMs } = await beside(engine.call(bytes));
+    const { outcome } = await beside(engine.call(bytes));
 
     expect(outcome).toMatchObject({
       reason: {
@@ -116,8 +108,6 @@ describe("security/instances", () => {
         ) as string,
       },
     });
-    expect(ms).toBeLessThan(30_000);
-    expect(slowestMs).toBeLessThan(1_000);
     expect(resident.stop()).toBeLessThan(200 * MiB);
   });
 
@@ -128,9 +118,8 @@ describe("security/instances", () => {
     const resident = watchResident();
 
     for (let round = 0; round < 20; round++) {
-      const { outcome, slowestMs } = await beside(engine.run(lease));
+      const { outcome } = await beside(engine.run(lease));
       expect(outcome.status).toBe("fulfilled");
-      expect(slowestMs).toBeLessThan(1_000);
     }
 
     expect(resident.stop()).toBeLessThan(200 * MiB);
@@ -151,7 +140,7 @@ describe("security/instances", () => {
     );
     const resident = watchResident();
 
-    const { outcome, ms } = await timed(engine.call(module));
+    const { outcome } = await timed(engine.call(module));
 
     expect(outcome).toMatchObject({
       reason: {
@@ -161,7 +150,6 @@ describe("security/instances", () => {
         ) as string,
       },
     });
-    expect(ms).toBeLessThan(2_000);
     expect(resident.stop()).toBeLessThan(50 * MiB);
     expect(messages(await engine.run(quick))).toEqual(["hello world"]);
   });

@@ -171,11 +171,11 @@ describe("security/shapes", () => {
     },
   );
 
-  it("refuses a wrong import in 20 MB in under a second", async () => {
+  it("refuses a wrong import in 20 MB without compiling", async () => {
     const module = await engine.write(wrongImportModule(20_000_000));
-    const compiled = engine.compiles();
+    const compiled = engine.compileAttempts();
 
-    const { outcome, ms } = await timed(engine.engine.load(module, scope()));
+    const { outcome } = await timed(engine.engine.load(module, scope()));
 
     expect(outcome).toMatchObject({
       reason: {
@@ -185,8 +185,7 @@ describe("security/shapes", () => {
         ) as string,
       },
     });
-    expect(ms).toBeLessThan(1_000);
-    expect(engine.compiles()).toBe(compiled);
+    expect(engine.compileAttempts()).toBe(compiled);
   });
 
   it.each([

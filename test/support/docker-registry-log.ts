@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 
-const TIMEOUT_MS = 5_000;
+const TIMEOUT_MS = 30_000;
 const POLL_MS = 5;
 
 /** Every request that a handler takes is logged so before it is answered. */

@@ -4,7 +4,7 @@ import { setTimeout as delay } from "node:timers/promises";
 
 import { readLog } from "./docker-registry-log.js";
 
-const START_TIMEOUT_MS = 10_000;
+const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 5;
 const RETRY_MS = 100;
 

@@ -40,6 +40,9 @@ export { createLogCollector, type LogLine };
 
 export const MiB = 1024 * 1024;
 
+/** Longer than any test may take: a limit that must not be what ends a run. */
+export const HOUR_MS = 3_600_000;
+
 /** The real time. */
 export const clock: Clock = {
   nowMs: () => Date.now(),
@@ -80,6 +83,10 @@ export interface TestEngine {
   call(module: string | Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   /** How often the compiler made an artifact. */
   compiles(): number;
+  /** How often the compiler ran, including failures. */
+  compileAttempts(): number;
+  /** How many runs hold a slot. A run keeps it until its guest has stopped. */
+  runsInFlight(): number;
   /** Ends the engine and, unless another one needs it, removes its directory. */
   close(options?: { readonly keepFiles: boolean }): Promise<void>;
 }
@@ -114,7 +121,19 @@ export async function startEngine({
     fastFirstCompile: false,
     ...options,
   };
-  const engine = createEngine(settings, clock, logger, metrics);
+  let compileAttempts = 0;
+  let runsInFlight = 0;
+  const engine = createEngine(settings, clock, logger, {
+    ...metrics,
+    compileEnded(seconds) {
+      compileAttempts += 1;
+      metrics.compileEnded(seconds);
+    },
+    runsInFlight(count) {
+      runsInFlight = count;
+      metrics.runsInFlight(count);
+    },
+  });
   let written = 0;
 
   const started: TestEngine = {
@@ -136,7 +155,7 @@ export async function startEngine({
         {
           bytes: call.request ?? new Uint8Array(),
           limits: {
-            timeoutMs: call.timeoutMs ?? 10_000,
+            timeoutMs: call.timeoutMs ?? 60_000,
             memoryBytes: call.memoryBytes ?? 64 * MiB,
             concurrency: call.concurrency ?? null,
           },
@@ -160,6 +179,8 @@ export async function startEngine({
     },
     compiles: () =>
       lines.filter(({ message }) => message === "compiled").length,
+    compileAttempts: () => compileAttempts,
+    runsInFlight: () => runsInFlight,
     async close({ keepFiles } = { keepFiles: false }) {
       await engine.close();
       if (!keepFiles) await rm(dir, { recursive: true, force: true });
@@ -238,13 +259,35 @@ export async function refusal(promise: Promise<unknown>): Promise<EngineError> {
 /** One line of printable text without a full stop. */
 const oneSentence = /^[^\p{Cc}]*[^\p{Cc}.]$/u;
 
-/** The promise's outcome, whichever, and how long it took. */
+/** The promise's outcome, whichever, and how long it took: assert only a lower bound on that. */
 export async function timed<T>(
   promise: Promise<T>,
 ): Promise<{ readonly outcome: PromiseSettledResult<T>; readonly ms: number }> {
   const startedAtMs = clock.monotonicMs();
   const [outcome] = await Promise.allSettled([promise]);
   return { outcome, ms: clock.monotonicMs() - startedAtMs };
+}
+
+/** Starts a run of a guest that never returns. It holds its slot until `cancel` is called. */
+export function startEndless(
+  engine: TestEngine,
+  lease: ModuleLease,
+  options: CallOptions = {},
+): { cancel(): Promise<void> } {
+  const caller = new AbortController();
+  const { signal } = caller;
+  const running = timed(
+    engine.run(lease, { ...options, timeoutMs: HOUR_MS, signal }),
+  );
+  return {
+    /** Fails if the run had already ended. */
+    async cancel() {
+      caller.abort();
+      expect((await running).outcome).toMatchObject({
+        reason: { code: "run-cancelled" },
+      });
+    },
+  };
 }
 
 /** The messages of a response's results. */

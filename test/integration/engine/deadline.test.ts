@@ -2,17 +2,16 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import type { ModuleLease } from "../../../src/engine/index.js";
 import {
-  clock,
+  createLogCollector,
+  HOUR_MS,
   messages,
   MiB,
   refusal,
+  startEndless,
   startEngine,
   timed,
   type TestEngine,
 } from "../../support/engine.js";
-
-/** What a busy machine may add; how late a quiet one is, the benchmarks measure. */
-const SLACK_MS = 250;
 
 /** Guests that never answer, each for another reason. */
 const endless = [
@@ -39,6 +38,7 @@ const endless = [
   { guest: "p2/sleep-hour" },
 ];
 
+/** How late a run ends is measured by the `deadline` benchmark. */
 describe("integration/engine/deadline", () => {
   let engine: TestEngine;
   beforeAll(async () => {
@@ -52,13 +52,16 @@ describe("integration/engine/deadline", () => {
   ): Promise<T> {
     const lease = await engine.load(guest);
     try {
-      return await use(lease);
+      const result = await use(lease);
+      // A timer answers the caller of an overdue run, so the error alone does not show that it stopped.
+      await expect.poll(() => engine.runsInFlight()).toBe(0);
+      return result;
     } finally {
       lease.release();
     }
   }
 
-  it("ends the very first run of an idle runtime in its time", async () => {
+  it("ends the very first run of an idle runtime", async () => {
     const fresh = await startEngine();
     const lease = await fresh.load("hostile/loop-run");
 
@@ -66,7 +69,7 @@ describe("integration/engine/deadline", () => {
 
     expect(outcome).toMatchObject({ reason: { code: "run-timeout" } });
     expect(ms).toBeGreaterThanOrEqual(199);
-    expect(ms).toBeLessThan(200 + SLACK_MS);
+    await expect.poll(() => fresh.runsInFlight()).toBe(0);
     lease.release();
     await fresh.close();
   });
@@ -79,7 +82,6 @@ describe("integration/engine/deadline", () => {
 
       expect(outcome).toMatchObject({ reason: { code: "run-timeout" } });
       expect(ms).toBeGreaterThanOrEqual(199);
-      expect(ms).toBeLessThan(200 + SLACK_MS);
     });
   });
 
@@ -87,12 +89,11 @@ describe("integration/engine/deadline", () => {
     "ends $guest at its caller's deadline",
     async ({ guest }) => {
       await withLease(guest, async (lease) => {
-        const { outcome, ms } = await timed(
-          engine.run(lease, { timeoutMs: 60_000, deadlineMs: 150 }),
+        const { outcome } = await timed(
+          engine.run(lease, { timeoutMs: HOUR_MS, deadlineMs: 150 }),
         );
 
         expect(outcome).toMatchObject({ reason: { code: "run-deadline" } });
-        expect(ms).toBeLessThan(150 + SLACK_MS);
       });
     },
   );
@@ -103,43 +104,37 @@ describe("integration/engine/deadline", () => {
       await withLease(guest, async (lease) => {
         const caller = new AbortController();
         const running = timed(
-          engine.run(lease, { timeoutMs: 60_000, signal: caller.signal }),
+          engine.run(lease, { timeoutMs: HOUR_MS, signal: caller.signal }),
         );
         await sleep(100);
 
-        const abortedAtMs = clock.monotonicMs();
         caller.abort();
         const { outcome } = await running;
 
         expect(outcome).toMatchObject({ reason: { code: "run-cancelled" } });
-        expect(clock.monotonicMs() - abortedAtMs).toBeLessThan(SLACK_MS);
       });
     },
   );
 
   it("ends a task that returned and then spins, or takes its answer", async () => {
     await withLease("v2/async-return-then-spin", async (lease) => {
-      const { outcome, ms } = await timed(
-        engine.run(lease, { timeoutMs: 200 }),
-      );
+      const { outcome } = await timed(engine.run(lease, { timeoutMs: 200 }));
 
       if (outcome.status === "fulfilled") {
         expect(messages(outcome.value)).toEqual(["hello world"]);
       } else {
         expect(outcome.reason).toMatchObject({ code: "run-timeout" });
       }
-      expect(ms).toBeLessThan(200 + SLACK_MS);
     });
   });
 
   it("never waits for a task that nothing can wake", async () => {
-    const { outcome, ms } = await timed(
+    const { outcome } = await timed(
       engine.call("v2/async-wait-for-ever", { timeoutMs: 200 }),
     );
 
     // A deadlock may be noticed before the time is up.
     expect(outcome).toMatchObject({ status: "rejected" });
-    expect(ms).toBeLessThan(1_500);
   });
 
   it("names the limit and the module", async () => {
@@ -154,7 +149,7 @@ describe("integration/engine/deadline", () => {
 
   it("says whose deadline passed", async () => {
     const error = await refusal(
-      engine.call("wasi/poll-hour", { timeoutMs: 60_000, deadlineMs: 300 }),
+      engine.call("wasi/poll-hour", { timeoutMs: HOUR_MS, deadlineMs: 300 }),
     );
 
     expect(error.code).toBe("run-deadline");
@@ -162,13 +157,15 @@ describe("integration/engine/deadline", () => {
   });
 
   it("runs nothing for a caller whose deadline has passed", async () => {
-    await withLease("v1/compute", async (lease) => {
-      const { outcome, ms } = await timed(
-        engine.run(lease, { deadlineMs: -1 }),
-      );
+    await withLease("v1/log", async (lease) => {
+      const { logger, lines } = createLogCollector();
 
-      expect(outcome).toMatchObject({ status: "rejected" });
-      expect(ms).toBeLessThan(100);
+      await refusal(engine.run(lease, { deadlineMs: -1, logger }));
+
+      await expect.poll(() => engine.runsInFlight()).toBe(0);
+      expect(lines.filter(({ message }) => message === "guest log")).toEqual(
+        [],
+      );
     });
   });
 
@@ -187,17 +184,21 @@ describe("integration/engine/deadline", () => {
       const caller = new AbortController();
       const { signal } = caller;
       const runs = Array.from({ length: 8 }, () =>
-        timed(engine.run(lease, { timeoutMs: 60_000, signal })),
+        timed(engine.run(lease, { timeoutMs: HOUR_MS, signal })),
       );
       await sleep(200);
       caller.abort();
       await Promise.all(runs);
 
-      const before = process.cpuUsage();
-      await sleep(400);
-      const { user, system } = process.cpuUsage(before);
-
-      expect((user + system) / 1000).toBeLessThan(150);
+      // CPU time, which a busy machine does not increase.
+      await expect
+        .poll(async () => {
+          const before = process.cpuUsage();
+          await sleep(400);
+          const { user, system } = process.cpuUsage(before);
+          return (user + system) / 1000;
+        })
+        .toBeLessThan(40);
     });
   });
 
@@ -206,11 +207,12 @@ describe("integration/engine/deadline", () => {
     const roomy = await startEngine({ memoryLimitBytes: 2048 * MiB });
     const lease = await roomy.load("hostile/fill-loop");
 
-    const { ms } = await timed(
+    const error = await refusal(
       roomy.run(lease, { timeoutMs: 100, memoryBytes: 2048 * MiB }),
     );
 
-    expect(ms).toBeLessThan(100 + SLACK_MS);
+    expect(error.code).toBe("run-timeout");
+    await expect.poll(() => roomy.runsInFlight()).toBe(0);
     expect(messages(await roomy.call("v1/hello"))).toEqual(["hello world"]);
     lease.release();
     await roomy.close();
@@ -220,40 +222,29 @@ describe("integration/engine/deadline", () => {
     const quick = await engine.load("v1/hello");
     await withLease("hostile/loop-run", async (lease) => {
       const spinners = Array.from({ length: 8 }, () =>
-        timed(engine.run(lease, { timeoutMs: 1_500 })),
+        startEndless(engine, lease),
       );
       await sleep(100);
 
-      const { outcome, ms } = await timed(engine.run(quick));
+      expect(messages(await engine.run(quick))).toEqual(["hello world"]);
 
-      expect(outcome.status).toBe("fulfilled");
-      expect(ms).toBeLessThan(SLACK_MS);
-      const ended = await Promise.all(spinners);
-      for (const { outcome } of ended) {
-        expect(outcome).toMatchObject({ reason: { code: "run-timeout" } });
-      }
+      await Promise.all(spinners.map((spinner) => spinner.cancel()));
     });
     quick.release();
   });
 
   it("does not charge a guest for the time others had its thread", async () => {
     const narrow = await startEngine({ engineWorkers: 1 });
-    const lease = await narrow.load("v1/compute");
-    // Alone it takes some hundred milliseconds; five at once take five times that.
-    const aloneMs: number[] = [];
-    for (let i = 0; i < 3; i++) {
-      const { ms } = await timed(narrow.run(lease));
-      aloneMs.push(ms);
-    }
-    const timeoutMs = Math.ceil(Math.max(...aloneMs) * 4);
+    const lease = await narrow.load("hostile/loop-run");
 
-    const together = await Promise.all(
-      Array.from({ length: 5 }, () => timed(narrow.run(lease, { timeoutMs }))),
+    const { ms } = await timed(
+      Promise.allSettled(
+        Array.from({ length: 5 }, () => narrow.run(lease, { timeoutMs: 300 })),
+      ),
     );
 
-    expect(together.map(({ outcome }) => outcome.status)).toEqual(
-      new Array(5).fill("fulfilled"),
-    );
+    // Each gets 300 ms of the only thread. Charged for waiting, all would end after 300 ms.
+    expect(ms).toBeGreaterThan(4 * 300);
     lease.release();
     await narrow.close();
   });

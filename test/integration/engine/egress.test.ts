@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import type { EgressRequest, RunEgress } from "../../../src/common/ports.js";
 import {
+  HOUR_MS,
   messages,
   MiB,
   startEngine,
@@ -89,12 +90,12 @@ describe("integration/engine/egress", () => {
     async (guest) => {
       const egress: RunEgress = {
         ask: async () => {
-          await new Promise((resolve) => setTimeout(resolve, 600));
+          await new Promise((resolve) => setTimeout(resolve, 2_000));
           return { kind: "refused", error: REFUSED };
         },
       };
 
-      const response = await engine.call(guest, { egress, timeoutMs: 300 });
+      const response = await engine.call(guest, { egress, timeoutMs: 1_500 });
 
       expect(messages(response)).toHaveLength(1);
     },
@@ -114,12 +115,11 @@ describe("integration/engine/egress", () => {
           }),
       };
 
-      const { ms, outcome } = await timed(
-        engine.call(guest, { egress, deadlineMs: 300 }),
+      const { outcome } = await timed(
+        engine.call(guest, { egress, timeoutMs: HOUR_MS, deadlineMs: 1_500 }),
       );
 
       expect(outcome).toMatchObject({ reason: { code: "run-deadline" } });
-      expect(ms).toBeLessThan(3_000);
       expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
     },
   );
@@ -128,12 +128,11 @@ describe("integration/engine/egress", () => {
     const { asked, egress } = answering({ kind: "refused", error: REFUSED });
     const before = process.memoryUsage().rss;
 
-    const { ms, outcome } = await timed(
+    const { outcome } = await timed(
       engine.call("p2/http-empty-writes", { egress, timeoutMs: 500 }),
     );
 
     expect(outcome).toMatchObject({ reason: { code: "run-timeout" } });
-    expect(ms).toBeLessThan(5_000);
     expect(process.memoryUsage().rss - before).toBeLessThan(64 * MiB);
     expect(asked).toEqual([]);
   });

@@ -39,7 +39,7 @@ async function told(
   const answer = await engine
     .run(lease, {
       request: Buffer.from(request, "latin1"),
-      timeoutMs: 1_000,
+      timeoutMs: request === "spin" ? 1_000 : 60_000,
       env,
       logger,
     })

@@ -1,9 +1,11 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { rm, stat, symlink, writeFile } from "node:fs/promises";
 
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
 import {
+  artifactPaths,
+  HOUR_MS,
   messages,
   refusal,
   scope,
@@ -14,7 +16,6 @@ import {
 import { guest } from "../../support/guests.js";
 import { slowModule, wrongShapeModule } from "../../support/hostile-modules.js";
 
-const SLACK_MS = 250;
 const MB = 1_000_000;
 
 /** Parts of files in a directory that are mapped into this process. */
@@ -43,13 +44,17 @@ describe("integration/engine/load", () => {
     for (const lease of [...leases, later]) lease.release();
   });
 
-  it("answers from memory in no time", async () => {
+  it("answers from memory, without the file or its artifact", async () => {
     const module = await engine.write(slowModule(0.5 * MB));
     const lease = await engine.engine.load(module, scope());
+    await rm(module.filePath);
+    for (const artifact of await artifactPaths(engine.cacheDir))
+      await rm(artifact);
 
-    const { ms } = await timed(engine.engine.load(module, scope()));
+    const again = await engine.engine.load(module, scope());
 
-    expect(ms).toBeLessThan(50);
+    expect(engine.compileAttempts()).toBe(1);
+    again.release();
     lease.release();
   });
 
@@ -74,13 +79,12 @@ describe("integration/engine/load", () => {
   it("tells a caller that cannot wait that it is still compiling, and goes on", async () => {
     const module = await engine.write(slowModule(2.5 * MB));
 
-    const { outcome, ms } = await timed(engine.engine.load(module, scope(200)));
+    const { outcome } = await timed(engine.engine.load(module, scope(200)));
 
     expect(outcome).toMatchObject({ reason: { code: "still-compiling" } });
     expect(String((outcome as PromiseRejectedResult).reason)).toContain(
       module.description,
     );
-    expect(ms).toBeLessThan(200 + SLACK_MS);
     const lease = await engine.engine.load(module, scope());
     expect(messages(await engine.run(lease))).toEqual([]);
     expect(engine.compiles()).toBe(1);
@@ -93,13 +97,13 @@ describe("integration/engine/load", () => {
     const loading = timed(
       engine.engine.load(module, scope(Infinity, caller.signal)),
     );
-    await sleep(100);
+    const compiler = await pauseCompiler();
 
     caller.abort();
 
-    const { outcome, ms } = await loading;
+    const { outcome } = await loading;
     expect(outcome).toMatchObject({ reason: { code: "run-cancelled" } });
-    expect(ms).toBeLessThan(100 + SLACK_MS);
+    process.kill(compiler, "SIGCONT");
     const lease = await engine.engine.load(module, scope());
     expect(engine.compiles()).toBe(1);
     lease.release();
@@ -122,17 +126,17 @@ describe("integration/engine/load", () => {
     expect((await large).outcome.status).toBe("fulfilled");
   });
 
-  it("refuses 20 MB of the wrong shape in under a second, without compiling", async () => {
+  it("refuses 20 MB of the wrong shape without compiling, and remembers it", async () => {
     const module = await engine.write(wrongShapeModule(20 * MB));
 
-    const { outcome, ms } = await timed(engine.engine.load(module, scope()));
+    const { outcome } = await timed(engine.engine.load(module, scope()));
 
     expect(outcome).toMatchObject({ reason: { code: "module-invalid" } });
-    expect(ms).toBeLessThan(1_000);
-    expect(engine.compiles()).toBe(0);
+    expect(engine.compileAttempts()).toBe(0);
+    // A second check would fail with another error.
+    await rm(module.filePath);
     const again = await timed(engine.engine.load(module, scope()));
     expect(again.outcome).toMatchObject({ reason: { code: "module-invalid" } });
-    expect(again.ms).toBeLessThan(100);
   });
 
   it("tells each caller of a bad module by the name it knows", async () => {
@@ -219,7 +223,7 @@ describe("integration/engine/load", () => {
     expect(messages(await narrow.run(held))).toEqual(["hello world"]);
     held.release();
     await narrow.close();
-  }, 20_000);
+  });
 
   it("loads a module it had to drop from its artifact", async () => {
     const narrow = await startEngine({ maxCachedModules: 1 });
@@ -252,32 +256,28 @@ describe("integration/engine/load", () => {
   it("ends everything when it is closed", async () => {
     const spinning = await engine.load("hostile/loop-run");
     const runs = [1, 2, 3].map(() =>
-      timed(engine.run(spinning, { timeoutMs: 60_000 })),
+      timed(engine.run(spinning, { timeoutMs: HOUR_MS })),
     );
     const loading = timed(engine.load(slowModule(2.5 * MB)));
-    await sleep(300);
-    expect(children()).toHaveLength(1);
+    await pauseCompiler();
 
     const closing = await timed(engine.engine.close());
 
     expect(closing.outcome.status).toBe("fulfilled");
-    expect(closing.ms).toBeLessThan(2_000);
     for (const { outcome } of await Promise.all(runs)) {
       expect(outcome).toMatchObject({ reason: { code: "run-cancelled" } });
     }
     expect((await loading).outcome.status).toBe("rejected");
-    await sleep(100);
-    expect(children()).toEqual([]);
+    await expect.poll(children).toEqual([]);
   });
 
   it("loads nothing more once it is closed", async () => {
     const module = await engine.write(await guest("v1/hello"));
     await engine.engine.close();
 
-    const { outcome, ms } = await timed(engine.engine.load(module, scope()));
+    const { outcome } = await timed(engine.engine.load(module, scope()));
 
     expect(outcome.status).toBe("rejected");
-    expect(ms).toBeLessThan(1_000);
   });
 
   it("leaves the module's own file alone", async () => {
@@ -291,6 +291,18 @@ describe("integration/engine/load", () => {
     lease.release();
   });
 });
+
+/** Stops the compiler process, so that the load cannot finish, and returns its process ID. */
+function pauseCompiler(): Promise<number> {
+  return vi.waitFor(() => {
+    const [pid] = children().map(Number);
+    if (pid === undefined) throw new Error("no compiler is running");
+    process.kill(pid, "SIGSTOP");
+    // It may have exited just before the signal.
+    expect(readFileSync(`/proc/${pid}/status`, "utf8")).toMatch(/^State:\s+T/m);
+    return pid;
+  });
+}
 
 /** Processes that this one started and that have not ended. */
 function children(): string[] {

@@ -8,6 +8,7 @@ import { keyOf, readMetricsPage } from "../../support/metrics-page.js";
 import {
   MiB,
   refusal,
+  startEndless,
   startEngine,
   type TestEngine,
 } from "../../support/engine.js";
@@ -116,9 +117,9 @@ describe("integration/engine/metrics", () => {
   it("counts runs that hold a slot, and those that get no memory in time", async () => {
     const engine = await start({ maxTotalRunMemoryBytes: 64 * MiB });
     const lease = await engine.load("hostile/loop-run");
-    const large = { timeoutMs: 400, memoryBytes: 64 * MiB };
+    const large = { memoryBytes: 64 * MiB };
 
-    const running = refusal(engine.run(lease, large));
+    const running = startEndless(engine, lease, large);
     const waiting = refusal(engine.run(lease, { ...large, deadlineMs: 100 }));
 
     expect((await waiting).code).toBe("slot-wait");
@@ -127,7 +128,7 @@ describe("integration/engine/metrics", () => {
       "queue_duration_seconds_count{}": 2,
       'memory_denials_total{reason="pool"}': 1,
     });
-    await running;
+    await running.cancel();
     lease.release();
   });
 });

@@ -1,17 +1,16 @@
 import { afterEach, describe, expect, it } from "vitest";
 
+import { noMetrics } from "../../../src/runtime/noop.js";
 import {
-  clock,
   messages,
   MiB,
   refusal,
+  startEndless,
   startEngine,
   timed,
   type TestEngine,
   type TestEngineOptions,
 } from "../../support/engine.js";
-
-const SLACK_MS = 250;
 
 describe("integration/engine/slots", () => {
   let engine: TestEngine;
@@ -20,11 +19,11 @@ describe("integration/engine/slots", () => {
   }
   afterEach(() => engine.close());
 
-  it("says what it waited for, on time, when a deadline passes in the queue", async () => {
+  it("says what it waited for when a deadline passes in the queue", async () => {
     await start({ maxConcurrentRuns: 1 });
     const holder = await engine.load("hostile/loop-run");
     const quick = await engine.load("v1/log");
-    const holding = timed(engine.run(holder, { timeoutMs: 1_000 }));
+    const holding = startEndless(engine, holder);
     const before = engine.lines.length;
 
     const { outcome, ms } = await timed(engine.run(quick, { deadlineMs: 200 }));
@@ -36,10 +35,9 @@ describe("integration/engine/slots", () => {
       },
     });
     expect(ms).toBeGreaterThanOrEqual(199);
-    expect(ms).toBeLessThan(200 + SLACK_MS);
     // Nothing ran: the guest would have logged.
     expect(engine.lines).toHaveLength(before);
-    await holding;
+    await holding.cancel();
     expect(messages(await engine.run(quick))).toEqual([]);
   });
 
@@ -47,37 +45,26 @@ describe("integration/engine/slots", () => {
     await start({ maxConcurrentRuns: 1 });
     const holder = await engine.load("hostile/loop-run");
     const quick = await engine.load("v1/hello");
-    const caller = new AbortController();
-    const { signal } = caller;
-    const holding = timed(engine.run(holder, { timeoutMs: 60_000, signal }));
+    const holding = startEndless(engine, holder);
     const waiting = timed(engine.run(quick));
     await sleep(100);
 
-    const abortedAtMs = clock.monotonicMs();
-    caller.abort();
+    await holding.cancel();
 
-    expect((await holding).outcome).toMatchObject({
-      reason: { code: "run-cancelled" },
-    });
     expect((await waiting).outcome.status).toBe("fulfilled");
-    expect(clock.monotonicMs() - abortedAtMs).toBeLessThan(SLACK_MS);
   });
 
   it("lets a caller leave the queue", async () => {
     await start({ maxConcurrentRuns: 1 });
     const holder = await engine.load("hostile/loop-run");
-    const holding = timed(engine.run(holder, { timeoutMs: 500 }));
-    const caller = new AbortController();
-    const { signal } = caller;
-    const waiting = timed(engine.run(holder, { timeoutMs: 500, signal }));
+    const holding = startEndless(engine, holder);
+    const waiting = startEndless(engine, holder);
     await sleep(50);
 
-    caller.abort();
+    await waiting.cancel();
 
-    const { outcome, ms } = await waiting;
-    expect(outcome).toMatchObject({ reason: { code: "run-cancelled" } });
-    expect(ms).toBeLessThan(50 + SLACK_MS);
-    await holding;
+    expect(engine.runsInFlight()).toBe(1);
+    await holding.cancel();
   });
 
   it("gives each module its turn, whoever queued first", async () => {
@@ -118,30 +105,28 @@ describe("integration/engine/slots", () => {
   it("bounds the runs of one step, and no other step's", async () => {
     await start({});
     const lease = await engine.load("hostile/loop-run");
-    const narrow = { timeoutMs: 400, concurrency: 1, stepKey: "narrow" };
-    const startedAtMs = clock.monotonicMs();
-    const endOf = async (run: Promise<unknown>) => {
-      await Promise.allSettled([run]);
-      return clock.monotonicMs() - startedAtMs;
-    };
+    const quick = await engine.load("v1/hello");
+    const narrow = { concurrency: 1, stepKey: "narrow" };
+    const order: string[] = [];
+    const holding = startEndless(engine, lease, narrow);
+    const waiting = engine
+      .run(quick, narrow)
+      .then(() => order.push("same step"));
 
-    const [first, second, other] = await Promise.all([
-      endOf(engine.run(lease, narrow)),
-      endOf(engine.run(lease, narrow)),
-      endOf(engine.run(lease, { ...narrow, stepKey: "other" })),
-    ]);
+    await engine.run(quick, { ...narrow, stepKey: "other" });
+    await sleep(100);
+    order.push("other step");
+    await holding.cancel();
+    await waiting;
 
-    const [earlier, later] = [first, second].sort((a, b) => a - b);
-    expect(later).toBeGreaterThanOrEqual(799);
-    expect(earlier).toBeLessThan(400 + SLACK_MS);
-    expect(other).toBeLessThan(400 + SLACK_MS);
+    expect(order).toEqual(["other step", "same step"]);
   });
 
   it("says that the step's own bound was in the way", async () => {
     await start({});
     const lease = await engine.load("hostile/loop-run");
-    const step = { timeoutMs: 600, concurrency: 1, stepKey: "narrow" };
-    const holding = timed(engine.run(lease, step));
+    const step = { concurrency: 1, stepKey: "narrow" };
+    const holding = startEndless(engine, lease, step);
 
     const error = await refusal(
       engine.run(lease, { ...step, deadlineMs: 100 }),
@@ -151,14 +136,14 @@ describe("integration/engine/slots", () => {
     expect(error.message).toMatch(
       /^waiting for .*limits\.concurrency.*: deadline exceeded$/,
     );
-    await holding;
+    await holding.cancel();
   });
 
   it("reserves run memory before a run", async () => {
     await start({ maxTotalRunMemoryBytes: 128 * MiB });
     const lease = await engine.load("hostile/loop-run");
-    const large = { timeoutMs: 400, memoryBytes: 96 * MiB };
-    const holding = timed(engine.run(lease, large));
+    const large = { memoryBytes: 96 * MiB };
+    const holding = startEndless(engine, lease, large);
 
     const error = await refusal(
       engine.run(lease, { ...large, deadlineMs: 100 }),
@@ -168,7 +153,7 @@ describe("integration/engine/slots", () => {
     expect(error.message).toMatch(
       /^waiting for .*memory.*: deadline exceeded$/,
     );
-    await holding;
+    await holding.cancel();
     const after = await timed(engine.run(lease, { ...large, timeoutMs: 50 }));
     expect(after.outcome).toMatchObject({ reason: { code: "run-timeout" } });
   });
@@ -189,7 +174,11 @@ describe("integration/engine/slots", () => {
   });
 
   it("runs no more at once than it may", async () => {
-    await start({ maxConcurrentRuns: 2 });
+    const counts: number[] = [];
+    await start({
+      maxConcurrentRuns: 2,
+      metrics: { ...noMetrics, runsInFlight: (count) => counts.push(count) },
+    });
     const lease = await engine.load("wasi/poll-hour");
 
     const { ms } = await timed(
@@ -200,7 +189,7 @@ describe("integration/engine/slots", () => {
 
     // Six runs of 200 ms in pairs.
     expect(ms).toBeGreaterThanOrEqual(599);
-    expect(ms).toBeLessThan(600 + 3 * SLACK_MS);
+    expect(Math.max(...counts)).toBe(2);
   });
 
   it("keeps its slots through 2,000 short runs that fail in every way", async () => {
@@ -222,9 +211,8 @@ describe("integration/engine/slots", () => {
       }),
     );
 
-    const { outcome, ms } = await timed(engine.call("v1/hello"));
-    expect(outcome.status).toBe("fulfilled");
-    expect(ms).toBeLessThan(1_000);
+    expect(engine.runsInFlight()).toBe(0);
+    expect(messages(await engine.call("v1/hello"))).toEqual(["hello world"]);
   });
 });
 

@@ -82,6 +82,7 @@ describe.skipIf(missingTool("go"))(
       const plain = await told(engine, lease);
 
       await snapshotEnded(engine, "snapshot taken");
+      const beforeMs = Date.now();
       const runs = [];
       for (let run = 0; run < 20; run++) runs.push(await told(engine, lease));
 
@@ -99,9 +100,9 @@ describe.skipIf(missingTool("go"))(
         expect(since).toBeGreaterThanOrEqual(0);
         expect(since).toBeLessThan(60_000_000);
       }
-      expect(
-        Math.abs(Number(runs.at(-1)?.get("now")) - Date.now()),
-      ).toBeLessThan(60_000);
+      const now = Number(runs.at(-1)?.get("now"));
+      expect(now).toBeGreaterThanOrEqual(beforeMs);
+      expect(now).toBeLessThanOrEqual(Date.now());
       expect(runs.at(-1)?.get("environment")).toBe("");
       const env = [{ name: "GREETING", value: "hello" }];
       const withEnv = await told(engine, lease, { env });
@@ -202,7 +203,11 @@ describe.skipIf(missingTool("go"))(
         const cacheDir = join(dir, `cache-${habit}`);
         const outcomes: string[] = [];
         const engine = await start({
-          ...{ artifactKey, cacheDir, timeoutLimitMs: 1_000 },
+          ...{
+            artifactKey,
+            cacheDir,
+            timeoutLimitMs: habit === "spins" ? 1_000 : 60_000,
+          },
           metrics: {
             ...noMetrics,
             snapshotEnded: (outcome) => outcomes.push(outcome),

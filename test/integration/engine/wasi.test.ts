@@ -80,11 +80,11 @@ describe("integration/engine/wasi", () => {
   });
 
   it.each([{ guest: "wasi/random-huge" }, { guest: "p2/random-huge" }])(
-    "spends no time on $guest",
+    "refuses the request of $guest without allocating it",
     async ({ guest }) => {
       const before = residentBytes();
 
-      const { outcome, ms } = await timed(
+      const { outcome } = await timed(
         engine.call(guest, { memoryBytes: 64 * MiB }),
       );
 
@@ -94,7 +94,6 @@ describe("integration/engine/wasi", () => {
       } else {
         expect(messages(outcome.value)).not.toEqual(["00000000"]);
       }
-      expect(ms).toBeLessThan(2_000);
       expect(residentBytes() - before).toBeLessThan(150 * MiB);
     },
   );

@@ -93,7 +93,7 @@ describe("integration/loader/cache", () => {
     const killed = await start();
     const unanswered = killed.call(step(module)).catch(() => null);
     await expect
-      .poll(() => blobFiles(), { timeout: 20_000 })
+      .poll(() => blobFiles())
       .toEqual([{ isTemporary: true, sizeBytes: wasm.length - 1 }]);
     await killed.kill();
     expect(await unanswered).toBeNull();
@@ -135,7 +135,7 @@ describe("integration/loader/cache", () => {
       registry.requests.filter(
         ({ method, path }) => method === "GET" && path.includes("/blobs/"),
       ).length;
-    await expect.poll(blobGets, { timeout: 20_000 }).toBe(2);
+    await expect.poll(blobGets).toBe(2);
     letGo();
     const answers = await Promise.all(answering);
 
@@ -232,9 +232,7 @@ describe("integration/loader/cache", () => {
     await writeFile(file, padded(2));
     // Before that its times prove nothing.
     const { ctimeMs } = await stat(file);
-    await expect
-      .poll(() => Date.now() - ctimeMs, { timeout: 5_000 })
-      .toBeGreaterThan(1_000);
+    await expect.poll(() => Date.now() - ctimeMs).toBeGreaterThan(1_000);
 
     async function hashesOfStart(): Promise<number | undefined> {
       const program = await row.begin("--module-dir", moduleDir);

@@ -16,10 +16,9 @@ import { usePrograms, type Program } from "./program.js";
 
 const MIB = 1024 * 1024;
 const REPOSITORY = "example/module";
-const RESTARTS = 5;
-/** What finding a module that is here may add to the engine's own load. */
-const MAX_OVERHEAD_MS = 50;
-const MAX_FETCH_RSS_BYTES = 64 * MIB;
+const FETCH_MIB = 256;
+/** Room for garbage that is not collected yet, but not for the whole module. */
+const MAX_FETCH_RSS_BYTES = 160 * MIB;
 
 /** What loading costs, counted and measured from outside. */
 describe("integration/loader/numbers", () => {
@@ -92,51 +91,38 @@ describe("integration/loader/numbers", () => {
     expect(second.lines("compiled")).toEqual([]);
   });
 
-  // A machine that is busy with other things adds to what is measured, now and then more than is
-  // allowed: time, and memory that is garbage and was not collected yet.
-  const whenBusy = { retry: 2 };
+  it("loads a module after a restart without reading it again", async () => {
+    // Large, so that reading it again, let alone hashing or compiling it, would show.
+    const wasm = assembleCoreModule({ customBytes: 64 * MIB });
+    const { manifestDigest, moduleDigest } = registry.addModule(REPOSITORY, {
+      wasm,
+    });
+    const step = pinned(manifestDigest);
+    const online = await start();
+    await online.call(step);
+    await online.stop();
+    await registry.stop();
 
-  it(
-    "answers after a restart as soon as the engine has loaded the module",
-    whenBusy,
-    async () => {
-      // Large, so that reading it again, let alone hashing or compiling it, would show.
-      const wasm = assembleCoreModule({ customBytes: 64 * MIB });
-      const { manifestDigest, moduleDigest } = registry.addModule(REPOSITORY, {
-        wasm,
-      });
-      const step = pinned(manifestDigest);
-      const online = await start();
-      await online.call(step);
-      await online.stop();
-      await registry.stop();
+    const program = await start();
+    // Reads the files that every call needs.
+    await program.call({ module: { type: "Path", path: "hello.wasm" } });
+    const before = bytesReadBy(program.pid);
+    const { messages } = await program.call(step);
+    const readBytes = bytesReadBy(program.pid) - before;
+    await program.stop();
 
-      const overheadsMs: number[] = [];
-      for (let restart = 0; restart < RESTARTS; restart++) {
-        const program = await start();
-        // Connects, and brings what every call needs into memory on both sides.
-        await program.call({ module: { type: "Path", path: "hello.wasm" } });
-        const startedAtMs = performance.now();
-        const { messages } = await program.call(step);
-        const callMs = performance.now() - startedAtMs;
-        await program.stop();
+    expect(messages).toEqual([]);
+    expect(readBytes).toBeLessThan(8 * MIB);
+    const ofModule = (message: string) =>
+      program.lines(message).filter(({ digest }) => digest === moduleDigest);
+    expect(ofModule("module loaded")).toHaveLength(1);
+    expect(ofModule("compiled")).toEqual([]);
+  });
 
-        expect(messages).toEqual([]);
-        const loads = program
-          .lines("module loaded")
-          .filter(({ digest }) => digest === moduleDigest);
-        expect(loads).toHaveLength(1);
-        overheadsMs.push(callMs - Number(loads[0]?.["elapsedMs"]));
-      }
-
-      expect(median(overheadsMs)).toBeLessThan(MAX_OVERHEAD_MS);
-    },
-  );
-
-  it("fetches a module of 128 MB in little memory", whenBusy, async () => {
+  it("fetches a module of 256 MB in little memory", async () => {
     const chunk = randomBytes(MIB);
-    const sizeBytes = 128 * MIB;
-    const digest = digestOfMany(chunk, 128);
+    const sizeBytes = FETCH_MIB * MIB;
+    const digest = digestOfMany(chunk, FETCH_MIB);
     const manifestDigest = registry.addManifest(REPOSITORY, {
       schemaVersion: 2,
       mediaType: "application/vnd.oci.image.manifest.v1+json",
@@ -152,14 +138,14 @@ describe("integration/loader/numbers", () => {
         ? {
             status: 200,
             headers: { "content-length": sizeBytes },
-            body: many(chunk, 128),
+            body: many(chunk, FETCH_MIB),
           }
         : "pass",
     );
     const small = registry.addModule(REPOSITORY, {
       wasm: await guest("v1/hello"),
     });
-    const program = await start("--max-module-size", "200");
+    const program = await start("--max-module-size", "300");
     // What fetching needs is in memory before.
     await program.call(pinned(small.manifestDigest));
     const idleBytes = rssOf(program.pid);
@@ -175,8 +161,10 @@ describe("integration/loader/numbers", () => {
   });
 });
 
-function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN;
+/** Bytes that a process and its finished children have read from files and sockets. */
+function bytesReadBy(pid: number): number {
+  const text = readFileSync(`/proc/${pid}/io`, "utf8");
+  return Number(/^rchar: (?<bytes>\d+)$/mu.exec(text)?.groups?.["bytes"]);
 }
 
 function digestOfMany(chunk: Uint8Array, count: number): string {

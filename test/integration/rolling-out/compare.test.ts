@@ -256,11 +256,11 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       name: "the limits of the recorded Input",
       recorded: {
         spec: { does: "spin" },
-        input: { limits: { timeout: "1s" } },
+        input: { limits: { timeout: "3s" } },
       },
       code: 1,
       want: [
-        "fails: the module failed: it ran longer than limits.timeout allows: 1000 ms of compute",
+        "fails: the module failed: it ran longer than limits.timeout allows: 3000 ms of compute",
       ],
     },
     {

@@ -321,14 +321,14 @@ describe("integration/server/admission", () => {
 
     await replace("forbid (principal, action, resource);");
     await expect
-      .poll(() => messageOf({ module }), { timeout: 15_000 })
+      .poll(() => messageOf({ module }))
       .toContain(
         "which the operator policy (--sandbox-policy-file) does not permit",
       );
     await replace("permit (principal");
     await replace(OPERATOR_POLICY);
     await expect
-      .poll(() => messageOf({ module }), { timeout: 15_000 })
+      .poll(() => messageOf({ module }))
       .toBe("DATABASE_URL=postgres://u:hunter2@db;");
   });
 });

@@ -157,7 +157,8 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
       unanswered += 1;
       answers.push(call(client).finally(() => (unanswered -= 1)));
     }, 1_000 / 30);
-    return async () => {
+    return async (leastCalls: number) => {
+      await expect.poll(() => answers.length).toBeGreaterThan(leastCalls);
       clearInterval(timer);
       return Promise.all(answers);
     };
@@ -184,18 +185,17 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
     put("ca.crt", "old-ca.crt", "new-ca.crt");
     const newcomer = contextOf("new");
     await expect
-      .poll(() => call(newcomer), { timeout: 20_000, interval: 200 })
+      .poll(() => call(newcomer), { interval: 200 })
       .toBe(fingerprintOf("old-server"));
     clients.push(newcomer);
     put("tls.crt", "new-server.crt");
     put("tls.key", "new-server.key");
     await expect
-      .poll(() => call(newcomer), { timeout: 20_000, interval: 200 })
+      .poll(() => call(newcomer), { interval: 200 })
       .toBe(fingerprintOf("new-server"));
     await delay(1_000);
 
-    const answers = await stop();
-    expect(answers.length).toBeGreaterThan(100);
+    const answers = await stop(100);
     expect(answers.filter((answer) => answer === null)).toHaveLength(0);
     expect(new Set(answers).size).toBe(2);
     for (const end of strangers) expect(end()).toBeGreaterThan(5);

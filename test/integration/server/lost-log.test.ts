@@ -106,7 +106,7 @@ describe("integration/server/lost-log", () => {
       const torn = (await lines()).at(-1) ?? "";
 
       await writeFile(log, "");
-      await expect.poll(lines, { timeout: 10_000 }).not.toEqual([""]);
+      await expect.poll(lines).not.toEqual([""]);
 
       // The rest of the line that did not fit comes first.
       const [rest = ""] = await lines();
@@ -143,9 +143,7 @@ describe("integration/server/lost-log", () => {
     expect(await greet(caller)).toEqual(["hello world"]);
     expect(await page("/livez")).toBe(200);
     child.stderr.resume();
-    await expect
-      .poll(() => log, { timeout: 10_000 })
-      .toContain("lines of the log were lost");
+    await expect.poll(() => log).toContain("lines of the log were lost");
     expect(await stop(child)).toBe(0);
     const lines = log.trimEnd().split("\n").map(readLogLine);
     expect(lines).toContainEqual(
@@ -190,9 +188,7 @@ describe("integration/server/lost-log", () => {
       expect(await greet(caller)).toEqual(["hello world"]);
       expect(await page("/livez")).toBe(200);
       expect(endIfThere(pid, "SIGTERM")).toBe(true);
-      await expect
-        .poll(() => endIfThere(pid, 0), { timeout: 10_000 })
-        .toBe(false);
+      await expect.poll(() => endIfThere(pid, 0)).toBe(false);
     });
   });
 });

@@ -60,7 +60,7 @@ describe("integration/server in a pod that has little", () => {
     // One who connects now, as a pod of Crossplane that has just started, and tries again.
     const late = connect(String(address));
     await expect
-      .poll(() => late.call(step).catch(String), { timeout: 20_000 })
+      .poll(() => late.call(step).catch(String))
       .toMatchObject({ messages: ["hello world"] });
     late.close();
     for (const socket of idle) socket.destroy();
@@ -91,9 +91,7 @@ describe("integration/server in a pod that has little", () => {
       expect(messages).toEqual([]);
 
     expect(megabytes("VmHWM") - before).toBeLessThan(400);
-    await expect
-      .poll(() => megabytes("VmRSS") - before, { timeout: 10_000 })
-      .toBeLessThan(200);
+    await expect.poll(() => megabytes("VmRSS") - before).toBeLessThan(200);
   });
 
   it("says that a module is still to come while the cache volume hangs", async () => {

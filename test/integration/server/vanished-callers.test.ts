@@ -9,7 +9,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { createMetrics } from "../../../src/function/metrics/metrics.js";
 import { startServer } from "../../../src/function/server/server.js";
 import type { FoundModule } from "../../../src/common/ports.js";
-import { clock, MiB, startEngine } from "../../support/engine.js";
+import { clock, HOUR_MS, MiB, startEngine } from "../../support/engine.js";
 import { guest } from "../../support/guests.js";
 import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
 import {
@@ -31,19 +31,19 @@ describe("integration/server/vanished-callers", () => {
   const programs = usePrograms("suite");
 
   it("ends a run whose connection goes dead without a word", async () => {
-    const { address, running } = await serveWithKeepalive(200, 300);
+    const { address, running } = await serveWithKeepalive(200, 3_000);
     const relay = await startRelay(address);
     spin(relay.address);
-    await expect.poll(running, { timeout: 20_000 }).toBe(1);
+    await expect.poll(running).toBe(1);
     // Longer than a dead one would be given: its pings are answered.
-    await delay(1_500);
+    await delay(4_000);
     expect(await running()).toBe(1);
 
     relay.cut();
 
-    await expect.poll(running, { timeout: 5_000 }).toBe(0);
+    await expect.poll(running).toBe(0);
     expect(await greetingOf(callerOf(address))).toEqual(["hello world"]);
-  }, 60_000);
+  });
 
   it("ends a run whose connection is reset", async () => {
     const moduleDir = join(programs.dir(), "modules");
@@ -61,15 +61,15 @@ describe("integration/server/vanished-callers", () => {
     };
     const relay = await startRelay(String(listening?.["address"]));
     spin(relay.address);
-    await expect.poll(running, { timeout: 20_000 }).toBe(1);
+    await expect.poll(running).toBe(1);
     await delay(500);
     expect(await running()).toBe(1);
 
     relay.reset();
 
-    await expect.poll(running, { timeout: 5_000 }).toBe(0);
+    await expect.poll(running).toBe(0);
     expect(await greetingOf(program)).toEqual(["hello world"]);
-  }, 60_000);
+  });
 
   /** A server with a real engine of one slot, which asks its clients in milliseconds. */
   async function serveWithKeepalive(
@@ -147,7 +147,7 @@ describe("integration/server/vanished-callers", () => {
   function spin(address: string): void {
     const module = { type: "Path", path: "spin.wasm" };
     void callerOf(address)
-      .call({ module })
+      .call({ module }, HOUR_MS)
       .catch(() => undefined);
   }
 

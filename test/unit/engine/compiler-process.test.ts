@@ -445,7 +445,7 @@ describe("engine/compiler-process limits", () => {
     standIn(scriptThatWaits().replace("exec sleep 600", "while :; do :; done"));
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
     const running = run(jobOf());
-    await vi.waitUntil(() => hasStarted(artifact()), { timeout: 20_000 });
+    await vi.waitUntil(() => hasStarted(artifact()));
 
     for (let look = 0; look < 30; look += 1) {
       // Two units of what the system counts CPU time in.
@@ -462,7 +462,7 @@ describe("engine/compiler-process limits", () => {
     standIn(scriptThatWaits());
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
     const running = run(jobOf());
-    await vi.waitUntil(() => hasStarted(artifact()), { timeout: 20_000 });
+    await vi.waitUntil(() => hasStarted(artifact()));
     // What it does in the end may be seen at the first look.
     vi.advanceTimersByTime(10_000);
 

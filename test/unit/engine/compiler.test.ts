@@ -232,7 +232,7 @@ describe("engine/compiler jobs", () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
     const file = moduleOfSize("m", 1);
     const compiling = compiler.compile(file, "core", artifact());
-    await vi.waitUntil(() => hasStarted(artifact()), { timeout: 20_000 });
+    await vi.waitUntil(() => hasStarted(artifact()));
 
     vi.advanceTimersByTime(15_000);
 

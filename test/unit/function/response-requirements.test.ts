@@ -1,11 +1,10 @@
-import { performance } from "node:perf_hooks";
-
 import { describe, expect, it } from "vitest";
 
 import { scanRequest } from "../../../src/function/request.js";
 import { hasUnmetRequirements } from "../../../src/function/response-requirements.js";
 import { finishResponse } from "../../../src/function/response.js";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
+import { countFieldsRead } from "./fields-read.js";
 import { concat, requestBytes, responseBytes } from "./fixtures.js";
 
 const name = (text: string) => bytesField(1, new TextEncoder().encode(text));
@@ -188,15 +187,15 @@ describe("function/response-requirements", () => {
     expect(isUnmet(last + 1)).toBe(true);
   });
 
-  it("is done at once with millions", () => {
+  it("stops reading millions of fields at the limit", () => {
     const response = asking("resources", "a");
     const entries = Buffer.alloc(entry.length * 2_000_000, entry);
 
-    const startedMs = performance.now();
+    const fieldsRead = countFieldsRead();
     expect(hasUnmetRequirements(response, entries)).toBe(true);
     expect(hasUnmetRequirements(bytesField(5, entries), entries)).toBe(true);
 
-    expect(performance.now() - startedMs).toBeLessThan(500);
+    expect(fieldsRead()).toBeLessThan(500_000);
   });
 
   it("does not look at a request for an answer with a meta, or without requirements", () => {

@@ -31,6 +31,7 @@ import {
   unknownField,
   varint,
 } from "./wire-parts.js";
+import { countFieldsRead } from "./fields-read.js";
 
 const meta = {
   request: scanRequest(requestBytes({ meta: { tag: "t" } })),
@@ -322,13 +323,12 @@ describe("function/response", () => {
     const entry = bytesField(2, new Uint8Array());
     const state = bytesField(2, Buffer.alloc(3_000_000 * entry.length, entry));
 
-    const startedMs = performance.now();
+    const fieldsRead = countFieldsRead();
     expect(() => finishResponse(state, meta, description)).toThrow(
       "more than the 4194304 bytes Crossplane can receive",
     );
 
-    // Unbounded it took seconds; the bound is far above the few milliseconds it takes.
-    expect(performance.now() - startedMs).toBeLessThan(1_000);
+    expect(fieldsRead()).toBeLessThan(500_000);
   });
 
   it("says so without a list when desired state is not what is large", () => {

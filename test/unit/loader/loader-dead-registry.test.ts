@@ -198,7 +198,7 @@ describe("loader: a registry that gives no answer", () => {
     expect(error.code).toBe("registry-unreachable");
     expect(error.message).toMatch(/: no response in time$/u);
     expect(error.detail).toBe("waited 5 s");
-  }, 20_000);
+  });
 });
 
 describe("loader: a layer without bytes", () => {

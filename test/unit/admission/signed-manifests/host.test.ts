@@ -122,12 +122,16 @@ describe("admission/signed-manifests/host", () => {
   });
 
   it("looks by itself within two seconds", async () => {
+    vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
+    onTestFinished(() => void vi.useRealTimers());
     const presence = await open();
     writeFileSync(at("greeter"), signer.sign(greeter));
 
-    await expect
-      .poll(() => kindOf(presence), { timeout: 2_000 })
-      .toBe("present");
+    vi.advanceTimersByTime(2_000);
+    // Discards the interval, so that no later check can find the file.
+    vi.useRealTimers();
+
+    await expect.poll(() => kindOf(presence)).toBe("present");
   });
 
   it("follows the links of a volume that is swapped whole", async () => {

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from "node:timers/promises";
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 
 import { repeat } from "../../../../bench/soak/repeat.js";
 
@@ -26,8 +26,9 @@ describe("bench/soak/repeat", () => {
   });
 
   it("tells who stops it what went wrong", async () => {
-    const repeated = repeat(1, () => Promise.reject(new Error("no disk")));
-    await delay(20);
+    const act = vi.fn(() => Promise.reject(new Error("no disk")));
+    const repeated = repeat(1, act);
+    await expect.poll(() => act).toHaveBeenCalled();
 
     await expect(repeated.stop()).rejects.toThrow("no disk");
     expect(repeated.count()).toBe(0);

@@ -77,9 +77,7 @@ function call(first: number, bytes: number, deadlineMs = 20_000) {
 }
 
 const isRead = (...first: number[]) =>
-  expect
-    .poll(() => [...read.keys()].sort(), { timeout: 10_000 })
-    .toEqual(first);
+  expect.poll(() => [...read.keys()].sort()).toEqual(first);
 
 describe("function/server/request-memory", () => {
   it("reads large requests while there is room, the others in their order, and small ones always", async () => {
@@ -134,9 +132,7 @@ describe("function/server/request-memory", () => {
     await answered;
     expect(onMemoryFreed).not.toHaveBeenCalled();
 
-    await expect
-      .poll(() => onMemoryFreed.mock.calls.length, { timeout: 5_000 })
-      .toBe(1);
+    await expect.poll(() => onMemoryFreed.mock.calls.length).toBe(1);
   });
 });
 

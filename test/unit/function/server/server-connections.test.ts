@@ -236,10 +236,11 @@ describe("function/server/server connections", () => {
         const { scopes, calledAtMs, stop } = await scopeOf(timeout);
         await expect.poll(() => scopes.length).toBe(1);
 
-        const givenMs = (scopes[0]?.deadlineAtMs ?? 0) - calledAtMs;
+        const arrivedAtMs = (scopes[0]?.deadlineAtMs ?? 0) - (wantMs - 500);
 
-        expect(givenMs).toBeGreaterThan(wantMs - 600);
-        expect(givenMs).toBeLessThan(wantMs - 500 + 2_000);
+        // One millisecond allows for rounding.
+        expect(arrivedAtMs).toBeGreaterThan(calledAtMs - 1);
+        expect(arrivedAtMs).toBeLessThan(performance.now() + 1);
         await stop();
       },
     );
@@ -355,7 +356,7 @@ describe("function/server/server connections", () => {
 
       await servers[0]?.drain(50);
 
-      expect(await Promise.race([hungUp, delay(2_000, "open")])).toBe("closed");
+      expect(await hungUp).toBe("closed");
     });
   });
 
@@ -384,14 +385,14 @@ describe("function/server/server connections", () => {
 
     it("answers a call that was on its way when it asked", async () => {
       const port = await serve(answered, {
-        maxConnectionAgeMs: 200,
+        maxConnectionAgeMs: 2_000,
         maxConnectionAgeGraceMs: 20_000,
       });
       const { via, deafen, hear } = await breakable(port);
       const session = open(port, via);
       await call(session);
       deafen();
-      await delay(300);
+      await delay(2_300);
 
       const ended = call(session);
       await delay(100);
@@ -404,7 +405,7 @@ describe("function/server/server connections", () => {
       const tag = "a".repeat(3 * 1024 * 1024);
       const port = await serve(
         () => Promise.resolve(responseBytes({ meta: { tag } })),
-        { maxConnectionAgeMs: 500, maxConnectionAgeGraceMs: 20_000 },
+        { maxConnectionAgeMs: 2_000, maxConnectionAgeGraceMs: 20_000 },
       );
       const { via, deafen, hear } = await breakable(port);
       const session = open(port, via);
@@ -416,7 +417,7 @@ describe("function/server/server connections", () => {
       deafen();
       // More than the kernel holds.
       const calls = Array.from({ length: 8 }, () => call(session));
-      await delay(1_000);
+      await delay(2_500);
       hear();
 
       expect(await asked).toBe(0);
@@ -444,7 +445,7 @@ describe("function/server/server connections", () => {
       const { answer, scopes, whenEnded } = waiting();
       const port = await serve(answer, {
         maxConnectionAgeMs: 50,
-        maxConnectionAgeGraceMs: 100,
+        maxConnectionAgeGraceMs: 2_000,
       });
       const session = open(port);
 
@@ -489,13 +490,13 @@ describe("function/server/server connections", () => {
       const { answer, scopes, whenEnded } = waiting();
       const port = await serve(answer, {
         keepaliveTimeMs: 50,
-        keepaliveTimeoutMs: 100,
+        keepaliveTimeoutMs: 2_000,
       });
       const { via, cut } = await breakable(port);
       const ended = call(open(port, via));
       await expect.poll(() => scopes.length).toBe(1);
       // It answers pings for now.
-      await delay(250);
+      await delay(2_250);
       expect(scopes[0]?.cancelled).toBe(false);
 
       cut();

@@ -52,6 +52,9 @@ const v1 = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 const v1beta1 =
   "/apiextensions.fn.proto.v1beta1.FunctionRunnerService/RunFunction";
 
+/** Longer than a test may take. */
+const HOUR_MS = 3_600_000;
+
 const servers: FunctionServer[] = [];
 const clients: Client[] = [];
 
@@ -274,34 +277,43 @@ describe("function/server/server", () => {
     expect(answer.meta?.tag).toBe(`${bytes.length}`);
   });
 
-  it("hands the deadline to the run, and DEADLINE_EXCEEDED to the caller", async () => {
-    const { engine, scopes, whenEnded } = waitingEngine();
+  it("ends the run at the deadline, with DEADLINE_EXCEEDED for the caller", async () => {
+    const { engine, scopes } = waitingEngine();
     const client = clientOf(await serve(engine));
-    const calledAtMs = performance.now();
 
     const error = await failure(
       call(client, requestBytes(), { deadlineMs: 300 }),
     );
 
     expect(error.code).toBe(status.DEADLINE_EXCEEDED);
-    const givenMs = (scopes[0]?.deadlineAtMs ?? 0) - calledAtMs;
-    expect(givenMs).toBeGreaterThan(200);
-    expect(givenMs).toBeLessThan(400);
-    await whenEnded;
+    await expect
+      .poll(() => scopes.every(({ cancelled }) => cancelled))
+      .toBe(true);
   });
 
-  it("keeps the deadline of a call when the clock is set forward meanwhile", async () => {
-    const { engine, scopes, whenEnded } = waitingEngine();
-    // By grpc-js's own clock the deadline is an hour ago.
-    const nowMs = () => Date.now() + 3_600_000;
-    const client = clientOf(await serve(engine, {}, { ...realClock, nowMs }));
-    const calledAtMs = performance.now();
+  it.each([
+    { name: "is right", aheadMs: 0 },
+    // By grpc-js's own clock the deadline is then an hour ago.
+    { name: "is set forward meanwhile", aheadMs: 2 * HOUR_MS },
+  ])(
+    "hands the deadline to the run when the clock $name",
+    async ({ aheadMs }) => {
+      const { engine, scopes, whenStarted } = waitingEngine();
+      const nowMs = () => Date.now() + aheadMs;
+      const client = clientOf(await serve(engine, {}, { ...realClock, nowMs }));
+      const calledAtMs = performance.now();
 
-    await failure(call(client, requestBytes(), { deadlineMs: 300 }));
+      call(client, requestBytes(), { deadlineMs: HOUR_MS }).catch(
+        () => undefined,
+      );
+      await whenStarted;
 
-    expect((scopes[0]?.deadlineAtMs ?? 0) - calledAtMs).toBeGreaterThan(200);
-    await whenEnded;
-  });
+      // Half a second is reserved for the response.
+      const arrivedAtMs = (scopes[0]?.deadlineAtMs ?? 0) - (HOUR_MS - 500);
+      expect(arrivedAtMs).toBeGreaterThan(calledAtMs - 10);
+      expect(arrivedAtMs).toBeLessThan(performance.now() + 10);
+    },
+  );
 
   it("says Infinity when the caller set no deadline", async () => {
     const { engine, scopes, whenStarted } = waitingEngine();
@@ -454,14 +466,12 @@ describe("function/server/server", () => {
       });
       await first;
 
-      const startedAtMs = performance.now();
-      const drained = server.drain(20_000);
+      const drained = server.drain(HOUR_MS);
       // What was slow to get ready.
       server.setServing();
       await drained;
 
       expect(seen).toEqual([{ status: "SERVING" }, { status: "NOT_SERVING" }]);
-      expect(performance.now() - startedAtMs).toBeLessThan(5_000);
     });
   });
 
@@ -547,10 +557,8 @@ describe("function/server/server", () => {
       const answer = call(client, requestBytes());
       await whenStarted;
 
-      const drained = server.drain(20_000);
-      const late = await failure(
-        call(clientOf(server), requestBytes(), { deadlineMs: 2000 }),
-      );
+      const drained = server.drain(HOUR_MS);
+      const late = await failure(call(clientOf(server), requestBytes()));
       release();
 
       expect(decode(await answer).meta?.tag).toBe("held");
@@ -574,11 +582,13 @@ describe("function/server/server", () => {
 
     it("ends at once when nobody is connected", async () => {
       const server = await serve(echoEngine());
-      const startedAtMs = performance.now();
 
-      await server.drain(20_000);
+      const first = await Promise.race([
+        server.drain(HOUR_MS).then(() => "drained"),
+        new Promise((resolve) => setImmediate(resolve, "still waiting")),
+      ]);
 
-      expect(performance.now() - startedAtMs).toBeLessThan(400);
+      expect(first).toBe("drained");
     });
   });
 

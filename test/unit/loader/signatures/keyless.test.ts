@@ -30,7 +30,7 @@ let trapped: Sigstore;
 
 beforeAll(async () => {
   sigstore = await startSigstore();
-  trapped = await startSigstore(`https://${"a".repeat(27)}.test`);
+  trapped = await startSigstore(`https://${"a".repeat(60)}.test`);
 });
 
 describe("loader/signatures/keyless", () => {
@@ -138,8 +138,8 @@ describe("loader/signatures/keyless", () => {
     );
   });
 
-  // Until 4.1.1 the library took the name for a regular expression; this one kept it busy for many seconds.
-  it("refuses a log's signature whose name is a trap for regular expressions, at once", async () => {
+  // Until 4.1.1 the library took the name for a regular expression; this one would keep it busy for years.
+  it("refuses a log's signature whose name is a trap for regular expressions", async () => {
     const bundle = await trapped.sign(statement, signer);
     const text = JSON.stringify(bundle);
     const crafted = text.replace(/\u2014 a+\.test /u, "\u2014 (a+)+$ ");
@@ -148,7 +148,7 @@ describe("loader/signatures/keyless", () => {
     expect(verdictOn(JSON.parse(crafted) as object, trapped)).toEqual(
       unverified("invalid checkpoint signature"),
     );
-  }, 2_000);
+  });
 
   it.each([
     { name: "that is no JSON", change: null, reason: "it is not JSON" },

@@ -133,13 +133,8 @@ describe("loader/oci/auth/challenge", () => {
     { name: "equals signs", value: `a b${"=".repeat(8000)}(` },
     { name: "escapes", value: `a b="${"\\\\".repeat(4000)}` },
     { name: "commas", value: `a ${", ".repeat(4000)}(` },
-  ])("is done with 8 KiB of $name in no time", ({ value }) => {
-    const startedAtMs = performance.now();
-
-    const challenges = parseChallenges([value]);
-
-    expect(challenges).toEqual([]);
-    expect(performance.now() - startedAtMs).toBeLessThan(500);
+  ])("does not backtrack exponentially on 8 KiB of $name", ({ value }) => {
+    expect(parseChallenges([value])).toEqual([]);
   });
 });
 
