@@ -259,12 +259,17 @@ export async function refusal(promise: Promise<unknown>): Promise<EngineError> {
 /** One line of printable text without a full stop. */
 const oneSentence = /^[^\p{Cc}]*[^\p{Cc}.]$/u;
 
-/** The promise's outcome, whichever, and how long it took: assert only a lower bound on that. */
+/**
+ * The outcome of the work, whichever, and how long it took. Assert only a lower bound on that, and
+ * pass a function then, so that the measurement starts before the work does.
+ */
 export async function timed<T>(
-  promise: Promise<T>,
+  work: Promise<T> | (() => Promise<T>),
 ): Promise<{ readonly outcome: PromiseSettledResult<T>; readonly ms: number }> {
   const startedAtMs = clock.monotonicMs();
-  const [outcome] = await Promise.allSettled([promise]);
+  const [outcome] = await Promise.allSettled([
+    typeof work === "function" ? work() : work,
+  ]);
   return { outcome, ms: clock.monotonicMs() - startedAtMs };
 }
 

@@ -65,7 +65,9 @@ describe("integration/engine/deadline", () => {
     const fresh = await startEngine();
     const lease = await fresh.load("hostile/loop-run");
 
-    const { outcome, ms } = await timed(fresh.run(lease, { timeoutMs: 200 }));
+    const { outcome, ms } = await timed(() =>
+      fresh.run(lease, { timeoutMs: 200 }),
+    );
 
     expect(outcome).toMatchObject({ reason: { code: "run-timeout" } });
     expect(ms).toBeGreaterThanOrEqual(199);
@@ -76,7 +78,7 @@ describe("integration/engine/deadline", () => {
 
   it.each(endless)("ends $guest at limits.timeout", async ({ guest }) => {
     await withLease(guest, async (lease) => {
-      const { outcome, ms } = await timed(
+      const { outcome, ms } = await timed(() =>
         engine.run(lease, { timeoutMs: 200 }),
       );
 
@@ -237,7 +239,7 @@ describe("integration/engine/deadline", () => {
     const narrow = await startEngine({ engineWorkers: 1 });
     const lease = await narrow.load("hostile/loop-run");
 
-    const { ms } = await timed(
+    const { ms } = await timed(() =>
       Promise.allSettled(
         Array.from({ length: 5 }, () => narrow.run(lease, { timeoutMs: 300 })),
       ),

@@ -26,7 +26,9 @@ describe("integration/engine/slots", () => {
     const holding = startEndless(engine, holder);
     const before = engine.lines.length;
 
-    const { outcome, ms } = await timed(engine.run(quick, { deadlineMs: 200 }));
+    const { outcome, ms } = await timed(() =>
+      engine.run(quick, { deadlineMs: 200 }),
+    );
 
     expect(outcome).toMatchObject({
       reason: {
@@ -181,7 +183,7 @@ describe("integration/engine/slots", () => {
     });
     const lease = await engine.load("wasi/poll-hour");
 
-    const { ms } = await timed(
+    const { ms } = await timed(() =>
       Promise.allSettled(
         Array.from({ length: 6 }, () => engine.run(lease, { timeoutMs: 200 })),
       ),

@@ -77,6 +77,7 @@ describe.skipIf(missingTool("go"))(
     }
 
     it("keeps of a start what is constant, and is not used with an environment", async () => {
+      const startedAtMs = performance.now();
       const engine = await start();
       const lease = await engine.load(await build("tells"));
       const plain = await told(engine, lease);
@@ -98,7 +99,7 @@ describe.skipIf(missingTool("go"))(
         expect(new Set(values(name)), name).toEqual(new Set([plain.get(name)]));
       for (const since of values("since-start").map(Number)) {
         expect(since).toBeGreaterThanOrEqual(0);
-        expect(since).toBeLessThan(60_000_000);
+        expect(since).toBeLessThan((performance.now() - startedAtMs) * 1000);
       }
       const now = Number(runs.at(-1)?.get("now"));
       expect(now).toBeGreaterThanOrEqual(beforeMs);
