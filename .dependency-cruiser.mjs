@@ -76,7 +76,7 @@ const rules = [
     comment: "Take a RunEgress (src/common/ports.ts) as an argument.",
     from: {
       path: "^src/",
-      pathNot: "^src/((egress|function|runtime)/|cli/(serve|process)\\.ts$)",
+      pathNot: "^src/((egress|function|runtime)/|cli/process\\.ts$)",
     },
     to: { path: "^src/egress/" },
   },

@@ -3,11 +3,12 @@ import { writeFileSync } from "node:fs";
 
 import { format } from "prettier";
 
-import { flags, type Flag } from "../src/config/flags.js";
+import { flags, type Flag, type FlagName } from "../src/config/flags.js";
 import {
   unsupportedFlags,
   type UnsupportedFlag,
 } from "../src/config/unsupported-flags.js";
+import { commandFlags, type CommandFlags } from "../src/config/flag-groups.js";
 
 const file = new URL("../docs/flags.md", import.meta.url);
 writeFileSync(
@@ -41,6 +42,13 @@ function flagsPage(
       "Kubernetes quantity with a suffix: `--max-module-size=64`, `64Mi` and `0.0625Gi` are the same. " +
       "Other numbers without a suffix, such as `1.5` and `1e3`, are refused.",
     ...sections,
+    "## Flags of other commands",
+    "Other commands accept some of these flags, with the same defaults; `--help` lists them. They also read " +
+      "the flags' environment variables, except in two cases:",
+    [
+      `- ${ignoringEnv("cosign-key")} take the signature and signed-manifest flags from the command line only. In a CI job, \`COSIGN_KEY\` is often a private signing key.`,
+      `- ${ignoringEnv("registry-mirror")} take the mirror flags from the command line only. Their results are pinned or published, and a mirror's tags may be stale.`,
+    ].join("\n"),
     "## Flags of other systems",
     "Other function-wasms have these: `--network` the one in Go, the rest the one in Rust. They stop the " +
       "start, by flag or variable, rather than do nothing, unless they have a value that asks for no more " +
@@ -51,6 +59,14 @@ function flagsPage(
       ...unsupported.map(unsupportedRow),
     ].join("\n"),
   ].join("\n\n");
+}
+
+/** The commands that accept a flag but ignore its environment variable. */
+function ignoringEnv(flag: FlagName): string {
+  const names = Object.entries<CommandFlags>(commandFlags)
+    .filter(([, { commandLineOnly }]) => commandLineOnly?.includes(flag))
+    .map(([name]) => `\`${name}\``);
+  return new Intl.ListFormat("en-GB").format(names);
 }
 
 function unsupportedRow({ name, env, off, why }: UnsupportedFlag): string {

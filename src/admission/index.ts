@@ -3,8 +3,8 @@
  * compositionPolicy, the operator policy, and what a module's manifest requires.
  *
  * Owns: what an Input, a policy and a manifest may say, and the words in which each is refused.
- * Never: looks at protobuf, finds a module's bytes (src/loader), or reads a file but the operator
- * policy's.
+ * Never: looks at protobuf, finds a module's bytes (src/loader), or reads files other than the operator
+ * policy and signed manifests.
  * Who decides instead: the operator sets the ceilings (src/config/config.ts), src/function turns a refusal
  * into what the caller sees.
  */

@@ -1,7 +1,6 @@
 import type { Command } from "commander";
 
 import { declare } from "./outline.js";
-import type { LocalHost } from "../runtime/local.js";
 import type { ModuleHost } from "./common/host.js";
 import { addCompareCommand } from "./module/compare.js";
 import { addCompileCommand } from "./module/compile.js";
@@ -18,10 +17,7 @@ import { addStepCommand } from "./module/step.js";
  * Adds `module`, the commands for those who publish modules. Each sets `process.exitCode`: 0 done,
  * 1 the module or its manifest is refused, 2 anything else.
  */
-export function addModuleCommand(
-  program: Command,
-  host: LocalHost & ModuleHost,
-): void {
+export function addModuleCommand(program: Command, host: ModuleHost): void {
   const group = declare(program, "module");
   addInitCommand(group);
   addPushCommand(group, host);

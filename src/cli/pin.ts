@@ -1,7 +1,7 @@
 import { type Command } from "commander";
 
 import { addFlags, type Environment } from "../config/config.js";
-import { type FlagName } from "../config/flags.js";
+import { commandFlags } from "../config/flag-groups.js";
 import { createSourceParsers } from "../loader/index.js";
 import type { Clock } from "../common/ports.js";
 import { createRequestScope } from "../common/request-scope.js";
@@ -27,12 +27,6 @@ export interface PinHost {
   readonly clock: Clock;
 }
 
-const FLAG_NAMES: readonly FlagName[] = [
-  "insecure-registry",
-  "registry-ca",
-  "registry-token-server",
-];
-
 /**
  * Adds `pin`, which writes into Compositions where their tags lead. Sets `process.exitCode`: 0 done,
  * 1 with --check something would change, 2 anything else.
@@ -45,7 +39,7 @@ export function addPinCommand(program: Command, host: PinHost): void {
     )
     .option("--check", "change nothing, and exit with 1 if something would")
     .addOption(outputOption("text, or json: an object on each line"));
-  addFlags(command, FLAG_NAMES)
+  addFlags(command, commandFlags.pin)
     .addHelpText("after", HELP)
     .action(async (locations: string[], options: Options) => {
       process.exitCode = await pin(locations, options, command, host);
@@ -77,7 +71,7 @@ async function pin(
   host: PinHost,
 ): Promise<ExitCode> {
   try {
-    const settings = readSettings(command, host.env, FLAG_NAMES);
+    const settings = readSettings(command, host.env);
     const parsers = createSourceParsers(
       schemeOptions(settings),
       "registry/repository:tag",

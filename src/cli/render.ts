@@ -3,9 +3,9 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { addFlags, type Environment } from "../config/config.js";
 import { errorText } from "../common/errors.js";
 import { parseTimeoutMs } from "../config/flag-values.js";
-import type { FlagName } from "../config/flags.js";
+import { commandFlags } from "../config/flag-groups.js";
 import type { Clock } from "../common/ports.js";
-import type { LocalHost } from "../runtime/local.js";
+import type { RuntimeHost } from "../runtime/create.js";
 import { RenderError, type RenderErrorCode } from "./render/error.js";
 import {
   createFunctionClient,
@@ -45,21 +45,8 @@ export interface RenderHost {
   readonly env: Environment;
   readonly clock: Clock;
   /** What running modules here takes: it is slow to load. */
-  readonly openLocalHost: () => Promise<LocalHost>;
+  readonly openLocalHost: () => Promise<RuntimeHost>;
 }
-
-const FLAG_NAMES: readonly FlagName[] = [
-  "module-dir",
-  "max-module-size",
-  "allow-unpinned-tags",
-  "insecure-registry",
-  "registry-ca",
-  "registry-token-server",
-  "sandbox-policy-file",
-  "module-timeout",
-  "module-memory-limit",
-  "module-stack-limit",
-];
 
 /**
  * Adds `render`, which runs a Composition's pipeline and prints what Crossplane would apply: against
@@ -147,7 +134,7 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
         .argParser(timeout)
         .default(timeout("1m"), "1m"),
     );
-  addFlags(command, FLAG_NAMES)
+  addFlags(command, commandFlags.render)
     .addHelpText("after", HELP)
     .action(
       async (
@@ -228,7 +215,7 @@ async function runHere(
   { openLocalHost }: RenderHost,
 ): Promise<FunctionClient> {
   const { openLocalClient } = await import("./render/local-client.js");
-  return await openLocalClient(command, FLAG_NAMES, await openLocalHost());
+  return await openLocalClient(command, await openLocalHost());
 }
 
 const EXIT = {

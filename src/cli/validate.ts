@@ -1,33 +1,34 @@
 import { type Command, Option } from "commander";
 
-import type { PolicyEngine } from "../admission/index.js";
-import { addFlags, type Environment } from "../config/config.js";
+import { type AdmissionError, compositeFromJson } from "../admission/index.js";
+import { addFlags } from "../config/config.js";
+import { commandFlags } from "../config/flag-groups.js";
 import { flags } from "../config/flags.js";
-import type { createEngine } from "../engine/index.js";
-import type { Clock } from "../common/ports.js";
 import {
   addUnsupportedFlags,
   refuseUnsupportedFlags,
 } from "../config/unsupported-flags.js";
-import { DECIDING_FLAGS } from "../runtime/admission.js";
+import type { RuntimeHost } from "../runtime/create.js";
+import { openRuntime } from "./common/open-runtime.js";
 import { append, outputOption } from "./common/options.js";
+import { readObject } from "./files/kubernetes-object.js";
 import { namingFlag } from "./files/naming-flag.js";
 import { readRecordings } from "./files/recorded-requests.js";
 import { refuseSecondStdin } from "./files/text.js";
 import { sayOnce } from "./render/requirements.js";
-import { readSettings, requireModuleDir } from "../runtime/settings.js";
+import {
+  inputCeilings,
+  readSettings,
+  requireModuleDir,
+} from "../runtime/settings.js";
 import { githubReport } from "./validate/github.js";
 import { type ExitCode, fail, judgeFiles } from "./validate/judge.js";
-import { openParts } from "./validate/parts.js";
+import type { ObservedXr } from "./validate/check.js";
 import { jsonReport, type Report, textReport } from "./validate/report.js";
 import { declare } from "./outline.js";
 
 /** The outside world, as far as validating needs it. */
-export interface ValidateHost {
-  readonly env: Environment;
-  readonly clock: Clock;
-  readonly createEngine: typeof createEngine;
-  readonly createPolicyEngine: () => PolicyEngine;
+export interface ValidateHost extends RuntimeHost {
   readonly stdin: () => AsyncIterable<Uint8Array>;
 }
 
@@ -68,7 +69,7 @@ export function addValidateCommand(program: Command, host: ValidateHost): void {
         ["github"],
       ),
     );
-  addFlags(command, DECIDING_FLAGS);
+  addFlags(command, commandFlags.validate);
   addOtherFlags(command);
   command
     .addHelpText("after", HELP)
@@ -85,11 +86,10 @@ export function addValidateCommand(program: Command, host: ValidateHost): void {
  */
 function addOtherFlags(command: Command): void {
   const shown = new Set(command.options);
-  const others = flags.map(({ name }) => name);
-  addFlags(
-    command,
-    others.filter((name) => !DECIDING_FLAGS.includes(name)),
-  );
+  const commandLineOnly = flags
+    .map(({ name }) => name)
+    .filter((name) => !commandFlags.validate.names.includes(name));
+  addFlags(command, { names: [], commandLineOnly });
   addUnsupportedFlags(command);
   for (const option of command.options)
     if (!shown.has(option)) option.hideHelp();
@@ -127,34 +127,46 @@ async function validate(
   try {
     refuseSecondStdin(locations);
     refuseUnsupportedFlags(command, {});
-    const config = readSettings(command, host.env, DECIDING_FLAGS);
+    const config = readSettings(command, host.env);
     const { requests, resolve: resolves = requests !== undefined } = options;
     if (resolves) requireModuleDir(config);
     const recordings = requests
       ? await namingFlag("--requests", () => readRecordings(requests))
       : null;
-    const open = await openParts({
-      ...host,
-      config,
-      keepsCache: config.isGiven("cache-dir"),
-      xrFile: options.xr ?? null,
-      resolves,
-      onLoad: sayOnce(showProgress),
+    const audited: AdmissionError[] = [];
+    const runtime = await openRuntime(config, host, {
+      cache: resolves ? "temporary" : "none",
+      audit: (refusal) => audited.push(refusal),
     });
     try {
       return await judgeFiles(locations, {
-        parts: open.parts,
+        parts: {
+          admission: runtime.admission,
+          ceilings: inputCeilings(config),
+          xr: options.xr === undefined ? null : await readXr(options.xr),
+          unknownXr: compositeFromJson(undefined),
+          resolve: resolves ? { runtime, onLoad: sayOnce(showProgress) } : null,
+          logger: runtime.logger,
+          takeAudited: () => audited.splice(0),
+        },
         report,
         functionName: options.functionName ?? null,
         recordings,
         stdin: host.stdin,
       });
     } finally {
-      await open.close();
+      await runtime.close();
     }
   } catch (thrown) {
     return fail(thrown, report);
   }
+}
+
+async function readXr(file: string): Promise<ObservedXr> {
+  const { apiVersion, kind, object } = await namingFlag("--xr", () =>
+    readObject(file),
+  );
+  return { type: { apiVersion, kind }, resource: compositeFromJson(object) };
 }
 
 function reportFor({ output }: Options, { env }: ValidateHost): Report {

@@ -1,6 +1,6 @@
 import { availableParallelism, totalmem } from "node:os";
 
-import { Command, CommanderError, Option } from "commander";
+import { type Command, Option } from "commander";
 
 import { quoted, WasmFunctionError } from "../common/errors.js";
 import type { RegistryCa } from "../loader/reference/index.js";
@@ -25,6 +25,7 @@ import {
   type FlagParser,
   type SignedManifestsMode,
 } from "./flag-values.js";
+import type { CommandFlags } from "./flag-groups.js";
 import { flags, type Flag, type FlagName } from "./flags.js";
 
 const kib = 1024;
@@ -131,28 +132,10 @@ export class ConfigError extends WasmFunctionError<"flag-invalid"> {
 /** What the environment says; an empty variable counts as unset. */
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/**
- * The configuration that a command line (without program and command) and environment ask for.
- * @throws ConfigError flag-invalid
- */
-export function compileConfig(
-  argv: readonly string[],
-  env: Environment,
-): Config {
-  const command = addFlags(new Command())
-    .exitOverride()
-    .configureOutput({ writeErr: () => undefined });
-  try {
-    command.parse(argv, { from: "user" });
-  } catch (thrown) {
-    if (!(thrown instanceof CommanderError)) throw thrown;
-    const message = thrown.message.replace(/^error: /, "");
-    throw new ConfigError("flag-invalid", message, { cause: thrown });
-  }
-  return configFrom(command, env);
-}
-
 const allNames: readonly FlagName[] = flags.map(({ name }) => name);
+
+/** The flags whose environment variables each command reads. */
+const envFlags = new WeakMap<Command, readonly FlagName[]>();
 
 /**
  * Declares the flags of the table on a command: all of them, as `serve` has them, or those named, of
@@ -161,17 +144,21 @@ const allNames: readonly FlagName[] = flags.map(({ name }) => name);
  */
 export function addFlags(
   command: Command,
-  names: readonly FlagName[] = allNames,
+  { names, commandLineOnly = [] }: CommandFlags = { names: allNames },
 ): Command {
-  const declared: readonly Flag[] = flags.filter(({ name }) =>
-    names.includes(name),
+  envFlags.set(command, [...(envFlags.get(command) ?? []), ...names]);
+  const declared: readonly Flag[] = flags.filter(
+    ({ name }) => names.includes(name) || commandLineOnly.includes(name),
   );
   for (const flag of declared) {
     const short = flag.short === undefined ? "" : `-${flag.short}, `;
     const value = flag.unit === null ? "" : ` <${flag.unit}>`;
-    const shown = flag.default === null ? "" : `, default ${flag.default}`;
+    const notes = [
+      ...(names.some((name) => name === flag.name) ? [flag.env] : []),
+      ...(flag.default === null ? [] : [`default ${flag.default}`]),
+    ].join(", ");
     const once = names === allNames ? undefined : flag.onceHelp;
-    const help = `${once ?? flag.help} (${flag.env}${shown})`;
+    const help = `${once ?? flag.help}${notes && ` (${notes})`}`;
     // Also those that are not shown: the help has its groups in the order in which they come up.
     const add = (text: string, description?: string) => {
       const option = new Option(text, description);
@@ -216,16 +203,12 @@ function readSwitchValues(command: Command, declared: readonly Flag[]): void {
 
 /**
  * The configuration that a parsed command with {@link addFlags} and environment ask for.
- * @param names the flags it has; every other one is at its default, whatever its variable says
+ * A flag that it does not have is at its default, whatever its variable says.
  * @throws ConfigError flag-invalid
  */
-export function configFrom(
-  command: Command,
-  env: Environment,
-  names: readonly FlagName[] = allNames,
-): Config {
+export function configFrom(command: Command, env: Environment): Config {
   const optional = <T>(name: FlagName, parse: FlagParser<T>): T | null =>
-    readFlag(name, parse, command, names.includes(name) ? env : {});
+    readFlag(name, parse, command, env);
   const required = <T>(name: FlagName, parse: FlagParser<T>): T =>
     optional(name, parse) ?? throwUnset(name);
   const unboundedOrSize = parseSize("MB", {
@@ -351,10 +334,18 @@ export function isGiven(
   env: Environment,
 ): boolean {
   const flag = findFlag(name);
-  if (flag === undefined) return false;
+  return flag !== undefined && setText(flag, command, env) !== undefined;
+}
+
+/** The command line's value, else the environment's where the command reads it. */
+function setText(
+  flag: Flag,
+  command: Command,
+  env: Environment,
+): string | undefined {
+  const readsEnv = envFlags.get(command)?.some((name) => name === flag.name);
   return (
-    givenText(flag, command) !== undefined ||
-    nonEmpty(env[flag.env]) !== undefined
+    givenText(flag, command) ?? (readsEnv ? nonEmpty(env[flag.env]) : undefined)
   );
 }
 
@@ -367,8 +358,7 @@ function readFlag<T>(
 ): T | null {
   const flag = findFlag(name);
   if (flag === undefined) return throwUnset(name);
-  const text =
-    givenText(flag, command) ?? nonEmpty(env[flag.env]) ?? flag.default;
+  const text = setText(flag, command, env) ?? flag.default;
   if (text === null) return null;
   const result = parse(text);
   if (result.kind === "ok") return result.value;

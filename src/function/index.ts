@@ -8,7 +8,6 @@
  * Who decides instead: those three, in the order of run-function.ts.
  */
 export { withheldNames } from "./credentials.js";
-export { materialiseEnv, requireCredentials } from "./env.js";
 export { createExplainLog } from "./explain/explainer.js";
 export type { Explanation, Ruling } from "./explain/explanation.js";
 export { fatalFrom, namingModule, type Fatal } from "./fatal.js";
@@ -23,6 +22,7 @@ export {
   startHealthServer,
   startMetricsServer,
 } from "./metrics/index.js";
+export { type ChosenModule, prepareModule } from "./prepare-module.js";
 export { createRecorder } from "./recording/recorder.js";
 export { isSecretKind } from "./recording/secret-fields.js";
 export {

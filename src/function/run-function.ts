@@ -1,11 +1,8 @@
 import {
   AdmissionError,
-  checkAbi,
   checkSuitability,
-  NO_GRANTS,
   textOf,
   type Admission,
-  type ChosenSource,
   type CompositeResource,
   type Grants,
   type ModuleManifest,
@@ -29,13 +26,13 @@ import { concernsClaim } from "./claim-warning.js";
 import { readComposite } from "./composite.js";
 import { findConfig, type StepConfig } from "./config.js";
 import { readCredentials, withholdCredentials } from "./credentials.js";
-import { materialiseEnv, requireCredentials } from "./env.js";
 import { FunctionError } from "./error.js";
 import type { Explainer } from "./explain/explainer.js";
 import { Trail } from "./explain/explanation.js";
 import { fatalFrom, type Fatal, namingModule } from "./fatal.js";
 import { holdToFence } from "./response-policy/index.js";
 import { createInputCache, type AdmittedStep } from "./input-cache.js";
+import { type ChosenModule, prepareModule } from "./prepare-module.js";
 import type { Recorder } from "./recording/recorder.js";
 import {
   logTagOf,
@@ -175,8 +172,6 @@ interface StepCall {
   readonly warnings: StepWarnings;
 }
 
-type ChosenModule = Extract<ChosenSource, { kind: "module" }>;
-
 /** What a step returns, and how it is counted. */
 interface StepOutcome {
   readonly outcome: "ok" | "fatal" | "skipped";
@@ -214,7 +209,7 @@ async function runModule(
   options: RunFunctionOptions,
 ): Promise<StepOutcome> {
   const { loader, engine, ttlNanos } = options;
-  const { step, request, scope, trail } = call;
+  const { step, request, scope, trail, xr } = call;
   const minTtlNanos =
     step.input.module.kind === "from" ? (options.minModuleTtlNanos ?? 0n) : 0n;
   const config = findConfig(request, step.input);
@@ -230,27 +225,33 @@ async function runModule(
   const logger = call.logger.child({ digest: module.digest });
   let outcome: RecordedOutcome = "failed";
   try {
-    const delivered = await found.readModuleManifest(scope);
-    const manifest =
-      delivered && options.admission.readModuleManifest(delivered, description);
-    trail?.read(manifest);
-    const remarks =
-      manifest === null ? [] : suitModule(manifest, description, step, config);
-    const grants =
-      manifest === null
-        ? NO_GRANTS
-        : await grantModule(manifest, description, chosen, call, options);
-    call.warnings.withheldCredentials(call, chosen.source, grants, description);
-    const env = materialiseEnv(request, grants.env, description);
-    const maySnapshot = manifest?.snapshot ?? true;
+    const { env, grants, lease, warnings } = await prepareModule(
+      found,
+      {
+        chosen,
+        xr,
+        request,
+        scope,
+        logger: call.logger,
+        onManifest: (manifest) => trail?.read(manifest),
+        checkCompatibility: (manifest) =>
+          suitModule(manifest, description, step, config),
+        onGranted: (granted) =>
+          call.warnings.withheldCredentials(
+            call,
+            chosen.source,
+            granted,
+            description,
+          ),
+        onLoad: () => trail?.begin("load"),
+      },
+      options,
+    );
     const forwarded = () =>
       config.placeIn(withholdCredentials(request, grants.carried));
     const hasSecrets = () =>
       grants.carried.size > 0 || containsSecrets(forwarded());
-    trail?.begin("load");
-    const lease = await engine.load(module, scope, maySnapshot);
     try {
-      if (manifest !== null) checkAbi(manifest, description, lease.abi);
       trail?.begin("run");
       const response = await engine.run(
         lease,
@@ -272,7 +273,7 @@ async function runModule(
         response,
         { request, ttlNanos, minTtlNanos },
         description,
-        found.warning === null ? remarks : [...remarks, found.warning.text],
+        found.warning === null ? warnings : [...warnings, found.warning.text],
       );
       const reason = findFatalResult(response);
       outcome = reason === null ? "ok" : "fatal";
@@ -359,23 +360,6 @@ function suitModule(
   const remarks = check();
   suits.set(manifest, remarks);
   return remarks;
-}
-
-/** What a module may have that suits the runtime, and that the step suits. */
-async function grantModule(
-  manifest: ModuleManifest,
-  description: string,
-  { source, policy }: ChosenModule,
-  { request, xr, logger, scope }: StepCall,
-  { admission }: RunFunctionOptions,
-): Promise<Grants> {
-  const grants = await admission.grant(
-    { source, manifest, module: description, compositionPolicy: policy, xr },
-    logger,
-    scope,
-  );
-  requireCredentials(request, grants.credentials, description);
-  return grants;
 }
 
 /** Holds a module's response to the policies. Costs nothing where none has a rule about responses. */

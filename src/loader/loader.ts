@@ -21,10 +21,8 @@ import { RESOLVE_BUDGET_MS } from "./limits.js";
 import { createModuleManifestBlobs } from "./cache/module-manifest-blobs.js";
 import { createModuleManifestFiles } from "./sources/path/module-manifest-file.js";
 import { describeSource } from "../common/describe-source.js";
-import {
-  createMirroredModules,
-  type MirrorOptions,
-} from "./sources/mirrors.js";
+import type { MirrorOptions } from "./sources/mirror-lookup.js";
+import { createMirroredModules } from "./sources/mirrors.js";
 import { createNetwork } from "./transport/network.js";
 import { createCredentials } from "./oci/credentials/credentials.js";
 import { credentialPlaces } from "./oci/credentials/docker-config-file.js";

@@ -14,7 +14,7 @@ import { retrying, sleep } from "./transport/retries.js";
 import type { HttpResponse, Send } from "./transport/transport.js";
 import { createTransport } from "./transport/undici-transport.js";
 import { COMMAND_BUDGET_MS } from "./limits.js";
-import { naming } from "./error.js";
+import { type LoaderError, naming } from "./error.js";
 import { buildArtifact, type PublishedModule } from "./oci/images/artifact.js";
 import { createAuthorizer, type Authorized } from "./oci/auth/authorizer.js";
 import { createCredentials } from "./oci/credentials/credentials.js";
@@ -46,6 +46,12 @@ import {
   createIsPlainHttp,
   type SchemeOptions,
 } from "./reference/registry-scheme.js";
+import {
+  createMirrorLookup,
+  isMadeUpFor,
+  type MirrorOptions,
+  withMirror,
+} from "./sources/mirror-lookup.js";
 
 /** A module to be published. */
 export interface Publication {
@@ -132,8 +138,8 @@ export interface CodePublication {
   readonly onProgress: (event: PushProgress) => void;
 }
 
-/** How registries are spoken to, and who speaks. */
-export interface PublisherOptions extends SchemeOptions {
+/** How registries are spoken to, and who speaks. Mirrors apply to `inspect`, `digestOf` and `listCode`. */
+export interface PublisherOptions extends SchemeOptions, MirrorOptions {
   /** As `dockerConfigFileOf` gives it; null = none. */
   readonly dockerConfigFile: string | null;
   /** Names other files with credentials, and proxies; it is what credential helpers are run with. */
@@ -196,6 +202,31 @@ export function createPublisher(
     return { registry, puller, scope, credential };
   }
 
+  const atMirrorOf = createMirrorLookup(options, isPlainHttp);
+
+  /** Reads from the mirror, then from the registry if that fails or its result is not `isEnough`. */
+  async function readMirrored<T>(
+    ref: OciReference,
+    scope: RequestScope,
+    read: (place: Place) => Promise<T>,
+    isEnough: (result: T) => boolean = () => true,
+  ): Promise<T> {
+    const mirror = atMirrorOf(ref);
+    let failure: LoaderError | null = null;
+    try {
+      if (mirror !== null) {
+        const result = await read(await placeOf(mirror, scope));
+        if (options.mirrorOnly || isEnough(result)) return result;
+      }
+    } catch (thrown) {
+      if (options.mirrorOnly || !isMadeUpFor(thrown)) throw thrown;
+      failure = thrown;
+    }
+    return await read(await placeOf(ref, scope)).catch((thrown: unknown) => {
+      throw withMirror(thrown, failure);
+    });
+  }
+
   return {
     push: (publication, scope) =>
       naming(`cannot push ${publication.ref.text}`, async () => {
@@ -213,22 +244,18 @@ export function createPublisher(
       }),
 
     inspect: (ref, maxModuleBytes, scope) =>
-      naming(`cannot inspect ${ref.text}`, async () => {
-        const { puller } = await placeOf(ref, scope);
-        return await inspectArtifact(
-          ref,
-          registry,
-          puller,
-          maxModuleBytes,
-          scope,
-        );
-      }),
+      naming(`cannot inspect ${ref.text}`, () =>
+        readMirrored(ref, scope, ({ puller }) =>
+          inspectArtifact(ref, registry, puller, maxModuleBytes, scope),
+        ),
+      ),
 
     digestOf: (ref, scope) =>
-      naming(`cannot look up ${ref.location}:${ref.tag}`, async () => {
-        const { puller } = await placeOf(ref, scope);
-        return await digestOfTag(ref.tag, registry, puller, scope);
-      }),
+      naming(`cannot look up ${ref.location}:${ref.tag}`, () =>
+        readMirrored(ref, scope, ({ puller }) =>
+          digestOfTag(ref.tag, registry, puller, scope),
+        ),
+      ),
 
     missingCode: (ref, subject, wanted, signingKey, scope) =>
       naming(`cannot inspect ${ref.text}`, async () => {
@@ -247,8 +274,13 @@ export function createPublisher(
       }),
 
     listCode: (ref, subject, keys, scope) =>
-      naming(`cannot inspect ${ref.text}`, async () =>
-        listCode(await placeOf(ref, scope), subject, keys),
+      naming(`cannot inspect ${ref.text}`, () =>
+        readMirrored(
+          ref,
+          scope,
+          (place) => listCode(place, subject, keys),
+          (code) => code.length > 0,
+        ),
       ),
 
     close: () => transport.close(),

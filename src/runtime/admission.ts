@@ -1,24 +1,26 @@
 import {
   type Admission,
-  type AdmissionError,
   type CompiledPolicy,
   compileOperatorPolicy,
   createAdmission,
+  openOperatorPolicy,
   type PolicyEngine,
 } from "../admission/index.js";
 import {
   createGate,
   openPresence,
 } from "../admission/signed-manifests/index.js";
-import type { FlagName } from "../config/flags.js";
+import type { SourceParsers } from "../common/ports.js";
 import {
   type CodeKey,
-  createSourceParsers,
+  followCodeKeys,
+  followTrust,
   readCodeKeys,
   readTrust,
-  type SchemeOptions,
   type Trust,
 } from "../loader/index.js";
+import type { Followed } from "../util/watched-file.js";
+import type { Profile, Watcher } from "./profiles.js";
 import {
   codeKeysFile,
   inputCeilings,
@@ -26,113 +28,142 @@ import {
   type Settings,
   signatureFlags,
   trustFiles,
-  warmSources,
 } from "./settings.js";
-import { silentLogger } from "./noop.js";
 
-/** The flags of `serve` that decide about an Input or its module. */
-export const DECIDING_FLAGS: readonly FlagName[] = [
-  "module-dir",
-  "max-module-size",
-  "allow-unpinned-tags",
-  "insecure-registry",
-  "registry-ca",
-  "registry-token-server",
-  "registry-mirror",
-  "registry-mirror-only",
-  "sandbox-policy-file",
-  "cosign-key",
-  "cosign-trusted-root",
-  "compiled-code-public-key",
-  "signed-manifests",
-  "host-coordinate",
-  "signed-manifest-keys",
-  "signed-manifest-dir",
-  "signed-manifest-state-dir",
-  "reserved-alias",
-  "module-timeout",
-  "module-memory-limit",
-  "module-stack-limit",
-  "cache-dir",
-  "artifact-key-file",
-  "trust-cache-dir",
-];
+type Current<T> = Pick<Followed<T>, "current">;
+type Watched = Omit<Followed<unknown>, "current">;
 
-/** What a server with the same flags would decide by; its files are read once. */
-export interface LocalAdmission {
+/** Admission, and the keys that the loader and the engine verify with. */
+interface OpenAdmission {
   readonly admission: Admission;
-  readonly trust: Trust | null;
-  readonly codeKeys: readonly CodeKey[] | null;
-  /** What --signed-manifests=enforce would refuse, since it was last asked. */
-  readonly takeAudited: () => readonly AdmissionError[];
+  readonly trust: Current<Trust> | null;
+  readonly codeKeys: Current<readonly CodeKey[]> | null;
+  readonly stopWatching: () => void;
 }
 
-/** Stands for a policy that grants all, and demands nothing. To start Cedar for it would take seconds of a core. */
-const GRANTING: CompiledPolicy = {
-  ...{ text: "", hash: "", ruleCount: 0, warnings: [] },
-  scopedActions: new Set(),
-  responseRules: { denyLists: {}, reads: [], kinds: new Map(), restricted: [] },
-  dialAddress: { permit: [], forbid: [] },
-};
-
-/**
- * Reads the operator policy, keys and signed module manifests that a command was given.
- * @param grantsAll whether the operator grants what modules require where no flag names a policy
- * @throws AdmissionError operator-policy-invalid, policy-unavailable; ConfigError; LoaderError
- */
-export async function openLocalAdmission(
-  config: Settings,
-  scheme: SchemeOptions,
+/** Reads the operator policy, the keys and the signed manifests, and reloads them if the profile has a watcher. */
+export async function openAdmission(
+  settings: Settings,
+  { audit, grantsAll, logger, metrics, watcher }: Profile,
+  parsers: SourceParsers,
   policies: PolicyEngine,
-  grantsAll = false,
-): Promise<LocalAdmission> {
-  const defaultPolicy = grantsAll ? GRANTING : null;
-  const operatorPolicy =
-    config.sandboxPolicyFile === null
-      ? defaultPolicy
-      : await compileOperatorPolicy(config.sandboxPolicyFile, policies);
-  const files = trustFiles(config);
-  const trust = files && (await readTrust(files));
-  const codeFile = codeKeysFile(config);
-  const codeKeys = codeFile && (await readCodeKeys(codeFile));
-  const ceilings = inputCeilings(config);
-  const parsers = createSourceParsers(scheme);
-  // For what serve would refuse.
-  warmSources(config, parsers, () => undefined);
-  const signed = presenceSettings(config, [
-    "host-coordinate",
-    "signed-manifest-keys",
-  ]);
+  onCodeKeysChange: () => void,
+): Promise<OpenAdmission> {
+  const flags = signatureFlags(settings);
+  const signed = presenceSettings(settings, watcher !== null);
+
+  const watched: Watched[] = [];
+  // Registered even with nothing to reload: without a listener, SIGHUP ends the process.
+  watcher?.onReload(() => {
+    for (const each of watched) void each.reload();
+  });
+  async function open<F, T>(
+    file: F | null,
+    read: (file: F) => Promise<T>,
+    follow: (file: F, watch: Watcher["watchFile"]) => Promise<Followed<T>>,
+  ): Promise<Current<T> | null> {
+    if (file === null) return null;
+    if (watcher === null) {
+      const value = await read(file);
+      return { current: () => value };
+    }
+    const followed = await follow(file, watcher.watchFile);
+    watched.push(followed);
+    return followed;
+  }
+
+  const operatorPolicy = await open(
+    settings.sandboxPolicyFile,
+    (file) => compileOperatorPolicy(file, policies),
+    (file, watch) =>
+      openOperatorPolicy({
+        file,
+        engine: policies,
+        watch,
+        onReload: (result) => metrics.policyReloaded(result),
+        signatureFlags: flags,
+        logger,
+      }),
+  );
+  const trust = await open(trustFiles(settings), readTrust, (files, watch) =>
+    followTrust(files, watch, logger),
+  );
+  const codeKeys = await open(
+    codeKeysFile(settings),
+    readCodeKeys,
+    (file, watch) => followCodeKeys(file, watch, onCodeKeysChange, logger),
+  );
   const presence =
     signed &&
     (await openPresence({
-      ...{ ...signed, parsers, logger: silentLogger, writes: false },
-      moduleDir: config.moduleDir,
-      onStates: () => undefined,
+      ...signed,
+      parsers,
+      logger,
+      writes: watcher !== null,
+      moduleDir: settings.moduleDir,
+      onStates(counts) {
+        for (const [state, count] of counts)
+          metrics.signedManifests(state, count);
+      },
     }));
-  // It is looked at once.
-  presence?.close();
-  const audited: AdmissionError[] = [];
+  if (watcher === null) presence?.close();
+  else if (presence !== null) watched.push(presence);
+
+  const fallback = grantsAll
+    ? grantAllPolicy(flags.hasKey || flags.hasTrustedRoot)
+    : null;
   const admission = createAdmission({
-    ceilings,
+    ceilings: inputCeilings(settings),
     parsers,
-    engine: {
-      ...policies,
-      decide: async (policy, ...asked) =>
-        policy === GRANTING
-          ? { allowed: true, rules: [] }
-          : await policies.decide(policy, ...asked),
-    },
-    operatorPolicy: () => operatorPolicy,
-    signatureFlags: signatureFlags(config),
+    engine: fallback === null ? policies : granting(fallback, policies),
+    operatorPolicy: () => operatorPolicy?.current() ?? fallback,
+    signatureFlags: flags,
     gate:
       presence &&
       createGate({
         presence,
-        audit:
-          signed.mode === "audit" ? (refusal) => audited.push(refusal) : null,
-        onDecided: () => undefined,
+        audit: signed.mode === "audit" ? audit : null,
+        onDecided: (decision) => metrics.presenceDecided(decision),
       }),
   });
-  return { admission, trust, codeKeys, takeAudited: () => audited.splice(0) };
+  return {
+    admission,
+    trust,
+    codeKeys,
+    stopWatching() {
+      for (const each of watched) each.close();
+    },
+  };
+}
+
+/** A placeholder that {@link granting} evaluates, because starting Cedar takes seconds of CPU. */
+function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
+  return {
+    text: "",
+    hash: "",
+    ruleCount: 0,
+    warnings: [],
+    scopedActions: new Set(requiresSignature ? ["requireSignature"] : []),
+    responseRules: {
+      denyLists: {},
+      reads: [],
+      kinds: new Map(),
+      restricted: [],
+    },
+    dialAddress: { permit: [], forbid: [] },
+  };
+}
+
+/** Permits everything for the placeholder, but trusts no keyless signer. */
+function granting(
+  placeholder: CompiledPolicy,
+  policies: PolicyEngine,
+): PolicyEngine {
+  return {
+    ...policies,
+    decide: async (policy, principal, question, waiter) =>
+      policy === placeholder
+        ? { allowed: question.action !== "trustSigner", rules: [] }
+        : await policies.decide(policy, principal, question, waiter),
+  };
 }

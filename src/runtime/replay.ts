@@ -1,3 +1,4 @@
+import type { JsonObject } from "../admission/index.js";
 import { printable } from "../common/errors.js";
 import { createRunFunction, type Explanation } from "../function/index.js";
 import type {
@@ -7,13 +8,17 @@ import type {
 } from "../gen/run_function_pb.js";
 import type { ResolvedModule } from "../loader/index.js";
 import type { Replay, RunEgress } from "../common/ports.js";
-import { answerOf, type FunctionParts } from "./local.js";
+import { callFunction } from "./call.js";
+import type { Runtime } from "./create.js";
 import { noMetrics } from "./noop.js";
 
 /** How a request is run once more. */
 export interface ReplayOptions extends Replay {
-  /** Runs in place of the one that the Input names, which the module still reads as it is. */
-  readonly module?: ResolvedModule;
+  /** Replaces the Input's module, and is admitted as `source`. The module still reads the original Input. */
+  readonly module?: {
+    readonly found: ResolvedModule;
+    readonly source: JsonObject;
+  };
   /** Whether the module starts by itself, although it has a snapshot. */
   readonly startsAnew?: boolean;
   /** Keeps crash text in the result although the request has secrets, so that two failures can be told apart. */
@@ -28,8 +33,6 @@ export interface Replayed {
   readonly calls: readonly string[];
 }
 
-/** Admission takes it, and nobody looks for it. */
-const ANY_MODULE = { type: "Path", path: "module.wasm" };
 const MAX_CALLS = 16;
 
 /**
@@ -40,7 +43,7 @@ const MAX_CALLS = 16;
 export async function replay(
   request: Uint8Array,
   options: ReplayOptions,
-  { admission, clock, engine, loader, logger }: FunctionParts,
+  { admission, clock, engine, loader, logger }: Runtime,
 ): Promise<Replayed> {
   const {
     atUnixMs,
@@ -56,22 +59,24 @@ export async function replay(
     admission: {
       ...admission,
       readInput: (input) =>
-        admission.readInput(module ? { ...input, module: ANY_MODULE } : input),
+        admission.readInput(
+          module ? { ...input, module: module.source } : input,
+        ),
     },
     loader: {
       resolve: async (source, ...rest) =>
-        module ??
-        (await loader.resolve(
+        module?.found ??
+        (await loader().resolve(
           source.type === "OCI" ? { ...source, credentials: null } : source,
           ...rest,
         )),
     },
     engine: {
       load: (found, scope, maySnapshot = true) =>
-        engine.load(found, scope, maySnapshot && !startsAnew),
+        engine().load(found, scope, maySnapshot && !startsAnew),
       // Granted or not: a file may have come without the manifest that it has in the cluster.
       run: (lease, asked, scope) =>
-        engine.run(
+        engine().run(
           lease,
           {
             ...asked,
@@ -86,7 +91,7 @@ export async function replay(
     explainer: { wants: () => true, tell: (one) => explanations.push(one) },
     ...{ clock, logger, metrics: noMetrics, recorder: null, ttlNanos: 0n },
   });
-  const response = await answerOf(run, request);
+  const response = await callFunction(run, request);
   const [explanation] = explanations;
   if (explanation === undefined)
     throw new Error("the request was not explained");

@@ -41,15 +41,10 @@ export interface Settings extends Config {
 
 /**
  * What a parsed command and the environment ask for.
- * @param names the flags that the command has; all by default
  * @throws ConfigError flag-invalid
  */
-export function readSettings(
-  command: Command,
-  env: Environment,
-  names?: readonly FlagName[],
-): Settings {
-  const config = configFrom(command, env, names);
+export function readSettings(command: Command, env: Environment): Settings {
+  const config = configFrom(command, env);
   const origin = (name: FlagName) => originOf(name, command);
   return Object.freeze<Settings>({
     ...{ ...config, origin },
@@ -139,18 +134,18 @@ export interface PresenceSettings {
 
 /**
  * What a configuration says of signed module manifests; null = nobody looks.
- * @param needed what --signed-manifests=audit and enforce need
+ * @param isServer only a server needs the inbox and the state directory
  * @throws ConfigError flag-invalid also when they are set up and --signed-manifests is not: a gate must not
  *   stand open by omission
  */
 export function presenceSettings(
   config: Settings,
-  needed: readonly (keyof typeof presenceFlags)[],
+  isServer: boolean,
 ): PresenceSettings | null {
   const { reservedAliases, signedManifests: mode } = config;
   if (mode === "off") return null;
+  const names = Object.keys(presenceFlags) as (keyof typeof presenceFlags)[];
   if (mode === null) {
-    const names = Object.keys(presenceFlags) as (keyof typeof presenceFlags)[];
     const given =
       names.find((name) => config[presenceFlags[name]] !== null) ??
       (reservedAliases.length > 0 ? "reserved-alias" : undefined);
@@ -160,6 +155,7 @@ export function presenceSettings(
       `--${given}${config.origin(given)} is set and --signed-manifests (SIGNED_MANIFESTS) is not: set that to enforce or audit, or to off if nobody is to look`,
     );
   }
+  const needed = names.filter((name) => isServer || !name.endsWith("-dir"));
   const missing = needed.find((name) => config[presenceFlags[name]] === null);
   const { hostCoordinate: coordinate, signedManifestKeys: keysFile } = config;
   if (missing !== undefined || coordinate === null || keysFile === null) {
@@ -223,18 +219,20 @@ export function loaderOptions(
   };
 }
 
-/**
- * The modules of --warm-modules.
- * @param onUnpinned told of each that has no digest and is passed over: who moves here may have tags,
- *   and nothing but the first request is slower without
- * @throws ConfigError flag-invalid
- */
+/** The modules of --warm-modules. */
+export interface WarmModules {
+  readonly sources: readonly ModuleSource[];
+  /** A warning for each reference without a digest. Skipping it only slows its first request. */
+  readonly unpinned: readonly string[];
+}
+
+/** @throws ConfigError flag-invalid */
 export function warmSources(
   { warmModules, moduleDir, origin }: Settings,
   parsers: SourceParsers,
-  onUnpinned: (reason: string) => void,
-): readonly ModuleSource[] {
-  return warmModules.flatMap((text): ModuleSource[] => {
+): WarmModules {
+  const unpinned: string[] = [];
+  const sources = warmModules.flatMap((text): ModuleSource[] => {
     const subject = `--warm-modules${origin("warm-modules")} ${quoted(text)}`;
     const refuse = (reason: string) =>
       new ConfigError("flag-invalid", `${subject}: ${reason}`);
@@ -247,7 +245,7 @@ export function warmSources(
     const ref = parsers.parseReference(text);
     if (ref.kind === "error") throw refuse(ref.message);
     if (ref.value.digest === null) {
-      onUnpinned(
+      unpinned.push(
         `${subject}: expected a reference with a digest, or path:<file>`,
       );
       return [];
@@ -255,6 +253,7 @@ export function warmSources(
     const pinned = { expectedDigest: null, credentials: null };
     return [{ type: "OCI", ref: ref.value, ...pinned }];
   });
+  return { sources, unpinned };
 }
 
 /**

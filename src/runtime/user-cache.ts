@@ -39,7 +39,7 @@ export type CacheUse = Pick<
 /** The cache of a command. */
 export interface CommandCache extends UserCache {
   /** Holds it to its bounds, or removes it where nothing can be kept. */
-  close(use: CacheUse): Promise<void>;
+  readonly close: (use: CacheUse) => Promise<void>;
 }
 
 /** What it may hold before the least recently used goes: some twenty of the largest modules. */

@@ -30,7 +30,11 @@ describe("docs/compiled-code.md", () => {
     const ofPush = optionsOf("push");
     const own = optionsOf("compile").filter((name) => !ofPush.includes(name));
 
-    expect(own).toEqual(["--module-timeout"]);
+    expect(own).toEqual([
+      "--registry-mirror",
+      "--registry-mirror-only",
+      "--module-timeout",
+    ]);
     for (const name of [...own, "--compiled-code-key", "--cpu"]) {
       expect(optionsOf("compile")).toContain(name);
       expect(DOC).toContain(`\`${name}`);

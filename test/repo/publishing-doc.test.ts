@@ -34,9 +34,11 @@ describe("docs/publishing.md", () => {
     const program = new Command();
     const clock = { nowMs: () => 0, monotonicMs: () => 0 };
     addPinCommand(program, { env: {}, clock });
-    const flags = program.commands[0]?.options.map(({ long }) => long ?? "");
+    const flags = program.commands[0]?.options
+      .filter(({ hidden }) => !hidden)
+      .map(({ long }) => long ?? "");
 
-    expect(flags).toHaveLength(5);
+    expect(flags).toHaveLength(7);
     expect(flags?.filter((flag) => !DOC.includes(`\`${flag}`))).toEqual([]);
   });
 });

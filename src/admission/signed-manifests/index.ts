@@ -15,7 +15,7 @@ export {
 export { canonicalBytes, digestOf } from "./canonical.js";
 export { signManifest, verifyCarrier } from "./carrier.js";
 export { PresenceError } from "./error.js";
-export { createAuditLog, createGate } from "./gate.js";
+export { type Audit, createAuditLog, createGate } from "./gate.js";
 export { openPresence, type Presence, type PresenceState } from "./host.js";
 export { readKeysFile } from "./keys-file.js";
 export { isSupported as isSupportedKey } from "./keys.js";

@@ -1,11 +1,7 @@
-import type { Environment } from "../../config/config.js";
-import type { createEngine, createModuleChecker } from "../../engine/index.js";
-import type { Clock } from "../../common/ports.js";
+import type { createModuleChecker } from "../../engine/index.js";
+import type { RuntimeHost } from "../../runtime/create.js";
 
-/** The outside world, as far as the module commands need it. */
-export interface ModuleHost {
-  readonly env: Environment;
-  readonly clock: Clock;
-  readonly createEngine: typeof createEngine;
+/** What the module commands take from the process. */
+export interface ModuleHost extends RuntimeHost {
   readonly createModuleChecker: typeof createModuleChecker;
 }

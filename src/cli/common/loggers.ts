@@ -1,18 +1,35 @@
+import { escaped } from "../../common/errors.js";
 import type { Logger } from "../../common/ports.js";
 import { silentLogger } from "../../runtime/noop.js";
 import type { Say } from "./exit-code.js";
 
-/** A logger that says now and then that a compile goes on, and nothing else. */
+const MAX_FIELDS_CHARS = 500;
+
+/** Prints only the progress of a long compile. */
 export function compileLogger(say: Say): Logger {
-  const logger: Logger = {
-    ...silentLogger,
+  return loggerWith({
     info({ elapsedMs }, message) {
       if (message === "still compiling")
         say(
           `${message}, for ${Math.round(Number(elapsedMs) / 1_000)} s so far`,
         );
     },
-    child: () => logger,
-  };
+  });
+}
+
+/** Prints only warnings, such as those about the Docker config. */
+export function warningLogger(say: Say): Logger {
+  return loggerWith({
+    warn(fields, message) {
+      const text = Object.entries(fields)
+        .map(([name, value]) => `${name} ${String(value)}`)
+        .join(", ");
+      say(`${message} (${escaped(text, MAX_FIELDS_CHARS)})`);
+    },
+  });
+}
+
+function loggerWith(methods: Partial<Logger>): Logger {
+  const logger: Logger = { ...silentLogger, ...methods, child: () => logger };
   return logger;
 }

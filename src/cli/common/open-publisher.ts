@@ -6,7 +6,7 @@ import {
 import { schemeOptions, type Settings } from "../../runtime/settings.js";
 import type { ModuleHost } from "./host.js";
 import type { Say } from "./exit-code.js";
-import { warningLogger } from "./warning-logger.js";
+import { warningLogger } from "./loggers.js";
 
 /**
  * Opens what speaks to registries, with this machine's Docker config.
@@ -20,6 +20,8 @@ export function openPublisher(
   return createPublisher(
     {
       ...schemeOptions(config),
+      mirrors: config.registryMirrors,
+      mirrorOnly: config.registryMirrorOnly,
       dockerConfigFile: dockerConfigFileOf(env),
       env,
     },

@@ -38,10 +38,10 @@ interface Options {
 /** Verifies carriers. Sets `process.exitCode`. */
 export function addVerify(command: Command, { env, stdin }: HostCommandsHost) {
   const names = ["signed-manifest-keys"] as const;
-  addFlags(command, names).action(
+  addFlags(command, { names }).action(
     async (locations: string[], { output }: Options) => {
       try {
-        const config = configFrom(command, env, names);
+        const config = configFrom(command, env);
         const keys = await readKeysFile(keysFileOf(config));
         process.exitCode = await judgeFiles(
           ...(["verify", locations, output, stdin] as const),
@@ -66,10 +66,10 @@ export function addAdmit(command: Command, { env, stdin }: HostCommandsHost) {
     "reserved-alias",
     "signed-manifest-state-dir",
   ] as const;
-  addFlags(command, names).action(
+  addFlags(command, { names }).action(
     async (locations: string[], { output }: Options) => {
       try {
-        const config = configFrom(command, env, names);
+        const config = configFrom(command, env);
         const { reservedAliases, signedManifestStateDir: dir } = config;
         const coordinate = required(config.hostCoordinate, "host-coordinate");
         const keys = await readKeysFile(keysFileOf(config));
@@ -99,9 +99,9 @@ export function addAdmit(command: Command, { env, stdin }: HostCommandsHost) {
 /** Tells what is applied. Sets `process.exitCode`. */
 export function addShow(command: Command, { env }: HostCommandsHost) {
   const names = ["signed-manifest-keys", "signed-manifest-state-dir"] as const;
-  addFlags(command, names).action(async ({ output }: Options) => {
+  addFlags(command, { names }).action(async ({ output }: Options) => {
     try {
-      const config = configFrom(command, env, names);
+      const config = configFrom(command, env);
       const dir = required(
         config.signedManifestStateDir,
         "signed-manifest-state-dir",

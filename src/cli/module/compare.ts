@@ -2,12 +2,13 @@ import { type Command, Option } from "commander";
 import pLimit from "p-limit";
 
 import { addFlags, ConfigError } from "../../config/config.js";
-import type { FlagName } from "../../config/flags.js";
-import { type LocalHost, openLocalFunction } from "../../runtime/local.js";
+import { commandFlags } from "../../config/flag-groups.js";
+import type { RuntimeHost } from "../../runtime/create.js";
 import { append, appendPair, outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
 import { silentLogger } from "../../runtime/noop.js";
-import { openUserCache } from "../../runtime/user-cache.js";
+import { WORKLOADS } from "../../runtime/profiles.js";
+import { openRunRuntime } from "../common/open-runtime.js";
 import {
   compositionSamples,
   type XrOptions,
@@ -30,20 +31,8 @@ import {
 import { sayingSo } from "../common/guest-log.js";
 import { readPool } from "./run/request.js";
 
-const FLAG_NAMES: readonly FlagName[] = [
-  "module-dir",
-  "max-module-size",
-  "insecure-registry",
-  "registry-ca",
-  "registry-token-server",
-  "sandbox-policy-file",
-  "module-timeout",
-  "module-memory-limit",
-  "module-stack-limit",
-];
-
 /** Adds `module compare`, which says what a new version of a module would change, and for whom. */
-export function addCompareCommand(group: Command, host: LocalHost): void {
+export function addCompareCommand(group: Command, host: RuntimeHost): void {
   const command = group
     .command("compare")
     .description(
@@ -108,7 +97,7 @@ export function addCompareCommand(group: Command, host: LocalHost): void {
         ["markdown"],
       ),
     );
-  addFlags(command, FLAG_NAMES)
+  addFlags(command, commandFlags["module compare"])
     .addHelpText("after", HELP)
     .action(async (old: string, next: string, options: Options) => {
       process.exitCode = await attemptVerdict("module compare", (say) =>
@@ -120,7 +109,7 @@ export function addCompareCommand(group: Command, host: LocalHost): void {
 const HELP = `
 Both get the same request, time of day and random numbers, and reach no server. Without
 --sandbox-policy-file the operator is taken to grant what they ask for. Their machine code
-is kept in $XDG_CACHE_HOME/function-wasm.
+is kept in $XDG_CACHE_HOME/function-wasm. The signature flags apply to references, not files.
 
 Exit code: 0 nothing changes, 1 something does, 2 it could not be told.`;
 
@@ -136,26 +125,24 @@ async function compare(
   [oldText, newText]: readonly [string, string],
   options: Options,
   command: Command,
-  host: LocalHost,
+  host: RuntimeHost,
   say: Say,
 ): Promise<ExitCode> {
   const readSamples = samplesOf(options);
   const settings = {
-    ...readSettings(command, host.env, FLAG_NAMES),
+    ...readSettings(command, host.env),
     allowUnpinnedTags: true,
   };
   const { requiredResources } = options;
   const pool = requiredResources
     ? await readPool(requiredResources, say)
     : null;
-  const parts = await openLocalFunction(
-    settings.moduleDir ?? process.cwd(),
-    settings,
-    await openUserCache(host.env, host.clock),
+  const parts = await openRunRuntime(
+    { ...settings, moduleDir: settings.moduleDir ?? process.cwd() },
     host,
-    silentLogger,
+    say,
     // Nothing is given away: no server is reached, no request has a credential, and /tmp is memory.
-    { isForManyRuns: true, grantsAll: true },
+    { engine: WORKLOADS.manyRuns, grantsAll: true, logger: silentLogger },
   );
   try {
     const [old, next] = await Promise.all([

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 
 import { addFlags, ConfigError } from "../../config/config.js";
-import { type FlagName } from "../../config/flags.js";
+import { commandFlags } from "../../config/flag-groups.js";
 import { createRequestScope } from "../../common/request-scope.js";
 import { readSettings, schemeOptions } from "../../runtime/settings.js";
 import {
@@ -10,23 +10,12 @@ import {
   openCodeShop,
   subjectAt,
 } from "./compile/precompile.js";
-import { fetchModule } from "./shared/fetched-module.js";
+import { withFetchedModule } from "./shared/fetched-module.js";
 import type { ModuleHost } from "../common/host.js";
 import { openPublisher } from "../common/open-publisher.js";
 import { attempt, type Say } from "../common/exit-code.js";
-import { namingPlaceOnce } from "../common/registry-errors.js";
 import { readFullReference } from "../common/references.js";
 import { withTemporaryDir } from "../files/temporary-dir.js";
-
-const FLAG_NAMES: readonly FlagName[] = [
-  "max-module-size",
-  "insecure-registry",
-  "registry-ca",
-  "registry-token-server",
-  "module-timeout",
-  "module-memory-limit",
-  "module-stack-limit",
-];
 
 /** Adds `module compile`, which publishes the machine code of a module that is in a registry. */
 export function addCompileCommand(group: Command, host: ModuleHost): void {
@@ -37,7 +26,7 @@ export function addCompileCommand(group: Command, host: ModuleHost): void {
     )
     .argument("<reference>", "registry/repository with a tag or a digest");
   addCodeOptions(command);
-  addFlags(command, FLAG_NAMES)
+  addFlags(command, commandFlags["module compile"])
     .addHelpText("after", HELP)
     .action(async (refText: string, options: CodeOptions) => {
       process.exitCode = await attempt("module compile", (say) =>
@@ -59,10 +48,12 @@ async function compile(
   host: ModuleHost,
   say: Say,
 ): Promise<void> {
-  const config = readSettings(command, host.env, FLAG_NAMES);
+  const config = readSettings(command, host.env);
   const ref = readFullReference(refText, schemeOptions(config));
   const scope = createRequestScope({ deadlineAtMs: Infinity });
-  const publisher = openPublisher(config, host, say);
+  // The module may come from a mirror. Its code always goes to the registry.
+  const direct = { ...config, registryMirrors: new Map<string, string>() };
+  const publisher = openPublisher(direct, host, say);
   const code = await openCodeShop(options, { config, host, publisher, say });
   try {
     if (code === null)
@@ -70,12 +61,12 @@ async function compile(
         "flag-invalid",
         "--compiled-code-key is missing: servers run no code that nobody has signed",
       );
-    await withTemporaryDir(async (directory) => {
-      const { file, manifest } = await namingPlaceOnce(ref, () =>
-        fetchModule(ref, { ...config, cacheDir: directory }, host, say),
-      );
+    await withFetchedModule(ref, config, host, say, async (fetched) => {
+      const { file, imageDigest: digest, manifest } = fetched;
+      // By digest: the registry's tag may differ from its mirror's, or have moved since the pull.
       const subject = await subjectAt(
-        ...[ref, file.digest, publisher, config.maxModuleBytes, scope],
+        { ...ref, tag: null, digest },
+        ...[file.digest, publisher, config.maxModuleBytes, scope],
       );
       const missing = await code.missing(ref, subject, scope);
       if (missing.length === 0) {
@@ -83,8 +74,10 @@ async function compile(
         return;
       }
       const maySnapshot = manifest?.manifest.snapshot ?? true;
-      const made = await code.make(file, missing, directory, maySnapshot);
-      await code.publish(ref, subject, made, scope);
+      await withTemporaryDir(async (directory) => {
+        const made = await code.make(file, missing, directory, maySnapshot);
+        await code.publish(ref, subject, made, scope);
+      });
     });
   } finally {
     await code?.close();

@@ -1,5 +1,3 @@
-import { randomBytes } from "node:crypto";
-
 import { toBinary } from "@bufbuild/protobuf";
 import type { Command } from "commander";
 
@@ -17,17 +15,12 @@ import {
 } from "../files/recorded-requests.js";
 import { readFileText } from "../files/text.js";
 import { jsonLine } from "../common/json-line.js";
-import { DECIDING_FLAGS } from "../../runtime/admission.js";
-import { type LocalHost, openLocalFunction } from "../../runtime/local.js";
+import { commandFlags } from "../../config/flag-groups.js";
+import type { RuntimeHost } from "../../runtime/create.js";
 import { outputOption } from "../common/options.js";
 import { replay } from "../../runtime/replay.js";
-import {
-  engineOptions,
-  readSettings,
-  requireModuleDir,
-  type Settings,
-} from "../../runtime/settings.js";
-import { type CommandCache, openUserCache } from "../../runtime/user-cache.js";
+import { readSettings, requireModuleDir } from "../../runtime/settings.js";
+import { openRunRuntime } from "../common/open-runtime.js";
 import { TOOL_FAILURES } from "../validate/mistakes.js";
 import { type Explained, explainedText } from "./explain/report.js";
 import {
@@ -35,11 +28,11 @@ import {
   type ExitCode,
   type Say,
 } from "../common/exit-code.js";
-import { loggedText, moduleLogger, sayingSo } from "../common/guest-log.js";
+import { sayingSo } from "../common/guest-log.js";
 import { requestIn } from "./run/request.js";
 
 /** Adds `module explain`, which prints the way of one request through the runtime. */
-export function addExplainCommand(group: Command, host: LocalHost): void {
+export function addExplainCommand(group: Command, host: RuntimeHost): void {
   const command = group
     .command("explain")
     .description(
@@ -58,7 +51,7 @@ export function addExplainCommand(group: Command, host: LocalHost): void {
       "which module, where several are recorded, such as ghcr.io/acme/greeter",
     )
     .addOption(outputOption("text, or json: one object"));
-  addFlags(command, DECIDING_FLAGS)
+  addFlags(command, commandFlags["module explain"])
     .addHelpText("after", HELP)
     .action(async (location: string, options: Options) => {
       process.exitCode = await attemptVerdict("module explain", (say) =>
@@ -87,21 +80,13 @@ async function explain(
   location: string,
   options: Options,
   command: Command,
-  host: LocalHost,
+  host: RuntimeHost,
   say: Say,
 ): Promise<ExitCode> {
-  const settings = readSettings(command, host.env, DECIDING_FLAGS);
+  const settings = readSettings(command, host.env);
   requireModuleDir(settings);
   const { recording, request } = await findRequest(location, options, say);
-  const local = await openLocalFunction(
-    settings.moduleDir,
-    settings,
-    await openCache(settings, host),
-    host,
-    moduleLogger((line) => {
-      say(loggedText(line));
-    }),
-  );
+  const local = await openRunRuntime(settings, host, say);
   try {
     const atUnixMs = recording
       ? Date.parse(recording.time)
@@ -176,18 +161,4 @@ function choose(
     "file-invalid",
     `${where}: expected one request, got those of ${listed(several)}: choose one with ${flag}`,
   );
-}
-
-async function openCache(
-  settings: Settings,
-  { clock, env }: LocalHost,
-): Promise<CommandCache> {
-  if (!settings.isGiven("cache-dir")) return await openUserCache(env, clock);
-  const { artifactKey, cacheDir } = engineOptions(settings);
-  return {
-    cacheDir,
-    artifactKey: artifactKey ?? randomBytes(32),
-    // It may be a server's, which holds it to bounds of its own.
-    close: () => Promise.resolve(),
-  };
 }

@@ -4,7 +4,7 @@ import { outputOption } from "../common/options.js";
 import { configSchemaOf, type JsonValue } from "../../admission/index.js";
 import { addFlags, ConfigError } from "../../config/config.js";
 import { codeKinds } from "../../engine/index.js";
-import { type FlagName } from "../../config/flags.js";
+import { commandFlags } from "../../config/flag-groups.js";
 import { LoaderError } from "../../loader/index.js";
 import type { OciReference } from "../../common/ports.js";
 import { createRequestScope } from "../../common/request-scope.js";
@@ -24,15 +24,6 @@ import { openPublisher } from "../common/open-publisher.js";
 import { attempt, type Say } from "../common/exit-code.js";
 import { readArtifact } from "./shared/read-artifact.js";
 import { isFile, readSubject } from "../common/references.js";
-
-const FLAG_NAMES: readonly FlagName[] = [
-  "max-module-size",
-  "insecure-registry",
-  "registry-ca",
-  "registry-token-server",
-  "module-memory-limit",
-  "module-stack-limit",
-];
 
 /** Adds `module inspect`, which tells what a module is without running it. */
 export function addInspectCommand(group: Command, host: ModuleHost): void {
@@ -60,7 +51,7 @@ export function addInspectCommand(group: Command, host: ModuleHost): void {
     )
     .addOption(outputOption("text, or json: one object"));
   refuseOptionWithItsNo(command, "manifest");
-  addFlags(command, FLAG_NAMES)
+  addFlags(command, commandFlags["module inspect"])
     .addHelpText("after", HELP)
     .action(async (subject: string, options: Options) => {
       process.exitCode = await attempt("module inspect", (say) =>
@@ -87,7 +78,7 @@ async function inspect(
   say: Say,
 ): Promise<void> {
   const { compile, manifest, output, schema } = options;
-  const config = readSettings(command, host.env, FLAG_NAMES);
+  const config = readSettings(command, host.env);
   if (await isFile(subject)) {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     const subjectParts = [subject, manifest, config, host, say, scope] as const;

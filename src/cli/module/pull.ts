@@ -7,7 +7,7 @@ import { type Command } from "commander";
 
 import { outputOption } from "../common/options.js";
 import { addFlags, ConfigError } from "../../config/config.js";
-import { type FlagName } from "../../config/flags.js";
+import { commandFlags } from "../../config/flag-groups.js";
 import { escaped, quoted } from "../../common/errors.js";
 import type { ModuleFile, OciReference } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
@@ -19,7 +19,10 @@ import {
   requiresBlock,
   requiresObject,
 } from "./shared/yaml-snippets.js";
-import { fetchModule, type FetchedModule } from "./shared/fetched-module.js";
+import {
+  type FetchedModule,
+  withFetchedModule,
+} from "./shared/fetched-module.js";
 import { refuseOptionWithItsNo } from "../common/exclusive-options.js";
 import type { ModuleHost } from "../common/host.js";
 import { jsonLine } from "../common/json-line.js";
@@ -32,19 +35,7 @@ import {
   requireWritable,
   writeOutputFiles,
 } from "../files/output-file.js";
-import { namingPlaceOnce } from "../common/registry-errors.js";
 import { readFullReference } from "../common/references.js";
-import { withTemporaryDir } from "../files/temporary-dir.js";
-
-const FLAG_NAMES: readonly FlagName[] = [
-  "max-module-size",
-  "insecure-registry",
-  "registry-ca",
-  "registry-token-server",
-  "registry-mirror",
-  "registry-mirror-only",
-  "cache-dir",
-];
 
 /** Adds `module pull`, which writes a module and its manifest to files. */
 export function addPullCommand(group: Command, host: ModuleHost): void {
@@ -64,7 +55,7 @@ export function addPullCommand(group: Command, host: ModuleHost): void {
     .option("--force", "replace files that are there")
     .addOption(outputOption("text, or json: one object"));
   refuseOptionWithItsNo(command, "manifest-file");
-  addFlags(command, FLAG_NAMES)
+  addFlags(command, commandFlags["module pull"])
     .addHelpText("after", HELP)
     .action(async (refText: string, options: Options) => {
       process.exitCode = await attempt("module pull", (say) =>
@@ -100,7 +91,7 @@ async function pull(
   host: ModuleHost,
   say: Say,
 ): Promise<void> {
-  const config = readSettings(command, host.env, FLAG_NAMES);
+  const config = readSettings(command, host.env);
   const ref = readFullReference(refText, schemeOptions(config));
   const to = destination(ref, options);
   await requireTwoFiles(to, options);
@@ -108,16 +99,10 @@ async function pull(
   // Whether there is a manifest is not known yet: only who names a file for it expects one.
   if (options.manifestFile !== undefined && to.manifest !== null)
     await requireWritable(to.manifest);
-  const fetchAndWrite = async (cacheDir: string): Promise<void> => {
-    const pulled = await namingPlaceOnce(ref, () =>
-      fetchModule(ref, { ...config, cacheDir }, host, say),
-    );
+  await withFetchedModule(ref, config, host, say, async (pulled) => {
     await writeFiles(pulled, to, say);
     process.stdout.write(report(pulled, to, options.output));
-  };
-  await (config.isGiven("cache-dir")
-    ? fetchAndWrite(config.cacheDir)
-    : withTemporaryDir(fetchAndWrite));
+  });
 }
 
 const WASM_ADVICE = "--force replaces it, --output-file writes another";

@@ -2,7 +2,7 @@ import { type Command } from "commander";
 
 import type { ModuleManifest } from "../../admission/index.js";
 import { addFlags, ConfigError } from "../../config/config.js";
-import { type FlagName } from "../../config/flags.js";
+import { commandFlags } from "../../config/flag-groups.js";
 import { quoted } from "../../common/errors.js";
 import {
   createSourceParsers,
@@ -44,15 +44,6 @@ import { progressText } from "./shared/progress-text.js";
 import { createdDate } from "./push/reproducible-date.js";
 import { withTemporaryDir } from "../files/temporary-dir.js";
 
-const FLAG_NAMES: readonly FlagName[] = [
-  "max-module-size",
-  "insecure-registry",
-  "registry-ca",
-  "registry-token-server",
-  "module-memory-limit",
-  "module-stack-limit",
-];
-
 /** Adds `module push`, which publishes a module that the runtime would take. */
 export function addPushCommand(group: Command, host: ModuleHost): void {
   const command = group
@@ -84,7 +75,7 @@ export function addPushCommand(group: Command, host: ModuleHost): void {
     .addOption(outputOption("text, or json: one object"));
   refuseOptionWithItsNo(command, "manifest");
   addCodeOptions(command);
-  addFlags(command, FLAG_NAMES)
+  addFlags(command, commandFlags["module push"])
     .addHelpText("after", HELP)
     .action(async (wasmFile: string, refText: string, options: Options) => {
       process.exitCode = await attempt("module push", (say) =>
@@ -117,7 +108,7 @@ async function push(
   say: Say,
 ): Promise<void> {
   const { env } = host;
-  const config = readSettings(command, env, FLAG_NAMES);
+  const config = readSettings(command, env);
   const scheme = schemeOptions(config);
   const ref = readTarget(refText, scheme);
   const given = required(parseAnnotations(options.annotation ?? []));

@@ -6,20 +6,18 @@ import { type Command } from "commander";
 
 import { addFlags } from "../../config/config.js";
 import { escaped } from "../../common/errors.js";
-import { type FlagName } from "../../config/flags.js";
+import { commandFlags } from "../../config/flag-groups.js";
 import {
   RunFunctionRequestSchema,
   type RunFunctionResponse,
 } from "../../gen/run_function_pb.js";
-import {
-  type LocalFunction,
-  type LocalHost,
-  openLocalFunction,
-} from "../../runtime/local.js";
+import type { RunFunction } from "../../function/index.js";
+import { callFunction } from "../../runtime/call.js";
+import type { RuntimeHost } from "../../runtime/create.js";
 import { callUntilStable } from "../render/requirements.js";
 import { append, appendPair, outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
-import { openUserCache } from "../../runtime/user-cache.js";
+import { openRunRuntime } from "../common/open-runtime.js";
 import { refuseOptionWithItsNo } from "../common/exclusive-options.js";
 import { requireModuleFile } from "./shared/local-module.js";
 import {
@@ -43,16 +41,8 @@ import {
 } from "./run/request.js";
 import { fatalMessage, jsonReport, textReport } from "./run/report.js";
 
-const FLAG_NAMES: readonly FlagName[] = [
-  "max-module-size",
-  "sandbox-policy-file",
-  "module-timeout",
-  "module-memory-limit",
-  "module-stack-limit",
-];
-
 /** Adds `module run`, which runs a module once and prints what it did. */
-export function addRunCommand(group: Command, host: LocalHost): void {
+export function addRunCommand(group: Command, host: RuntimeHost): void {
   const command = group
     .command("run")
     .description(
@@ -95,7 +85,7 @@ export function addRunCommand(group: Command, host: LocalHost): void {
       outputOption("text, which is a YAML stream, or json: one object"),
     );
   refuseOptionWithItsNo(command, "manifest");
-  addFlags(command, FLAG_NAMES)
+  addFlags(command, commandFlags["module run"])
     .addHelpText("after", HELP)
     .action(async (wasmFile: string, options: Options) => {
       process.exitCode = await runCommand(wasmFile, options, command, host);
@@ -119,7 +109,7 @@ async function runCommand(
   wasmFile: string,
   options: Options,
   command: Command,
-  host: LocalHost,
+  host: RuntimeHost,
 ): Promise<ExitCode> {
   const last = { hasEndedPipeline: false };
   const code = await attempt("module run", async (say) => {
@@ -128,14 +118,16 @@ async function runCommand(
       log.push(line);
       if (options.output === "text") say(loggedText(line));
     });
-    const settings = readSettings(command, host.env, FLAG_NAMES);
+    const settings = readSettings(command, host.env);
     const found = await findFiles(wasmFile, options.manifest);
     await requireModuleFile(wasmFile, settings.maxModuleBytes);
-    const local = await openLocalFunction(
-      ...[found.moduleDir, settings, await openUserCache(host.env, host.clock)],
-      ...[host, logger],
+    const runtime = await openRunRuntime(
+      { ...settings, moduleDir: found.moduleDir },
+      host,
+      say,
+      { logger },
     );
-    const once = async (): Promise<void> => {
+    const once = async (local: RunFunction): Promise<void> => {
       log.length = 0;
       const response = await sayingSo(
         say,
@@ -151,11 +143,12 @@ async function runCommand(
       if (fatal !== null) say(shown(fatal));
     };
     try {
+      const local = runtime.createFunction();
       await (options.watch
-        ? forEver(filesOf(wasmFile, options), once, say)
-        : once());
+        ? forEver(filesOf(wasmFile, options), () => once(local), say)
+        : once(local));
     } finally {
-      await local.close();
+      await runtime.close();
     }
   });
   return code === 0 && last.hasEndedPipeline ? 1 : code;
@@ -164,7 +157,7 @@ async function runCommand(
 async function run(
   module: JsonObject,
   options: Options,
-  local: LocalFunction,
+  local: RunFunction,
   say: Say,
 ): Promise<RunFunctionResponse> {
   const request = await readRequest(options, say);
@@ -174,7 +167,7 @@ async function run(
     module,
   };
   return await callUntilStable(
-    (next) => local.call(toBinary(RunFunctionRequestSchema, next)),
+    (next) => callFunction(local, toBinary(RunFunctionRequestSchema, next)),
     request,
     await readPool(options.requiredResources ?? [], say),
   );

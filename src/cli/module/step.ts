@@ -2,7 +2,7 @@ import { type Command } from "commander";
 
 import { outputOption } from "../common/options.js";
 import { addFlags } from "../../config/config.js";
-import type { FlagName } from "../../config/flags.js";
+import { commandFlags } from "../../config/flag-groups.js";
 import { createRequestScope } from "../../common/request-scope.js";
 import { jsonLine } from "../common/json-line.js";
 import { readSettings, schemeOptions } from "../../runtime/settings.js";
@@ -20,13 +20,6 @@ import {
 } from "./step/module-step.js";
 import { stepText } from "./step/step-text.js";
 
-const FLAG_NAMES: readonly FlagName[] = [
-  "max-module-size",
-  "insecure-registry",
-  "registry-ca",
-  "registry-token-server",
-];
-
 /** Adds `module step`, which writes the step of a Composition that runs a published module. */
 export function addStepCommand(group: Command, host: ModuleHost): void {
   const command = group
@@ -38,7 +31,7 @@ export function addStepCommand(group: Command, host: ModuleHost): void {
     .addOption(
       outputOption("text, which is YAML for a pipeline, or json: one object"),
     );
-  addFlags(command, FLAG_NAMES)
+  addFlags(command, commandFlags["module step"])
     .addHelpText("after", HELP)
     .action(async (refText: string, { output }: Options) => {
       process.exitCode = await attempt("module step", (say) =>
@@ -63,7 +56,7 @@ async function step(
   host: ModuleHost,
   say: Say,
 ): Promise<void> {
-  const config = readSettings(command, host.env, FLAG_NAMES);
+  const config = readSettings(command, host.env);
   const ref = readFullReference(refText, schemeOptions(config));
   const scope = createRequestScope({ deadlineAtMs: Infinity });
   const publisher = openPublisher(config, host, say);

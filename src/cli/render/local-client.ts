@@ -1,39 +1,37 @@
 import type { Command } from "commander";
 
-import type { FlagName } from "../../config/flags.js";
-import { type LocalHost, openLocalFunction } from "../../runtime/local.js";
-import { loggedText, moduleLogger, sayingSo } from "../common/guest-log.js";
+import { callFunction } from "../../runtime/call.js";
+import type { RuntimeHost } from "../../runtime/create.js";
 import { readSettings } from "../../runtime/settings.js";
-import { openUserCache } from "../../runtime/user-cache.js";
+import { sayingSo } from "../common/guest-log.js";
+import { openRunRuntime } from "../common/open-runtime.js";
 import type { FunctionClient } from "./function-client.js";
 
 /**
  * A client for this very function, which then runs in this process, whatever the pipeline calls it.
- * @param flagNames those that the command has
- * @throws ConfigError flag-invalid, and as openLocalFunction
+ * @throws as createRuntime
  */
 export async function openLocalClient(
   command: Command,
-  flagNames: readonly FlagName[],
-  host: LocalHost,
+  host: RuntimeHost,
 ): Promise<FunctionClient> {
   const say = (line: string): void => {
     process.stderr.write(`render: ${line}\n`);
   };
-  const settings = readSettings(command, host.env, flagNames);
-  const local = await openLocalFunction(
-    ...[
-      settings.moduleDir,
-      settings,
-      await openUserCache(host.env, host.clock),
-      host,
-    ],
-    moduleLogger((line) => {
-      say(loggedText(line));
-    }),
+  const runtime = await openRunRuntime(
+    readSettings(command, host.env),
+    host,
+    say,
   );
-  return {
-    call: (_functionName, request) => sayingSo(say, local.call(request)),
-    close: () => local.close(),
-  };
+  try {
+    const run = runtime.createFunction();
+    return {
+      call: (_functionName, request) =>
+        sayingSo(say, callFunction(run, request)),
+      close: () => runtime.close(),
+    };
+  } catch (thrown) {
+    await runtime.close();
+    throw thrown;
+  }
 }

@@ -83,6 +83,8 @@ export async function checkSubject(
     );
     return { subject, mistakes: [], ...findings };
   } catch (thrown) {
+    // They belong to this step, not the next one.
+    parts.takeAudited();
     const lacked = leftOutOfSettings(subject.recorded?.leftOut ?? []);
     if (lacked.length > 0)
       findings.warnings.push({
@@ -132,12 +134,7 @@ async function admit(
     return;
   }
   const config = findConfig(input, request, xr);
-  const {
-    source,
-    policy: compositionPolicy,
-    redirectFence,
-    signature,
-  } = chosen;
+  const { source } = chosen;
   findings.module = describeModule(source);
   const field =
     module.kind === "from"
@@ -154,10 +151,7 @@ async function admit(
   }
   await resolveModule(
     {
-      source,
-      compositionPolicy,
-      redirectFence,
-      signature,
+      chosen,
       xr: xr ?? parts.unknownXr,
       request,
       config,

@@ -1,68 +1,43 @@
 import { toBinary } from "@bufbuild/protobuf";
 
 import {
-  type Admission,
   AdmissionError,
-  checkAbi,
   checkSuitability,
-  type CompiledPolicy,
   type CompositeResource,
   type JsonValue,
   type ModuleManifest,
-  NO_GRANTS,
   responseRefusalCodes,
 } from "../../admission/index.js";
-import type { Engine } from "../../engine/index.js";
 import {
-  materialiseEnv,
+  type ChosenModule,
   namingModule,
-  requireCredentials,
+  prepareModule,
   type ScannedRequest,
 } from "../../function/index.js";
 import { listed, quoted } from "../../common/errors.js";
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
-import {
-  type Loader,
-  LoaderError,
-  type ResolvedModule,
-} from "../../loader/index.js";
-import type {
-  Clock,
-  Digest,
-  Logger,
-  ModuleSource,
-  RedirectFence,
-  RequestScope,
-  SignatureDemand,
-} from "../../common/ports.js";
+import { LoaderError, type ResolvedModule } from "../../loader/index.js";
+import type { Digest, ModuleSource } from "../../common/ports.js";
+import { createRequestScope } from "../../common/request-scope.js";
+import type { Runtime } from "../../runtime/create.js";
 import { type Recording, requestOf } from "../files/recorded-requests.js";
 import { reasonText, warningText } from "../common/error-text.js";
 import { replay, unmetBy } from "../../runtime/replay.js";
 import type { Findings } from "./finding.js";
-import { thrownBy } from "./mistakes.js";
 import { withheldWarnings } from "./warning.js";
 
 /** What modules are resolved with. */
 export interface ResolveParts {
-  readonly admission: Admission;
-  /** Opens the caches when it is first asked for. */
-  readonly loader: () => Promise<Loader>;
-  /** Starts the sandbox when it is first asked for. */
-  readonly engine: () => Promise<Engine>;
+  readonly runtime: Runtime;
   /** Called before what may take minutes. */
   readonly onLoad: (moduleDescription: string) => void;
-  readonly scope: RequestScope;
-  readonly logger: Logger;
-  readonly clock: Clock;
 }
+
+const scope = createRequestScope({ deadlineAtMs: Infinity });
 
 /** A step whose module is known by name. */
 export interface ChosenStep {
-  readonly source: ModuleSource;
-  readonly compositionPolicy: CompiledPolicy | null;
-  /** As chosen with the source. */
-  readonly redirectFence: RedirectFence | null;
-  readonly signature: SignatureDemand | null;
+  readonly chosen: ChosenModule;
   readonly xr: CompositeResource;
   readonly request: ScannedRequest;
   /** Reads the module's configuration; null = nobody knows it. */
@@ -84,14 +59,15 @@ export async function resolveModule(
   findings: Findings,
   parts: ResolveParts,
 ): Promise<void> {
-  const { credentials, redirectFence, signature, source } = step;
-  const loader = await parts.loader();
+  const { chosen, credentials } = step;
+  const { redirectFence, signature, source } = chosen;
+  const loader = parts.runtime.loader();
   let found: ResolvedModule;
   try {
     found = await loader.resolve(
       withoutCredentials(source, credentials),
       { credentialOf: () => null, redirectFence, signature },
-      parts.scope,
+      scope,
     );
   } catch (thrown) {
     const reason = ownCredentialFailure(source, thrown);
@@ -152,85 +128,56 @@ async function judgeModule(
   findings: Findings,
   parts: ResolveParts,
 ): Promise<void> {
-  const { admission, scope, logger } = parts;
-  const { module } = found;
-  const { source, request, compositionPolicy, xr, credentials } = step;
-  const { description } = module;
-  const delivered = await found.readModuleManifest(scope);
-  const manifest =
-    delivered && admission.readModuleManifest(delivered, description);
-  let grants = NO_GRANTS;
-  if (manifest !== null) {
-    const refused = thrownBy(() =>
-      suitModule(manifest, description, step, findings),
-    );
-    if (manifest.requires.egress.length > 0 && step.signature === null) {
-      findings.warnings.push({
-        code: "egress-unsigned",
-        message:
-          "the module requires egress (requires.egress.http), and nothing checks who signed it",
-      });
-    }
-    try {
-      grants = await admission.grant(
-        { source, manifest, module: description, compositionPolicy, xr },
-        logger,
-      );
-    } catch (thrown) {
-      refused.push(thrown);
-    }
-    if (refused.length > 0) throw new AggregateError(refused);
-    const refusals = await admission.declaredRefusals(
-      { manifest, module: description, compositionPolicy, xr },
-      logger,
-    );
-    for (const message of refusals)
-      findings.warnings.push({ code: "declared-refused", message });
-  }
-  findings.warnings.push(
-    ...withheldWarnings(credentials, source, grants.carried),
-  );
-  if (credentials !== null) {
-    requireCredentials(request, grants.credentials, description);
-    // Which keys the Secret has is known in the cluster only.
-    materialiseEnv(
+  const { admission, engine, logger } = parts.runtime;
+  const { chosen, credentials, request, xr } = step;
+  const { warnings } = findings;
+  const module = found.module.description;
+  const asked = { module, compositionPolicy: chosen.policy, xr };
+  const { lease } = await prepareModule(
+    found,
+    {
+      chosen,
+      xr,
       request,
-      grants.env,
-      description,
-      ({ credential }) => !credentials.has(credential),
-    );
-  }
-  findings.grants = {
-    credentials: [...grants.carried],
-    env: grants.env.map(({ name }) => name),
-  };
-  parts.onLoad(description);
-  const engine = await parts.engine();
-  const lease = await engine.load(module, scope);
-  try {
-    if (manifest !== null) checkAbi(manifest, description, lease.abi);
-  } finally {
-    lease.release();
-  }
-  const fence = admission.fenceAnswer(
-    { module: description, compositionPolicy, xr },
-    logger,
+      scope,
+      logger,
+      offline: { credentials },
+      checkCompatibility: (manifest) =>
+        suitModule(manifest, module, step, findings),
+      async onGranted({ carried }, manifest) {
+        const refusals =
+          manifest &&
+          (await admission.declaredRefusals({ ...asked, manifest }, logger));
+        for (const message of refusals ?? [])
+          warnings.push({ code: "declared-refused", message });
+        warnings.push(...withheldWarnings(credentials, chosen.source, carried));
+      },
+      onLoad({ carried, env }) {
+        findings.grants = {
+          credentials: [...carried],
+          env: env.map(({ name }) => name),
+        };
+        parts.onLoad(module);
+      },
+    },
+    { admission, engine: { load: (...args) => engine().load(...args) } },
   );
-  if (fence !== null && step.recorded !== null)
-    await judgeAnswer(step.recorded, findings, parts);
+  lease.release();
+  if (admission.fenceAnswer(asked, logger) !== null && step.recorded !== null)
+    await judgeAnswer(step.recorded, findings, parts.runtime);
 }
 
 /** Runs the module, since a policy has rules for what it writes or asks Crossplane for. */
 async function judgeAnswer(
   { request, time, where }: Recording,
   { warnings }: Findings,
-  parts: ResolveParts,
+  runtime: Runtime,
 ): Promise<void> {
   const asked = requestOf(request, where);
   const { calls, explanation, response } = await replay(
     toBinary(RunFunctionRequestSchema, asked),
     { atUnixMs: Date.parse(time), seed: 0 },
-    { ...parts, loader: await parts.loader(), engine: await parts.engine() },
+    runtime,
   );
   const { code, reason } = explanation;
   const refusal = Object.values(responseRefusalCodes).find(
@@ -254,18 +201,28 @@ async function judgeAnswer(
 function suitModule(
   manifest: ModuleManifest,
   description: string,
-  { config }: ChosenStep,
+  { chosen, config }: ChosenStep,
   { warnings }: Findings,
-): void {
+): readonly string[] {
   const isOpen = config === null && manifest.configSchema !== null;
   const known = isOpen ? { ...manifest, configSchema: null } : manifest;
-  const remarks = checkSuitability(known, description, () => config?.());
-  for (const message of remarks)
-    warnings.push({ code: "config-format", message });
-  if (!isOpen) return;
-  warnings.push({
-    code: "config-unknown",
-    message:
-      "the config is not held to the module's schema: the composite resource carries it, give one with --xr",
-  });
+  try {
+    const remarks = checkSuitability(known, description, () => config?.());
+    for (const message of remarks)
+      warnings.push({ code: "config-format", message });
+    if (isOpen)
+      warnings.push({
+        code: "config-unknown",
+        message:
+          "the config is not held to the module's schema: the composite resource carries it, give one with --xr",
+      });
+    return remarks;
+  } finally {
+    if (manifest.requires.egress.length > 0 && chosen.signature === null)
+      warnings.push({
+        code: "egress-unsigned",
+        message:
+          "the module requires egress (requires.egress.http), and nothing checks who signed it",
+      });
+  }
 }

@@ -1,32 +1,16 @@
 import { LRUCache } from "lru-cache";
-import type {
-  Clock,
-  Digest,
-  Logger,
-  OciReference,
-  Parsed,
-} from "../../common/ports.js";
+import type { Clock, Digest, Logger } from "../../common/ports.js";
+import { isUnreachable, LoaderError, textWithDetail } from "../error.js";
 import {
-  isUnreachable,
-  LoaderError,
-  type LoaderErrorCode,
-  refuse,
-  textWithDetail,
-  withDetail,
-} from "../error.js";
+  createMirrorLookup,
+  isMadeUpFor,
+  type MirrorOptions,
+  withMirror,
+} from "./mirror-lookup.js";
 import type { FoundInRegistry, OciModules, OciSource } from "./oci.js";
-import { parseReference } from "../reference/reference.js";
 import type { IsPlainHttp } from "../reference/registry-scheme.js";
 import { detachedScope } from "../../common/request-scope.js";
 import { createLogOnce } from "../../util/log-once.js";
-
-/** What the operator set. */
-export interface MirrorOptions {
-  /** `--registry-mirror`: where the repositories of a registry are, too, by registry. */
-  readonly mirrors?: ReadonlyMap<string, string>;
-  /** `--registry-mirror-only`: whether a registry that has a mirror is never asked itself. */
-  readonly mirrorOnly?: boolean;
-}
 
 /** What {@link createMirroredModules} works with. */
 export interface MirroredModulesParts {
@@ -39,14 +23,6 @@ export interface MirroredModulesParts {
   readonly logger: Logger;
 }
 
-/** What a mirror may fail with and another registry make up for. */
-const MADE_UP_FOR: readonly LoaderErrorCode[] = [
-  "registry-unreachable",
-  "registry-auth-failed",
-  "module-not-found",
-  "expected-digest-mismatch",
-  "access-unproven",
-];
 /** How long a mirror is not asked again for a digest that it did not give. */
 const PASSED_OVER_MS = 10 * 60_000;
 const SAID_AGAIN_MS = 10 * 60_000;
@@ -58,16 +34,11 @@ const MAX_REMEMBERED = 2_000;
  * What is found is called by the name that the step gave it.
  */
 export function createMirroredModules(
-  { mirrors = new Map(), mirrorOnly = false }: MirrorOptions,
+  options: MirrorOptions,
   parts: MirroredModulesParts,
 ): OciModules {
   const { clock, freshModules, isPlainHttp, logger, modules } = parts;
-  const places = new Map(
-    [...mirrors].map(([registry, place]) => [
-      registryOf(registry, isPlainHttp),
-      place,
-    ]),
-  );
+  const atMirrorOf = createMirrorLookup(options, isPlainHttp);
   const passedOverAtMs = new LRUCache<string, number>({ max: MAX_REMEMBERED });
   const logOnce = createLogOnce({
     afterMs: SAID_AGAIN_MS,
@@ -97,21 +68,14 @@ export function createMirroredModules(
 
   return {
     async resolve(source, context, scope) {
-      const place = places.get(source.ref.registry);
       const { credentials: name } = source;
       // That the step lacks a credential it names is said whoever has the module.
-      if (
-        place === undefined ||
-        (name !== null && context.credentialOf(name) === null)
-      )
-        return await modules.resolve(source, context, scope);
-      const ref = mirrored(source.ref, place, isPlainHttp);
-      if (ref.kind === "error") {
-        if (mirrorOnly) throw refuse("module-not-found", ref.message);
-        return await modules.resolve(source, context, scope);
-      }
-      const atMirror = { ...source, ref: ref.value, credentials: null };
-      if (mirrorOnly)
+      const lacksCredential =
+        name !== null && context.credentialOf(name) === null;
+      const ref = lacksCredential ? null : atMirrorOf(source.ref);
+      if (ref === null) return await modules.resolve(source, context, scope);
+      const atMirror = { ...source, ref, credentials: null };
+      if (options.mirrorOnly)
         return named(source, await modules.resolve(atMirror, context, scope));
 
       const atOrigin = (digest: Digest) =>
@@ -146,25 +110,6 @@ export function createMirroredModules(
       }
     },
   };
-}
-
-/** A registry as references have it. */
-function registryOf(text: string, isPlainHttp: IsPlainHttp): string {
-  const ref = parseReference(`${text}/a/b`, isPlainHttp);
-  return ref.kind === "ok" ? ref.value.registry : text;
-}
-
-/** The same at a mirror; an error when its name gets too long. */
-function mirrored(
-  { repository, tag, digest }: OciReference,
-  place: string,
-  isPlainHttp: IsPlainHttp,
-): Parsed<OciReference> {
-  const end = `${tag === null ? "" : `:${tag}`}${digest === null ? "" : `@${digest}`}`;
-  const ref = parseReference(`${place}/${repository}${end}`, isPlainHttp);
-  return ref.kind === "ok"
-    ? ref
-    : { kind: "error", message: `--registry-mirror ${place}: ${ref.message}` };
 }
 
 function pinnedTo(source: OciSource, digest: Digest): OciSource {
@@ -225,14 +170,4 @@ function isSilence(thrown: unknown): boolean {
     isUnreachable(thrown) ||
     (thrown instanceof LoaderError && thrown.code === "access-unproven")
   );
-}
-
-function isMadeUpFor(thrown: unknown): thrown is LoaderError {
-  return thrown instanceof LoaderError && MADE_UP_FOR.includes(thrown.code);
-}
-
-/** The operator is told why the mirror did not help either. */
-function withMirror(thrown: unknown, failure: LoaderError | null): unknown {
-  if (!(thrown instanceof LoaderError) || failure === null) return thrown;
-  return withDetail(thrown, `its mirror: ${textWithDetail(failure)}`);
 }

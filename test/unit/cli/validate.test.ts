@@ -1295,7 +1295,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       expect(seen).toHaveLength(2);
       expect({ closed, released }).toEqual({ closed: 1, released: 2 });
       expect(existsSync(options[0]?.cacheDir ?? "/")).toBe(false);
-      expect(options[0]?.cacheDir).toContain("function-wasm-validate-");
+      expect(options[0]?.cacheDir).toContain(join(tmpdir(), "function-wasm-"));
     });
 
     it.each([

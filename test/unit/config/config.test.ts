@@ -3,12 +3,9 @@ import { totalmem } from "node:os";
 import { Command } from "commander";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import {
-  addFlags,
-  compileConfig,
-  ConfigError,
-} from "../../../src/config/config.js";
+import { addFlags, ConfigError } from "../../../src/config/config.js";
 import { flags } from "../../../src/config/flags.js";
+import { compileConfig } from "../../support/compile-config.js";
 
 const mib = 1024 * 1024;
 
@@ -738,7 +735,9 @@ describe("config", () => {
     expect(helpOf(addFlags(new Command()))).toContain(
       "the operator's Cedar policy, read again when it changes and on SIGHUP; unset",
     );
-    const once = helpOf(addFlags(new Command(), ["sandbox-policy-file"]));
+    const once = helpOf(
+      addFlags(new Command(), { names: ["sandbox-policy-file"] }),
+    );
     expect(once).toContain(
       "the operator's Cedar policy; unset grants no module anything (SANDBOX_POLICY_FILE)",
     );

@@ -85,6 +85,7 @@ export function fakeEngine(
     },
     compiledDir: "/cache/compiled/0",
     trustsCacheDir: false,
+    snapshotsSettled: () => Promise.resolve(),
     forgetUntrustedCode: () => Promise.resolve(),
     close: () => Promise.resolve(),
   };

@@ -283,8 +283,7 @@ describe("runtime/settings refusals", () => {
       flag: "--warm-modules",
       variable: "WARM_MODULES",
       value: "path:m",
-      call: (settings: Settings) =>
-        warmSources(settings, sourceParsers, () => undefined),
+      call: (settings: Settings) => warmSources(settings, sourceParsers),
       reason: ' "path:m": a file needs ',
     },
   ];
@@ -349,27 +348,18 @@ describe("runtime/settings loaderOptions", () => {
 
 describe("runtime/settings warmSources", () => {
   const digest = `sha256:${"a".repeat(64)}`;
-  const passedOver: string[] = [];
-  const warm = (text: string, ...argv: readonly string[]) => {
-    passedOver.length = 0;
-    return warmSources(
-      settingsOf([`--warm-modules=${text}`, ...argv]),
-      sourceParsers,
-      (reason) => passedOver.push(reason),
-    );
-  };
+  const warm = (text: string, ...argv: readonly string[]) =>
+    warmSources(settingsOf([`--warm-modules=${text}`, ...argv]), sourceParsers);
 
   it("is nothing by default", () => {
-    const sources = warmSources(settingsOf([]), sourceParsers, (reason) =>
-      passedOver.push(reason),
-    );
+    const { sources, unpinned } = warmSources(settingsOf([]), sourceParsers);
 
     expect(sources).toEqual([]);
-    expect(passedOver).toEqual([]);
+    expect(unpinned).toEqual([]);
   });
 
   it("reads references and files, in their order", () => {
-    const sources = warm(
+    const { sources } = warm(
       `ghcr.io/a/b:1@${digest},path:dir/m.wasm, alpine@${digest}`,
       "--module-dir=/modules",
     );
@@ -387,17 +377,19 @@ describe("runtime/settings warmSources", () => {
   });
 
   it("passes over a tag without digest, and says so", () => {
-    const sources = warm(`ghcr.io/a/b:1,ghcr.io/a/b@${digest},ghcr.io/a/b`);
+    const { sources, unpinned } = warm(
+      `ghcr.io/a/b:1,ghcr.io/a/b@${digest},ghcr.io/a/b`,
+    );
 
     expect(sources).toMatchObject([{ ref: { digest } }]);
-    expect(passedOver).toEqual([
+    expect(unpinned).toEqual([
       '--warm-modules "ghcr.io/a/b:1": expected a reference with a digest, or path:<file>',
       '--warm-modules "ghcr.io/a/b": expected a reference with a digest, or path:<file>',
     ]);
   });
 
   it("needs no --module-dir for references", () => {
-    expect(warm(`ghcr.io/a/b@${digest}`)).toHaveLength(1);
+    expect(warm(`ghcr.io/a/b@${digest}`).sources).toHaveLength(1);
   });
 
   it("reads references as the runtime's own parsers do", () => {
@@ -409,7 +401,7 @@ describe("runtime/settings warmSources", () => {
     const config = settingsOf([`--warm-modules=${text}`]);
 
     const parsed = parsers.parseReference(text);
-    expect(warmSources(config, parsers, () => undefined)).toEqual([
+    expect(warmSources(config, parsers).sources).toEqual([
       {
         type: "OCI",
         ref: parsed.kind === "ok" ? parsed.value : parsed,

@@ -10,7 +10,7 @@ import {
   Severity,
 } from "../../../gen/run_function_pb.js";
 import { requestOf } from "../../files/recorded-requests.js";
-import type { FunctionParts } from "../../../runtime/local.js";
+import type { Runtime } from "../../../runtime/create.js";
 import { callUntilStable, type Pool } from "../../render/requirements.js";
 import {
   replay,
@@ -30,7 +30,7 @@ import type { Both, Side, Version } from "./versions.js";
 /** What requests are run with. */
 export interface Bench {
   readonly versions: Both<Version>;
-  readonly parts: FunctionParts;
+  readonly parts: Runtime;
   /** What modules may ask for; null = nobody knows what the cluster has. */
   readonly pool: Pool | null;
 }
@@ -91,7 +91,7 @@ export function playerOf(
           seed,
           startsAnew,
           keepsCrashText: true,
-          module: bench.versions[side].found,
+          module: bench.versions[side],
         },
         bench,
       );
@@ -145,7 +145,7 @@ async function run(
   // The runtime's own results name the module, and that is no difference.
   for (const result of response.results)
     result.message = result.message.replace(
-      `module ${options.module.module.description}`,
+      `module ${options.module.found.module.description}`,
       "the module",
     );
   const failure = fatalMessage(response);

@@ -2,6 +2,9 @@ import { createHash } from "node:crypto";
 import { dirname, join } from "node:path";
 
 import {
+  AdmissionError,
+  compositeFromJson,
+  type JsonObject,
   type ModuleManifest,
   requirementsOf,
 } from "../../../admission/index.js";
@@ -11,10 +14,11 @@ import { findModuleFile, type ResolvedModule } from "../../../loader/index.js";
 import type {
   ModuleManifestBytes,
   OciReference,
+  SignatureDemand,
 } from "../../../common/ports.js";
 import { createRequestScope } from "../../../common/request-scope.js";
 import { readFileText } from "../../files/text.js";
-import type { FunctionParts } from "../../../runtime/local.js";
+import type { Runtime } from "../../../runtime/create.js";
 import { warningText } from "../../common/error-text.js";
 import type { Settings } from "../../../runtime/settings.js";
 import { exists, MANIFEST_NAME } from "../shared/manifest-file.js";
@@ -35,8 +39,10 @@ export interface Version {
   /** Null = it is a file. */
   readonly ref: OciReference | null;
   readonly found: ResolvedModule;
+  /** The `module` field that requests are admitted with. */
+  readonly source: JsonObject;
   readonly manifest: ModuleManifest | null;
-  /** That its registry did not say where its tag leads now. */
+  /** That its tag's digest may be stale, or its signature was not verified. */
   readonly remarks: readonly string[];
 }
 
@@ -51,26 +57,38 @@ export async function findVersion(
   text: string,
   manifestFile: string | undefined,
   settings: Settings,
-  { admission, loader }: FunctionParts,
+  runtime: Runtime,
 ): Promise<Version> {
+  const { admission, loader } = runtime;
   const ref = (await isFile(text)) ? null : readSubject(text, settings);
   if (ref !== null && manifestFile !== undefined)
     throw new ConfigError(
       "flag-invalid",
       `--${side}-manifest is for a file: an artifact has its own manifest`,
     );
+  if (ref === null && settings.signedManifests === "enforce")
+    throw new ConfigError(
+      "flag-invalid",
+      `--signed-manifests=enforce: expected <${side}> to be a reference, got the file ${escaped(text, 1_000)}`,
+    );
+  const { remarks, signature, source } =
+    ref === null ? UNCHECKED : await admitReference(ref, settings, runtime);
   const found = await (ref === null
     ? findFile(text, manifestFile, settings)
-    : loader.resolve(
+    : loader().resolve(
         { type: "OCI", ref, expectedDigest: null, credentials: null },
-        { credentialOf: () => null, redirectFence: null },
+        { credentialOf: () => null, redirectFence: null, signature },
         scope,
       ));
   const delivered = await found.readModuleManifest(scope);
   return {
     name: ref?.text ?? escaped(text, 1_000),
     ref,
-    remarks: found.warning === null ? [] : [warningText(found.warning)],
+    source,
+    remarks:
+      found.warning === null
+        ? remarks
+        : [...remarks, warningText(found.warning)],
     found: {
       ...found,
       warning: null,
@@ -80,6 +98,44 @@ export async function findVersion(
       delivered &&
       admission.readModuleManifest(delivered, found.module.description),
   };
+}
+
+type Admitted = Pick<Version, "remarks" | "source"> & {
+  readonly signature: SignatureDemand | null;
+};
+
+/** A placeholder source that needs no signature. It is never resolved. */
+const UNCHECKED: Admitted = {
+  source: { type: "Path", path: "module.wasm" },
+  signature: null,
+  remarks: [],
+};
+
+/** Admits a reference as the server would. A required signature without a key is only reported. */
+async function admitReference(
+  ref: OciReference,
+  { signedManifests }: Settings,
+  { admission, logger }: Runtime,
+): Promise<Admitted> {
+  const source = { type: "OCI", oci: { ref: ref.text } };
+  const input = admission.readInput({
+    apiVersion: "wasm.fn.crossplane.io/v1",
+    kind: "Input",
+    module: source,
+  });
+  try {
+    const noXr = compositeFromJson(undefined);
+    const chosen = await admission.chooseSource(input, noXr, logger);
+    const signature = chosen.kind === "module" ? chosen.signature : null;
+    return { source, signature, remarks: [] };
+  } catch (thrown) {
+    const lacksKey =
+      thrown instanceof AdmissionError &&
+      thrown.code === "signature-unverifiable";
+    if (!lacksKey || signedManifests === "enforce") throw thrown;
+    const remark = `the signature of ${ref.text} was not verified: the operator policy requires one; set --cosign-key or --cosign-trusted-root`;
+    return { ...UNCHECKED, remarks: [remark] };
+  }
 }
 
 async function findFile(
@@ -108,12 +164,12 @@ async function findFile(
  */
 export async function compileVersions(
   versions: Both<Version>,
-  { engine }: FunctionParts,
+  { engine }: Runtime,
 ): Promise<void> {
   // The new one first: it is the one that may be refused.
   for (const { found, manifest } of [versions.new, versions.old])
-    (await engine.load(found.module, scope, manifest?.snapshot)).release();
-  await engine.snapshotsSettled();
+    (await engine().load(found.module, scope, manifest?.snapshot)).release();
+  await engine().snapshotsSettled();
 }
 
 /** What the operator has to grant before the new one runs, a line each. */

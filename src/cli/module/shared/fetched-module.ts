@@ -3,23 +3,21 @@ import {
   type ModuleManifest,
   readManifest,
 } from "../../../admission/index.js";
-import { COMMAND_BUDGET_MS, createLoader } from "../../../loader/index.js";
 import type {
+  Digest,
   ModuleManifestBytes,
   ModuleFile,
   OciReference,
 } from "../../../common/ports.js";
 import { createRequestScope } from "../../../common/request-scope.js";
-import {
-  loaderOptions,
-  schemeOptions,
-  type Settings,
-} from "../../../runtime/settings.js";
-import { noMetrics } from "../../../runtime/noop.js";
+import type { Runtime } from "../../../runtime/create.js";
+import type { Settings } from "../../../runtime/settings.js";
+import { openRuntime } from "../../common/open-runtime.js";
+import { namingPlaceOnce } from "../../common/registry-errors.js";
 import type { ModuleHost } from "../../common/host.js";
 import type { Say } from "../../common/exit-code.js";
 import { pinnedText } from "../../common/references.js";
-import { warningLogger } from "../../common/warning-logger.js";
+import { warningLogger } from "../../common/loggers.js";
 
 /** A module on this machine, and its manifest. */
 export interface FetchedModule {
@@ -27,6 +25,7 @@ export interface FetchedModule {
   readonly manifest: FetchedManifest | null;
   /** With the digest that a tag led to. */
   readonly ref: string;
+  readonly imageDigest: Digest | null;
 }
 
 interface FetchedManifest {
@@ -34,43 +33,48 @@ interface FetchedManifest {
   readonly manifest: ModuleManifest;
 }
 
-/** Its file lies in the cache directory. */
-export async function fetchModule(
+/** Pulls a module. Its file exists until `use` ends, unless `--cache-dir` is given. */
+export async function withFetchedModule(
   ref: OciReference,
   config: Settings,
-  { clock, env }: ModuleHost,
+  host: ModuleHost,
+  say: Say,
+  use: (module: FetchedModule) => Promise<void>,
+): Promise<void> {
+  const runtime = await openRuntime(config, host, {
+    cache: "temporary",
+    logger: warningLogger(say),
+    // Never use a stale digest for the tag.
+    loader: { tags: { resolveIntervalMs: 0, maxStalenessMs: null } },
+  });
+  try {
+    await use(await namingPlaceOnce(ref, () => pull(ref, runtime, say)));
+  } finally {
+    await runtime.close();
+  }
+}
+
+async function pull(
+  ref: OciReference,
+  { loader }: Runtime,
   say: Say,
 ): Promise<FetchedModule> {
   const scope = createRequestScope({ deadlineAtMs: Infinity });
-  const loader = createLoader(
-    {
-      ...loaderOptions(config, schemeOptions(config), env),
-      // Whoever pulls a tag wants to know where it leads now.
-      tags: { resolveIntervalMs: 0, maxStalenessMs: null },
-      resolveBudgetMs: COMMAND_BUDGET_MS,
-    },
-    { clock, logger: warningLogger(say), metrics: noMetrics },
+  const found = await loader().resolve(
+    { type: "OCI", ref, expectedDigest: null, credentials: null },
+    { credentialOf: () => null, redirectFence: null },
+    scope,
   );
-  try {
-    const found = await loader.resolve(
-      { type: "OCI", ref, expectedDigest: null, credentials: null },
-      { credentialOf: () => null, redirectFence: null },
-      scope,
-    );
-    const { description } = found.module;
-    const delivered = await found.readModuleManifest(scope);
-    const manifest = delivered && readFetched(delivered, description);
-    say(`pulling ${description}`);
-    const file = await found.module.locate();
-    const { imageDigest: manifestDigest } = found;
-    return {
-      file,
-      manifest,
-      ref: manifestDigest === null ? ref.text : pinnedText(ref, manifestDigest),
-    };
-  } finally {
-    await loader.close();
-  }
+  const { imageDigest, module } = found;
+  const delivered = await found.readModuleManifest(scope);
+  const manifest = delivered && readFetched(delivered, module.description);
+  say(`pulling ${module.description}`);
+  return {
+    file: await module.locate(),
+    manifest,
+    ref: imageDigest === null ? ref.text : pinnedText(ref, imageDigest),
+    imageDigest,
+  };
 }
 
 function readFetched(

@@ -13,16 +13,13 @@ import type { ModuleFile, RequestScope } from "../../../common/ports.js";
 import { FileError } from "../../files/error.js";
 import { engineOptions, type Settings } from "../../../runtime/settings.js";
 import { noMetrics, silentLogger } from "../../../runtime/noop.js";
-import {
-  openPassingCache,
-  openUserCache,
-} from "../../../runtime/user-cache.js";
 import { compileLogger } from "../../common/loggers.js";
 import { MADE_HERE, searchAmong } from "../compile/precompile.js";
 import { readComponentNames } from "./component-names.js";
 import type { ModuleHost } from "../../common/host.js";
 import { type ManifestOption, readManifestFile } from "./manifest-file.js";
 import type { Say } from "../../common/exit-code.js";
+import { openRuntime } from "../../common/open-runtime.js";
 
 /** A module in a file that a runtime with these flags would take. */
 export interface LocalModule {
@@ -187,46 +184,28 @@ async function compiledAbi(
   say: Say,
   scope: RequestScope,
 ): Promise<1 | 2> {
-  const { clock, env } = host;
-  // What was made for others is tried, and of no use here afterwards.
-  const cache =
-    made === null ? await openUserCache(env, clock) : await openPassingCache();
-  const { artifactKey, cacheDir } = cache;
-  let compiledDir: string | null = null;
+  const runtime = await openRuntime(config, host, {
+    // What was made for others is tried, and of no use here afterwards.
+    cache: made === null ? "user" : "temporary",
+    logger: compileLogger(say),
+    engine: {
+      ...(isQuickEnough && { quickCodeOnDisk: "enough" }),
+      trustedCodeKeys: made && (() => new Set([MADE_HERE])),
+    },
+  });
   try {
-    const engine = host.createEngine(
-      {
-        ...engineOptions(config),
-        ...{ artifactKey, cacheDir },
-        ...(isQuickEnough && { quickCodeOnDisk: "enough" }),
-        // Nothing runs.
-        engineWorkers: 1,
-        maxConcurrentRuns: 1,
-        snapshots: false,
-        trustedCodeKeys: made && (() => new Set([MADE_HERE])),
-      },
-      ...([clock, compileLogger(say), noMetrics] as const),
-    );
-    ({ compiledDir } = engine);
-    try {
-      const found = {
-        ...file,
-        locate: () => Promise.resolve(file),
-        ...(made !== null && { findCode: searchAmong(made) }),
-      };
-      const lease = await engine.load(found, scope);
-      lease.release();
-      return lease.abi;
-    } catch (thrown) {
+    const engine = runtime.engine();
+    const found = {
+      ...file,
+      locate: () => Promise.resolve(file),
+      ...(made !== null && { findCode: searchAmong(made) }),
+    };
+    const lease = await engine.load(found, scope).catch((thrown: unknown) => {
       throw namingModule(thrown, file.description);
-    } finally {
-      await engine.close();
-    }
-  } finally {
-    await cache.close({
-      compiledDir,
-      directories: () => [],
-      usedSince: () => [file.digest],
     });
+    lease.release();
+    return lease.abi;
+  } finally {
+    await runtime.close([file.digest]);
   }
 }

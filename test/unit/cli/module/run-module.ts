@@ -16,6 +16,7 @@ import type {
 } from "../../../../src/common/ports.js";
 import { captureWrites } from "../../../support/captured-writes.js";
 import { fakeEngine, realClock } from "../../function/fixtures.js";
+import { createTestPolicyEngine } from "../../../support/policy-engine.js";
 
 /** What a command did. */
 export interface Outcome {
@@ -51,6 +52,7 @@ export async function runModule(
       const running = () => Promise.reject(new Error("nothing is run"));
       return { ...fakeEngine(running), ...world.engine };
     },
+    createPolicyEngine: createTestPolicyEngine,
     createModuleChecker: () => ({
       check: world.check ?? (() => Promise.resolve(1)),
       close: () => undefined,

@@ -1,0 +1,54 @@
+import {
+  createRuntime,
+  type Runtime,
+  type RuntimeHost,
+} from "../../runtime/create.js";
+import {
+  type CliOptions,
+  cliProfile,
+  WORKLOADS,
+} from "../../runtime/profiles.js";
+import type { Settings } from "../../runtime/settings.js";
+import { openPassingCache, openUserCache } from "../../runtime/user-cache.js";
+import { sayOnce } from "../render/requirements.js";
+import type { Say } from "./exit-code.js";
+import { loggedText, moduleLogger } from "./guest-log.js";
+
+interface CommandOptions extends Omit<CliOptions, "cache"> {
+  /** Used unless `--cache-dir` is given. A temporary cache is removed when the runtime closes. */
+  readonly cache: "temporary" | "user" | "none";
+}
+
+/** Creates a command's runtime. The caller closes it. */
+export async function openRuntime(
+  settings: Settings,
+  host: RuntimeHost,
+  options: CommandOptions,
+): Promise<Runtime> {
+  const cache =
+    options.cache === "none" || settings.isGiven("cache-dir")
+      ? null
+      : options.cache === "user"
+        ? await openUserCache(host.env, host.clock)
+        : await openPassingCache();
+  const profile = cliProfile(settings, { ...options, cache });
+  return await createRuntime(settings, profile, host);
+}
+
+/** Creates the runtime of a command that runs a module a few times and prints its progress. */
+export function openRunRuntime(
+  settings: Settings,
+  host: RuntimeHost,
+  say: Say,
+  options: Omit<CliOptions, "cache"> = {},
+): Promise<Runtime> {
+  const once = sayOnce(say);
+  return openRuntime(settings, host, {
+    cache: "user",
+    engine: WORKLOADS.fewRuns,
+    logger: moduleLogger((line) => say(loggedText(line))),
+    audit: ({ message }) =>
+      once(`--signed-manifests=enforce would refuse it: ${message}`),
+    ...options,
+  });
+}

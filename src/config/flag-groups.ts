@@ -1,0 +1,70 @@
+import type { FlagName } from "./flags.js";
+
+/** The flags of `serve` that another command accepts. */
+export interface CommandFlags {
+  readonly names: readonly FlagName[];
+  /** Further flags, whose environment variables the command ignores. */
+  readonly commandLineOnly?: readonly FlagName[];
+}
+
+const REGISTRY = [
+  "insecure-registry",
+  "registry-ca",
+  "registry-token-server",
+] as const;
+const MIRROR = ["registry-mirror", "registry-mirror-only"] as const;
+const SOURCES = ["module-dir", "allow-unpinned-tags"] as const;
+const POLICY = "sandbox-policy-file";
+const SIGNATURES = [
+  "cosign-key",
+  "cosign-trusted-root",
+  "compiled-code-public-key",
+  "signed-manifests",
+  "host-coordinate",
+  "signed-manifest-keys",
+  "signed-manifest-dir",
+  "signed-manifest-state-dir",
+  "reserved-alias",
+] as const;
+const SIZE = "max-module-size";
+const COMPILE = [SIZE, "module-memory-limit", "module-stack-limit"] as const;
+const LIMITS = [...COMPILE, "module-timeout"] as const;
+const CACHE = ["cache-dir", "artifact-key-file", "trust-cache-dir"] as const;
+const PULL = [...REGISTRY, ...MIRROR] as const;
+
+/** Every flag that affects whether `serve` admits an Input or its module. */
+const LIKE_SERVER: CommandFlags = {
+  names: [...PULL, ...SOURCES, POLICY, ...SIGNATURES, ...LIMITS, ...CACHE],
+};
+
+/**
+ * Two groups are read from the command line only in some commands:
+ * - Signatures, where a command runs modules under development. In the same CI job, `COSIGN_KEY` is
+ *   usually the private key for `cosign sign`.
+ * - Mirrors, where a command's result is pinned or published. A mirror's tags may be stale.
+ */
+export const commandFlags = {
+  validate: LIKE_SERVER,
+  "module explain": LIKE_SERVER,
+  render: {
+    names: [...PULL, ...SOURCES, POLICY, ...LIMITS],
+    commandLineOnly: SIGNATURES,
+  },
+  "module compare": {
+    names: [...PULL, "module-dir", POLICY, ...LIMITS],
+    commandLineOnly: SIGNATURES,
+  },
+  "module run": { names: [POLICY, ...LIMITS], commandLineOnly: SIGNATURES },
+  "module pull": { names: [...PULL, SIZE, "cache-dir"] },
+  pin: { names: REGISTRY, commandLineOnly: MIRROR },
+  "module step": { names: [...REGISTRY, SIZE], commandLineOnly: MIRROR },
+  "module inspect": {
+    names: [...REGISTRY, ...COMPILE],
+    commandLineOnly: MIRROR,
+  },
+  "module compile": {
+    names: [...REGISTRY, ...LIMITS],
+    commandLineOnly: MIRROR,
+  },
+  "module push": { names: [...REGISTRY, ...COMPILE] },
+} as const satisfies Record<string, CommandFlags>;

@@ -1,0 +1,119 @@
+import {
+  type Admission,
+  checkAbi,
+  type ChosenSource,
+  type CompositeResource,
+  type EnvBinding,
+  type Grants,
+  type ModuleManifest,
+  NO_GRANTS,
+} from "../admission/index.js";
+import type { EnvVariable, Logger, RequestScope } from "../common/ports.js";
+import type { Engine, ModuleLease } from "../engine/index.js";
+import type { ResolvedModule } from "../loader/index.js";
+import { materialiseEnv, requireCredentials } from "./env.js";
+import type { ScannedRequest } from "./request.js";
+
+export type ChosenModule = Extract<ChosenSource, { kind: "module" }>;
+
+/** One call of a step, and the hooks through which the caller reports its progress. */
+export interface Preparation {
+  readonly chosen: ChosenModule;
+  readonly xr: CompositeResource;
+  readonly request: ScannedRequest;
+  readonly scope: RequestScope;
+  readonly logger: Logger;
+  readonly onManifest?: (manifest: ModuleManifest | null) => void;
+  /**
+   * Validates the runtime version and the step's config against the manifest.
+   * @returns warnings for the response
+   */
+  readonly checkCompatibility: (manifest: ModuleManifest) => readonly string[];
+  /** Called before the request's credentials are checked. */
+  readonly onGranted: (
+    grants: Grants,
+    manifest: ModuleManifest | null,
+  ) => Promise<void> | void;
+  /** Called when only the load remains, which may take minutes. */
+  readonly onLoad: (grants: Grants) => void;
+  /**
+   * For a check without a cluster, where the values of Secrets are unknown. A compatibility error and a
+   * refused grant are then thrown together, as an AggregateError.
+   */
+  readonly offline?: {
+    /** The step's credentials; null = unknown too. */
+    readonly credentials: ReadonlySet<string> | null;
+  };
+}
+
+/** A module that is ready to run. The caller releases the lease. */
+export interface PreparedModule {
+  readonly lease: ModuleLease;
+  readonly grants: Grants;
+  readonly env: readonly EnvVariable[];
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Prepares a resolved module, for the server and for `validate`: manifest, compatibility, grants,
+ * credentials, environment, load, ABI.
+ * @throws AdmissionError, LoaderError, EngineError, FunctionError
+ */
+export async function prepareModule(
+  found: ResolvedModule,
+  step: Preparation,
+  { admission, engine }: { admission: Admission; engine: Pick<Engine, "load"> },
+): Promise<PreparedModule> {
+  const { chosen, logger, offline, request, scope, xr } = step;
+  const { description: module } = found.module;
+  const delivered = await found.readModuleManifest(scope);
+  const manifest = delivered && admission.readModuleManifest(delivered, module);
+  step.onManifest?.(manifest);
+
+  let warnings: readonly string[] = [];
+  let grants = NO_GRANTS;
+  if (manifest !== null) {
+    const errors: unknown[] = [];
+    const fail = (thrown: unknown): void => {
+      if (offline === undefined) throw thrown;
+      errors.push(thrown);
+    };
+    try {
+      warnings = step.checkCompatibility(manifest);
+    } catch (thrown) {
+      fail(thrown);
+    }
+    try {
+      const { source, policy: compositionPolicy } = chosen;
+      grants = await admission.grant(
+        { source, manifest, module, compositionPolicy, xr },
+        logger,
+        scope,
+      );
+    } catch (thrown) {
+      fail(thrown);
+    }
+    if (errors.length > 0) throw new AggregateError(errors);
+  }
+  await step.onGranted(grants, manifest);
+
+  let env: readonly EnvVariable[] = [];
+  const declared = offline?.credentials;
+  if (declared !== null) {
+    requireCredentials(request, grants.credentials, module);
+    // Offline, only a missing credential can be detected, not a missing key.
+    const isRead = ({ credential }: EnvBinding) => !declared?.has(credential);
+    env = materialiseEnv(request, grants.env, module, isRead);
+  }
+
+  step.onLoad(grants);
+  const maySnapshot = manifest?.snapshot ?? true;
+  const lease = await engine.load(found.module, scope, maySnapshot);
+  try {
+    if (manifest !== null) checkAbi(manifest, module, lease.abi);
+  } catch (thrown) {
+    lease.release();
+    throw thrown;
+  }
+  return { lease, grants, env, warnings };
+}

@@ -1,0 +1,25 @@
+import { fromBinary } from "@bufbuild/protobuf";
+
+import { createRequestScope } from "../common/request-scope.js";
+import type { RunFunction } from "../function/index.js";
+import {
+  type RunFunctionResponse,
+  RunFunctionResponseSchema,
+} from "../gen/run_function_pb.js";
+
+/**
+ * Calls a function in this process, without a deadline.
+ * @param request RunFunctionRequest bytes
+ */
+export async function callFunction(
+  run: RunFunction,
+  request: Uint8Array,
+): Promise<RunFunctionResponse> {
+  const scope = createRequestScope({ deadlineAtMs: Infinity });
+  const outcome = await run(request, scope);
+  if (outcome.kind === "response")
+    return fromBinary(RunFunctionResponseSchema, outcome.bytes);
+  throw new Error(
+    outcome.kind === "malformed" ? outcome.message : "it was cancelled",
+  );
+}

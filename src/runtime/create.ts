@@ -1,0 +1,164 @@
+import type { Admission, PolicyEngine } from "../admission/index.js";
+import type { Clock, Digest, Logger } from "../common/ports.js";
+import type { Environment } from "../config/config.js";
+import type { createEgress, Egress } from "../egress/index.js";
+import type { createEngine, Engine, EngineOptions } from "../engine/index.js";
+import {
+  createRunFunction,
+  type RunFunction,
+  type RunFunctionOptions,
+} from "../function/index.js";
+import {
+  createLoader,
+  createSourceParsers,
+  fingerprintsOf,
+  type Loader,
+} from "../loader/index.js";
+import { openAdmission } from "./admission.js";
+import type { Profile } from "./profiles.js";
+import {
+  engineOptions,
+  loaderOptions,
+  schemeOptions,
+  type Settings,
+  type WarmModules,
+  warmSources,
+} from "./settings.js";
+import type { CacheUse } from "./user-cache.js";
+
+/** What a runtime takes from the process. Tests replace the factories. */
+export interface RuntimeHost {
+  readonly env: Environment;
+  readonly clock: Clock;
+  readonly createEngine: typeof createEngine;
+  readonly createEgress: typeof createEgress;
+  readonly createPolicyEngine: () => PolicyEngine;
+}
+
+/** The components behind every command. The loader and the engine start on first use. */
+export interface Runtime {
+  readonly admission: Admission;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly warm: WarmModules;
+  /** @throws LoaderError cache-unwritable; ConfigError */
+  readonly loader: () => Loader;
+  /** @throws EngineError load-failed, engine-fault; ConfigError */
+  readonly engine: () => Engine;
+  /** Starts every component. By default nothing is recorded and the runtime's responses have TTL 0. */
+  createFunction(overrides?: Partial<RunFunctionOptions>): RunFunction;
+  /** The cache entries in use, which a sweep must keep. */
+  cacheUse(): CacheUse;
+  /** @param alsoUsed modules that were loaded without the loader */
+  close(alsoUsed?: readonly Digest[]): Promise<void>;
+}
+
+/**
+ * Reads the policy and key files that the settings name. The runtime owns the profile's cache from
+ * this call on, also when it throws.
+ * @throws ConfigError flag-invalid; AdmissionError operator-policy-invalid, policy-unavailable;
+ *   LoaderError signature-trust-invalid
+ */
+export async function createRuntime(
+  settings: Settings,
+  profile: Profile,
+  host: RuntimeHost,
+): Promise<Runtime> {
+  const { clock, env } = host;
+  const { logger, metrics } = profile;
+  const policies = host.createPolicyEngine();
+  const started: { engine?: Engine; loader?: Loader; egress?: Egress } = {};
+
+  const cacheUse = (alsoUsed: readonly Digest[] = []): CacheUse => ({
+    compiledDir: started.engine?.compiledDir ?? null,
+    directories: () => started.loader?.directories() ?? [],
+    usedSince: (atMs) => [
+      ...alsoUsed,
+      ...(started.loader?.usedSince(atMs) ?? []),
+    ],
+  });
+
+  async function close(alsoUsed?: readonly Digest[]): Promise<void> {
+    await policies.close();
+    // A snapshot that is dropped half done keeps the process alive; the server exits by force.
+    if (profile.watcher === null) await started.engine?.snapshotsSettled();
+    await started.engine?.close();
+    await started.egress?.close();
+    await started.loader?.close();
+    await profile.closeCache?.(cacheUse(alsoUsed));
+  }
+
+  try {
+    const scheme = schemeOptions(settings);
+    const parsers = createSourceParsers(scheme);
+    const warm = warmSources(settings, parsers);
+    const { admission, codeKeys, trust, stopWatching } = await openAdmission(
+      settings,
+      profile,
+      parsers,
+      policies,
+      () => void started.engine?.forgetUntrustedCode(),
+    );
+
+    let options: EngineOptions | undefined;
+    const sandbox = (): EngineOptions =>
+      (options ??= {
+        ...engineOptions(settings),
+        trustedCodeKeys: codeKeys && (() => fingerprintsOf(codeKeys.current())),
+        ...profile.engine,
+      });
+    const engine = (): Engine =>
+      (started.engine ??= host.createEngine(sandbox(), clock, logger, metrics));
+
+    // Where compiled code is not trusted after a restart, the module file is read in any case.
+    const fileDigestKey = (): Uint8Array | null =>
+      sandbox().artifactKey ??
+      (settings.trustCacheDir && engine().trustsCacheDir
+        ? new Uint8Array()
+        : null);
+    const loader = (): Loader =>
+      (started.loader ??= createLoader(
+        {
+          ...loaderOptions(settings, scheme, env),
+          fileDigestKey: fileDigestKey(),
+          ...profile.loader,
+        },
+        { clock, logger, metrics, codeKeys, trust },
+      ));
+
+    return {
+      admission,
+      clock,
+      logger,
+      warm,
+      loader,
+      engine,
+      createFunction: (overrides) =>
+        createRunFunction({
+          admission,
+          engine: engine(),
+          loader: loader(),
+          egress: (started.egress ??= host.createEgress({
+            clock,
+            metrics,
+            ratePerMinute: settings.egressRatePerMinute,
+            rateBurst: settings.egressRateBurst,
+          })),
+          recorder: null,
+          ttlNanos: 0n,
+          clock,
+          logger,
+          metrics,
+          ...overrides,
+        }),
+      cacheUse,
+      close(alsoUsed) {
+        stopWatching();
+        return close(alsoUsed);
+      },
+    };
+  } catch (thrown) {
+    await close();
+    throw thrown;
+  }
+}

@@ -1,0 +1,122 @@
+import { availableParallelism } from "node:os";
+
+import {
+  type Audit,
+  createAuditLog,
+} from "../admission/signed-manifests/index.js";
+import type { Clock, Logger, Metrics } from "../common/ports.js";
+import type { EngineOptions } from "../engine/index.js";
+import { COMMAND_BUDGET_MS, type LoaderOptions } from "../loader/index.js";
+import { noMetrics, silentLogger } from "./noop.js";
+import type { Settings } from "./settings.js";
+import type { CommandCache, UserCache } from "./user-cache.js";
+
+/** Reports when policy and key files must be reloaded. */
+export interface Watcher {
+  /** Calls `listener` on SIGHUP. */
+  readonly onReload: (listener: () => void) => void;
+  /** Calls `listener` when a file may have changed; returns how to stop. */
+  readonly watchFile: (file: string, listener: () => void) => () => void;
+}
+
+/** Everything in which the server's runtime and a command's differ. */
+export interface Profile {
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  /** Null = files are read once, and no signed-manifest state is written. */
+  readonly watcher: Watcher | null;
+  /** Receives what `--signed-manifests=enforce` would refuse in audit mode. */
+  readonly audit: Audit;
+  /** Grants every requirement when there is no operator policy. */
+  readonly grantsAll: boolean;
+  /** These two override the flags. */
+  readonly engine: Partial<EngineOptions>;
+  readonly loader: Partial<LoaderOptions>;
+  readonly closeCache?: CommandCache["close"];
+}
+
+/** @param sharedCache holds the compiled code instead of `--cache-dir` */
+export function serverProfile(
+  watcher: Watcher,
+  sharedCache: UserCache | null,
+  {
+    clock,
+    logger,
+    metrics,
+  }: { clock: Clock; logger: Logger; metrics: Metrics },
+): Profile {
+  return {
+    logger,
+    metrics,
+    watcher,
+    audit: createAuditLog(clock),
+    grantsAll: false,
+    engine: sharedCache ? { ...sharedCache, quickCodeOnDisk: "improved" } : {},
+    loader: {},
+  };
+}
+
+const ONE_AT_A_TIME = {
+  snapshots: false,
+  engineWorkers: 1,
+  maxConcurrentRuns: 1,
+};
+
+/** Engine settings by how often a command runs a module. */
+export const WORKLOADS = {
+  compileOnly: ONE_AT_A_TIME,
+  /** Favours a short cold start. */
+  fewRuns: {
+    ...ONE_AT_A_TIME,
+    fastFirstCompile: true,
+    quickCodeOnDisk: "enough",
+  },
+  /** Hundreds of runs repay optimized code and a snapshot. */
+  manyRuns: {
+    fastFirstCompile: false,
+    snapshots: true,
+    engineWorkers: Math.min(availableParallelism(), 8),
+    maxConcurrentRuns: 8,
+  },
+} as const satisfies Record<string, Partial<EngineOptions>>;
+
+/** What a command chooses. */
+export interface CliOptions extends Partial<
+  Pick<Profile, "audit" | "engine" | "grantsAll" | "loader" | "logger">
+> {
+  /** Null = `--cache-dir`, which may be a server's and is therefore not swept. */
+  readonly cache: CommandCache | null;
+}
+
+/** The profile of every command but `serve`. */
+export function cliProfile(
+  settings: Settings,
+  { cache, engine, loader, ...options }: CliOptions,
+): Profile {
+  const { cacheDir } = cache ?? settings;
+  return {
+    logger: silentLogger,
+    metrics: noMetrics,
+    watcher: null,
+    audit: () => undefined,
+    grantsAll: false,
+    ...options,
+    engine: {
+      ...WORKLOADS.compileOnly,
+      cacheDir,
+      ...(cache && { artifactKey: cache.artifactKey }),
+      ...engine,
+    },
+    loader: {
+      cacheDir,
+      resolveBudgetMs: COMMAND_BUDGET_MS,
+      tags: {
+        resolveIntervalMs: settings.tagResolveIntervalMs,
+        maxStalenessMs: settings.maxTagStalenessMs,
+        isStalenessFlag: false,
+      },
+      ...loader,
+    },
+    ...(cache && { closeCache: cache.close }),
+  };
+}

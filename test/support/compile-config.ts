@@ -1,0 +1,23 @@
+import { Command, CommanderError } from "commander";
+
+import {
+  addFlags,
+  ConfigError,
+  configFrom,
+  type Environment,
+} from "../../src/config/config.js";
+
+/** The configuration of `serve` for a command line and an environment. */
+export function compileConfig(argv: readonly string[], env: Environment) {
+  const command = addFlags(new Command())
+    .exitOverride()
+    .configureOutput({ writeErr: () => undefined });
+  try {
+    command.parse(argv, { from: "user" });
+  } catch (thrown) {
+    if (!(thrown instanceof CommanderError)) throw thrown;
+    const message = thrown.message.replace(/^error: /, "");
+    throw new ConfigError("flag-invalid", message, { cause: thrown });
+  }
+  return configFrom(command, env);
+}
