@@ -21,6 +21,7 @@ mod log;
 mod output;
 mod replay;
 mod state;
+mod struct_json;
 
 pub use cancel::CancelToken;
 pub use charge::{Charge, ChargedBytes};
