@@ -277,6 +277,10 @@ export interface EgressRequest {
    * admitted. It resolves to `null` if the run ends first.
    */
   readonly body: Uint8Array | (() => Promise<Uint8Array | null>);
+  /** When false, a redirect is returned to the module as the response. Default: true. */
+  readonly followRedirects?: boolean;
+  /** The module's own time limit. The runtime's limit applies as well. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /**
@@ -295,8 +299,17 @@ export type EgressAnswer =
       /** Frees `body` immediately, which is empty afterwards. */
       readonly release?: () => void;
     }
-  /** `error` is one line that begins with `sandbox.egress: ` and has no address in it. */
-  | { readonly kind: "refused"; readonly error: string };
+  | ({ readonly kind: "refused" } & RequestFailure);
+
+/** Why a module's HTTP request has no response. */
+export interface RequestFailure {
+  /** What the module receives: one line that begins with `sandbox.egress: ` and has no address in it. */
+  readonly error: string;
+  /** `error` without any text that the module or a server chose. */
+  readonly summary: string;
+  /** Whether the request failed while the runtime followed a redirect. */
+  readonly afterRedirect: boolean;
+}
 
 /** One run's way to servers: its requests share budgets. */
 export interface RunEgress {

@@ -30,8 +30,8 @@ pub use cpu::CpuLevel;
 pub use failure::{Failure, FailureKind, LoadError};
 pub use host::{
     CancelToken, Charge, ChargedBytes, Deadline, EGRESS_ALLOWANCE_BYTES, EgressAnswer,
-    EgressRequest, EgressResult, Headers, Line, MeteredAllocator, Outlet, PendingReply, Replay,
-    Reply, Source,
+    EgressFailure, EgressRequest, EgressResult, Headers, Line, MeteredAllocator, Outlet,
+    PendingReply, Replay, Reply, Source,
 };
 pub use inner::{InnerModule, inner_module};
 pub use module::{CompiledModule, Copied};
