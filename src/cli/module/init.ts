@@ -8,6 +8,7 @@ import { FileError } from "../files/error.js";
 import type { Additions, Conversion } from "./init/conversion.js";
 import { isGoFunction, missingInGoFunction } from "./init/go-function.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
+import { pythonFunction } from "./init/python-function.js";
 import { type NewFile, readTemplate } from "./init/template.js";
 import { attempt, type Say } from "../common/exit-code.js";
 
@@ -43,6 +44,7 @@ Exit code: 0 it is written, 2 it is not.`;
 
 const CONVERSIONS: Readonly<Record<string, Conversion>> = {
   go: { applies: isGoFunction, additions: missingInGoFunction },
+  python: pythonFunction,
 };
 
 async function init(path: string, lang: string, say: Say): Promise<void> {
