@@ -10,6 +10,7 @@ import { isGoFunction, missingInGoFunction } from "./init/go-function.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
 import { pythonFunction } from "./init/python-function.js";
 import { type NewFile, readTemplate } from "./init/template.js";
+import { typeScriptConversion } from "./init/typescript-function.js";
 import { attempt, type Say } from "../common/exit-code.js";
 
 /** Adds `module init`, which writes a module to begin with. */
@@ -45,6 +46,7 @@ Exit code: 0 it is written, 2 it is not.`;
 const CONVERSIONS: Readonly<Record<string, Conversion>> = {
   go: { applies: isGoFunction, additions: missingInGoFunction },
   python: pythonFunction,
+  typescript: typeScriptConversion,
 };
 
 async function init(path: string, lang: string, say: Say): Promise<void> {
