@@ -13,6 +13,7 @@ import { deadline } from "./deadline.js";
 import { egress } from "./egress.js";
 import { burstMemory, hostMemory } from "./host-memory.js";
 import { hostile } from "./hostile.js";
+import { incremental } from "./incremental.js";
 import { languages } from "./languages.js";
 import { load } from "./load.js";
 import { fence } from "./fence.js";
@@ -34,6 +35,7 @@ export function casesFor(guests: Guests): readonly Case[] {
   const { echo, echoComponent, built } = guests;
   return [
     ...languages,
+    ...incremental,
     start,
     warm,
     throughput,

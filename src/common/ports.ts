@@ -72,6 +72,11 @@ export interface FoundModule {
   /** As in {@link ModuleFile.description}. */
   readonly description: string;
   /**
+   * The OCI repository or HTTP location that it comes from; missing for a local file. Only modules with
+   * the same value share incrementally compiled code.
+   */
+  readonly repository?: string;
+  /**
    * The file of its bytes, fetched first where it must be, which may take minutes and has a time
    * budget of its own. Rejects with an error whose message names the module.
    */

@@ -18,6 +18,7 @@ mod run;
 mod sandbox;
 mod snapshot;
 mod source;
+mod split;
 mod ticker;
 mod unmetered;
 
@@ -41,3 +42,4 @@ pub use run::{Report, RunOptions};
 pub use sandbox::Sandbox;
 pub use snapshot::{SnapshotBounds, Snapshotter};
 pub use source::{SourceError, read_module};
+pub use split::{SplitComponent, append_state, split_component};
