@@ -126,9 +126,7 @@ export default {
   forbidden: rules.map((rule) => ({ ...rule, severity: "error" })),
   options: {
     doNotFollow: { path: "node_modules" },
-    exclude: {
-      path: "^(dist|build|examples|test/guests/typescript|bench/guests)/",
-    },
+    exclude: { path: "^(dist|build|examples)/" },
     tsConfig: { fileName: "tsconfig.json" },
     tsPreCompilationDeps: true,
     enhancedResolveOptions: {

@@ -1,20 +1,18 @@
-import asyncio
 from typing import Any
-from unittest import mock
 
-from crossplane.function import resource
-from crossplane.function.proto.v1 import run_function_pb2 as fnv1
 from google.protobuf.json_format import ParseDict
 
-from function import fn
+import wasmfn
+from fn import compose
+from run_function_pb2 import SEVERITY_FATAL, RunFunctionRequest, RunFunctionResponse
 
 
 def test_greets_the_composite_resource() -> None:
     config = {"greeting": "good morning", "labels": {"team": "platform"}}
 
-    response = respond({"input": config})
+    response = respond({"input": {"config": config}})
 
-    assert desired(response, "greeting") == {
+    assert wasmfn.get_desired(response, "greeting") == {
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": {
@@ -37,16 +35,16 @@ def test_uses_the_namespace_of_the_xr_else_of_its_claim() -> None:
 
         response = respond({"observed": {"composite": {"resource": xr}}})
 
-        config_map = desired(response, "greeting")
-        assert config_map["metadata"]["namespace"] == want
+        config_map = wasmfn.get_desired(response, "greeting")
+        assert config_map and config_map["metadata"]["namespace"] == want
 
 
-def test_keeps_and_labels_the_resources_of_earlier_steps() -> None:
+def test_keeps_what_earlier_steps_desire_and_labels_it() -> None:
     bucket = {"kind": "Bucket", "metadata": {"labels": {"tier": "gold"}}}
 
     response = respond({"desired": {"resources": {"bucket": {"resource": bucket}}}})
 
-    assert desired(response, "bucket") == {
+    assert wasmfn.get_desired(response, "bucket") == {
         "kind": "Bucket",
         "metadata": {
             "labels": {
@@ -57,22 +55,17 @@ def test_keeps_and_labels_the_resources_of_earlier_steps() -> None:
     }
 
 
-def test_reports_an_invalid_config() -> None:
-    response = respond({"input": {"labels": {"team": 7}}})
+def test_says_what_is_wrong_with_the_config() -> None:
+    response = respond({"input": {"config": {"labels": {"team": 7}}}})
 
-    assert response.results[0].severity == fnv1.SEVERITY_FATAL
+    assert response.results[0].severity == SEVERITY_FATAL
     assert (
         response.results[0].message
-        == "config.labels.team: Input should be a valid string"
+        == "config.labels.team: expected a string, got number"
     )
 
 
-def respond(request: dict[str, Any]) -> fnv1.RunFunctionResponse:
+def respond(request: dict[str, Any]) -> RunFunctionResponse:
     composite = {"resource": {"metadata": {"name": "world"}}}
     request = {"observed": {"composite": composite}, **request}
-    req = ParseDict(request, fnv1.RunFunctionRequest())
-    return asyncio.run(fn.FunctionRunner().RunFunction(req, mock.Mock()))
-
-
-def desired(response: fnv1.RunFunctionResponse, name: str) -> dict[str, Any]:
-    return resource.struct_to_dict(response.desired.resources[name].resource)
+    return wasmfn.respond(compose, ParseDict(request, RunFunctionRequest()))

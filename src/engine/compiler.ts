@@ -23,7 +23,6 @@ import {
   type SnapshotBounds,
   type SnapshotOutcome,
 } from "./compiler-process.js";
-import type { IncrementalCompile } from "./incremental-cache.js";
 
 /** Modules up to this size have a lane of their own and never wait behind a large one. */
 export const SMALL_MODULE_BYTES = 2 * 1024 * 1024;
@@ -88,7 +87,6 @@ export interface CompileExtras {
   readonly quick?: boolean;
   /** Wants a snapshot as well, and is called once when the compiler is done with it. */
   readonly onSnapshot?: ((taken: TakenSnapshot) => void) | undefined;
-  readonly incremental?: IncrementalCompile | undefined;
   /** Of the request that began it. */
   readonly logFields?: LogFields;
 }
@@ -158,10 +156,7 @@ export function createCompiler(
       };
       const outcome = await inLane(
         laneOf(module, quick),
-        () =>
-          extras.incremental === undefined
-            ? compileLogged(module, task, logFields)
-            : compileIncrementally(module, task, extras.incremental, logFields),
+        () => compileLogged(module, task, logFields),
         (done, taken) => {
           const written =
             done.spared === undefined ? artifactPath : (sparePath ?? "");
@@ -226,7 +221,7 @@ export function createCompiler(
   /** Resolves as soon as the work has its outcome; the lane is free, and `onEnd` called, when it has ended. */
   async function inLane(
     lane: Lane,
-    work: () => CompilerRun | Promise<CompilerRun>,
+    work: () => CompilerRun,
     onEnd?: (done: CompileDone, snapshot: SnapshotOutcome) => void,
   ): Promise<CompilerOutcome> {
     if (lane.pendingCount >= MAX_QUEUED) {
@@ -238,7 +233,7 @@ export function createCompiler(
           resolve(unavailable("the runtime is shutting down"));
           return;
         }
-        const run = await work();
+        const run = work();
         const outcome = await run.outcome;
         resolve(outcome);
         const snapshot = await run.snapshot;
@@ -246,22 +241,6 @@ export function createCompiler(
       }).finally(() => jobs.delete(job));
       jobs.add(job);
     });
-  }
-
-  /** Runs in the lane, so that a compile that waited finds the entries of the one before it. */
-  async function compileIncrementally(
-    module: ModuleFile,
-    task: CompileTask,
-    cache: IncrementalCompile,
-    logFields: LogFields | undefined,
-  ): Promise<CompilerRun> {
-    const incremental = await cache.begin();
-    const run = compileLogged(module, { ...task, incremental }, logFields);
-    const outcome = run.outcome.then(async (ended) => {
-      await cache.end(ended);
-      return ended;
-    });
-    return { ...run, outcome };
   }
 
   function compileLogged(
@@ -286,11 +265,7 @@ export function createCompiler(
       clearInterval(progress);
       metrics.compileEnded(elapsedMs() / 1000);
       if (ended.kind === "done") {
-        const counts = ended.incremental && {
-          incrementalHits: ended.incremental.hits,
-          incrementalMisses: ended.incremental.misses,
-        };
-        logger.info({ ...fieldsNow(), ...counts }, "compiled");
+        logger.info(fieldsNow(), "compiled");
       } else {
         logger.warn({ ...fieldsNow(), failure: ended }, "compile failed");
       }

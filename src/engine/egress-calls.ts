@@ -24,12 +24,9 @@ interface OpenRun {
   readonly bodyReaders: Map<number, (body: Uint8Array | null) => void>;
 }
 
-const RUNTIME_FAILED = "sandbox.egress: the runtime failed";
 const FAILED: EgressAnswer = {
   kind: "refused",
-  error: RUNTIME_FAILED,
-  summary: RUNTIME_FAILED,
-  afterRedirect: false,
+  error: "sandbox.egress: the runtime failed",
 };
 const NO_BYTES = new Uint8Array(0);
 
@@ -42,14 +39,7 @@ export function createEgressCalls(
   async function answer(
     { native, egress, over, bodyReaders }: OpenRun,
     number: number,
-    {
-      method,
-      url,
-      headers,
-      hasBody,
-      followRedirects,
-      timeoutMs,
-    }: NativeRequest,
+    { method, url, headers, hasBody }: NativeRequest,
   ): Promise<void> {
     const readBody = () =>
       new Promise<Uint8Array | null>((resolve) => {
@@ -62,8 +52,6 @@ export function createEgressCalls(
       url,
       headers,
       body: hasBody ? readBody : NO_BYTES,
-      followRedirects,
-      timeoutMs,
     };
     const given = await egress
       .ask(request, over.signal, (bytes) => native.charge(number, bytes))
@@ -102,7 +90,7 @@ export function createEgressCalls(
 
 function nativeAnswer(answer: EgressAnswer): NativeAnswer {
   if (answer.kind === "refused")
-    return { failure: answer, status: 0, headers: [], body: NO_BYTES };
+    return { error: answer.error, status: 0, headers: [], body: NO_BYTES };
   const { status, headers, body } = answer;
-  return { status, headers, body };
+  return { error: "", status, headers, body };
 }

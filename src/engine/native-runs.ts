@@ -140,5 +140,4 @@ const CANCELLED: RunReport = {
   peakMemoryBytes: 0,
   peakHostBytes: 0,
   memoryDenials: 0,
-  egressFailures: [],
 };

@@ -5,13 +5,11 @@ import type {
   Metrics,
   ModuleSource,
   Replay,
-  RequestFailure,
   RequestScope,
   RunEgress,
   RunLimits,
   RunOutcome,
 } from "../common/ports.js";
-import { egressDetail, egressNote } from "./egress-failures.js";
 import { EngineError, type EngineErrorCode } from "./error.js";
 import { crashText, logGuestLines } from "./guest-log.js";
 import {
@@ -20,7 +18,6 @@ import {
   type NativeEngine,
   type NativeModule,
   type RunFailure,
-  type RunReport,
 } from "./native.js";
 import type { NativeRuns, RunBounds, RunEnded } from "./native-runs.js";
 import { startTimer } from "../common/request-scope.js";
@@ -46,11 +43,9 @@ export interface RunRequest {
   readonly replay?: Replay;
   /**
    * Whether the module receives secrets. If so, its crash and error text goes to the log only. Called
-   * at most once, and only for a failed run that produced such text or made a failed HTTP request.
+   * at most once, and only for a failed run that produced such text.
    */
   readonly hasSecrets: () => boolean;
-  /** Called before a run returns its response, if any of its HTTP requests failed. */
-  readonly onEgressFailures?: (failures: readonly RequestFailure[]) => void;
   /** Where the module is from, which metrics may name it by. */
   readonly source: ModuleSource;
   /** Runs with equal keys share `limits.concurrency`. */
@@ -104,8 +99,8 @@ export function run(
   return new Promise((resolve, reject) => {
     let stopTimer = (): void => undefined;
     let stopListening = (): void => undefined;
-    const fail = (failure: RunFailure, report?: RunReport) => {
-      reject(runError(failure, report, description, request));
+    const fail = (failure: RunFailure, lines: readonly GuestLine[] = []) => {
+      reject(runError(failure, lines, description, request));
     };
     const ended: RunEnded = (response, report) => {
       stopTimer();
@@ -125,13 +120,11 @@ export function run(
             logger,
             report.failure !== undefined,
           );
-          if (report.failure === undefined && report.egressFailures.length > 0)
-            request.onEgressFailures?.(report.egressFailures);
         }
       } finally {
         onEnded();
         if (report?.failure === undefined) resolve(response ?? EMPTY);
-        else fail(report.failure, report);
+        else fail(report.failure, report.lines);
       }
     };
 
@@ -209,37 +202,23 @@ const CODES = {
   internal: "engine-fault",
 } as const satisfies Record<RunFailure["kind"], EngineErrorCode>;
 
-const ENDED_BY_MODULE: ReadonlySet<RunFailure["kind"]> = new Set([
-  "trap",
-  "exit",
-  "guest",
-]);
-
 function runError(
   failure: RunFailure,
-  report: RunReport | undefined,
+  lines: readonly GuestLine[],
   description: string,
   request: BoundedRunRequest,
 ): EngineError {
-  const text = guestText(failure, report?.lines ?? []);
-  const egressFailures = report?.egressFailures ?? [];
-  // Not for a limit or deadline: which requests had failed by then depends on timing.
-  const causes = ENDED_BY_MODULE.has(failure.kind) ? egressFailures : [];
-  const hasSecrets = (text !== "" || causes.length > 0) && request.hasSecrets();
+  const text = guestText(failure, lines);
   // Withheld, not redacted: a module can quote a secret in any encoding, truncated or in parts.
-  const isWithheld = text !== "" && hasSecrets;
+  const isWithheld = text !== "" && request.hasSecrets();
   const isRunError = failure.kind === "guest";
   let reason = explain(failure, request);
-  if (text !== "" && !isWithheld)
-    reason += isRunError ? `: ${text}` : `; it said: ${text}`;
-  const note = egressNote(causes, reason, hasSecrets);
-  if (note !== null) reason += `; ${note}`;
   if (isWithheld) reason += "; what it said is in the runtime's log";
-  const egress = egressDetail(egressFailures, reason);
+  else if (text !== "")
+    reason += isRunError ? `: ${text}` : `; it said: ${text}`;
   const details = [
     // Crash text is already in the log, as the guest's stderr.
     ...(isWithheld && isRunError ? [`guest error: ${text}`] : []),
-    ...(egress === undefined ? [] : [egress]),
     ...(failure.backtrace === "" ? [] : [`guest frames: ${failure.backtrace}`]),
   ];
   return new EngineError(

@@ -121,18 +121,17 @@ export function fatalResponse(
 }
 
 /**
- * Puts a warning before a response's results. Crossplane stops at the first fatal result and turns
- * only the earlier ones into events.
+ * Puts a warning for the claim before a response's results. Crossplane stops at the first fatal result
+ * and turns only the earlier ones into events.
  */
-export function withLeadingWarning(
+export function withClaimWarning(
   response: Uint8Array,
   message: string,
-  audience: "composite" | "claim",
 ): Uint8Array {
   const warning = encodeResult(
     Severity.WARNING,
     message,
-    audience === "claim" ? Target.COMPOSITE_AND_CLAIM : undefined,
+    Target.COMPOSITE_AND_CLAIM,
   );
   return warning.length + response.length > maxReceivableBytes
     ? response

@@ -119,7 +119,6 @@ export function engineOptions(config: Settings): EngineOptions {
     timeoutLimitMs: config.moduleTimeoutMs,
     snapshots: config.snapshots,
     fastFirstCompile: config.fastFirstCompile,
-    incrementalCompile: config.incrementalCompile,
   };
 }
 

@@ -7,14 +7,14 @@ import { type JsonObject, mergeFromJson } from "@bufbuild/protobuf";
 import {
   Ready,
   RunFunctionResponseSchema,
-} from "../guests/typescript/legacy/gen/run_function_pb.ts";
+} from "../../examples/typescript/gen/run_function_pb.ts";
 import {
   component,
   getComposite,
   getConfig,
   getNamespace,
   setDesired,
-} from "../guests/typescript/legacy/src/wasmfn.ts";
+} from "../../examples/typescript/src/wasmfn.ts";
 
 export const run = component((request, response) => {
   const config = getConfig(request);

@@ -12,21 +12,29 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import {
-  afterAll,
-  beforeAll,
-  describe,
-  expect,
-  it,
-  onTestFinished,
-} from "vitest";
+import { create } from "@bufbuild/protobuf";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parseAllDocuments } from "yaml";
 
 import {
-  importFromTemplate,
-  linkInstalled,
-  writeLegacyProject,
-} from "../support/typescript-example.js";
+  addResult,
+  childName,
+  type Compose,
+  getComposite,
+  getConfig,
+  getDesired,
+  getObserved,
+  respond,
+  setCondition,
+  setDesired,
+} from "../../examples/typescript/src/wasmfn.js";
+import {
+  Ready,
+  RequirementsSchema,
+  Severity,
+  Status,
+} from "../../src/gen/run_function_pb.js";
+import { linkInstalled } from "../support/typescript-example.js";
 
 const program = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
 const example = fileURLToPath(
@@ -77,6 +85,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
 
     expect(tests).toMatchObject({ code: 0 });
     expect(tests.stdout).toMatch(/pass 4\b/);
+    expect(tests.stdout).toContain("info: greeted composite=world");
     expect(types).toMatchObject({ code: 0 });
   });
 
@@ -136,85 +145,87 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
   });
 });
 
-describe(
-  "integration/example-typescript/legacy",
-  { timeout: TIMEOUT_MS },
-  () => {
-    it("builds and runs a project from before the template used the SDK", async () => {
-      const dir = await mkdtemp(join(tmpdir(), "legacy-typescript-"));
-      onTestFinished(() => rm(dir, { recursive: true }));
-      const options = {
-        cwd: dir,
-        env: { ...process.env, XDG_CACHE_HOME: join(dir, "cache") },
-      };
-      await writeLegacyProject(dir);
-
-      expect(await end("./build", [], options)).toMatchObject({ code: 0 });
-      const args = [
-        "module",
-        "run",
-        "out/greeter.wasm",
-        "--xr",
-        join(example, "xr.yaml"),
-      ];
-      const greeted = await end(
-        program,
-        [...args, "--config", "{greeting: hi}"],
-        options,
-      );
-
-      expect(greeted).toMatchObject({ code: 0 });
-      expect(greeted.stderr).toContain("info: greeted composite=world");
-      expect(greeted.stdout).toContain("greeting: hi, world");
-    });
-  },
-);
-
-describe("integration/example-typescript/helpers", () => {
+/** What the module's author has in src/wasmfn.ts. */
+describe("integration/example-typescript/wasmfn", () => {
   const request = {
-    observed: { composite: { resource: { spec: { replicas: "three" } } } },
-    input: { zones: ["a", "b"], network: { mtu: 1500 }, size: null },
+    observed: {
+      composite: { resource: { spec: { region: "eu", replicas: "three" } } },
+      resources: { bucket: { resource: { status: { ready: true } } } },
+    },
+    input: {
+      config: { zones: ["a", "b"], network: { mtu: 1500 }, size: null },
+    },
   };
-  let childName, getComposite, getConfig;
 
-  beforeAll(async () => {
-    ({ childName, getComposite, getConfig } = await importFromTemplate(
-      'export * from "./src/helpers.ts";',
-    ));
+  it("reads and writes resources by name, results and conditions", async () => {
+    const response = await respond((request, response) => {
+      const region = getComposite(request).object("spec").string("region");
+      const bucket = getObserved(request, "bucket")?.object("status");
+      setDesired(response, "bucket", { kind: "Bucket", region }, Ready.TRUE);
+      setDesired(response, "queue", { kind: "Queue" });
+      if (bucket?.boolean("ready") && !getObserved(request, "queue"))
+        addResult(response, Severity.WARNING, "no queue yet");
+      const kind = getDesired(response, "bucket")?.string("kind") ?? "";
+      setCondition(response, "Stored", Status.CONDITION_TRUE, kind);
+    }, request);
+
+    expect(response.desired?.resources).toMatchObject({
+      bucket: { resource: { kind: "Bucket", region: "eu" }, ready: Ready.TRUE },
+      queue: { resource: { kind: "Queue" }, ready: Ready.UNSPECIFIED },
+    });
+    expect(response.results).toMatchObject([
+      { severity: Severity.WARNING, message: "no queue yet" },
+    ]);
+    expect(response.conditions).toMatchObject([
+      { type: "Stored", status: Status.CONDITION_TRUE, reason: "Bucket" },
+    ]);
+    expect(response.meta?.ttl?.seconds).toBe(60n);
   });
 
-  it("reads the config by type", () => {
-    const config = getConfig(request);
+  it("leaves the TTL to the runtime where a function asks for more", async () => {
+    const { meta } = await respond((_, response) => {
+      response.requirements = create(RequirementsSchema);
+    }, request);
 
-    expect(config.list("zones")).toEqual(["a", "b"]);
-    expect(config.object("network").number("mtu")).toBe(1500);
-    expect(config.string("size", "small")).toBe("small");
-    expect(config.strings("labels")).toEqual({});
+    expect(meta).toBeUndefined();
   });
 
-  it.each([
+  it("reads the config by type", async () => {
+    const read: unknown[] = [];
+    await respond((request) => {
+      const config = getConfig(request);
+      read.push(config.list("zones"), config.object("network").number("mtu"));
+      read.push(config.string("size", "small"), config.strings("labels"));
+    }, request);
+
+    expect(read).toEqual([["a", "b"], 1500, "small", {}]);
+  });
+
+  it.each<[string, Compose]>([
     [
       "config.zones: expected a string, got list",
-      () => getConfig(request).string("zones"),
+      (request) => getConfig(request).string("zones"),
     ],
     [
       "config.zones: expected an object, got list",
-      () => getConfig(request).object("zones"),
+      (request) => getConfig(request).object("zones"),
     ],
     [
       "config.network.name: expected a string, got nothing",
-      () => getConfig(request).object("network").string("name"),
+      (request) => getConfig(request).object("network").string("name"),
     ],
     [
       "config.size: expected a number, got null",
-      () => getConfig(request).number("size"),
+      (request) => getConfig(request).number("size"),
     ],
     [
       "spec.replicas: expected a number, got string",
-      () => getComposite(request).object("spec").number("replicas", 1),
+      (request) => getComposite(request).object("spec").number("replicas", 1),
     ],
-  ])("throws %s", (message, read) => {
-    expect(read).toThrow(new Error(message));
+  ])("ends the pipeline with %s", async (message, compose) => {
+    const { results } = await respond(compose, request);
+
+    expect(results).toMatchObject([{ severity: Severity.FATAL, message }]);
   });
 
   it.each([
@@ -253,9 +264,7 @@ async function end(
 
 /** Copies the folder with another word for `greeter`. */
 async function copyAs(name: string, to: string): Promise<void> {
-  const made = ["node_modules", "wasmfn/node_modules", "out"].map((made) =>
-    join(example, made),
-  );
+  const made = ["node_modules", "out"].map((made) => join(example, made));
   await cp(example, to, {
     recursive: true,
     filter: (source) => !made.includes(source),

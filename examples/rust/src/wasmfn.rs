@@ -1,7 +1,6 @@
 //! What every function needs: short ways to read a request and to write a response.
 
 mod abi;
-pub mod http;
 mod json;
 mod unknown;
 

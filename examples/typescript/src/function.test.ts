@@ -1,21 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import {
-  fromCompose,
-  FunctionRunner,
-  RunFunctionRequest,
-  type RunFunctionResponse,
-  Severity,
-} from "@crossplane-org/function-sdk-typescript";
-
+import { Severity } from "../gen/run_function_pb.ts";
 import { compose } from "./function.ts";
-
-/** Runs the function as the module does, without WebAssembly. */
-function respond(request: object): Promise<RunFunctionResponse> {
-  const runner = new FunctionRunner(fromCompose(compose));
-  return runner.RunFunction(RunFunctionRequest.fromJSON(request));
-}
+import { getDesired, respond } from "./wasmfn.ts";
 
 const observed = {
   composite: { resource: { metadata: { name: "world" } } },
@@ -24,7 +12,7 @@ const observed = {
 test("greets the composite resource", async () => {
   const config = { greeting: "good morning", labels: { team: "platform" } };
 
-  const response = await respond({ observed, input: config });
+  const response = await respond(compose, { observed, input: { config } });
 
   assert.deepEqual(response.desired?.resources["greeting"]?.resource, {
     apiVersion: "v1",
@@ -48,10 +36,10 @@ test("uses the namespace of the XR, else of its claim", async () => {
   ] as const) {
     const composite = { resource: { metadata, spec } };
 
-    const response = await respond({ observed: { composite } });
+    const response = await respond(compose, { observed: { composite } });
 
-    const configMap = response.desired?.resources["greeting"]?.resource;
-    assert.equal(configMap?.["metadata"].namespace, want);
+    const configMap = getDesired(response, "greeting");
+    assert.equal(configMap?.object("metadata").string("namespace"), want);
   }
 });
 
@@ -59,7 +47,7 @@ test("keeps what earlier steps desire, and labels it", async () => {
   const bucket = { kind: "Bucket", metadata: { labels: { tier: "gold" } } };
   const desired = { resources: { bucket: { resource: bucket } } };
 
-  const response = await respond({ observed, desired });
+  const response = await respond(compose, { observed, desired });
 
   assert.deepEqual(response.desired?.resources["bucket"]?.resource, {
     kind: "Bucket",
@@ -72,12 +60,12 @@ test("keeps what earlier steps desire, and labels it", async () => {
   });
 });
 
-test("reports an invalid config", async () => {
+test("says what is wrong with the config", async () => {
   const config = { labels: { team: 7 } };
 
-  const response = await respond({ observed, input: config });
+  const response = await respond(compose, { observed, input: { config } });
 
-  assert.equal(response.results[0]?.severity, Severity.SEVERITY_FATAL);
+  assert.equal(response.results[0]?.severity, Severity.FATAL);
   assert.equal(
     response.results[0].message,
     "config.labels.team: expected a string, got number",

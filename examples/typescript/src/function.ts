@@ -1,14 +1,29 @@
-/** Greets the composite resource in a ConfigMap, and labels every desired resource. */
+/** Greets the composite resource in a ConfigMap, and puts labels on everything desired. */
+import type { JsonObject } from "@bufbuild/protobuf";
+
 import {
-  type ComposeFunction,
-  fromObject,
   Ready,
-} from "@crossplane-org/function-sdk-typescript";
+  type RunFunctionRequest,
+  type RunFunctionResponse,
+} from "../gen/run_function_pb.ts";
+import {
+  component,
+  Fatal,
+  getComposite,
+  getConfig,
+  getNamespace,
+  log,
+  setDesired,
+} from "./wasmfn.ts";
 
-import { getComposite, getConfig, getNamespace } from "./helpers.ts";
+/** What the runtime calls. */
+export const run = component(compose);
 
-/** `response` starts with what earlier steps desire. A thrown error becomes a fatal result. */
-export const compose: ComposeFunction = (request, response, logger) => {
+/** Adds to a response that holds what earlier steps desire. */
+export function compose(
+  request: RunFunctionRequest,
+  response: RunFunctionResponse,
+): void {
   const config = getConfig(request);
   const greeting = config.string("greeting", "hello");
   const labels = {
@@ -17,7 +32,7 @@ export const compose: ComposeFunction = (request, response, logger) => {
   };
   const name = getComposite(request).object("metadata").string("name", "");
   if (name === "") {
-    throw new Error("the observed composite resource has no metadata.name");
+    throw new Fatal("the observed composite resource has no metadata.name");
   }
 
   const configMap = {
@@ -26,18 +41,21 @@ export const compose: ComposeFunction = (request, response, logger) => {
     metadata: { namespace: getNamespace(request) },
     data: { greeting: `${greeting}, ${name}` },
   };
-  const { resources } = response.desired;
-  resources["greeting"] = fromObject(configMap, {}, Ready.READY_TRUE);
+  setDesired(response, "greeting", configMap, Ready.TRUE);
 
-  for (const desired of Object.values(resources)) {
-    const object: Labelled = (desired.resource ??= {});
-    object.metadata ??= {};
-    object.metadata.labels = { ...object.metadata.labels, ...labels };
+  for (const desired of Object.values(response.desired?.resources ?? {})) {
+    desired.resource = labelled(desired.resource ?? {}, labels);
   }
-  logger?.info({ composite: name }, "greeted");
-  return response;
-};
+  log("info", "greeted", { composite: name });
+}
 
-interface Labelled {
-  metadata?: { labels?: Record<string, string> };
+function labelled(
+  object: JsonObject,
+  labels: Record<string, string>,
+): JsonObject {
+  const { metadata } = object as { metadata?: { labels?: JsonObject } };
+  return {
+    ...object,
+    metadata: { ...metadata, labels: { ...metadata?.labels, ...labels } },
+  };
 }

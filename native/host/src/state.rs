@@ -10,7 +10,6 @@ use wasmtime_wasi_http::{WasiHttpCtx, WasiHttpCtxView, WasiHttpView};
 use crate::clocks::Clocks;
 use crate::deadline::Deadline;
 use crate::egress::{Egress, Outlet};
-use crate::egress_failures::EgressFailures;
 use crate::files::{Descriptors, Files};
 use crate::limiter::MemoryBudget;
 use crate::output::{Output, Source};
@@ -96,7 +95,6 @@ impl RunState {
                 outlet: config.outlet,
                 credit: config.deadline.credit(),
                 memory: budget.held(),
-                failures: EgressFailures::default(),
             },
             asked_servers: false,
             random_calls: 0,
@@ -107,12 +105,6 @@ impl RunState {
             deadline: config.deadline,
             output: config.output,
         }
-    }
-
-    /// A handle that outlives the store.
-    #[must_use]
-    pub fn egress_failures(&self) -> EgressFailures {
-        self.egress.failures.clone()
     }
 
     pub(crate) fn p1(&mut self) -> &mut WasiP1Ctx {

@@ -14,7 +14,6 @@ export interface LoggedLine {
 const TOLD: ReadonlyMap<string, string> = new Map([
   ["request failed", "detail"],
   ["request refused", "detail"],
-  ["the module returned a fatal result", "detail"],
 ]);
 
 const MAX_SHOWN_CHARS = 100_000;

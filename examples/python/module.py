@@ -1,5 +1,0 @@
-"""Names the function that the WebAssembly module runs."""
-
-from function import fn
-
-runner = fn.FunctionRunner()

@@ -1,3 +1,0 @@
-"""Nothing imports this module by a statement."""
-
-VALUE = "imported in a run"
