@@ -126,7 +126,9 @@ export default {
   forbidden: rules.map((rule) => ({ ...rule, severity: "error" })),
   options: {
     doNotFollow: { path: "node_modules" },
-    exclude: { path: "^(dist|build|examples)/" },
+    exclude: {
+      path: "^(dist|build|examples|test/guests/typescript|bench/guests)/",
+    },
     tsConfig: { fileName: "tsconfig.json" },
     tsPreCompilationDeps: true,
     enhancedResolveOptions: {

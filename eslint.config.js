@@ -79,7 +79,8 @@ export default defineConfig(
     "coverage/",
     "dist/",
     "dist.*/",
-    "examples/",
+    "examples/*/{out,target,build,.venv}/",
+    "test/guests/typescript/legacy/",
     "native/",
     "src/gen/",
   ]),
@@ -212,6 +213,13 @@ export default defineConfig(
         URL: "readonly",
       },
     },
+  },
+  {
+    // Their dependencies are not installed here. The template's own `npm run check` checks types and globals.
+    files: ["examples/typescript/**", "bench/guests/typescript-*/**"],
+    extends: [tseslint.configs.disableTypeChecked],
+    languageOptions: { parserOptions: { projectService: false } },
+    rules: { "no-undef": "off" },
   },
   {
     // Tools want their configuration as a default export.

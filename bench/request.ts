@@ -20,6 +20,8 @@ export interface RequestParts {
   readonly module?: Readonly<Record<string, Json>>;
   readonly compositionPolicy?: string;
   readonly config?: Json;
+  /** For a native function, whose Input is the config itself. */
+  readonly isNative?: boolean;
   /** Step credentials: the texts of each by their keys. */
   readonly credentials?: Readonly<Record<string, Record<string, string>>>;
   readonly observed?: Uint8Array;
@@ -51,7 +53,7 @@ export function runFunctionRequest(parts: RequestParts): Uint8Array {
     delimited(1, delimited(1, text("c0ffee"))),
     delimited(2, parts.observed ?? smallState()),
     delimited(3, parts.desired ?? smallState()),
-    delimited(4, struct(input)),
+    delimited(4, struct(parts.isNative ? (parts.config ?? {}) : input)),
     ...Object.entries(parts.credentials ?? {}).map(credential),
   ]);
 }
@@ -127,7 +129,8 @@ export function settledStates(
   return { observed: concat(observed), desired: concat(desired) };
 }
 
-function stateEntry(name: string, json: Json): Uint8Array {
+/** One composed resource of a State. */
+export function stateEntry(name: string, json: Json): Uint8Array {
   return delimited(
     2,
     concat([delimited(1, text(name)), delimited(2, resource(json))]),

@@ -1,13 +1,18 @@
 // Makes a package for npm of what `npm run build` made. npm installs it on the same kind of system,
 // without a registry and without Rust. Equal input gives equal bytes.
 //
-//   node scripts/build-npm-package.mjs [--output <dir>] [--oldest-system "glibc 2.28"]
+//   node scripts/build-npm-package.mjs [--output <dir>] [--oldest-system "glibc 2.28"] [--python-extensions <dir>]
 //
-// With `--oldest-system` nothing is made when the package would not run there.
+// With `--oldest-system` nothing is made when the package would not run there. Without
+// `--python-extensions` the Python template's native extensions come from the user's cache, or are built.
 import path from "node:path";
 
 import { compareVersions } from "./lib/npm/native-system.mjs";
 import { npmPackage } from "./lib/npm/npm-package.mjs";
+import {
+  exportPythonExtensions,
+  PYTHON_EXTENSIONS,
+} from "./lib/npm/python-extensions.mjs";
 import { runScript, UsageError } from "./lib/xpkg/command.mjs";
 import { checkOutput, writeOutput } from "./lib/xpkg/given-files.mjs";
 import { XpkgError } from "./lib/xpkg/xpkg-error.mjs";
@@ -15,21 +20,26 @@ import { XpkgError } from "./lib/xpkg/xpkg-error.mjs";
 const root = path.dirname(import.meta.dirname);
 
 await runScript(
-  'node scripts/build-npm-package.mjs [--output <dir>] [--oldest-system "glibc <version>" | "macOS <version>"]',
+  'node scripts/build-npm-package.mjs [--output <dir>] [--oldest-system "glibc <version>" | "macOS <version>"] [--python-extensions <dir>]',
   {
     options: {
       output: { type: "string", default: "." },
       "oldest-system": { type: "string" },
+      "python-extensions": { type: "string" },
     },
   },
-  ({ values: { output, "oldest-system": wanted } }) => {
+  ({
+    values: { output, "oldest-system": wanted, "python-extensions": given },
+  }) => {
     if (wanted !== undefined && !/^(glibc|macOS) \d+\.\d+$/.test(wanted)) {
       throw new UsageError(
         `--oldest-system: expected one like "glibc 2.28" or "macOS 11.0", found "${wanted}"`,
       );
     }
     checkOutput(`${output}/*.tgz`);
-    const { file, bytes, system } = npmPackage(root);
+    const extensions = given ?? path.join(root, "build", PYTHON_EXTENSIONS);
+    if (given === undefined) exportPythonExtensions(root, extensions);
+    const { file, bytes, system } = npmPackage(root, extensions);
     const { name, version } = system.oldest;
     const [wantedName, wantedVersion = version] = wanted?.split(" ") ?? [name];
     if (name !== wantedName || compareVersions(version, wantedVersion) > 0) {

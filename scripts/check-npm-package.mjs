@@ -9,6 +9,10 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 
 import { checkCommand } from "./lib/npm/installed-command.mjs";
+import {
+  PYTHON_EXTENSIONS,
+  pythonExtensionFiles,
+} from "./lib/npm/python-extensions.mjs";
 import { runScript, UsageError } from "./lib/xpkg/command.mjs";
 import { XpkgError } from "./lib/xpkg/xpkg-error.mjs";
 
@@ -23,6 +27,11 @@ await runScript(
     try {
       chmodSync(dir, 0o755);
       install(path.resolve(file), dir);
+      const dist = path.join(dir, "lib/node_modules/function-wasm/dist");
+      pythonExtensionFiles(
+        path.join(dist, "init/python"),
+        path.join(dist, PYTHON_EXTENSIONS),
+      );
       const work = path.join(dir, "work");
       mkdirSync(work);
       await checkCommand(path.join(dir, "bin/function-wasm"), work);

@@ -34,8 +34,29 @@ jobs:
           digest=$(skopeo inspect --no-tags --format '{{.Digest}}' "docker://$base")
           echo "image=$base@$digest" | tee --append "$GITHUB_OUTPUT"
 
-  build:
+  # They are WebAssembly, so one build serves the packages of all systems.
+  python-extensions:
     needs: begin
+    runs-on: ubuntu-24.04
+    container: rust:1.95.0-bookworm
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends clang wasi-libc libclang-rt-dev-wasm32 python3-dev python3-venv
+          rustup target add wasm32-wasip2
+          cd examples/python && python3 -m wasmfn.builder extensions ../../python-extensions
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: python-extensions
+          path: python-extensions
+
+  build:
+    needs: [begin, python-extensions]
     strategy:
       matrix:
         include:
@@ -67,9 +88,13 @@ jobs:
             sh -s -- -y --profile minimal --default-toolchain 1.95.0
           echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
       - run: npm ci && npm run build
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with:
+          name: python-extensions
+          path: build/python-extensions
       - name: make the npm package
         run: |
-          node scripts/build-npm-package.mjs --oldest-system "$OLDEST_SYSTEM"
+          node scripts/build-npm-package.mjs --oldest-system "$OLDEST_SYSTEM" --python-extensions build/python-extensions
           node scripts/check-npm-package.mjs function-wasm-*.tgz
         env:
           OLDEST_SYSTEM: ${{ matrix.oldest-system }}

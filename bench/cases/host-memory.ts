@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { readFile, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -12,6 +12,7 @@ import { treeState } from "../request.js";
 import { fatalIn } from "../response.js";
 import { startFunction, type ServerProcess } from "../server-process.js";
 import { judge, type Row } from "../table.js";
+import { memoryOf } from "../process-usage.js";
 
 const LIMIT_MB = 16;
 const MARGIN_MB = 64;
@@ -107,7 +108,7 @@ export const burstMemory: Case = {
       for (let burst = 0; burst < BURSTS; burst++)
         allGood(await call(bench, server, file, BURST_CALLS));
       await sleep(10_000);
-      const { peakMb, residentMb } = await memoryOf(server);
+      const { peakMb, residentMb } = memoryOf(server.pid);
       return [
         {
           what: `resident set 10 s after ${BURSTS} bursts of ${BURST_CALLS} concurrent requests of 3 MB`,
@@ -162,11 +163,11 @@ async function measure(
     await sleep(3_000);
     // Resets the peak that the kernel reports.
     await writeFile(`/proc/${server.pid}/clear_refs`, "5");
-    const before = await memoryOf(server);
+    const before = memoryOf(server.pid);
     const [result] = await call(bench, server, file, scenario.runs);
     checkOutcome(scenario, result);
     await sleep(3_000);
-    const after = await memoryOf(server);
+    const after = memoryOf(server.pid);
     // Garbage from the warm-up may be released only with that of the scenario.
     const growthMb =
       after.peakMb - Math.min(before.residentMb, after.residentMb);
@@ -248,14 +249,4 @@ function call(
     deadlineMs: 120_000,
     maxDurationMs: 120_000,
   });
-}
-
-async function memoryOf({
-  pid,
-}: ServerProcess): Promise<{ peakMb: number; residentMb: number }> {
-  const status = await readFile(`/proc/${pid}/status`, "utf8");
-  const megabytes = (field: string) =>
-    Number(new RegExp(`^${field}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) /
-    1024;
-  return { peakMb: megabytes("VmHWM"), residentMb: megabytes("VmRSS") };
 }

@@ -13,6 +13,8 @@ import { deadline } from "./deadline.js";
 import { egress } from "./egress.js";
 import { burstMemory, hostMemory } from "./host-memory.js";
 import { hostile } from "./hostile.js";
+import { incremental } from "./incremental.js";
+import { languages } from "./languages.js";
 import { load } from "./load.js";
 import { fence } from "./fence.js";
 import { loader } from "./loader.js";
@@ -32,6 +34,8 @@ import { warm } from "./warm.js";
 export function casesFor(guests: Guests): readonly Case[] {
   const { echo, echoComponent, built } = guests;
   return [
+    ...languages,
+    ...incremental,
     start,
     warm,
     throughput,

@@ -1,18 +1,20 @@
+import asyncio
 from typing import Any
+from unittest import mock
 
+from crossplane.function import resource
+from crossplane.function.proto.v1 import run_function_pb2 as fnv1
 from google.protobuf.json_format import ParseDict
 
-import wasmfn
-from fn import compose
-from run_function_pb2 import SEVERITY_FATAL, RunFunctionRequest, RunFunctionResponse
+from function import fn
 
 
 def test_greets_the_composite_resource() -> None:
     config = {"greeting": "good morning", "labels": {"team": "platform"}}
 
-    response = respond({"input": {"config": config}})
+    response = respond({"input": config})
 
-    assert wasmfn.get_desired(response, "greeting") == {
+    assert desired(response, "greeting") == {
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": {
@@ -35,16 +37,16 @@ def test_uses_the_namespace_of_the_xr_else_of_its_claim() -> None:
 
         response = respond({"observed": {"composite": {"resource": xr}}})
 
-        config_map = wasmfn.get_desired(response, "greeting")
-        assert config_map and config_map["metadata"]["namespace"] == want
+        config_map = desired(response, "greeting")
+        assert config_map["metadata"]["namespace"] == want
 
 
-def test_keeps_what_earlier_steps_desire_and_labels_it() -> None:
+def test_keeps_and_labels_the_resources_of_earlier_steps() -> None:
     bucket = {"kind": "Bucket", "metadata": {"labels": {"tier": "gold"}}}
 
     response = respond({"desired": {"resources": {"bucket": {"resource": bucket}}}})
 
-    assert wasmfn.get_desired(response, "bucket") == {
+    assert desired(response, "bucket") == {
         "kind": "Bucket",
         "metadata": {
             "labels": {
@@ -55,17 +57,22 @@ def test_keeps_what_earlier_steps_desire_and_labels_it() -> None:
     }
 
 
-def test_says_what_is_wrong_with_the_config() -> None:
-    response = respond({"input": {"config": {"labels": {"team": 7}}}})
+def test_reports_an_invalid_config() -> None:
+    response = respond({"input": {"labels": {"team": 7}}})
 
-    assert response.results[0].severity == SEVERITY_FATAL
+    assert response.results[0].severity == fnv1.SEVERITY_FATAL
     assert (
         response.results[0].message
-        == "config.labels.team: expected a string, got number"
+        == "config.labels.team: Input should be a valid string"
     )
 
 
-def respond(request: dict[str, Any]) -> RunFunctionResponse:
+def respond(request: dict[str, Any]) -> fnv1.RunFunctionResponse:
     composite = {"resource": {"metadata": {"name": "world"}}}
     request = {"observed": {"composite": composite}, **request}
-    return wasmfn.respond(compose, ParseDict(request, RunFunctionRequest()))
+    req = ParseDict(request, fnv1.RunFunctionRequest())
+    return asyncio.run(fn.FunctionRunner().RunFunction(req, mock.Mock()))
+
+
+def desired(response: fnv1.RunFunctionResponse, name: str) -> dict[str, Any]:
+    return resource.struct_to_dict(response.desired.resources[name].resource)

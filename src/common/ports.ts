@@ -72,6 +72,11 @@ export interface FoundModule {
   /** As in {@link ModuleFile.description}. */
   readonly description: string;
   /**
+   * The OCI repository or HTTP location that it comes from; missing for a local file. Only modules with
+   * the same value share incrementally compiled code.
+   */
+  readonly repository?: string;
+  /**
    * The file of its bytes, fetched first where it must be, which may take minutes and has a time
    * budget of its own. Rejects with an error whose message names the module.
    */
@@ -277,6 +282,10 @@ export interface EgressRequest {
    * admitted. It resolves to `null` if the run ends first.
    */
   readonly body: Uint8Array | (() => Promise<Uint8Array | null>);
+  /** When false, a redirect is returned to the module as the response. Default: true. */
+  readonly followRedirects?: boolean;
+  /** The module's own time limit. The runtime's limit applies as well. */
+  readonly timeoutMs?: number | undefined;
 }
 
 /**
@@ -295,8 +304,17 @@ export type EgressAnswer =
       /** Frees `body` immediately, which is empty afterwards. */
       readonly release?: () => void;
     }
-  /** `error` is one line that begins with `sandbox.egress: ` and has no address in it. */
-  | { readonly kind: "refused"; readonly error: string };
+  | ({ readonly kind: "refused" } & RequestFailure);
+
+/** Why a module's HTTP request has no response. */
+export interface RequestFailure {
+  /** What the module receives: one line that begins with `sandbox.egress: ` and has no address in it. */
+  readonly error: string;
+  /** `error` without any text that the module or a server chose. */
+  readonly summary: string;
+  /** Whether the request failed while the runtime followed a redirect. */
+  readonly afterRedirect: boolean;
+}
 
 /** One run's way to servers: its requests share budgets. */
 export interface RunEgress {

@@ -103,6 +103,8 @@ export interface Config {
   readonly maxTotalRunMemoryBytes: number;
   readonly maxConcurrentCompiles: number;
   readonly fastFirstCompile: boolean;
+  /** Whether a new version of a module reuses compiled code of earlier ones. */
+  readonly incrementalCompile: boolean;
   /** 0 = unbounded. */
   readonly egressRatePerMinute: number;
   /** 0 = as many as in a minute. */
@@ -302,6 +304,7 @@ export function configFrom(command: Command, env: Environment): Config {
       parseWholeNumber(1),
     ),
     fastFirstCompile: required("fast-first-compile", parseBoolean),
+    incrementalCompile: required("incremental-compile", parseOnOff),
     snapshots: required("snapshots", parseOnOff),
     engineWorkers:
       optional("engine-workers", parseWholeNumber(1, maxEngineWorkers)) ??

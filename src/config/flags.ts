@@ -65,6 +65,7 @@ export const flags = [
   { name: "max-total-run-memory", env: "MAX_TOTAL_RUN_MEMORY", default: "0", unit: "MB", group: "Limits", help: "memory of all runs together; 0 is unbounded" },
   { name: "max-concurrent-compiles", env: "MAX_CONCURRENT_COMPILES", default: "1", unit: "n", group: "Limits", help: "large modules compiled at once" },
   { name: "fast-first-compile", env: "FAST_FIRST_COMPILE", default: "false", unit: null, group: "Limits", help: "compile a large module twice: quickly for its first answers, with a less mature compiler, and then optimized" },
+  { name: "incremental-compile", env: "INCREMENTAL_COMPILE", default: "on", unit: "on|off", group: "Limits", help: "reuse compiled code across versions of a large module from the same repository" },
   { name: "snapshots", env: "SNAPSHOTS", default: "on", unit: "on|off", group: "Limits", help: "begin runs of Go modules from a snapshot of the started module" },
   { name: "engine-workers", env: "ENGINE_WORKERS", default: null, unit: "n", group: "Limits", help: "threads that run modules; unset is one less than there are cores" },
   { name: "enable-memory-cache", env: "ENABLE_MEMORY_CACHE", default: "true", unit: null, group: "Cache", help: "keep a compiled module in memory for ten minutes after it ran; with --no-enable-memory-cache it is dropped when nothing runs it, and loaded from --cache-dir again" },

@@ -4,7 +4,7 @@ import { connect as connectTls, type SecureContext } from "node:tls";
 import type { AddressJudge } from "./addresses.js";
 import { EgressFailure, failureOf, refused } from "./failure.js";
 import type { FindAddresses } from "./names.js";
-import { hostText, type Target } from "./target.js";
+import { aboutHost, type Target } from "./target.js";
 
 /** Begins to connect to an address. */
 export type OpenSocket = (address: string, port: number) => Socket;
@@ -49,7 +49,11 @@ export async function dial(
     if (isOpen) continue;
     onDialled({ address, decidedBy });
     throw refused(
-      `${hostText(target)} is not one that modules may reach: its address is closed to them`,
+      aboutHost(
+        target,
+        (host) =>
+          `${host} is not one that modules may reach: its address is closed to them`,
+      ),
     );
   }
   const { address, socket } = await firstToConnect(
@@ -57,7 +61,10 @@ export async function dial(
     (address) => openSocket(address, target.port),
     signal,
   ).catch((thrown: unknown) => {
-    throw failureOf(thrown, `${hostText(target)} could not be reached`);
+    throw failureOf(
+      thrown,
+      aboutHost(target, (host) => `${host} could not be reached`),
+    );
   });
   const dialled = { address, decidedBy: judge(address).decidedBy };
   onDialled(dialled);
@@ -80,9 +87,15 @@ async function addressesOf(
     const addresses = await findAddresses(target.host);
     if (addresses.length > 0) return addresses;
   } catch (thrown) {
-    throw failureOf(thrown, `${hostText(target)} was not found`);
+    throw failureOf(
+      thrown,
+      aboutHost(target, (host) => `${host} was not found`),
+    );
   }
-  throw new EgressFailure("error", `${hostText(target)} has no address`);
+  throw new EgressFailure(
+    "error",
+    aboutHost(target, (host) => `${host} has no address`),
+  );
 }
 
 /** Tries one address after the other, and does not wait for those that say nothing. */
@@ -152,7 +165,12 @@ function secured(
     secure.once("secureConnect", () => resolve(secure));
     secure.on("error", (error) => {
       socket.destroy();
-      reject(failureOf(error, `TLS with ${hostText(target)} failed`));
+      reject(
+        failureOf(
+          error,
+          aboutHost(target, (host) => `TLS with ${host} failed`),
+        ),
+      );
     });
   });
 }

@@ -17,7 +17,7 @@ import {
 } from "./headers.js";
 import type { Hop } from "./redirect.js";
 import type { ResponseBody } from "./response-body.js";
-import { hostText } from "./target.js";
+import { aboutHost } from "./target.js";
 
 /** What a server said. */
 export interface ServerAnswer {
@@ -111,5 +111,8 @@ function explain(thrown: unknown, { target }: Hop): EgressFailure {
     return overBudget(
       `the answer has more than ${MAX_HEADER_BYTES} header bytes`,
     );
-  return failureOf(thrown, `${hostText(target)} gave no valid answer`);
+  return failureOf(
+    thrown,
+    aboutHost(target, (host) => `${host} gave no valid answer`),
+  );
 }

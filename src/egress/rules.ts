@@ -1,7 +1,7 @@
 import { escaped } from "../common/errors.js";
 import type { EgressRule } from "../common/ports.js";
 import { type EgressFailure, refused } from "./failure.js";
-import { hostText, type Target } from "./target.js";
+import { aboutHost, hostText, type Target } from "./target.js";
 
 /** @throws EgressFailure when no rule admits the request */
 export function admitByRules(
@@ -18,17 +18,23 @@ export function admitByRules(
       methods.includes(method) && isUnder(target, pathPrefix),
   );
   if (isAdmitted) return;
-  if (ofHost.length === 0) throw noRule(target, "");
-  throw noRule(
-    target,
-    ofServer.length === 0
-      ? ` admits ${target.scheme} on port ${target.port}`
-      : ` admits ${escaped(method, 20)} ${escaped(target.url.pathname)}`,
-  );
+  if (ofHost.length === 0)
+    throw refused(aboutHost(target, (host) => `no rule for ${host}`));
+  if (ofServer.length === 0)
+    throw noRule(
+      target,
+      `${target.scheme} on port ${target.port}`,
+      "scheme and port",
+    );
+  const found = `${escaped(method, 20)} ${escaped(target.url.pathname)}`;
+  throw noRule(target, found, "method and path");
 }
 
-function noRule(target: Target, admits: string): EgressFailure {
-  return refused(`no rule for ${hostText(target)}${admits}`);
+function noRule(target: Target, found: string, parts: string): EgressFailure {
+  return refused({
+    message: `no rule for ${hostText(target)} admits ${found}`,
+    summary: `no rule for the host admits the request's ${parts}`,
+  });
 }
 
 function namesHost(pattern: string, { host, isAddress }: Target): boolean {

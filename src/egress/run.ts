@@ -21,6 +21,7 @@ import {
   failureOf,
   outOfMemory,
   overBudget,
+  RedirectFailure,
 } from "./failure.js";
 import { boundHeaders } from "./headers.js";
 import type { RateLimit } from "./rate-limit.js";
@@ -184,8 +185,7 @@ export function openRun(
         hop = next;
       }
     } catch (thrown) {
-      const { cause, message, outcome } = failureOf(thrown, "it failed");
-      throw new EgressFailure(outcome, `redirected: ${message}`, cause);
+      throw new RedirectFailure(failureOf(thrown, "it failed"));
     }
   }
 
@@ -210,18 +210,28 @@ export function openRun(
       const body = new ResponseBody(charge);
       try {
         const hop = await admit(request, trace, charge);
-        const answer = await calls.run(signal, (signal) =>
-          sendAndFollow(hop, body, trace, signal),
+        const perform =
+          request.followRedirects === false ? send : sendAndFollow;
+        const answer = await calls.run(
+          signal,
+          (signal) => perform(hop, body, trace, signal),
+          request.timeoutMs,
         );
         metrics.egressEnded("ok");
         log({ status: answer.status, bytes: answer.body.length });
         return { kind: "answer", ...answer, release: () => body.release() };
       } catch (thrown) {
         body.release();
-        const { message, outcome } = failureOf(thrown, "the request failed");
+        const failure = failureOf(thrown, "the request failed");
+        const { message, outcome, summary } = failure;
         metrics.egressEnded(outcome);
         log({ outcome, reason: message });
-        return { kind: "refused", error: `sandbox.egress: ${message}` };
+        return {
+          kind: "refused",
+          error: `sandbox.egress: ${message}`,
+          summary: `sandbox.egress: ${summary}`,
+          afterRedirect: failure instanceof RedirectFailure,
+        };
       }
     },
   };

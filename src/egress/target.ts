@@ -2,7 +2,7 @@ import { isIP } from "node:net";
 
 import { hasDotSegment, hidesStructure } from "../util/ambiguous-path.js";
 import { quoted } from "../common/errors.js";
-import { refused } from "./failure.js";
+import { type FailureText, refused } from "./failure.js";
 
 const MAX_URL_CHARS = 8 * 1024;
 
@@ -52,12 +52,20 @@ export function hostText({ host, isAddress }: Target): string {
   return isAddress ? "an IP address" : `host ${quoted(host)}`;
 }
 
+/** A failure's text that names the target's host in its message and omits it from its summary. */
+export function aboutHost(
+  target: Target,
+  format: (host: string) => string,
+): FailureText {
+  return { message: format(hostText(target)), summary: format("the host") };
+}
+
 const defaultPorts = { http: 80, https: 443 };
 
 function schemeOf({ protocol }: URL): "http" | "https" {
   if (protocol === "http:") return "http";
   if (protocol === "https:") return "https";
-  throw refused(
-    `expected a URL with http or https, got ${quoted(protocol.slice(0, -1))}`,
-  );
+  const summary = "expected a URL with http or https";
+  const message = `${summary}, got ${quoted(protocol.slice(0, -1))}`;
+  throw refused({ message, summary });
 }

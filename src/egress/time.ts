@@ -7,29 +7,38 @@ export interface Calls {
   /**
    * Settles when `work` does, or at once when `signal` is aborted, time is up or `close` is called;
    * then the signal that `work` has is aborted.
+   * @param timeoutMs the module's own time limit; it can only shorten the runtime's
    */
   run<T>(
     signal: AbortSignal,
     work: (signal: AbortSignal) => Promise<T>,
+    timeoutMs?: number,
   ): Promise<T>;
   close(): Promise<void>;
 }
+
+/** Node's timers can fire early by this much, and a module must find that its own deadline has passed. */
+const TIMER_MARGIN_MS = 2;
 
 export function createCalls(maxCallMs: number): Calls {
   const underWay = new Map<AbortController, Promise<unknown>>();
   let isClosed = false;
 
   return {
-    async run(signal, work) {
+    async run(signal, work, timeoutMs = Infinity) {
       if (isClosed || signal.aborted) throw runIsOver();
       // A run may ask for many things at once; Node warns of eleven.
       setMaxListeners(0, signal);
       const over = new AbortController();
       const onAbort = (): void => over.abort(runIsOver());
       signal.addEventListener("abort", onAbort);
+      const [limitMs, limit] =
+        timeoutMs < maxCallMs
+          ? [timeoutMs + TIMER_MARGIN_MS, "the module's timeout"]
+          : [maxCallMs, `${maxCallMs / 1_000} s`];
       const timer = setTimeout(() => {
-        over.abort(overBudget(`it took longer than ${maxCallMs / 1_000} s`));
-      }, maxCallMs);
+        over.abort(overBudget(`it took longer than ${limit}`));
+      }, limitMs);
       const aborted = new Promise<never>((_, reject) => {
         over.signal.addEventListener("abort", () => {
           reject(over.signal.reason as EgressFailure);

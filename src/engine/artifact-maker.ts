@@ -8,6 +8,7 @@ import type {
 import type { ArtifactStore } from "./artifact-store.js";
 import type { Compiler, TakenSnapshot } from "./compiler.js";
 import type { CompileFailure } from "./compiler-process.js";
+import { type IncrementalCompile, scopedOf } from "./incremental-cache.js";
 import { type ArtifactRef, nativeError, type NativeEngine } from "./native.js";
 
 /** Compiles modules to artifacts that may be run. */
@@ -29,6 +30,8 @@ export interface ArtifactWishes {
   readonly isKept?: boolean;
   /** As in {@link CompileExtras.onSnapshot}. */
   readonly onSnapshot?: ((taken: TakenSnapshot) => void) | undefined;
+  /** If the result is valid in its scope only, it is sealed as {@link scopedOf} says. */
+  readonly incremental?: IncrementalCompile | undefined;
   readonly logFields: LogFields;
 }
 
@@ -72,13 +75,14 @@ export function createArtifactMaker(
   async function makeOnce(
     module: ModuleFile,
     kind: ModuleKind,
-    { quick = false, isKept = true, onSnapshot, logFields }: ArtifactWishes,
+    { quick = false, isKept = true, ...wishes }: ArtifactWishes,
   ): Promise<MadeArtifact | Unsealed | CompileFailure> {
+    const { onSnapshot, incremental, logFields } = wishes;
     const { digest } = module;
     const temporaryPath = artifacts.temporaryPath();
     const sparePath = artifacts.sparePath();
     try {
-      const extras = { sparePath, quick, onSnapshot, logFields };
+      const extras = { sparePath, quick, onSnapshot, incremental, logFields };
       const outcome = await compiler.compile(
         ...[module, kind, temporaryPath, extras],
       );
@@ -88,7 +92,11 @@ export function createArtifactMaker(
       const filePath = isKept
         ? artifacts.pathBeside(written, digest)
         : artifacts.temporaryPath();
-      const plain = { filePath, digest };
+      const shared = { filePath, digest };
+      const plain =
+        incremental?.isScoped === true
+          ? scopedOf(shared, incremental.scope)
+          : shared;
       const artifact = quick ? quickOf(plain) : plain;
       await native.seal(written, kind, artifact);
       return { kind: "made", artifact };

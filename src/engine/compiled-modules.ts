@@ -9,15 +9,25 @@ import type {
   Logger,
   Metrics,
   ModuleFile,
-  ModuleKind,
   RequestScope,
 } from "../common/ports.js";
-import { createArtifactMaker, quickOf } from "./artifact-maker.js";
+import {
+  type ArtifactWishes,
+  createArtifactMaker,
+  type MadeArtifact,
+  quickOf,
+} from "./artifact-maker.js";
 import type { ArtifactStore } from "./artifact-store.js";
 import { SMALL_MODULE_BYTES, type Compiler } from "./compiler.js";
 import type { CompilerOutcome } from "./compiler-process.js";
 import { EngineError } from "./error.js";
 import { createFileRace, type FileRace } from "./file-race.js";
+import {
+  type CompileScope,
+  type IncrementalCache,
+  type IncrementalCompile,
+  scopedOf,
+} from "./incremental-cache.js";
 import {
   checkError,
   compileError,
@@ -84,6 +94,8 @@ export interface CompiledModulesParts {
   readonly snapshots: Snapshots | null;
   /** By default nobody else's code is run. */
   readonly published?: PublishedModules | null;
+  /** By default every compile starts from nothing, and scoped artifacts are ignored. */
+  readonly incremental?: IncrementalCache | null;
   /**
    * Whether a first run waits for the snapshot that lies beside its module. Mapping it takes less time than
    * starting the module, and verifying it with a key takes more.
@@ -112,6 +124,7 @@ export function createCompiledModules(
   const { native, store, artifacts, compiler, clock, logger, metrics } = parts;
   const { quickCodeOnDisk } = parts;
   const published = parts.published ?? null;
+  const incremental = parts.incremental ?? null;
   const maker = createArtifactMaker(native, artifacts, compiler, logger);
   const flights = new Map<Digest, Flight>();
   /** Modules that run already, and whose better code is being made. */
@@ -126,32 +139,41 @@ export function createCompiledModules(
 
   return {
     async load(module, scope, maySnapshot) {
-      const inMemory = store.lease(module.digest);
+      const inMemory = leaseFor(module);
       metrics.compiledLookedUp(inMemory === null ? "miss" : "hit");
       if (inMemory !== null) scope.witness?.loaded("memory");
       return inMemory ?? (await bring(module, scope, maySnapshot));
     },
   };
 
+  /** Scoped code first: the shared code may be another scope's quick code. */
+  function leaseFor(module: FoundModule): StoredLease | null {
+    return store.lease(scopedKey(module)) ?? store.lease(module.digest);
+  }
+
   async function bring(
     module: FoundModule,
     scope: RequestScope,
     maySnapshot: boolean,
   ): Promise<StoredLease> {
-    const failed = failures.get(module.digest);
+    const failed =
+      failures.get(module.digest) ?? failures.get(scopedKey(module));
     if (failed !== undefined) throw loadError(module, failed);
     const flight =
       flights.get(module.digest) ?? start(module, scope.logFields, maySnapshot);
     flight.race.join(module);
     const failure = await waitFor(flight, module, scope);
-    if (failure?.kind === "unloadable") throw loadError(module, failure);
+    // Another scope's cache entries may have caused the failure.
+    const { key } = flight.progress;
+    const applies = key === module.digest || key === scopedKey(module);
+    if (failure?.kind === "unloadable" && applies)
+      throw loadError(module, failure);
     // Another place or credential says nothing about this one.
     const own = flight.race.failureOf(module);
     if (failure?.kind === "unfetched" && own !== undefined) throw own.thrown;
-    if (failure === null) scope.witness?.loaded(flight.progress.tier);
-    return (
-      store.lease(module.digest) ?? (await bring(module, scope, maySnapshot))
-    );
+    if (failure === null && applies)
+      scope.witness?.loaded(flight.progress.tier);
+    return leaseFor(module) ?? (await bring(module, scope, maySnapshot));
   }
 
   function start(
@@ -160,6 +182,7 @@ export function createCompiledModules(
     maySnapshot: boolean,
   ): Flight {
     const progress: Progress = {
+      key: module.digest,
       tier: "disk",
       compiling: false,
       sinceMs: clock.monotonicMs(),
@@ -176,7 +199,7 @@ export function createCompiledModules(
       .then((failure) => {
         flights.delete(digest);
         if (failure?.kind === "unloadable" && failure.permanent)
-          failures.set(digest, failure);
+          failures.set(progress.key, failure);
         return failure;
       });
     const flight = { race, done, progress };
@@ -186,17 +209,19 @@ export function createCompiledModules(
 
   /** `null` = the module is in memory now. */
   async function loadOnce(work: Work): Promise<LoadFailure | null> {
-    const { digest, race, logFields, snapshots } = work;
+    const { module, digest, race, logFields, snapshots } = work;
     await improving.get(digest);
     let found: "miss" | "stale" = "miss";
     /** `undefined` = there is none that can be used. */
     const loadFrom = async (
       places: readonly ArtifactRef[],
       source: SnapshotSource,
+      key: Digest = digest,
     ): Promise<LoadFailure | null | undefined> => {
       for (const place of places) {
-        const stored = await loadArtifact(place, digest, logFields, source);
+        const stored = await loadArtifact(place, key, work, source);
         if (stored?.kind !== "unusable") {
+          work.progress.key = key;
           metrics.artifactLookedUp("hit");
           return stored;
         }
@@ -215,6 +240,10 @@ export function createCompiledModules(
     const locate = () => race.run();
     const stored = await loadFrom(places, { snapshots, locate });
     if (stored !== undefined) return stored;
+    const scoped =
+      incremental === null ? [] : places.map((ref) => scopedOf(ref, module));
+    const inScope = await loadFrom(scoped, NO_SNAPSHOT, scopedKey(module));
+    if (inScope !== undefined) return inScope;
     for (const ref of published?.refsOf(digest) ?? []) {
       const mapped = await native.load(ref).catch(() => null);
       if (mapped === null) continue;
@@ -224,14 +253,15 @@ export function createCompiledModules(
       return null;
     }
     if (quickCodeOnDisk !== null) {
-      const quick = places.map(quickOf);
-      const stored = await loadFrom(quick, NO_SNAPSHOT);
+      let quick = places.map(quickOf);
+      let stored = await loadFrom(quick, NO_SNAPSHOT);
+      if (stored === undefined) {
+        quick = scoped.map(quickOf);
+        stored = await loadFrom(quick, NO_SNAPSHOT, scopedKey(module));
+      }
       if (stored === null && quickCodeOnDisk === "improved")
-        improve(work, async () => {
-          const failure = await whicheverIsFirst({
-            ...work,
-            runsAlready: true,
-          });
+        improve(work, async (next) => {
+          const failure = await whicheverIsFirst(next);
           if (failure === null)
             for (const { filePath } of quick) await maker.discard(filePath);
           return failure;
@@ -245,13 +275,18 @@ export function createCompiledModules(
 
   /** Has better code made of a module that runs already. */
   function improve(
-    { digest, logFields }: Work,
-    make: () => Promise<LoadFailure | null>,
+    work: Work,
+    make: (next: Work) => Promise<LoadFailure | null>,
   ): void {
-    const improved = make()
+    const { digest, logFields } = work;
+    const quickKey = work.progress.key;
+    const progress = { ...work.progress };
+    const improved = make({ ...work, progress, runsAlready: true })
       .catch(unexpected)
       .then((failure) => {
         improving.delete(digest);
+        if (failure === null && progress.key !== quickKey)
+          store.dropWhere((_module, key) => key === quickKey);
         if (failure?.kind === "unloadable")
           logger.warn(
             {
@@ -314,7 +349,7 @@ export function createCompiledModules(
   /** Whether the key still counts by which it came. */
   function usePublished(
     { module, ref, snapshot }: FetchedModule,
-    { digest, logFields, snapshots }: Work,
+    { digest, logFields, progress, snapshots }: Work,
   ): boolean {
     if (published?.isTrusted(ref) !== true) {
       module.dispose();
@@ -325,6 +360,7 @@ export function createCompiledModules(
       "module loaded",
     );
     metrics.moduleLoaded(module.abi === 1 ? 1 : 2);
+    progress.key = digest;
     const lease = store.add(digest, module, ref.signedBy);
     const ready =
       snapshots === null
@@ -338,40 +374,71 @@ export function createCompiledModules(
 
   /** `null` = the module is in memory now. */
   async function compileHere(work: Work): Promise<LoadFailure | null> {
-    const { race, progress, logFields, runsAlready } = work;
+    const { race, progress, runsAlready } = work;
     const module = await race.run();
     if (module === null) return { kind: "unfetched" };
     progress.compiling = true;
     progress.sinceMs = clock.monotonicMs();
     const checked = await compiler.check(module);
     if (checked.kind !== "done") return checkError(checked);
-    const make = () => makeAndLoad(module, checked, work);
+    const make = (next = work) => makeAndLoad(module, checked, next);
     const isQuickFirst =
       parts.fastFirstCompile &&
       module.sizeBytes > SMALL_MODULE_BYTES &&
       !runsAlready;
     if (!isQuickFirst) return await make();
-    const quick = await loadQuickly(module, checked.moduleKind, logFields);
+    const quick = await loadQuickly(module, checked, work);
     if (quick !== null) return await make();
     if (quickCodeOnDisk !== "enough") improve(work, make);
     return null;
   }
 
+  /** `undefined` = the module is compiled without the incremental cache. */
+  function cacheFor(
+    { sizeBytes }: ModuleFile,
+    { moduleKind, fromGo = false }: CheckedModule,
+    { module, race }: Work,
+    quick: boolean,
+  ): IncrementalCompile | undefined {
+    // An edit changes most compiled functions of a Go module, and Winch reuses only components.
+    if (fromGo || sizeBytes <= SMALL_MODULE_BYTES) return undefined;
+    if (quick && moduleKind !== "component") return undefined;
+    // Anyone can name a digest in another tenant's repository and supply the bytes from their own.
+    if (!race.isDeliveredBy(module.repository)) return undefined;
+    return incremental?.(module, quick ? "winch" : "cranelift");
+  }
+
+  /** Compiles, and records in `work.progress` who may use the result. */
+  async function compile(
+    module: ModuleFile,
+    checked: CheckedModule,
+    work: Work,
+    wishes: Pick<ArtifactWishes, "isKept" | "onSnapshot" | "quick">,
+  ): Promise<(MadeArtifact & { readonly key: Digest }) | LoadFailure> {
+    const { digest, logFields, progress } = work;
+    const cache = cacheFor(module, checked, work, wishes.quick === true);
+    const made = await maker.make(module, checked.moduleKind, {
+      ...wishes,
+      incremental: cache,
+      logFields,
+    });
+    const key = cache?.isScoped === true ? scopedKey(work.module) : digest;
+    progress.key = key;
+    if (made.kind === "unsealed") return failed("load-failed", made.text);
+    return made.kind === "made" ? { ...made, key } : compileError(made);
+  }
+
   /** `null` = the module is in memory. */
   async function loadQuickly(
     module: ModuleFile,
-    kind: ModuleKind,
-    logFields: LogFields,
+    checked: CheckedModule,
+    work: Work,
   ): Promise<LoadFailure | Unusable | null> {
     const isKept = quickCodeOnDisk === "enough";
-    const wishes = { quick: true, isKept, logFields };
-    const made = await maker.make(module, kind, wishes);
-    if (made.kind === "unsealed") return failed("load-failed", made.text);
-    if (made.kind !== "made") return compileError(made);
-    const { artifact } = made;
-    const loaded = await loadArtifact(
-      ...[artifact, module.digest, logFields, NO_SNAPSHOT],
-    );
+    const made = await compile(module, checked, work, { quick: true, isKept });
+    if (made.kind !== "made") return made;
+    const { artifact, key } = made;
+    const loaded = await loadArtifact(artifact, key, work, NO_SNAPSHOT);
     if (!isKept) await maker.discard(artifact.filePath);
     return loaded;
   }
@@ -379,18 +446,18 @@ export function createCompiledModules(
   /** `null` = the module is in memory now. */
   async function makeAndLoad(
     module: ModuleFile,
-    { moduleKind, fromGo = false }: CheckedModule,
-    { digest, logFields, snapshots }: Work,
+    checked: CheckedModule,
+    work: Work,
   ): Promise<LoadFailure | null> {
+    const { moduleKind, fromGo = false } = checked;
+    const { logFields, snapshots } = work;
     const onSnapshot = snapshots?.keeperFor(
       ...[module, moduleKind, fromGo, logFields],
     );
     for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
-      const wishes = { onSnapshot, logFields };
-      const made = await maker.make(module, moduleKind, wishes);
-      if (made.kind === "unsealed") return failed("load-failed", made.text);
-      if (made.kind !== "made") return compileError(made);
-      const loaded = await loadArtifact(made.artifact, digest, logFields, {
+      const made = await compile(module, checked, work, { onSnapshot });
+      if (made.kind !== "made") return made;
+      const loaded = await loadArtifact(made.artifact, made.key, work, {
         // It may be there before the module is.
         snapshots: onSnapshot === undefined ? null : snapshots,
         locate: null,
@@ -422,8 +489,8 @@ export function createCompiledModules(
   /** `null` = the module is in memory now. */
   async function loadArtifact(
     artifact: ArtifactRef,
-    digest: Digest,
-    logFields: LogFields,
+    key: Digest,
+    { digest, logFields }: Work,
     { snapshots, locate }: SnapshotSource,
   ): Promise<Unloadable | Unusable | null> {
     const startedMs = clock.monotonicMs();
@@ -446,7 +513,7 @@ export function createCompiledModules(
     metrics.moduleLoaded(mapped.abi === 1 ? 1 : 2);
     const attached = snapshots?.attach(digest, mapped, locate, logFields);
     if (parts.awaitsSnapshots) await attached;
-    const lease = store.add(digest, mapped);
+    const lease = store.add(key, mapped);
     // Whoever waits takes a lease in this turn of the loop. Without this one, a store that is full
     // of leased modules would drop it before, and they would load it again and again.
     setImmediate(() => {
@@ -486,6 +553,14 @@ export function createCompiledModules(
           );
     });
   }
+}
+
+/** The key of code and failures that depend on the incremental cache of one scope. All others use the digest. */
+function scopedKey({
+  digest,
+  repository = "",
+}: CompileScope & { readonly digest: Digest }): Digest {
+  return `${digest} ${repository}`;
 }
 
 function progressOf({ progress }: Flight): string {
@@ -528,6 +603,8 @@ interface Flight {
 
 /** How far a load has come. */
 interface Progress {
+  /** Under which the result is stored: the digest, or a {@link scopedKey}. */
+  key: Digest;
   /** Where the code is from, once it is there. */
   tier: CacheTier;
   compiling: boolean;

@@ -51,6 +51,29 @@ export interface CompileTask {
   readonly cpu: string | null;
   /** The bounds of the run that a snapshot is taken of; `null` = none is wanted. */
   readonly snapshot: SnapshotBounds | null;
+  /** Missing = compile everything. */
+  readonly incremental?: IncrementalTask;
+}
+
+/** `IncrementalTask` in `native/wasmtime-compile/src/incremental.rs`. */
+export interface IncrementalTask {
+  readonly inputs: readonly {
+    readonly path: string;
+    readonly indexHash: string;
+  }[];
+  /** Must not exist. */
+  readonly outputPath: string;
+  readonly maxBytes: number;
+}
+
+/** `IncrementalReport` in the same file. */
+interface IncrementalReport {
+  readonly hits: number;
+  readonly misses: number;
+  /** The input that belongs to an earlier version of the module. */
+  readonly predecessor: number | null;
+  /** `null` = there is no output file. */
+  readonly indexHash: string | null;
 }
 
 /** What a run may use at most. */
@@ -100,6 +123,7 @@ export type CompilerOutcome =
       readonly spared?: string;
       /** What was packed. */
       readonly code?: PackedCode;
+      readonly incremental?: IncrementalReport;
     }
   | CompileFailure;
 
@@ -168,6 +192,7 @@ async function untilEnded(
     kill();
   });
   closing.addEventListener("abort", kill, { once: true });
+  if (closing.aborted) kill();
   try {
     const { code, signal } = await ended;
     if (closing.aborted)
@@ -235,6 +260,7 @@ function said(line: string | undefined): CompilerOutcome | null {
   const { kind, fromGo, spared, code, message } = fields;
   if (kind === "core" || kind === "component" || kind === "inner") {
     const packed = packedIn(fields);
+    const incremental = incrementalIn(fields);
     return {
       kind: "done",
       moduleKind: kind,
@@ -243,6 +269,7 @@ function said(line: string | undefined): CompilerOutcome | null {
         spared: printable(spared, MAX_REASON_CHARS),
       }),
       ...(packed !== null && { code: packed }),
+      ...(incremental !== null && { incremental }),
     };
   }
   if (typeof message !== "string") return null;
@@ -280,6 +307,22 @@ function saidOfSnapshot(
 
 function packedIn({ code }: Record<string, unknown>): PackedCode | null {
   return typeof code === "object" ? (code as PackedCode | null) : null;
+}
+
+function incrementalIn({
+  incremental,
+}: Record<string, unknown>): IncrementalReport | null {
+  const fields = (incremental ?? {}) as Record<string, unknown>;
+  const { hits, misses, predecessor, indexHash } = fields;
+  if (typeof hits !== "number" || typeof misses !== "number") return null;
+  const isHash =
+    typeof indexHash === "string" && /^[0-9a-f]{64}$/u.test(indexHash);
+  return {
+    hits,
+    misses,
+    predecessor: typeof predecessor === "number" ? predecessor : null,
+    indexHash: isHash ? indexHash : null,
+  };
 }
 
 /** Exit code of a Rust program that panicked. */

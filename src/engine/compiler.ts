@@ -23,6 +23,7 @@ import {
   type SnapshotBounds,
   type SnapshotOutcome,
 } from "./compiler-process.js";
+import type { IncrementalCompile } from "./incremental-cache.js";
 
 /** Modules up to this size have a lane of their own and never wait behind a large one. */
 export const SMALL_MODULE_BYTES = 2 * 1024 * 1024;
@@ -87,6 +88,7 @@ export interface CompileExtras {
   readonly quick?: boolean;
   /** Wants a snapshot as well, and is called once when the compiler is done with it. */
   readonly onSnapshot?: ((taken: TakenSnapshot) => void) | undefined;
+  readonly incremental?: IncrementalCompile | undefined;
   /** Of the request that began it. */
   readonly logFields?: LogFields;
 }
@@ -156,7 +158,10 @@ export function createCompiler(
       };
       const outcome = await inLane(
         laneOf(module, quick),
-        () => compileLogged(module, task, logFields),
+        () =>
+          extras.incremental === undefined
+            ? compileLogged(module, task, logFields)
+            : compileIncrementally(module, task, extras.incremental, logFields),
         (done, taken) => {
           const written =
             done.spared === undefined ? artifactPath : (sparePath ?? "");
@@ -221,7 +226,7 @@ export function createCompiler(
   /** Resolves as soon as the work has its outcome; the lane is free, and `onEnd` called, when it has ended. */
   async function inLane(
     lane: Lane,
-    work: () => CompilerRun,
+    work: () => CompilerRun | Promise<CompilerRun>,
     onEnd?: (done: CompileDone, snapshot: SnapshotOutcome) => void,
   ): Promise<CompilerOutcome> {
     if (lane.pendingCount >= MAX_QUEUED) {
@@ -233,7 +238,7 @@ export function createCompiler(
           resolve(unavailable("the runtime is shutting down"));
           return;
         }
-        const run = work();
+        const run = await work();
         const outcome = await run.outcome;
         resolve(outcome);
         const snapshot = await run.snapshot;
@@ -241,6 +246,22 @@ export function createCompiler(
       }).finally(() => jobs.delete(job));
       jobs.add(job);
     });
+  }
+
+  /** Runs in the lane, so that a compile that waited finds the entries of the one before it. */
+  async function compileIncrementally(
+    module: ModuleFile,
+    task: CompileTask,
+    cache: IncrementalCompile,
+    logFields: LogFields | undefined,
+  ): Promise<CompilerRun> {
+    const incremental = await cache.begin();
+    const run = compileLogged(module, { ...task, incremental }, logFields);
+    const outcome = run.outcome.then(async (ended) => {
+      await cache.end(ended);
+      return ended;
+    });
+    return { ...run, outcome };
   }
 
   function compileLogged(
@@ -265,7 +286,11 @@ export function createCompiler(
       clearInterval(progress);
       metrics.compileEnded(elapsedMs() / 1000);
       if (ended.kind === "done") {
-        logger.info(fieldsNow(), "compiled");
+        const counts = ended.incremental && {
+          incrementalHits: ended.incremental.hits,
+          incrementalMisses: ended.incremental.misses,
+        };
+        logger.info({ ...fieldsNow(), ...counts }, "compiled");
       } else {
         logger.warn({ ...fieldsNow(), failure: ended }, "compile failed");
       }

@@ -24,9 +24,12 @@ interface OpenRun {
   readonly bodyReaders: Map<number, (body: Uint8Array | null) => void>;
 }
 
+const RUNTIME_FAILED = "sandbox.egress: the runtime failed";
 const FAILED: EgressAnswer = {
   kind: "refused",
-  error: "sandbox.egress: the runtime failed",
+  error: RUNTIME_FAILED,
+  summary: RUNTIME_FAILED,
+  afterRedirect: false,
 };
 const NO_BYTES = new Uint8Array(0);
 
@@ -39,7 +42,14 @@ export function createEgressCalls(
   async function answer(
     { native, egress, over, bodyReaders }: OpenRun,
     number: number,
-    { method, url, headers, hasBody }: NativeRequest,
+    {
+      method,
+      url,
+      headers,
+      hasBody,
+      followRedirects,
+      timeoutMs,
+    }: NativeRequest,
   ): Promise<void> {
     const readBody = () =>
       new Promise<Uint8Array | null>((resolve) => {
@@ -52,6 +62,8 @@ export function createEgressCalls(
       url,
       headers,
       body: hasBody ? readBody : NO_BYTES,
+      followRedirects,
+      timeoutMs,
     };
     const given = await egress
       .ask(request, over.signal, (bytes) => native.charge(number, bytes))
@@ -90,7 +102,7 @@ export function createEgressCalls(
 
 function nativeAnswer(answer: EgressAnswer): NativeAnswer {
   if (answer.kind === "refused")
-    return { error: answer.error, status: 0, headers: [], body: NO_BYTES };
+    return { failure: answer, status: 0, headers: [], body: NO_BYTES };
   const { status, headers, body } = answer;
-  return { error: "", status, headers, body };
+  return { status, headers, body };
 }

@@ -16,6 +16,7 @@ import {
   createCompiledModules,
   type QuickCodeOnDisk,
 } from "./compiled-modules.js";
+import { createIncrementalCache } from "./incremental-cache.js";
 import { createMemoryRelease } from "./memory-release.js";
 import { createModuleStore, type StoredLease } from "./module-store.js";
 import {
@@ -69,6 +70,8 @@ export interface EngineOptions {
   readonly snapshots: boolean;
   /** Whether large modules are compiled quickly first, by a compiler that is less well tried. */
   readonly fastFirstCompile: boolean;
+  /** Whether large modules reuse the compiled code of earlier versions from their repository. Default false. */
+  readonly incrementalCompile?: boolean;
   /**
    * What such code is good for that lies in `compiled/`; by default nobody looks for any, and none is left
    * there.
@@ -171,6 +174,7 @@ export function createEngine(
       { directory: cacheDir, reason: distrust },
       "--trust-cache-dir does not apply, each start compiles again: set --artifact-key-file, or give --cache-dir a directory below this one",
     );
+  const artifactKey = options.artifactKey ?? randomBytes(ARTIFACT_KEY_BYTES);
   const native = startNative(
     addon,
     {
@@ -179,7 +183,7 @@ export function createEngine(
       memoryLimitBytes: options.memoryLimitBytes,
       poolSlots: maxConcurrentRuns,
       quickCompiles: options.fastFirstCompile || quickCodeOnDisk !== null,
-      artifactKey: options.artifactKey ?? randomBytes(ARTIFACT_KEY_BYTES),
+      artifactKey,
       trustCacheDir: trustsCacheDir,
       maxResponseBytes: options.maxResponseBytes,
     },
@@ -224,6 +228,16 @@ export function createEngine(
     ...parts,
     published: options.trustedCodeKeys ? published : null,
     snapshots,
+    incremental:
+      options.incrementalCompile === true
+        ? createIncrementalCache({
+            artifacts,
+            artifactKey,
+            compatibilityHash: native.compatibilityHash,
+            clock,
+            logger,
+          })
+        : null,
     awaitsSnapshots: trustsCacheDir,
     fastFirstCompile: options.fastFirstCompile,
     quickCodeOnDisk,

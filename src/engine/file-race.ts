@@ -9,6 +9,8 @@ export interface FileRace {
   join(module: FoundModule): void;
   /** Sends everybody on his way; the first file that is there, or `null` when all ways ended in failures. */
   run(): Promise<ModuleFile | null>;
+  /** Whether a module from this repository has supplied the file. */
+  isDeliveredBy(repository: FoundModule["repository"]): boolean;
   /** What a way ended in; `undefined` = no failure of his. */
   failureOf(module: FoundModule): { readonly thrown: unknown } | undefined;
 }
@@ -17,11 +19,16 @@ export interface FileRace {
 export function createFileRace(): FileRace {
   const joined = new Set<FoundModule>();
   const failures = new Map<FoundModule, { readonly thrown: unknown }>();
+  const delivered = new Set<FoundModule["repository"]>();
   let end: ((file: ModuleFile | null) => void) | undefined;
   let isOver = false;
 
   function go(module: FoundModule): void {
-    module.locate().then(finish, (thrown: unknown) => {
+    const deliver = (file: ModuleFile): void => {
+      delivered.add(module.repository);
+      finish(file);
+    };
+    module.locate().then(deliver, (thrown: unknown) => {
       failures.set(module, { thrown });
       if (failures.size === joined.size) finish(null);
     });
@@ -43,6 +50,7 @@ export function createFileRace(): FileRace {
         end = resolve;
         for (const module of joined) go(module);
       }),
+    isDeliveredBy: (repository) => delivered.has(repository),
     failureOf: (module) => failures.get(module),
   };
 }

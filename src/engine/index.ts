@@ -12,6 +12,7 @@ export {
   createCodeMaker,
 } from "./code-maker.js";
 export type { CpuCode } from "./native.js";
+export { egressDetail, egressNote } from "./egress-failures.js";
 export { EngineError, type EngineErrorCode } from "./error.js";
 export type { Engine, EngineOptions, ModuleLease } from "./engine.js";
 export type { RunRequest } from "./run.js";

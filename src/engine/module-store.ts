@@ -19,7 +19,7 @@ export interface ModuleStore {
     signedBy?: string | null,
   ): StoredLease;
   /** Lets nobody lease these any more; those that run are freed when they end. */
-  dropWhere(isUnwanted: (module: StoredModule) => boolean): void;
+  dropWhere(isUnwanted: (module: StoredModule, key: Digest) => boolean): void;
   /** Modules in memory. */
   readonly size: number;
   /** Disposes of every module; those that run are freed when they end. */
@@ -85,7 +85,7 @@ export function createModuleStore(
     },
     dropWhere(isUnwanted) {
       for (const [digest, entry] of entries) {
-        if (!isUnwanted(entry)) continue;
+        if (!isUnwanted(entry, digest)) continue;
         entries.delete(digest);
         if (entry.leases === 0) entry.module.dispose();
         else entry.isReplaced = true;

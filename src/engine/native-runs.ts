@@ -140,4 +140,5 @@ const CANCELLED: RunReport = {
   peakMemoryBytes: 0,
   peakHostBytes: 0,
   memoryDenials: 0,
+  egressFailures: [],
 };

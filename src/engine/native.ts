@@ -12,6 +12,7 @@ import type {
   EnvVariable,
   ModuleKind,
   Replay,
+  RequestFailure,
 } from "../common/ports.js";
 import { EngineError } from "./error.js";
 
@@ -72,6 +73,8 @@ export interface RunReport {
   /** The most that the host held for the run at once. */
   peakHostBytes: number;
   memoryDenials: number;
+  /** Distinct reasons why HTTP requests failed, earliest request first. */
+  egressFailures: RequestFailure[];
 }
 
 /**
@@ -91,11 +94,13 @@ export interface NativeRequest {
   headers: [string, string][];
   /** Whether {@link NativeEngine.requestBody} can be called for it. */
   hasBody: boolean;
+  followRedirects: boolean;
+  timeoutMs?: number;
 }
 
-/** A server's answer to it, or why there is none: then `error` is not empty. */
+/** A server's answer to it, or why there is none. */
 export interface NativeAnswer {
-  error: string;
+  failure?: RequestFailure;
   status: number;
   headers: readonly (readonly [string, string])[];
   body: Uint8Array;

@@ -5,11 +5,13 @@ import type {
   Metrics,
   ModuleSource,
   Replay,
+  RequestFailure,
   RequestScope,
   RunEgress,
   RunLimits,
   RunOutcome,
 } from "../common/ports.js";
+import { egressDetail, egressNote } from "./egress-failures.js";
 import { EngineError, type EngineErrorCode } from "./error.js";
 import { crashText, logGuestLines } from "./guest-log.js";
 import {
@@ -18,6 +20,7 @@ import {
   type NativeEngine,
   type NativeModule,
   type RunFailure,
+  type RunReport,
 } from "./native.js";
 import type { NativeRuns, RunBounds, RunEnded } from "./native-runs.js";
 import { startTimer } from "../common/request-scope.js";
@@ -43,9 +46,11 @@ export interface RunRequest {
   readonly replay?: Replay;
   /**
    * Whether the module receives secrets. If so, its crash and error text goes to the log only. Called
-   * at most once, and only for a failed run that produced such text.
+   * at most once, and only for a failed run that produced such text or made a failed HTTP request.
    */
   readonly hasSecrets: () => boolean;
+  /** Called before a run returns its response, if any of its HTTP requests failed. */
+  readonly onEgressFailures?: (failures: readonly RequestFailure[]) => void;
   /** Where the module is from, which metrics may name it by. */
   readonly source: ModuleSource;
   /** Runs with equal keys share `limits.concurrency`. */
@@ -99,8 +104,8 @@ export function run(
   return new Promise((resolve, reject) => {
     let stopTimer = (): void => undefined;
     let stopListening = (): void => undefined;
-    const fail = (failure: RunFailure, lines: readonly GuestLine[] = []) => {
-      reject(runError(failure, lines, description, request));
+    const fail = (failure: RunFailure, report?: RunReport) => {
+      reject(runError(failure, report, description, request));
     };
     const ended: RunEnded = (response, report) => {
       stopTimer();
@@ -120,11 +125,13 @@ export function run(
             logger,
             report.failure !== undefined,
           );
+          if (report.failure === undefined && report.egressFailures.length > 0)
+            request.onEgressFailures?.(report.egressFailures);
         }
       } finally {
         onEnded();
         if (report?.failure === undefined) resolve(response ?? EMPTY);
-        else fail(report.failure, report.lines);
+        else fail(report.failure, report);
       }
     };
 
@@ -202,23 +209,37 @@ const CODES = {
   internal: "engine-fault",
 } as const satisfies Record<RunFailure["kind"], EngineErrorCode>;
 
+const ENDED_BY_MODULE: ReadonlySet<RunFailure["kind"]> = new Set([
+  "trap",
+  "exit",
+  "guest",
+]);
+
 function runError(
   failure: RunFailure,
-  lines: readonly GuestLine[],
+  report: RunReport | undefined,
   description: string,
   request: BoundedRunRequest,
 ): EngineError {
-  const text = guestText(failure, lines);
+  const text = guestText(failure, report?.lines ?? []);
+  const egressFailures = report?.egressFailures ?? [];
+  // Not for a limit or deadline: which requests had failed by then depends on timing.
+  const causes = ENDED_BY_MODULE.has(failure.kind) ? egressFailures : [];
+  const hasSecrets = (text !== "" || causes.length > 0) && request.hasSecrets();
   // Withheld, not redacted: a module can quote a secret in any encoding, truncated or in parts.
-  const isWithheld = text !== "" && request.hasSecrets();
+  const isWithheld = text !== "" && hasSecrets;
   const isRunError = failure.kind === "guest";
   let reason = explain(failure, request);
-  if (isWithheld) reason += "; what it said is in the runtime's log";
-  else if (text !== "")
+  if (text !== "" && !isWithheld)
     reason += isRunError ? `: ${text}` : `; it said: ${text}`;
+  const note = egressNote(causes, reason, hasSecrets);
+  if (note !== null) reason += `; ${note}`;
+  if (isWithheld) reason += "; what it said is in the runtime's log";
+  const egress = egressDetail(egressFailures, reason);
   const details = [
     // Crash text is already in the log, as the guest's stderr.
     ...(isWithheld && isRunError ? [`guest error: ${text}`] : []),
+    ...(egress === undefined ? [] : [egress]),
     ...(failure.backtrace === "" ? [] : [`guest frames: ${failure.backtrace}`]),
   ];
   return new EngineError(

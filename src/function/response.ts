@@ -121,17 +121,18 @@ export function fatalResponse(
 }
 
 /**
- * Puts a warning for the claim before a response's results. Crossplane stops at the first fatal result
- * and turns only the earlier ones into events.
+ * Puts a warning before a response's results. Crossplane stops at the first fatal result and turns
+ * only the earlier ones into events.
  */
-export function withClaimWarning(
+export function withLeadingWarning(
   response: Uint8Array,
   message: string,
+  audience: "composite" | "claim",
 ): Uint8Array {
   const warning = encodeResult(
     Severity.WARNING,
     message,
-    Target.COMPOSITE_AND_CLAIM,
+    audience === "claim" ? Target.COMPOSITE_AND_CLAIM : undefined,
   );
   return warning.length + response.length > maxReceivableBytes
     ? response

@@ -8,7 +8,7 @@ import {
   type ModuleManifest,
 } from "../admission/index.js";
 import type { Egress } from "../egress/index.js";
-import type { Engine } from "../engine/index.js";
+import { egressDetail, egressNote, type Engine } from "../engine/index.js";
 import type { Loader, PullContext } from "../loader/index.js";
 import { WasmFunctionError } from "../common/errors.js";
 import type {
@@ -17,6 +17,7 @@ import type {
   LogFields,
   Logger,
   Metrics,
+  RequestFailure,
   RequestScope,
   RunEgress,
 } from "../common/ports.js";
@@ -46,7 +47,7 @@ import {
   findFatalResult,
   finishResponse,
   skippedResponse,
-  withClaimWarning,
+  withLeadingWarning,
 } from "./response.js";
 import { createStepWarnings, type StepWarnings } from "./step-warnings.js";
 
@@ -134,7 +135,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       const ttlNanos = fatal.permanence === "permanent" ? options.ttlNanos : 0n;
       let response = fatalResponse(request, fatal.message, ttlNanos);
       if (call && concernsClaim(fatal.code, call.step.input, call.xr))
-        response = withClaimWarning(response, fatal.message);
+        response = withLeadingWarning(response, fatal.message, "claim");
       return { kind: "response", bytes: response };
     }
   };
@@ -251,6 +252,7 @@ async function runModule(
       config.placeIn(withholdCredentials(request, grants.carried));
     const hasSecrets = () =>
       grants.carried.size > 0 || containsSecrets(forwarded());
+    let egressFailures: readonly RequestFailure[] = [];
     try {
       trail?.begin("run");
       const response = await engine.run(
@@ -262,6 +264,7 @@ async function runModule(
           egress: openEgress(grants, module.digest, logger, options),
           privateTmp: grants.privateTmp,
           hasSecrets,
+          onEgressFailures: (failures) => (egressFailures = failures),
           source: chosen.source,
           stepKey: step.key,
           logger,
@@ -287,18 +290,12 @@ async function runModule(
       );
       found.warning?.said();
       if (reason === null) return { outcome, reason, bytes };
-      logger.warn(
-        { module: description, reason },
-        "the module returned a fatal result",
-      );
-      if (!concernsClaim(null, step.input, call.xr))
-        return { outcome, reason, bytes };
-      // The claim's author may not be allowed to read the composite resource, or the request's secrets.
-      const text = hasSecrets()
-        ? "; its message is on the composite resource"
-        : `: ${reason}`;
-      const warning = `module ${description} returned a fatal result${text}`;
-      return { outcome, reason, bytes: withClaimWarning(bytes, warning) };
+      const fatal = { reason, description, egressFailures, hasSecrets };
+      return {
+        outcome,
+        reason,
+        bytes: reportFatalResult(bytes, fatal, call, logger),
+      };
     } catch (thrown) {
       // Refusals of a response quote names that the module chose. The engine withholds its own text.
       if (thrown instanceof AdmissionError || thrown instanceof FunctionError)
@@ -319,6 +316,46 @@ async function runModule(
       bytes: () => config.placeIn(request.bytes),
     });
   }
+}
+
+/** A fatal result that a module returned in its response. */
+interface FatalResult {
+  readonly reason: string;
+  readonly description: string;
+  readonly egressFailures: readonly RequestFailure[];
+  readonly hasSecrets: () => boolean;
+}
+
+/** Logs a module's own fatal result, and returns its response with the runtime's warnings about it. */
+function reportFatalResult(
+  response: Uint8Array,
+  { reason, description, egressFailures, hasSecrets }: FatalResult,
+  { step, xr }: StepCall,
+  logger: Logger,
+): Uint8Array {
+  const detail = egressDetail(egressFailures, reason);
+  logger.warn(
+    { module: description, reason, ...(detail !== undefined && { detail }) },
+    "the module returned a fatal result",
+  );
+  const isForClaim = concernsClaim(null, step.input, xr);
+  if (!isForClaim && detail === undefined) return response;
+  const isSensitive = hasSecrets();
+  // The claim's author may not be allowed to read the composite resource, or the request's secrets.
+  const shown = isForClaim && isSensitive ? "" : reason;
+  const note = egressNote(egressFailures, shown, isSensitive);
+  let warning = `module ${description} returned a fatal result`;
+  if (isForClaim)
+    warning += isSensitive
+      ? "; its message is on the composite resource"
+      : `: ${reason}`;
+  else if (note === null) return response;
+  if (note !== null) warning += `; ${note}`;
+  return withLeadingWarning(
+    response,
+    warning,
+    isForClaim ? "claim" : "composite",
+  );
 }
 
 /** A run's way to the servers that its module was granted. */

@@ -305,8 +305,10 @@ export function createLoader(
     const found = await namingSource(name, () =>
       inTime(findRemote(source, context, scope), scope, clock),
     );
+    const { location } = source.type === "OCI" ? source.ref : source.url;
     return {
       ...found,
+      module: { ...found.module, repository: location },
       readModuleManifest: (asking) =>
         namingSource(name, () =>
           inTime(found.readModuleManifest(asking), asking, clock),

@@ -34,6 +34,8 @@ export interface Replayed {
 }
 
 const MAX_CALLS = 16;
+const NO_EGRESS =
+  "sandbox.egress: no server is asked when a request is replayed";
 
 /**
  * Takes a request of a cluster the server's way, without any effect on the world: the module reaches no server.
@@ -140,7 +142,9 @@ function closedEgress(calls: Set<string>): RunEgress {
       if (calls.size < MAX_CALLS) calls.add(printable(host, 300) || "a server");
       return Promise.resolve({
         kind: "refused",
-        error: "sandbox.egress: no server is asked when a request is replayed",
+        error: NO_EGRESS,
+        summary: NO_EGRESS,
+        afterRedirect: false,
       });
     },
   };

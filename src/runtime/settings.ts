@@ -119,6 +119,7 @@ export function engineOptions(config: Settings): EngineOptions {
     timeoutLimitMs: config.moduleTimeoutMs,
     snapshots: config.snapshots,
     fastFirstCompile: config.fastFirstCompile,
+    incrementalCompile: config.incrementalCompile,
   };
 }
 

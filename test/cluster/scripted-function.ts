@@ -7,14 +7,14 @@ import { type JsonObject, mergeFromJson } from "@bufbuild/protobuf";
 import {
   Ready,
   RunFunctionResponseSchema,
-} from "../../examples/typescript/gen/run_function_pb.ts";
+} from "../guests/typescript/legacy/gen/run_function_pb.ts";
 import {
   component,
   getComposite,
   getConfig,
   getNamespace,
   setDesired,
-} from "../../examples/typescript/src/wasmfn.ts";
+} from "../guests/typescript/legacy/src/wasmfn.ts";
 
 export const run = component((request, response) => {
   const config = getConfig(request);

@@ -1,22 +1,19 @@
 import { execFile } from "node:child_process";
-import { randomUUID } from "node:crypto";
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 
-import { create, type JsonObject } from "@bufbuild/protobuf";
-import { build } from "esbuild";
+import { create, fromBinary, type JsonObject } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parse, parseAllDocuments, stringify } from "yaml";
 
-import type * as wasmfn from "../../examples/typescript/src/wasmfn.js";
 import {
   type RunFunctionResponse,
   RunFunctionResponseSchema,
 } from "../../src/gen/run_function_pb.js";
 import { root, textOf } from "../repo/committed-files.js";
 import { moduleAnswering } from "../support/fixed-response.js";
+import { importFromTemplate } from "../support/typescript-example.js";
 
 const [intro = "", ...sections] = textOf("docs/cookbook.md").split(/^## /mu);
 const [hook, labels, gate, environment, teams] = sections.map(recipeOf) as [
@@ -163,27 +160,21 @@ describe.concurrent("integration/cookbook", () => {
       readonly context?: JsonObject;
     },
   ): Promise<RunFunctionResponse> {
-    const file = join(dir, `${randomUUID()}.mjs`);
-    await build({
-      stdin: {
-        contents: `${source}\nexport { respond } from "./wasmfn.ts";`,
-        resolveDir: join(root, "examples/typescript/src"),
-        loader: "ts",
-      },
-      bundle: true,
-      format: "esm",
-      platform: "node",
-      outfile: file,
-    });
-    const { compose, respond } = (await import(
-      pathToFileURL(file).href
-    )) as Pick<typeof wasmfn, "respond"> & { compose: wasmfn.Compose };
+    const { compose, testSdk: sdk } = await importFromTemplate(
+      `${source}\nexport * as testSdk from "@crossplane-org/function-sdk-typescript";`,
+      { from: "src" },
+    );
     const composite = { resource: parse(xr) as JsonObject };
-    return await respond(compose, {
-      ...request,
-      input: lastInput(composition),
-      observed: { ...request.observed, composite },
-    });
+    const runner = new sdk.FunctionRunner(sdk.fromCompose(compose));
+    const response = await runner.RunFunction(
+      sdk.RunFunctionRequest.fromJSON({
+        ...structuredClone(request),
+        input: lastInput(composition)["config"],
+        observed: { ...request.observed, composite },
+      }),
+    );
+    const bytes = sdk.RunFunctionResponse.encode(response).finish();
+    return fromBinary(RunFunctionResponseSchema, bytes);
   }
 
   /** Renders a bucket, and then the recipe's own step with a module that gives this answer. */

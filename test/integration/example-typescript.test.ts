@@ -12,29 +12,21 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { create } from "@bufbuild/protobuf";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import {
+  afterAll,
+  beforeAll,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from "vitest";
 import { parseAllDocuments } from "yaml";
 
 import {
-  addResult,
-  childName,
-  type Compose,
-  getComposite,
-  getConfig,
-  getDesired,
-  getObserved,
-  respond,
-  setCondition,
-  setDesired,
-} from "../../examples/typescript/src/wasmfn.js";
-import {
-  Ready,
-  RequirementsSchema,
-  Severity,
-  Status,
-} from "../../src/gen/run_function_pb.js";
-import { linkInstalled } from "../support/typescript-example.js";
+  importFromTemplate,
+  linkInstalled,
+  writeLegacyProject,
+} from "../support/typescript-example.js";
 
 const program = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
 const example = fileURLToPath(
@@ -85,7 +77,6 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
 
     expect(tests).toMatchObject({ code: 0 });
     expect(tests.stdout).toMatch(/pass 4\b/);
-    expect(tests.stdout).toContain("info: greeted composite=world");
     expect(types).toMatchObject({ code: 0 });
   });
 
@@ -145,87 +136,85 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
   });
 });
 
-/** What the module's author has in src/wasmfn.ts. */
-describe("integration/example-typescript/wasmfn", () => {
-  const request = {
-    observed: {
-      composite: { resource: { spec: { region: "eu", replicas: "three" } } },
-      resources: { bucket: { resource: { status: { ready: true } } } },
-    },
-    input: {
-      config: { zones: ["a", "b"], network: { mtu: 1500 }, size: null },
-    },
-  };
+describe(
+  "integration/example-typescript/legacy",
+  { timeout: TIMEOUT_MS },
+  () => {
+    it("builds and runs a project from before the template used the SDK", async () => {
+      const dir = await mkdtemp(join(tmpdir(), "legacy-typescript-"));
+      onTestFinished(() => rm(dir, { recursive: true }));
+      const options = {
+        cwd: dir,
+        env: { ...process.env, XDG_CACHE_HOME: join(dir, "cache") },
+      };
+      await writeLegacyProject(dir);
 
-  it("reads and writes resources by name, results and conditions", async () => {
-    const response = await respond((request, response) => {
-      const region = getComposite(request).object("spec").string("region");
-      const bucket = getObserved(request, "bucket")?.object("status");
-      setDesired(response, "bucket", { kind: "Bucket", region }, Ready.TRUE);
-      setDesired(response, "queue", { kind: "Queue" });
-      if (bucket?.boolean("ready") && !getObserved(request, "queue"))
-        addResult(response, Severity.WARNING, "no queue yet");
-      const kind = getDesired(response, "bucket")?.string("kind") ?? "";
-      setCondition(response, "Stored", Status.CONDITION_TRUE, kind);
-    }, request);
+      expect(await end("./build", [], options)).toMatchObject({ code: 0 });
+      const args = [
+        "module",
+        "run",
+        "out/greeter.wasm",
+        "--xr",
+        join(example, "xr.yaml"),
+      ];
+      const greeted = await end(
+        program,
+        [...args, "--config", "{greeting: hi}"],
+        options,
+      );
 
-    expect(response.desired?.resources).toMatchObject({
-      bucket: { resource: { kind: "Bucket", region: "eu" }, ready: Ready.TRUE },
-      queue: { resource: { kind: "Queue" }, ready: Ready.UNSPECIFIED },
+      expect(greeted).toMatchObject({ code: 0 });
+      expect(greeted.stderr).toContain("info: greeted composite=world");
+      expect(greeted.stdout).toContain("greeting: hi, world");
     });
-    expect(response.results).toMatchObject([
-      { severity: Severity.WARNING, message: "no queue yet" },
-    ]);
-    expect(response.conditions).toMatchObject([
-      { type: "Stored", status: Status.CONDITION_TRUE, reason: "Bucket" },
-    ]);
-    expect(response.meta?.ttl?.seconds).toBe(60n);
+  },
+);
+
+describe("integration/example-typescript/helpers", () => {
+  const request = {
+    observed: { composite: { resource: { spec: { replicas: "three" } } } },
+    input: { zones: ["a", "b"], network: { mtu: 1500 }, size: null },
+  };
+  let childName, getComposite, getConfig;
+
+  beforeAll(async () => {
+    ({ childName, getComposite, getConfig } = await importFromTemplate(
+      'export * from "./src/helpers.ts";',
+    ));
   });
 
-  it("leaves the TTL to the runtime where a function asks for more", async () => {
-    const { meta } = await respond((_, response) => {
-      response.requirements = create(RequirementsSchema);
-    }, request);
+  it("reads the config by type", () => {
+    const config = getConfig(request);
 
-    expect(meta).toBeUndefined();
+    expect(config.list("zones")).toEqual(["a", "b"]);
+    expect(config.object("network").number("mtu")).toBe(1500);
+    expect(config.string("size", "small")).toBe("small");
+    expect(config.strings("labels")).toEqual({});
   });
 
-  it("reads the config by type", async () => {
-    const read: unknown[] = [];
-    await respond((request) => {
-      const config = getConfig(request);
-      read.push(config.list("zones"), config.object("network").number("mtu"));
-      read.push(config.string("size", "small"), config.strings("labels"));
-    }, request);
-
-    expect(read).toEqual([["a", "b"], 1500, "small", {}]);
-  });
-
-  it.each<[string, Compose]>([
+  it.each([
     [
       "config.zones: expected a string, got list",
-      (request) => getConfig(request).string("zones"),
+      () => getConfig(request).string("zones"),
     ],
     [
       "config.zones: expected an object, got list",
-      (request) => getConfig(request).object("zones"),
+      () => getConfig(request).object("zones"),
     ],
     [
       "config.network.name: expected a string, got nothing",
-      (request) => getConfig(request).object("network").string("name"),
+      () => getConfig(request).object("network").string("name"),
     ],
     [
       "config.size: expected a number, got null",
-      (request) => getConfig(request).number("size"),
+      () => getConfig(request).number("size"),
     ],
     [
       "spec.replicas: expected a number, got string",
-      (request) => getComposite(request).object("spec").number("replicas", 1),
+      () => getComposite(request).object("spec").number("replicas", 1),
     ],
-  ])("ends the pipeline with %s", async (message, compose) => {
-    const { results } = await respond(compose, request);
-
-    expect(results).toMatchObject([{ severity: Severity.FATAL, message }]);
+  ])("throws %s", (message, read) => {
+    expect(read).toThrow(new Error(message));
   });
 
   it.each([
@@ -264,7 +253,9 @@ async function end(
 
 /** Copies the folder with another word for `greeter`. */
 async function copyAs(name: string, to: string): Promise<void> {
-  const made = ["node_modules", "out"].map((made) => join(example, made));
+  const made = ["node_modules", "wasmfn/node_modules", "out"].map((made) =>
+    join(example, made),
+  );
   await cp(example, to, {
     recursive: true,
     filter: (source) => !made.includes(source),

@@ -1,6 +1,5 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
 import {
   appendFile,
   copyFile,
@@ -31,6 +30,10 @@ import {
 } from "../../src/gen/run_function_pb.js";
 import { committedFiles, root, textOf } from "../repo/committed-files.js";
 import { MiB, startEngine } from "../support/engine.js";
+import {
+  missingPythonTools,
+  PYTHON_EXTENSIONS,
+} from "../support/python-project.js";
 import { missingTool } from "../support/tools.js";
 
 const TIMEOUT_MS = 900_000;
@@ -42,7 +45,8 @@ const NAME = "json";
 const examples = [
   {
     language: "rust",
-    tool: "rustc",
+    isSkipped: () => missingTool("rustc"),
+    invalidLabel: "config.labels.team: expected a string, got number",
     env: { CARGO_TARGET_DIR: join(root, "build/examples-rust") },
     /** Adds tests of the helpers to those that come with the example, and says how to run them. */
     async addTests(dir: string): Promise<string> {
@@ -56,14 +60,10 @@ const examples = [
   },
   {
     language: "python",
-    tool: "componentize-py",
-    env: {},
-    async addTests(dir: string): Promise<string> {
-      await copyTests("python/test_wasmfn.py", join(dir, "test_wasmfn.py"));
-      return existsSync(join(dir, ".venv"))
-        ? ".venv/bin/pytest"
-        : '"$(dirname "$(command -v componentize-py)")/pytest"';
-    },
+    isSkipped: missingPythonTools,
+    env: { FUNCTION_WASM_PYTHON_EXTENSIONS: PYTHON_EXTENSIONS },
+    invalidLabel: "config.labels.team: Input should be a valid string",
+    addTests: () => Promise.resolve(".venv/bin/pytest"),
   },
 ] as const;
 
@@ -77,8 +77,8 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
     await rm(parent, { recursive: true, force: true });
   });
 
-  for (const { language, tool, env, addTests } of examples)
-    describe.skipIf(missingTool(tool))(language, () => {
+  for (const { language, isSkipped, env, invalidLabel, addTests } of examples)
+    describe.skipIf(isSkipped())(language, () => {
       const at = (file: string) => join(parent, language, file);
       const run = (command: string) =>
         runBash(command, at(""), {
@@ -98,7 +98,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
         const { code, output } = await run(`${command} 2>&1`);
 
         expect(code, output).toBe(0);
-        expect(output).toMatch(/wasmfn_tests|test_wasmfn/);
+        expect(output).toMatch(/wasmfn_tests|test_fn/);
       });
 
       it("greets in module run", async () => {
@@ -178,7 +178,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
           expect(bad.results).toMatchObject([
             {
               severity: Severity.FATAL,
-              message: "config.labels.team: expected a string, got number",
+              message: invalidLabel,
             },
           ]);
         } finally {
@@ -206,7 +206,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
     {
       language: "python",
       tools: { python3: "exit 1" },
-      want: "this needs Python 3.10 or newer with venv: install python3 and python3-venv",
+      want: "this needs Python 3.11 or newer with venv: install python3 and python3-venv",
     },
   ])("says what to install for $language: $want", async (row) => {
     const dir = await mkdtemp(join(parent, "missing-"));
@@ -232,7 +232,7 @@ function asking(config: JsonObject): RunFunctionRequest {
     meta: { tag: "tag" },
     observed: { composite: { resource: { metadata: { name: "world" } } } },
     desired: { resources: { bucket: bucket({}) }, $unknown },
-    input: { config },
+    input: { apiVersion: "wasm.fn.crossplane.io/v1beta1", config },
     context: { from: "before" },
   });
 }

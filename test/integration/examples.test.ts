@@ -1,13 +1,6 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import {
-  copyFile,
-  mkdir,
-  mkdtemp,
-  readFile,
-  rm,
-  writeFile,
-} from "node:fs/promises";
+import { copyFile, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -19,16 +12,13 @@ import {
   startFunction,
   type ServerProcess,
 } from "../../bench/server-process.js";
-import { messages, MiB, startEngine } from "../support/engine.js";
 import { missingTool, type Tool } from "../support/tools.js";
-import { echo, useRigs } from "../unit/egress/rig.js";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const xrFile = join(root, "examples/go/xr.yaml");
 
 /** Every example is built from source, served by the program and rendered by the program. */
 describe("integration/examples", () => {
-  const rigs = useRigs();
   let dir: string;
   let server: ServerProcess;
   const built = new Map<string, Promise<void>>();
@@ -154,39 +144,6 @@ describe("integration/examples", () => {
 
     expect(code, output).toBe(0);
     expect(documents(output)).toEqual(expectedDocuments);
-  }, 600_000);
-
-  it("fetches through the host in TypeScript", async () => {
-    await build("typescript");
-    const file = join(dir, "fetch.wasm");
-    const componentize = "test/guests/toolchains/typescript/componentize.mjs";
-    const { code, output } = await run(process.execPath, [
-      join(root, componentize),
-      file,
-    ]);
-    expect(code, output).toBe(0);
-    const rig = await rigs.http(echo);
-    const engine = await startEngine();
-    try {
-      const answer = await engine.call(await readFile(file), {
-        egress: rig.open(),
-        request: Buffer.from("http://api.example.com/v1?a=b"),
-        memoryBytes: 256 * MiB,
-      });
-      const refused = await engine.call(await readFile(file), {
-        egress: rig.open(),
-        request: Buffer.from("http://other.example.com/"),
-        memoryBytes: 256 * MiB,
-      });
-
-      expect(messages(answer)).toEqual([
-        "202 POST /v1?a=b typescript: from fetch",
-      ]);
-      expect(messages(refused)[0]).toMatch(/error/iu);
-      expect(rig.lookedUp).toEqual(["api.example.com"]);
-    } finally {
-      await engine.close();
-    }
   }, 600_000);
 
   it("answers a greeting that is no string with a fatal result", async () => {

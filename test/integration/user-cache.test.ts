@@ -1,6 +1,12 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -8,6 +14,7 @@ import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { guest } from "../support/guests.js";
+import { interpreterModule } from "../support/interpreter-module.js";
 import { readLogLine } from "../support/log-lines.js";
 import { connect } from "./loader/caller.js";
 
@@ -104,6 +111,27 @@ describe("integration/user-cache", () => {
     expect(listening).toMatchObject({
       ...{ metricsAddress: here, healthAddress: here },
     });
+  });
+
+  it("lets module run reuse the code of a module's earlier version", async () => {
+    const cacheFiles = () =>
+      compiled()
+        .filter((name) => name.endsWith(".incremental"))
+        .map((name) => statSync(join(at("cache"), name)).ino);
+    const runVersion = async (script: string) => {
+      writeFileSync(at("fn.wasm"), await interpreterModule(script));
+      expect(await run("module", "run", at("fn.wasm"))).toMatchObject({
+        code: 0,
+      });
+    };
+    await runVersion("one");
+    const before = cacheFiles();
+    expect(before).toHaveLength(1);
+
+    await runVersion("second");
+
+    // A miss would have added a file or replaced this one.
+    expect(cacheFiles()).toEqual(before);
   });
 
   it("is nothing to a server in a cluster", async () => {

@@ -14,6 +14,7 @@ describe("repo/release", () => {
     expect(jobs.map(({ permissions }) => permissions)).toEqual([
       { contents: "read" },
       { contents: "read" },
+      { contents: "read" },
       { contents: "write", packages: "write" },
     ]);
   });

@@ -14,6 +14,7 @@ import {
   type Engine,
   type EngineOptions,
   type ModuleLease,
+  type RunRequest,
 } from "../../src/engine/index.js";
 import {
   RunFunctionResponseSchema,
@@ -51,6 +52,7 @@ export const clock: Clock = {
 
 /** How a module is called; what is left out is generous. */
 export interface CallOptions {
+  readonly onEgressFailures?: RunRequest["onEgressFailures"];
   /** RunFunctionRequest bytes. */
   readonly request?: Uint8Array;
   readonly timeoutMs?: number;
@@ -164,6 +166,7 @@ export async function startEngine({
           egress: call.egress ?? null,
           privateTmp: call.privateTmp ?? false,
           hasSecrets: () => call.hasSecrets ?? false,
+          onEgressFailures: call.onEgressFailures,
           logger: call.logger ?? logger,
         },
         scope(call.deadlineMs, call.signal),

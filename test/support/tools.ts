@@ -11,9 +11,12 @@ export type Tool =
   | "python3"
   | "rustc"
   | "skopeo"
-  | "unshare";
+  | "unshare"
+  | "wasm32-wasip2";
 
 interface Probe {
+  /** The program to run, unless it is the tool's name. */
+  readonly command?: string;
   readonly args: readonly string[];
   readonly input?: string;
   readonly missing: string;
@@ -59,6 +62,17 @@ const PROBES: Readonly<Record<Tool, Probe>> = {
     args: ["--mount", "true"],
     missing: "unshare cannot make mounts here",
   },
+  "wasm32-wasip2": {
+    command: "rustc",
+    args: [
+      "--target=wasm32-wasip2",
+      "--crate-type=lib",
+      "--emit=dep-info=-",
+      "-",
+    ],
+    input: "",
+    missing: "Rust's target wasm32-wasip2 is not installed",
+  },
 };
 
 const found = new Map<Tool, boolean>();
@@ -71,8 +85,8 @@ export function missingTool(tool: Tool): boolean {
   if (process.env["CI"] !== undefined) return false;
   let isThere = found.get(tool);
   if (isThere === undefined) {
-    const { args, input, missing } = PROBES[tool];
-    isThere = spawnSync(tool, args, { input }).status === 0;
+    const { command = tool, args, input, missing } = PROBES[tool];
+    isThere = spawnSync(command, args, { input }).status === 0;
     found.set(tool, isThere);
     if (!isThere) {
       console.warn(`${missing}: the tests that need it are skipped`);

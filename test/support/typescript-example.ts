@@ -1,23 +1,101 @@
-import { stat, symlink, utimes } from "node:fs/promises";
+import { execFile } from "node:child_process";
+import { createHash, randomUUID } from "node:crypto";
+import { existsSync } from "node:fs";
+import {
+  copyFile,
+  cp,
+  mkdir,
+  mkdtemp,
+  readFile,
+  rename,
+  rm,
+  symlink,
+  utimes,
+  writeFile,
+} from "node:fs/promises";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { promisify } from "node:util";
 
-const example = fileURLToPath(
-  new URL("../../examples/typescript", import.meta.url),
-);
+import { build, type Plugin } from "esbuild";
 
-/** Links what the clone's example has installed into a copy of it, so that its build need not install it. */
-export async function linkInstalled(to: string): Promise<void> {
-  const installed = join(example, "node_modules");
-  const [lock, done] = await Promise.all(
-    [
-      join(example, "package-lock.json"),
-      join(installed, ".package-lock.json"),
-    ].map(async (file) => await stat(file).catch(() => undefined)),
-  );
-  if (lock === undefined || done === undefined || done.mtime <= lock.mtime)
-    return;
-  await symlink(installed, join(to, "node_modules"));
-  // Older than what is installed, or the build would install it anew.
-  await utimes(join(to, "package-lock.json"), lock.atime, lock.mtime);
+const root = fileURLToPath(new URL("../..", import.meta.url));
+const example = join(root, "examples/typescript");
+const cache = join(root, "build/typescript-packages");
+
+/** Links the template's dependencies into a copy of it, so that its build does not install them. */
+export async function linkInstalled(project: string): Promise<void> {
+  for (const folder of [".", "wasmfn"])
+    await link(folder, join(project, folder));
+}
+
+/** Writes a project as `module init` did before the template used Crossplane's SDK. */
+export async function writeLegacyProject(project: string): Promise<void> {
+  await cp(join(root, "test/guests/typescript/legacy"), project, {
+    recursive: true,
+  });
+  const messages = "gen/run_function_pb.ts";
+  await copyFile(join(root, "src", messages), join(project, messages));
+  // Its build needs the packages that are now in wasmfn/.
+  await writeFile(join(project, "package-lock.json"), "{}");
+  await link("wasmfn", project);
+}
+
+/** Imports code that uses the template's files, by paths relative to the template, and its dependencies. */
+export async function importFromTemplate(
+  source: string,
+  { from = ".", plugins = [] as Plugin[] } = {},
+) {
+  const nodePaths = [await installed("wasmfn"), await installed(".")];
+  const outfile = join(cache, `${randomUUID()}.mjs`);
+  await build({
+    stdin: { contents: source, resolveDir: join(example, from), loader: "ts" },
+    bundle: true,
+    format: "esm",
+    platform: "node",
+    // grpc-js is CommonJS.
+    banner: {
+      js: 'import * as nodeModule from "node:module"; const require = nodeModule.createRequire(import.meta.url);',
+    },
+    nodePaths,
+    plugins,
+    outfile,
+  });
+  try {
+    return await import(pathToFileURL(outfile).href);
+  } finally {
+    await rm(outfile);
+  }
+}
+
+async function link(folder: string, to: string): Promise<void> {
+  await symlink(await installed(folder), join(to, "node_modules"));
+  const lock = join(to, "package-lock.json");
+  // Older than the installed packages, or the build would install them again.
+  if (existsSync(lock)) await utimes(lock, 1, 1);
+}
+
+const installations = new Map<string, Promise<string>>();
+
+/** The node_modules for a folder of the template. They are installed once for each version of its lock file. */
+function installed(folder: string): Promise<string> {
+  const installation = installations.get(folder) ?? install(folder);
+  installations.set(folder, installation);
+  return installation;
+}
+
+async function install(folder: string): Promise<string> {
+  const lock = await readFile(join(example, folder, "package-lock.json"));
+  const target = join(cache, createHash("sha256").update(lock).digest("hex"));
+  if (!existsSync(target)) {
+    await mkdir(cache, { recursive: true });
+    const staging = await mkdtemp(join(cache, "staging-"));
+    for (const file of ["package.json", "package-lock.json"])
+      await copyFile(join(example, folder, file), join(staging, file));
+    const args = ["ci", "--no-fund", "--no-audit", "--prefer-offline"];
+    await promisify(execFile)("npm", args, { cwd: staging });
+    // Another test file may have finished first.
+    await rename(staging, target).catch(() => rm(staging, { recursive: true }));
+  }
+  return join(target, "node_modules");
 }

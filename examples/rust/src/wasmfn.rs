@@ -1,6 +1,7 @@
 //! What every function needs: short ways to read a request and to write a response.
 
 mod abi;
+pub mod http;
 mod json;
 mod unknown;
 

@@ -1,9 +1,21 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Severity } from "../gen/run_function_pb.ts";
+import {
+  fromCompose,
+  FunctionRunner,
+  RunFunctionRequest,
+  type RunFunctionResponse,
+  Severity,
+} from "@crossplane-org/function-sdk-typescript";
+
 import { compose } from "./function.ts";
-import { getDesired, respond } from "./wasmfn.ts";
+
+/** Runs the function as the module does, without WebAssembly. */
+function respond(request: object): Promise<RunFunctionResponse> {
+  const runner = new FunctionRunner(fromCompose(compose));
+  return runner.RunFunction(RunFunctionRequest.fromJSON(request));
+}
 
 const observed = {
   composite: { resource: { metadata: { name: "world" } } },
@@ -12,7 +24,7 @@ const observed = {
 test("greets the composite resource", async () => {
   const config = { greeting: "good morning", labels: { team: "platform" } };
 
-  const response = await respond(compose, { observed, input: { config } });
+  const response = await respond({ observed, input: config });
 
   assert.deepEqual(response.desired?.resources["greeting"]?.resource, {
     apiVersion: "v1",
@@ -36,10 +48,10 @@ test("uses the namespace of the XR, else of its claim", async () => {
   ] as const) {
     const composite = { resource: { metadata, spec } };
 
-    const response = await respond(compose, { observed: { composite } });
+    const response = await respond({ observed: { composite } });
 
-    const configMap = getDesired(response, "greeting");
-    assert.equal(configMap?.object("metadata").string("namespace"), want);
+    const configMap = response.desired?.resources["greeting"]?.resource;
+    assert.equal(configMap?.["metadata"].namespace, want);
   }
 });
 
@@ -47,7 +59,7 @@ test("keeps what earlier steps desire, and labels it", async () => {
   const bucket = { kind: "Bucket", metadata: { labels: { tier: "gold" } } };
   const desired = { resources: { bucket: { resource: bucket } } };
 
-  const response = await respond(compose, { observed, desired });
+  const response = await respond({ observed, desired });
 
   assert.deepEqual(response.desired?.resources["bucket"]?.resource, {
     kind: "Bucket",
@@ -60,12 +72,12 @@ test("keeps what earlier steps desire, and labels it", async () => {
   });
 });
 
-test("says what is wrong with the config", async () => {
+test("reports an invalid config", async () => {
   const config = { labels: { team: 7 } };
 
-  const response = await respond(compose, { observed, input: { config } });
+  const response = await respond({ observed, input: config });
 
-  assert.equal(response.results[0]?.severity, Severity.FATAL);
+  assert.equal(response.results[0]?.severity, Severity.SEVERITY_FATAL);
   assert.equal(
     response.results[0].message,
     "config.labels.team: expected a string, got number",

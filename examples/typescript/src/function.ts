@@ -1,29 +1,14 @@
-/** Greets the composite resource in a ConfigMap, and puts labels on everything desired. */
-import type { JsonObject } from "@bufbuild/protobuf";
-
+/** Greets the composite resource in a ConfigMap, and labels every desired resource. */
 import {
+  type ComposeFunction,
+  fromObject,
   Ready,
-  type RunFunctionRequest,
-  type RunFunctionResponse,
-} from "../gen/run_function_pb.ts";
-import {
-  component,
-  Fatal,
-  getComposite,
-  getConfig,
-  getNamespace,
-  log,
-  setDesired,
-} from "./wasmfn.ts";
+} from "@crossplane-org/function-sdk-typescript";
 
-/** What the runtime calls. */
-export const run = component(compose);
+import { getComposite, getConfig, getNamespace } from "./helpers.ts";
 
-/** Adds to a response that holds what earlier steps desire. */
-export function compose(
-  request: RunFunctionRequest,
-  response: RunFunctionResponse,
-): void {
+/** `response` starts with what earlier steps desire. A thrown error becomes a fatal result. */
+export const compose: ComposeFunction = (request, response, logger) => {
   const config = getConfig(request);
   const greeting = config.string("greeting", "hello");
   const labels = {
@@ -32,7 +17,7 @@ export function compose(
   };
   const name = getComposite(request).object("metadata").string("name", "");
   if (name === "") {
-    throw new Fatal("the observed composite resource has no metadata.name");
+    throw new Error("the observed composite resource has no metadata.name");
   }
 
   const configMap = {
@@ -41,21 +26,18 @@ export function compose(
     metadata: { namespace: getNamespace(request) },
     data: { greeting: `${greeting}, ${name}` },
   };
-  setDesired(response, "greeting", configMap, Ready.TRUE);
+  const { resources } = response.desired;
+  resources["greeting"] = fromObject(configMap, {}, Ready.READY_TRUE);
 
-  for (const desired of Object.values(response.desired?.resources ?? {})) {
-    desired.resource = labelled(desired.resource ?? {}, labels);
+  for (const desired of Object.values(resources)) {
+    const object: Labelled = (desired.resource ??= {});
+    object.metadata ??= {};
+    object.metadata.labels = { ...object.metadata.labels, ...labels };
   }
-  log("info", "greeted", { composite: name });
-}
+  logger?.info({ composite: name }, "greeted");
+  return response;
+};
 
-function labelled(
-  object: JsonObject,
-  labels: Record<string, string>,
-): JsonObject {
-  const { metadata } = object as { metadata?: { labels?: JsonObject } };
-  return {
-    ...object,
-    metadata: { ...metadata, labels: { ...metadata?.labels, ...labels } },
-  };
+interface Labelled {
+  metadata?: { labels?: Record<string, string> };
 }

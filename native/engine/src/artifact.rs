@@ -19,7 +19,7 @@ use crate::precheck::ModuleKind;
 
 const MAGIC: &[u8; 7] = b"wasmfn1";
 const MAC_BYTES: usize = 32;
-const TRAILER_BYTES: usize = MAGIC.len() + 1 + 8 + MAC_BYTES;
+pub(crate) const TRAILER_BYTES: usize = MAGIC.len() + 1 + 8 + MAC_BYTES;
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// The key that artifacts are authenticated with.

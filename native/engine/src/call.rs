@@ -224,7 +224,7 @@ fn judge(answer: Result<Vec<u8>, String>, max_response_bytes: usize) -> Result<V
             Err(too_large(answer.len(), max_response_bytes))
         }
         Ok(answer) => Ok(answer),
-        Err(text) => Err(Called::Failed(Failure::new(FailureKind::Guest, &text))),
+        Err(text) => Err(Called::Failed(Failure::of_guest(&text))),
     }
 }
 

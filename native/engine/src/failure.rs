@@ -65,6 +65,13 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// An error that `run` returned. Its lines are joined with spaces.
+    pub(crate) fn of_guest(text: &str) -> Self {
+        let start = &text[..text.ceil_char_boundary(4 * MAX_DETAIL_BYTES)];
+        let lines = start.lines().map(str::trim).filter(|line| !line.is_empty());
+        Self::new(FailureKind::Guest, &lines.collect::<Vec<_>>().join(" "))
+    }
+
     #[must_use]
     pub fn new(kind: FailureKind, detail: &str) -> Self {
         Self {

@@ -18,6 +18,7 @@ mod run;
 mod sandbox;
 mod snapshot;
 mod source;
+mod split;
 mod ticker;
 mod unmetered;
 
@@ -30,8 +31,8 @@ pub use cpu::CpuLevel;
 pub use failure::{Failure, FailureKind, LoadError};
 pub use host::{
     CancelToken, Charge, ChargedBytes, Deadline, EGRESS_ALLOWANCE_BYTES, EgressAnswer,
-    EgressRequest, EgressResult, Headers, Line, MeteredAllocator, Outlet, PendingReply, Replay,
-    Reply, Source,
+    EgressFailure, EgressRequest, EgressResult, Headers, Line, MeteredAllocator, Outlet,
+    PendingReply, Replay, Reply, Source,
 };
 pub use inner::{InnerModule, inner_module};
 pub use module::{CompiledModule, Copied};
@@ -41,3 +42,4 @@ pub use run::{Report, RunOptions};
 pub use sandbox::Sandbox;
 pub use snapshot::{SnapshotBounds, Snapshotter};
 pub use source::{SourceError, read_module};
+pub use split::{SplitComponent, append_state, split_component};

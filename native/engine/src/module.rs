@@ -14,6 +14,7 @@ use crate::failure::LoadError;
 use crate::precheck::ModuleKind;
 use crate::sandbox::{Allocator, Sandbox};
 use crate::snapshot::Notes;
+use crate::split::{STATE_IMPORT, read_state};
 
 /// Where the system names this process's open files.
 const OPEN_FILES: &str = if cfg!(target_os = "linux") {
@@ -183,6 +184,8 @@ enum Mapped {
     Core(Module),
     Inner(Module),
     Component(Component),
+    /// The code of a [split](crate::split) component, and its state.
+    Split(Component, Module),
 }
 
 impl Mapped {
@@ -194,6 +197,13 @@ impl Mapped {
                 .component
                 .instantiate_pre(component)
                 .map(Linked::Component),
+            Self::Split(code, state) => {
+                let mut linker = allocator.component.clone();
+                let defined = linker.root().module(STATE_IMPORT, state);
+                defined
+                    .and_then(|()| linker.instantiate_pre(code))
+                    .map(Linked::Component)
+            }
         };
         linked.map_err(|error| {
             LoadError::Invalid(format!(
@@ -222,7 +232,15 @@ fn map(engine: &Engine, artifact: &File, kind: ModuleKind) -> Result<Mapped> {
             // SAFETY: as above.
             let component = unsafe { Component::deserialize_file(engine, path) }?;
             component.initialize_copy_on_write_image()?;
-            Ok(Mapped::Component(component))
+            let size = artifact.metadata()?.len();
+            let length = size.saturating_sub(artifact::TRAILER_BYTES as u64);
+            let Some(state) = read_state(artifact, length)? else {
+                return Ok(Mapped::Component(component));
+            };
+            // SAFETY: as above.
+            let state = unsafe { Module::deserialize(engine, state) }?;
+            state.initialize_copy_on_write_image()?;
+            Ok(Mapped::Split(component, state))
         }
     }
 }

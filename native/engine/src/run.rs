@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use host::{
-    Clocks, Deadline, HeldMemory, Line, MemoryBudget, Outlet, Output, OverBudget, Replay,
-    RunConfig, RunState,
+    Clocks, Deadline, EgressFailure, EgressFailures, HeldMemory, Line, MemoryBudget, Outlet,
+    Output, OverBudget, Replay, RunConfig, RunState,
 };
 use wasmtime::{Engine, Error, InstancePre, PoolConcurrencyLimitError, ResourceLimiter, Store};
 
@@ -56,6 +56,8 @@ pub struct Report {
     /// The most that the host held for the run at once.
     pub peak_host_bytes: usize,
     pub memory_denials: u32,
+    /// Why HTTP requests failed, earliest request first.
+    pub egress_failures: Vec<EgressFailure>,
 }
 
 impl Report {
@@ -70,6 +72,7 @@ impl Report {
             peak_memory_bytes: 0,
             peak_host_bytes: 0,
             memory_denials: 0,
+            egress_failures: Vec::new(),
         }
     }
 }
@@ -94,6 +97,7 @@ impl Sandbox {
             peak_memory_bytes: 0,
             memory_denials: 0,
             held: None,
+            egress_failures: None,
         };
         let answer = AssertUnwindSafe(async {
             tokio::select! {
@@ -117,6 +121,9 @@ impl Sandbox {
             memory_denials: run
                 .memory_denials
                 .saturating_add(run.is_over_budget().into()),
+            egress_failures: run
+                .egress_failures
+                .map_or_else(Vec::new, |failures| failures.take()),
         }
     }
 }
@@ -129,6 +136,8 @@ struct Run<'a> {
     memory_denials: u32,
     /// Of the latest attempt; it outlives a call that the deadline interrupts.
     held: Option<Arc<HeldMemory>>,
+    /// Of the latest attempt.
+    egress_failures: Option<EgressFailures>,
 }
 
 impl Run<'_> {
@@ -200,6 +209,7 @@ impl Run<'_> {
         let called = match linked {
             Linked::Core(pre) => {
                 let mut store = store(pre.module().engine());
+                self.egress_failures = Some(store.data().egress_failures());
                 let held = self.held.insert(store.data().budget.held());
                 let call = call_core(&mut store, pre, notes, self.request, self.options);
                 let called = held.enforce(call).await;
@@ -208,6 +218,7 @@ impl Run<'_> {
             }
             Linked::Component(pre) => {
                 let mut store = store(pre.engine());
+                self.egress_failures = Some(store.data().egress_failures());
                 let held = self.held.insert(store.data().budget.held());
                 let call = call_component(&mut store, pre, self.request, max_response_bytes);
                 let called = held.enforce(call).await;

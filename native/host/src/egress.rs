@@ -14,6 +14,7 @@ use wasmtime_wasi_http::{
 
 use crate::charge::{Charge, ChargedBytes};
 use crate::deadline::Credit;
+use crate::egress_failures::{EgressFailure, EgressFailures};
 use crate::heap::metered;
 use crate::limiter::{HeldMemory, OverBudget};
 
@@ -25,7 +26,7 @@ pub(crate) const MAX_HEAD_BYTES: usize = 256 << 10;
 const HEADER_OVERHEAD_BYTES: usize = 32;
 /// `fields` stores a name once, but `entries` copies it for each of up to 3,000 values.
 const MAX_FIELD_NAME_BYTES: usize = 1 << 10;
-pub(crate) const NOT_GRANTED: &str = "sandbox.egress: no egress is granted to this module";
+pub(crate) const NOT_GRANTED: &str = "no egress is granted to this module";
 
 /// Names and values as they are sent.
 pub type Headers = Vec<(String, Vec<u8>)>;
@@ -37,6 +38,10 @@ pub struct EgressRequest {
     pub headers: Headers,
     /// Whether the outlet can ask for a body with [`Reply::Continue`].
     pub has_body: bool,
+    /// When false, a redirect is returned to the guest as the response.
+    pub follow_redirects: bool,
+    /// The guest's own time limit. The outlet's limit applies as well.
+    pub timeout_ms: Option<u32>,
 }
 
 /// A server's answer to it.
@@ -46,8 +51,8 @@ pub struct EgressAnswer {
     pub body: ChargedBytes,
 }
 
-/// The answer, or why there is none, in words for the guest.
-pub type EgressResult = Result<EgressAnswer, String>;
+/// The answer, or why there is none.
+pub type EgressResult = Result<EgressAnswer, EgressFailure>;
 
 /// The outlet's reply to a request, or to its body.
 pub enum Reply {
@@ -71,6 +76,7 @@ pub(crate) struct Egress {
     pub(crate) outlet: Option<Arc<dyn Outlet>>,
     pub(crate) credit: Credit,
     pub(crate) memory: Arc<HeldMemory>,
+    pub(crate) failures: EgressFailures,
 }
 
 impl Egress {
@@ -85,7 +91,7 @@ impl Egress {
         body: impl Future<Output = Result<ChargedBytes, E>>,
     ) -> Result<EgressResult, E> {
         let Some(outlet) = &self.outlet else {
-            return Ok(Err(NOT_GRANTED.to_owned()));
+            return Ok(Err(EgressFailure::new(NOT_GRANTED)));
         };
         let asked = outlet.ask(request, Charge::new(&self.memory));
         let mut reply = self.wait(asked).await;
@@ -94,7 +100,7 @@ impl Egress {
         }
         Ok(match reply {
             Reply::Done(result) => result,
-            Reply::Continue(_) => Err("sandbox.egress: the runtime failed".to_owned()),
+            Reply::Continue(_) => Err(EgressFailure::new("the runtime failed")),
         })
     }
 
@@ -104,7 +110,7 @@ impl Egress {
         reply.await
     }
 
-    async fn send(&self, request: http::Request<WasiBody>) -> Sent {
+    async fn send(&self, request: http::Request<WasiBody>) -> Result<Response<WasiBody>, Unsent> {
         let (parts, mut body) = request.into_parts();
         // These have none, and a guest may say so only when it has its answer.
         let mut is_unread = !matches!(parts.method, Method::GET | Method::HEAD);
@@ -123,19 +129,25 @@ impl Egress {
                     is_unread = false;
                     let mut bytes = ChargedBytes::new(&self.memory);
                     read_body(&mut body, |chunk| bytes.append(chunk)).await?;
-                    Ok::<_, Error>(bytes)
+                    Ok::<_, Unsent>(bytes)
                 };
                 self.ask(request, buffer).await?
             }
-            Err(problem) => Err(format!("sandbox.egress: {problem}")),
+            Err(failure) => Err(failure),
         };
         if is_unread {
             // Closing the stream would fail the guest's write, and hide the reason for the refusal.
             read_body(&mut body, |_| Ok(())).await?;
         }
-        let answer = result.map_err(|reason| Error::InternalError(Some(reason)))?;
-        Ok((response_of(answer)?, Box::new(async { Ok(()) }) as Io))
+        response_of(result.map_err(Unsent::Host)?).map_err(Unsent::Wasi)
     }
+}
+
+/// Why a `wasi:http` request has no response.
+enum Unsent {
+    Host(EgressFailure),
+    /// An error with a code of its own, such as a body that the guest did not finish.
+    Wasi(Error),
 }
 
 type Io = Box<dyn Future<Output = Result<(), Error>> + Send>;
@@ -155,8 +167,21 @@ impl WasiHttpHooks for Egress {
         _fut: Io,
     ) -> Box<dyn Future<Output = Sent> + Send> {
         let egress = self.clone();
+        let position = egress.failures.start_request();
         // WASI 0.2 polls this in a task of its own, outside the metered call of the guest.
-        Box::new(async move { metered(&egress.memory, egress.send(request)).await })
+        Box::new(async move {
+            let send = async {
+                match egress.send(request).await {
+                    Ok(response) => Ok((response, Box::new(async { Ok(()) }) as Io)),
+                    Err(Unsent::Wasi(error)) => Err(error),
+                    Err(Unsent::Host(failure)) => {
+                        egress.failures.record(position, &failure);
+                        Err(Error::InternalError(Some(failure.message)))
+                    }
+                }
+            };
+            metered(&egress.memory, send).await
+        })
     }
 }
 
@@ -166,11 +191,11 @@ pub(crate) fn copy_request<'a>(
     url: &str,
     headers: impl Iterator<Item = (&'a str, &'a [u8])>,
     has_body: bool,
-) -> Result<EgressRequest, String> {
+) -> Result<EgressRequest, EgressFailure> {
     let mut left = MAX_HEAD_BYTES;
     let mut spend = |bytes: usize| {
         left = left.checked_sub(bytes).ok_or_else(head_too_large)?;
-        Ok::<_, String>(())
+        Ok::<_, EgressFailure>(())
     };
     spend(method.len() + url.len())?;
     let headers = headers.map(|(name, value)| {
@@ -180,23 +205,27 @@ pub(crate) fn copy_request<'a>(
     Ok(EgressRequest {
         method: method.to_owned(),
         url: url.to_owned(),
-        headers: headers.collect::<Result<_, String>>()?,
+        headers: headers.collect::<Result<_, EgressFailure>>()?,
         has_body,
+        follow_redirects: true,
+        timeout_ms: None,
     })
 }
 
-pub(crate) fn head_too_large() -> String {
-    format!("the request's method, URL and headers have more than {MAX_HEAD_BYTES} bytes")
+pub(crate) fn head_too_large() -> EgressFailure {
+    EgressFailure::new(&format!(
+        "the request's method, URL and headers have more than {MAX_HEAD_BYTES} bytes"
+    ))
 }
 
 async fn read_body(
     body: &mut WasiBody,
     mut on_chunk: impl FnMut(&[u8]) -> Result<(), OverBudget>,
-) -> Result<(), Error> {
-    let failed = |problem| Error::InternalError(Some(format!("sandbox.egress: {problem}")));
+) -> Result<(), Unsent> {
+    let failed = |problem: String| Unsent::Host(EgressFailure::new(&problem));
     let mut bytes = 0;
     while let Some(frame) = body.frame().await {
-        let Ok(chunk) = frame?.into_data() else {
+        let Ok(chunk) = frame.map_err(Unsent::Wasi)?.into_data() else {
             continue;
         };
         bytes += chunk.len();

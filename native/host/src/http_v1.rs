@@ -15,6 +15,7 @@ use crate::egress::{
     Egress, EgressResult, MAX_HEAD_BYTES, MAX_REQUEST_BYTES, NOT_GRANTED, copy_request,
     head_too_large,
 };
+use crate::egress_failures::EgressFailure;
 use crate::heap::unmetered;
 use crate::limiter::HeldMemory;
 use crate::output::printable;
@@ -31,6 +32,10 @@ struct Request<'a> {
     headers: Option<&'a RawValue>,
     #[serde(default, borrow)]
     body: Option<Base64<'a>>,
+    #[serde(default, rename = "followRedirects")]
+    follow_redirects: Option<bool>,
+    #[serde(default, rename = "timeoutMs")]
+    timeout_ms: Option<u32>,
 }
 
 /// Stays in the guest's memory unless it has escapes.
@@ -66,19 +71,20 @@ pub(crate) async fn http(mut caller: Caller<'_, RunState>, ptr: i32, len: i32) -
     let document = read_document(&mut caller, ptr.cast_unsigned(), len.cast_unsigned())?;
     let answer = match egress.outlet {
         // What nobody answers need not be understood.
-        None => Err(NOT_GRANTED.to_owned()),
-        Some(_) => send(&egress, document)
-            .await
-            .unwrap_or_else(|problem| Err(format!("sandbox.egress: {problem}"))),
+        None => Err(EgressFailure::new(NOT_GRANTED)),
+        Some(_) => send(&egress, document).await,
     };
+    if let Err(failure) = &answer {
+        let position = egress.failures.start_request();
+        egress.failures.record(position, failure);
+    }
     let body = answer.as_ref().map_or(&[][..], |ok| ok.body.as_ref());
     let place = write_reply(&mut caller, &reply_of(&answer), body).await?;
     caller.data_mut().writing_reply = false;
     Ok(place)
 }
 
-/// The error says what is wrong with the document.
-async fn send(egress: &Egress, document: &[u8]) -> Result<EgressResult, String> {
+async fn send(egress: &Egress, document: &[u8]) -> EgressResult {
     let (request, body) = {
         let request: Request = serde_json::from_slice(document).map_err(invalid_json)?;
         let method = request.method.filter(|method| !method.is_empty());
@@ -89,14 +95,18 @@ async fn send(egress: &Egress, document: &[u8]) -> Result<EgressResult, String> 
         });
         let body = request.body.map(|body| body.0).unwrap_or_default();
         let method = method.as_deref().unwrap_or("GET");
-        let request = copy_request(method, &request.url, headers, !body.is_empty())?;
-        (request, body)
+        let mut copy = copy_request(method, &request.url, headers, !body.is_empty())?;
+        copy.follow_redirects = request.follow_redirects.unwrap_or(true);
+        copy.timeout_ms = request.timeout_ms;
+        (copy, body)
     };
     let body = async move { decode_body(&egress.memory, &body) };
-    egress.ask(request, body).await
+    egress.ask(request, body).await?
 }
 
-fn parse_headers(json: Option<&RawValue>) -> Result<BTreeMap<String, Option<Vec<String>>>, String> {
+fn parse_headers(
+    json: Option<&RawValue>,
+) -> Result<BTreeMap<String, Option<Vec<String>>>, EgressFailure> {
     match json.map(RawValue::get) {
         None => Ok(BTreeMap::new()),
         Some(json) if json.len() > MAX_HEAD_BYTES => Err(head_too_large()),
@@ -104,25 +114,27 @@ fn parse_headers(json: Option<&RawValue>) -> Result<BTreeMap<String, Option<Vec<
     }
 }
 
-fn invalid_json(error: serde_json::Error) -> String {
-    let problem = printable(&error.to_string(), 200);
-    format!(
-        "expected JSON with method, url, headers (lists of texts by name) and body (base64): {problem}"
+fn invalid_json(error: serde_json::Error) -> EgressFailure {
+    EgressFailure::new(
+        "expected JSON with method, url, headers (lists of texts by name) and body (base64)",
     )
+    .with_detail(&printable(&error.to_string(), 200))
 }
 
-fn decode_body(memory: &Arc<HeldMemory>, base64: &str) -> Result<ChargedBytes, String> {
-    let bytes = unmetered(|| BASE64_STANDARD.decode(base64))
-        .map_err(|error| format!("the request's body is not base64: {error}"))?;
-    ChargedBytes::from_unmetered(memory, bytes).map_err(|error| error.to_string())
+fn decode_body(memory: &Arc<HeldMemory>, base64: &str) -> Result<ChargedBytes, EgressFailure> {
+    let bytes = unmetered(|| BASE64_STANDARD.decode(base64)).map_err(|error| {
+        EgressFailure::new("the request's body is not base64").with_detail(&error.to_string())
+    })?;
+    ChargedBytes::from_unmetered(memory, bytes)
+        .map_err(|error| EgressFailure::new(&error.to_string()))
 }
 
 fn reply_of(answer: &EgressResult) -> Reply {
     let answer = match answer {
         Ok(answer) => answer,
-        Err(error) => {
+        Err(failure) => {
             return Reply {
-                error: error.clone(),
+                error: failure.message.clone(),
                 ..Reply::default()
             };
         }

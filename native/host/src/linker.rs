@@ -6,7 +6,7 @@ use wasmtime::{Engine, Error, Linker, Result};
 use wasmtime_wasi::I32Exit;
 
 use crate::state::RunState;
-use crate::{abort, files, http_v1, log};
+use crate::{abort, files, http_v1, log, struct_json};
 
 const HOST_MODULE: &str = "wasmfn";
 const PREVIEW_1: &str = "wasi_snapshot_preview1";
@@ -62,7 +62,7 @@ pub fn inner_linker(engine: &Engine) -> Result<Linker<RunState>> {
     Ok(linker)
 }
 
-/// Links WASI 0.2 and 0.3, `wasi:http` and `log` for components (ABI v2).
+/// Links WASI 0.2 and 0.3, `wasi:http`, `log` and the `Struct` conversions for components (ABI v2).
 ///
 /// # Errors
 ///
@@ -76,7 +76,10 @@ pub fn component_linker(engine: &Engine) -> Result<ComponentLinker<RunState>> {
     wasmtime_wasi_http::p2::add_only_http_to_linker_async(&mut linker)?;
     wasmtime_wasi::p3::add_to_linker(&mut linker)?;
     wasmtime_wasi_http::p3::add_to_linker(&mut linker)?;
-    linker.root().func_new("log", log::log_v2)?;
+    let mut world = linker.root();
+    world.func_new("log", log::log_v2)?;
+    world.func_wrap(struct_json::TO_JSON, struct_json::struct_to_json)?;
+    world.func_wrap(struct_json::FROM_JSON, struct_json::struct_from_json)?;
     Ok(linker)
 }
 
@@ -84,7 +87,10 @@ pub fn component_linker(engine: &Engine) -> Result<ComponentLinker<RunState>> {
 /// the interfaces of WASI 0.2 and 0.3.
 #[must_use]
 pub fn is_known_component_import(name: &str) -> bool {
-    if matches!(name, "log" | "log-level") {
+    if matches!(
+        name,
+        "log" | "log-level" | struct_json::TO_JSON | struct_json::FROM_JSON
+    ) {
         return true;
     }
     let Some((interface, version)) = name.split_once('@') else {

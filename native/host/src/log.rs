@@ -8,8 +8,8 @@ use crate::lift::Lift;
 use crate::output::{MAX_PAIRS, Source};
 use crate::state::RunState;
 
-/// One log document; the run keeps far less of it.
-const MAX_DOCUMENT_BYTES: u32 = 64 << 10;
+/// How much of one log document is read; the run keeps far less of it.
+const MAX_DOCUMENT_BYTES: usize = 64 << 10;
 
 type Pairs = Vec<(String, String)>;
 
@@ -18,7 +18,7 @@ type Pairs = Vec<(String, String)>;
 ///
 /// # Errors
 ///
-/// Traps the run when the document lies outside memory or is larger than 64 KiB.
+/// Traps the run when the document lies outside memory.
 pub(crate) fn log_v1(
     mut caller: Caller<'_, RunState>,
     level: i32,
@@ -26,9 +26,6 @@ pub(crate) fn log_v1(
     len: i32,
 ) -> Result<()> {
     let (ptr, len) = (ptr.cast_unsigned(), len.cast_unsigned());
-    if len > MAX_DOCUMENT_BYTES {
-        bail!("wasmfn.log: a document of {len} bytes exceeds {MAX_DOCUMENT_BYTES}");
-    }
     let Some(Extern::Memory(memory)) = caller.get_export("memory") else {
         bail!("wasmfn.log: the module exports no memory");
     };
@@ -36,7 +33,11 @@ pub(crate) fn log_v1(
     let Some(document) = memory.data(&caller).get(range) else {
         bail!("wasmfn.log: the document at {ptr}+{len} lies outside memory");
     };
-    let (message, pairs) = parse(document);
+    let (message, pairs) = if document.len() > MAX_DOCUMENT_BYTES {
+        truncate(document)
+    } else {
+        parse(document)
+    };
     let source = if level == 0 {
         Source::Info
     } else {
@@ -111,6 +112,13 @@ fn pair(value: &Val) -> Option<(String, String)> {
         },
         _ => None,
     }
+}
+
+/// The start of a document that is too large to parse, as the message.
+fn truncate(document: &[u8]) -> (String, Pairs) {
+    let start = &document[..MAX_DOCUMENT_BYTES];
+    let message = start.strip_prefix(br#"{"msg":""#).unwrap_or(start);
+    (String::from_utf8_lossy(message).into_owned(), Vec::new())
 }
 
 fn parse(document: &[u8]) -> (String, Pairs) {

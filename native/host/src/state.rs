@@ -10,6 +10,7 @@ use wasmtime_wasi_http::{WasiHttpCtx, WasiHttpCtxView, WasiHttpView};
 use crate::clocks::Clocks;
 use crate::deadline::Deadline;
 use crate::egress::{Egress, Outlet};
+use crate::egress_failures::EgressFailures;
 use crate::files::{Descriptors, Files};
 use crate::limiter::MemoryBudget;
 use crate::output::{Output, Source};
@@ -95,6 +96,7 @@ impl RunState {
                 outlet: config.outlet,
                 credit: config.deadline.credit(),
                 memory: budget.held(),
+                failures: EgressFailures::default(),
             },
             asked_servers: false,
             random_calls: 0,
@@ -105,6 +107,12 @@ impl RunState {
             deadline: config.deadline,
             output: config.output,
         }
+    }
+
+    /// A handle that outlives the store.
+    #[must_use]
+    pub fn egress_failures(&self) -> EgressFailures {
+        self.egress.failures.clone()
     }
 
     pub(crate) fn p1(&mut self) -> &mut WasiP1Ctx {

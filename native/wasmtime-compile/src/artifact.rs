@@ -35,7 +35,7 @@ pub(crate) enum Purpose {
 pub(crate) fn engine(
     stack_limit_bytes: usize,
     purpose: Purpose,
-    functions: Option<Functions>,
+    functions: Option<Arc<dyn CacheStore>>,
 ) -> wasmtime::Result<Engine> {
     let mut config = match purpose {
         Purpose::Here => compiler_config(stack_limit_bytes),
@@ -43,7 +43,7 @@ pub(crate) fn engine(
         Purpose::Elsewhere(level) => published_config(stack_limit_bytes, level)?,
     };
     if let Some(functions) = functions {
-        config.enable_incremental_compilation(Arc::new(functions))?;
+        config.enable_incremental_compilation(functions)?;
     }
     Engine::new(&config)
 }

@@ -6,16 +6,19 @@
 //! adds `fromGo` for a module of Go's, a compile `spared` where the artifact had to go to the spare path.
 //! When a snapshot is asked for, a second line follows: `{"snapshot":true}`, or
 //! `{"snapshot":false,"reason":…}`. What is compiled for other machines is packed, and both lines have
-//! `code` with the digest and size that it had before.
+//! `code` with the digest and size that it had before. A compile with the [`incremental`] cache adds
+//! `incremental` to the first line.
 //!
 //! With `unzstd` as its first argument it decompresses an image layer instead; see [`unzstd`].
 
 mod artifact;
+mod incremental;
 mod limits;
 mod unzstd;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::thread::{Builder, park};
 use std::time::Duration;
 
@@ -24,8 +27,10 @@ use engine::{
     CpuLevel, ModuleKind, SnapshotBounds, Snapshotter, SourceError, inner_module, precheck,
     read_module, without_post_return,
 };
+use incremental::{IncrementalCache, IncrementalReport, IncrementalTask};
 use rayon::ThreadPoolBuilder;
 use serde::{Deserialize, Serialize};
+use wasmtime::CacheStore;
 
 /// What to do, as JSON in the only argument. Sizes in bytes, times in seconds.
 #[derive(Deserialize)]
@@ -73,6 +78,8 @@ struct CompileTask {
     cpu: Option<String>,
     /// To take one as well, which is written beside the artifact, under its name and [`SNAPSHOT_SUFFIX`].
     snapshot: Option<SnapshotTask>,
+    /// `None` = compile every function.
+    incremental: Option<IncrementalTask>,
 }
 
 /// The bounds of a run.
@@ -98,6 +105,8 @@ enum Outcome {
         spared: Option<String>,
         #[serde(skip_serializing_if = "Option::is_none")]
         code: Option<Code>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        incremental: Option<IncrementalReport>,
     },
     Refused {
         ok: bool,
@@ -196,6 +205,7 @@ fn unpack(job: &Job, kind: &str, artifact_path: &Path) -> Result<(), Refusal> {
         from_go: false,
         spared: None,
         code: None,
+        incremental: None,
     });
     Ok(())
 }
@@ -213,6 +223,7 @@ fn check(job: &Job, module: &[u8], memory_limit_bytes: u64) -> Result<(), Refusa
         from_go: checked.is_from_go,
         spared: None,
         code: None,
+        incremental: None,
     });
     Ok(())
 }
@@ -221,11 +232,19 @@ fn check(job: &Job, module: &[u8], memory_limit_bytes: u64) -> Result<(), Refusa
 fn compile(job: &Job, task: &CompileTask, module: &[u8]) -> Result<(), Refusal> {
     let kind = ModuleKind::from_name(&task.kind).ok_or_else(|| usage("unknown kind"))?;
     let purpose = purpose_of(task)?;
-    // On a disk that is full, the snapshot takes longer.
-    let functions = task
-        .snapshot
+    let cache = task
+        .incremental
         .as_ref()
-        .and_then(|_| Functions::beside(&task.artifact_path).ok());
+        .map(|task| Arc::new(IncrementalCache::open(task)));
+    let functions: Option<Arc<dyn CacheStore>> = match (&cache, &task.snapshot) {
+        _ if task.quick => None,
+        (Some(cache), _) => Some(cache.clone()),
+        // On a disk that is full, the snapshot takes longer.
+        (None, Some(_)) => Functions::beside(&task.artifact_path)
+            .ok()
+            .map(|functions| Arc::new(functions) as _),
+        (None, None) => None,
+    };
     let engine = artifact::engine(job.stack_limit_bytes, purpose, functions)
         .map_err(|error| io("cannot start the compiler", &error))?;
     let for_one_call;
@@ -249,14 +268,31 @@ fn compile(job: &Job, task: &CompileTask, module: &[u8]) -> Result<(), Refusal> 
         Some((_, Ok(snapshotter))) => snapshotter.module(),
         _ => module,
     };
-    let compiled = artifact::compile(module, &engine, kind)?;
+    let split = cache
+        .as_ref()
+        .filter(|_| task.quick && kind == ModuleKind::Component)
+        .and_then(|cache| cache.compile_split(module, &engine));
+    let compiled = match split {
+        Some(compiled) => compiled,
+        None => artifact::compile(module, &engine, kind)?,
+    };
     let is_packed = matches!(purpose, Purpose::Elsewhere(_));
     let (spared, code) = if is_packed {
         (None, Some(artifact::pack(&compiled, &task.artifact_path)?))
     } else {
         let spare_path = task.spare_path.as_deref();
-        let spared = artifact::store(&compiled, &task.artifact_path, spare_path)?;
-        (spared, None)
+        // On a full disk, the artifact takes precedence over the incremental cache.
+        let is_stored = cache.as_ref().is_some_and(|cache| {
+            artifact::store(&compiled, &task.artifact_path, None)
+                .inspect_err(|_| cache.abandon_output())
+                .is_ok()
+        });
+        if is_stored {
+            (None, None)
+        } else {
+            let spared = artifact::store(&compiled, &task.artifact_path, spare_path)?;
+            (spared, None)
+        }
     };
     let written_path = match (&spared, &task.spare_path) {
         (Some(_), Some(spare_path)) => spare_path,
@@ -268,6 +304,7 @@ fn compile(job: &Job, task: &CompileTask, module: &[u8]) -> Result<(), Refusal> 
         from_go: false,
         spared,
         code,
+        incremental: cache.map(|cache| cache.finish()),
     });
     let Some((bounds, snapshotter)) = wanted else {
         return Ok(());

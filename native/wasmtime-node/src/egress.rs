@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use engine::{
-    Charge, ChargedBytes, EgressAnswer, EgressRequest, EgressResult, Headers, Outlet, PendingReply,
-    Reply,
+    Charge, ChargedBytes, EgressAnswer, EgressFailure, EgressRequest, EgressResult, Headers,
+    Outlet, PendingReply, Reply,
 };
 use napi::Status;
 use napi::bindgen_prelude::{Buffer, Either, FnArgs, Uint8Array};
@@ -14,7 +14,7 @@ use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi_derive::napi;
 use tokio::sync::oneshot;
 
-const CLOSED: &str = "sandbox.egress: the runtime is shutting down";
+const CLOSED: &str = "the runtime is shutting down";
 
 /// `NativeRequest` of native.ts.
 #[napi(object)]
@@ -23,12 +23,32 @@ pub struct Request {
     pub url: String,
     pub headers: Vec<Vec<String>>,
     pub has_body: bool,
+    pub follow_redirects: bool,
+    pub timeout_ms: Option<u32>,
 }
 
-/// `NativeAnswer` of native.ts; `error` is "" when there is one.
+/// `RequestFailure` of ports.ts.
+#[napi(object)]
+pub struct RequestFailure {
+    pub error: String,
+    pub summary: String,
+    pub after_redirect: bool,
+}
+
+impl From<EgressFailure> for RequestFailure {
+    fn from(failure: EgressFailure) -> Self {
+        Self {
+            error: failure.message,
+            summary: failure.summary,
+            after_redirect: failure.after_redirect,
+        }
+    }
+}
+
+/// `NativeAnswer` of native.ts.
 #[napi(object)]
 pub struct Answer {
-    pub error: String,
+    pub failure: Option<RequestFailure>,
     pub status: u32,
     pub headers: Vec<Vec<String>>,
     pub body: Uint8Array,
@@ -71,6 +91,8 @@ impl From<EgressRequest> for Request {
             url: request.url,
             headers: headers.collect(),
             has_body: request.has_body,
+            follow_redirects: request.follow_redirects,
+            timeout_ms: request.timeout_ms,
         }
     }
 }
@@ -176,7 +198,7 @@ impl Questions {
         {
             self.open.lock().remove(&number);
         }
-        let closed = |_| Reply::Done(Err(CLOSED.to_owned()));
+        let closed = |_| Reply::Done(Err(EgressFailure::new(CLOSED)));
         Box::pin(async move { reply.await.unwrap_or_else(closed) })
     }
 }
@@ -210,15 +232,19 @@ impl Drop for RunOutlet {
 }
 
 fn result_of(answer: Answer, charge: Charge) -> EgressResult {
-    if !answer.error.is_empty() {
-        return Err(answer.error);
+    if let Some(failure) = answer.failure {
+        return Err(EgressFailure {
+            message: failure.error,
+            summary: failure.summary,
+            after_redirect: failure.after_redirect,
+        });
     }
     Ok(EgressAnswer {
         status: u16::try_from(answer.status).unwrap_or(0),
         headers: headers_of(answer.headers),
         body: charge
             .replace_with_copy(&answer.body)
-            .map_err(|error| format!("sandbox.egress: {error}"))?,
+            .map_err(|error| EgressFailure::new(&error.to_string()))?,
     })
 }
 

@@ -5,6 +5,8 @@ use napi::bindgen_prelude::{Buffer, BufferSlice, ToNapiValue};
 use napi::{Env, sys};
 use napi_derive::napi;
 
+use crate::egress::RequestFailure;
+
 /// Up to this size copying is cheaper than handing over memory that V8 must track and give back.
 const COPY_BYTES: usize = 64 << 10;
 /// A run that held less host memory needs no report for it; `memory-release.ts` would ignore one.
@@ -27,6 +29,7 @@ impl Completion {
             peak_memory_bytes,
             peak_host_bytes,
             memory_denials,
+            egress_failures,
         } = self.report;
         let (response, failure) = match answer {
             Ok(bytes) => (Some(bytes), None),
@@ -36,6 +39,7 @@ impl Completion {
             && lines.is_empty()
             && dropped_lines == 0
             && memory_denials == 0
+            && egress_failures.is_empty()
             && peak_host_bytes < REPORTED_HOST_BYTES;
         let report = (!plain).then(|| RunReport {
             failure: failure.map(|failure| RunFailure {
@@ -49,6 +53,7 @@ impl Completion {
             peak_memory_bytes: as_number(peak_memory_bytes as u64),
             peak_host_bytes: as_number(peak_host_bytes as u64),
             memory_denials,
+            egress_failures: egress_failures.into_iter().map(Into::into).collect(),
         });
         (self.id, Response(response), report)
     }
@@ -87,6 +92,7 @@ pub struct RunReport {
     pub peak_memory_bytes: f64,
     pub peak_host_bytes: f64,
     pub memory_denials: u32,
+    pub egress_failures: Vec<RequestFailure>,
 }
 
 /// `RunFailure` of native.ts.

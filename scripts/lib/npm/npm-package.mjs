@@ -6,6 +6,10 @@ import { filesBelow, NATIVE_FILES, ownFiles } from "../xpkg/app-files.mjs";
 import { layerOf } from "../xpkg/image.mjs";
 import { XpkgError } from "../xpkg/xpkg-error.mjs";
 import { compareVersions, nativeSystem } from "./native-system.mjs";
+import {
+  PYTHON_EXTENSIONS,
+  pythonExtensionFiles,
+} from "./python-extensions.mjs";
 
 /** @import { TarEntry } from "../xpkg/tar-writer.mjs" */
 /** @import { NativeSystem } from "./native-system.mjs" */
@@ -37,10 +41,11 @@ const KEPT_FIELDS = new Set([
  * refuses it on other systems. Equal input gives equal bytes on one version of Node.
  *
  * @param {string} root the clone, built
+ * @param {string} extensions the folder with the Python template's native extensions
  * @returns {{ file: string, bytes: Buffer, system: NativeSystem }} `file` is its name
  * @throws {XpkgError} when it was not built, or not for Linux with glibc or macOS
  */
-export function npmPackage(root) {
+export function npmPackage(root, extensions) {
   const manifest = /** @type {Record<string, unknown>} */ (
     JSON.parse(readFileSync(path.join(root, "package.json"), "utf8"))
   );
@@ -69,6 +74,14 @@ export function npmPackage(root) {
         `${DIR}/dist/node_modules/${name}`,
       ),
     ),
+    ...pythonExtensionFiles(
+      path.join(root, "dist/init/python"),
+      extensions,
+    ).map((file) => ({
+      path: `${DIR}/dist/${PYTHON_EXTENSIONS}/${file}`,
+      mode: 0o644,
+      bytes: readFileSync(path.join(extensions, file)),
+    })),
     textFile("package.json", `${JSON.stringify(packed, null, 2)}\n`),
     textFile("THIRD-PARTY-LICENSES", licences(root)),
   ]);

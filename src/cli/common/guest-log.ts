@@ -14,6 +14,7 @@ export interface LoggedLine {
 const TOLD: ReadonlyMap<string, string> = new Map([
   ["request failed", "detail"],
   ["request refused", "detail"],
+  ["the module returned a fatal result", "detail"],
 ]);
 
 const MAX_SHOWN_CHARS = 100_000;

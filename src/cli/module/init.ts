@@ -5,9 +5,12 @@ import { type Command, Option } from "commander";
 
 import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
+import type { Additions, Conversion } from "./init/conversion.js";
 import { isGoFunction, missingInGoFunction } from "./init/go-function.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
+import { pythonFunction } from "./init/python-function.js";
 import { type NewFile, readTemplate } from "./init/template.js";
+import { typeScriptConversion } from "./init/typescript-function.js";
 import { attempt, type Say } from "../common/exit-code.js";
 
 /** Adds `module init`, which writes a module to begin with. */
@@ -35,15 +38,22 @@ export function addInitCommand(group: Command): void {
 }
 
 const HELP = `
-With --lang go, in the folder of a function that uses Crossplane's Go SDK (function-wasm module
-init . --lang go), it adds what makes that function a module, and changes no file.
+In the folder of a function that uses Crossplane's Go, Python or TypeScript SDK (function-wasm
+module init . --lang go), it adds the files that make that function a module, and edits none.
 
 Exit code: 0 it is written, 2 it is not.`;
 
+const CONVERSIONS: Readonly<Record<string, Conversion>> = {
+  go: { applies: isGoFunction, additions: missingInGoFunction },
+  python: pythonFunction,
+  typescript: typeScriptConversion,
+};
+
 async function init(path: string, lang: string, say: Say): Promise<void> {
   const folder = resolve(path);
-  if (lang === "go" && (await isGoFunction(folder))) {
-    await addToFunction(folder, path, say);
+  const conversion = CONVERSIONS[lang];
+  if (conversion && (await conversion.applies(folder))) {
+    await addToFunction(await conversion.additions(folder), folder, path, say);
     return;
   }
   const name = basename(folder);
@@ -58,14 +68,15 @@ function-wasm module run out/${name}.wasm --xr xr.yaml --config '{greeting: hell
 }
 
 async function addToFunction(
+  { files, name, notes = [] }: Additions,
   folder: string,
   path: string,
   say: Say,
 ): Promise<void> {
-  const { files, name } = await missingInGoFunction(folder);
   await write(files, folder, path, []);
   for (const file of files) say(`added ${file.path}`);
   if (files.length === 0) say("everything is there already");
+  for (const note of notes) say(note);
   process.stdout.write(`${goTo(folder)}./build
 function-wasm module run out/${name}.wasm
 `);

@@ -2,6 +2,7 @@ import type { Stats } from "node:fs";
 import { lstat, readdir, rmdir, unlink, lutimes } from "node:fs/promises";
 import path from "node:path";
 import type { Clock, Logger } from "../../common/ports.js";
+import { INCREMENTAL_SUFFIX } from "../../common/cache-names.js";
 import { errnoOf } from "../../common/errors.js";
 import { isLeftover } from "../../util/atomic-file.js";
 
@@ -57,7 +58,8 @@ interface Found {
 /**
  * Removes what a killed process left behind an hour ago or more, directories of other engine
  * versions that are no longer written to, and, when the rest has more than `maxBytes`, those of its
- * files that were used the longest time ago, until it has nine tenths of that.
+ * files that were used the longest time ago, until it has nine tenths of that. Incremental
+ * compilation cache files go first, however new they are.
  *
  * Looks at files named `sha256-*` and `.tmp-*` only and follows no link. Several processes may sweep
  * at once. What cannot be removed is left. Never rejects.
@@ -148,9 +150,9 @@ export async function sweepCache(
     let totalBytes = sizeOf(files);
     if (maxBytes === 0 || totalBytes <= maxBytes) return files;
     const left: FoundFile[] = [];
-    for (const file of files.toSorted((a, b) => a.mtimeMs - b.mtimeMs)) {
-      const stays =
-        totalBytes <= maxBytes * 0.9 || nowMs - file.mtimeMs < keepMs;
+    for (const file of files.toSorted(inEvictionOrder)) {
+      const isKept = !isIncremental(file) && nowMs - file.mtimeMs < keepMs;
+      const stays = totalBytes <= maxBytes * 0.9 || isKept;
       if (stays || !(await remove(file))) left.push(file);
       else totalBytes -= file.sizeBytes;
     }
@@ -177,6 +179,15 @@ export async function sweepCache(
     ]),
   );
   return { bytesByKind, removedFiles, removedBytes };
+}
+
+function isIncremental({ name }: FoundFile): boolean {
+  return name.endsWith(INCREMENTAL_SUFFIX);
+}
+
+function inEvictionOrder(a: FoundFile, b: FoundFile): number {
+  const byKind = Number(isIncremental(b)) - Number(isIncremental(a));
+  return byKind === 0 ? a.mtimeMs - b.mtimeMs : byKind;
 }
 
 function sizeOf(files: readonly FoundFile[]): number {

@@ -11,6 +11,12 @@ import {
 } from "../../support/engine.js";
 
 const REFUSED = 'sandbox.egress: no rule for host "api.example.com" admits it';
+const REFUSAL = {
+  kind: "refused",
+  error: REFUSED,
+  summary: "sandbox.egress: no rule",
+  afterRedirect: false,
+} as const;
 
 /** How a guest's request gets out of the sandbox and its answer back, in each ABI. */
 describe("integration/engine/egress", () => {
@@ -48,7 +54,7 @@ describe("integration/engine/egress", () => {
   });
 
   it("tells wasmfn.http why there is no answer", async () => {
-    const { egress } = answering({ kind: "refused", error: REFUSED });
+    const { egress } = answering(REFUSAL);
 
     const [reply = ""] = messages(await engine.call("v1/http", { egress }));
 
@@ -56,7 +62,7 @@ describe("integration/engine/egress", () => {
   });
 
   it("says what is wrong with a document that is no request", async () => {
-    const { asked, egress } = answering({ kind: "refused", error: REFUSED });
+    const { asked, egress } = answering(REFUSAL);
 
     await engine.call("hostile/http-bad-json", { egress });
 
@@ -80,10 +86,27 @@ describe("integration/engine/egress", () => {
     expect(ok.asked).toMatchObject([
       { method: "GET", url: "https://api.example.com/", headers: [] },
     ]);
-    const { egress } = answering({ kind: "refused", error: REFUSED });
+    const { egress } = answering(REFUSAL);
     // internal-error, which carries the words.
     expect(messages(await engine.call(guest, { egress }))).toEqual([refused]);
   });
+
+  it.each(["v1/http", "p2/http", "p3/http"])(
+    "reports why a request failed, also without a grant: %s",
+    async (guest) => {
+      const reported: unknown[] = [];
+      const onEgressFailures = (failures: unknown) => reported.push(failures);
+      const { egress } = answering(REFUSAL);
+
+      await engine.call(guest, { egress, onEgressFailures });
+      await engine.call(guest, { onEgressFailures });
+
+      expect(reported).toMatchObject([
+        [{ error: REFUSED, summary: REFUSAL.summary, afterRedirect: false }],
+        [{ summary: "sandbox.egress: no egress is granted to this module" }],
+      ]);
+    },
+  );
 
   it.each(["v1/http", "p2/http", "p3/http"])(
     "does not count the wait as the guest's time: %s",
@@ -91,7 +114,7 @@ describe("integration/engine/egress", () => {
       const egress: RunEgress = {
         ask: async () => {
           await new Promise((resolve) => setTimeout(resolve, 2_000));
-          return { kind: "refused", error: REFUSED };
+          return REFUSAL;
         },
       };
 
@@ -109,9 +132,7 @@ describe("integration/engine/egress", () => {
         ask: (_request, signal) =>
           new Promise((resolve) => {
             signals.push(signal);
-            signal.addEventListener("abort", () =>
-              resolve({ kind: "refused", error: REFUSED }),
-            );
+            signal.addEventListener("abort", () => resolve(REFUSAL));
           }),
       };
 
@@ -125,7 +146,7 @@ describe("integration/engine/egress", () => {
   );
 
   it("ends with a run that writes nothing to a body for ever", async () => {
-    const { asked, egress } = answering({ kind: "refused", error: REFUSED });
+    const { asked, egress } = answering(REFUSAL);
     const before = process.memoryUsage().rss;
 
     const { outcome } = await timed(
@@ -143,7 +164,7 @@ describe("integration/engine/egress", () => {
     const egress: RunEgress = {
       ask: async () => {
         await answered;
-        return { kind: "refused", error: REFUSED };
+        return REFUSAL;
       },
     };
     const waiting = Array.from({ length: 64 }, () =>

@@ -51,6 +51,7 @@ describe("integration/engine/host-calls", () => {
     { guest: "hostile/log-bad-level", want: "level 99" },
     { guest: "hostile/log-bad-utf8", want: "msg" },
     { guest: "hostile/log-deep-json", want: "deep" },
+    { guest: "hostile/log-huge", want: '"guest":"xxxx' },
   ])("logs what it can of $guest", async ({ guest, want }) => {
     const { logger, lines } = createLogCollector();
 
@@ -75,7 +76,6 @@ describe("integration/engine/host-calls", () => {
   it.each([
     { guest: "hostile/log-bad-pointer", want: "wasmfn.log" },
     { guest: "hostile/log-bad-length", want: "wasmfn.log" },
-    { guest: "hostile/log-huge", want: "wasmfn.log" },
     { guest: "hostile/http-bad-pointer", want: "wasmfn.http" },
     { guest: "v2/log-bad-pointer", want: /pointer|bounds|string/ },
     { guest: "v2/log-bad-level", want: /discriminant|enum|variant/ },

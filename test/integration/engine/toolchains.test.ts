@@ -9,7 +9,6 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import {
   messages,
-  MiB,
   refusal,
   startEngine,
   type TestEngine,
@@ -38,13 +37,12 @@ describe("integration/engine/toolchains", { timeout: TIMEOUT_MS }, () => {
   });
 
   async function build(
-    language: "go" | "go-http" | "c" | "python",
+    language: "go" | "go-http" | "c",
     command: string,
     args: readonly string[],
   ): Promise<Buffer> {
     const cwd = join(dir, language);
     const out = join(dir, `${language}.wasm`);
-    // Python writes beside its sources.
     await cp(join(sources, language), cwd, { recursive: true });
     await promisify(execFile)(command, [...args, "-o", out], {
       cwd,
@@ -100,19 +98,6 @@ describe("integration/engine/toolchains", { timeout: TIMEOUT_MS }, () => {
 
     expect(messages(await engine.call(module))).toEqual([
       "No such file or directory",
-    ]);
-  });
-
-  it.skipIf(missingTool("componentize-py"))("runs Python", async () => {
-    const module = await build("python", "componentize-py", [
-      ...["--wit-path", join(root, "examples/typescript/wit")],
-      ...["--world=function", "componentize", "app"],
-    ]);
-
-    const answer = await engine.call(module, { memoryBytes: 128 * MiB });
-
-    expect(messages(answer)).toEqual([
-      "FileNotFoundError: No such file or directory",
     ]);
   });
 });

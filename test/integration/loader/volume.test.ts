@@ -6,6 +6,7 @@ import { promisify } from "node:util";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { guest } from "../../support/guests.js";
+import { interpreterModule } from "../../support/interpreter-module.js";
 import { missingTool } from "../../support/tools.js";
 import { usePrograms, type Program } from "./program.js";
 
@@ -155,6 +156,21 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       expect(program.lines(COPIED)).toMatchObject([
         { reason: "it is on a file system that is mounted noexec" },
       ]);
+    });
+
+    it("compiles once where the incremental cache does not fit", async () => {
+      const full = mounted("-t tmpfs -o size=16k tmpfs", volume);
+      const file = join(programs.dir(), "modules", "large.wasm");
+      await writeFile(file, await interpreterModule("one"));
+      const program = await programs.start(flags, full);
+
+      const { messages } = await program.call({
+        module: { type: "Path", path: "large.wasm" },
+      });
+      await program.stop();
+
+      expect(messages).toEqual(["one a"]);
+      expect(program.lines("compiled")).toMatchObject([{ incrementalHits: 0 }]);
     });
 
     it("compiles once where the cache is full", async () => {

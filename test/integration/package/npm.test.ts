@@ -17,6 +17,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { checkCommand } from "../../../scripts/lib/npm/installed-command.mjs";
 import { committedFiles, root, textOf } from "../../repo/committed-files.js";
+import { missingPythonTools } from "../../support/python-project.js";
 
 const execute = promisify(execFile);
 
@@ -87,23 +88,30 @@ describe("integration/package", () => {
     600_000,
   );
 
-  it("scripts/build-npm-package.mjs makes a package that needs no registry, and tells the oldest system", async () => {
-    const made = await script("build-npm-package", "--output", dir);
-    const [archive = ""] = await readdir(dir);
-    const checked = await script("check-npm-package", path.join(dir, archive));
-
-    expect(made).toMatch(
-      /^function-wasm-[\d.]+-(linux|darwin)-(x64|arm64)\.tgz: [\d.]+ MB, needs (glibc|macOS) [\d.]+ or newer\n$/,
-    );
-    expect(checked).toMatch(/^\S+: is a good package\n$/);
-    // There, and nowhere else, the documentation says which.
-    if (await isDebian12()) {
-      const oldest = /glibc [\d.]+/.exec(made)?.[0] ?? "";
-      expect(textOf("docs/install.md")).toContain(
-        `Built on Debian 12, that is ${oldest}: `,
+  it.skipIf(missingPythonTools())(
+    "scripts/build-npm-package.mjs makes a package that needs no registry, and tells the oldest system",
+    async () => {
+      const made = await script("build-npm-package", "--output", dir);
+      const [archive = ""] = await readdir(dir);
+      const checked = await script(
+        "check-npm-package",
+        path.join(dir, archive),
       );
-    }
-  }, 600_000);
+
+      expect(made).toMatch(
+        /^function-wasm-[\d.]+-(linux|darwin)-(x64|arm64)\.tgz: [\d.]+ MB, needs (glibc|macOS) [\d.]+ or newer\n$/,
+      );
+      expect(checked).toMatch(/^\S+: is a good package\n$/);
+      // There, and nowhere else, the documentation says which.
+      if (await isDebian12()) {
+        const oldest = /glibc [\d.]+/.exec(made)?.[0] ?? "";
+        expect(textOf("docs/install.md")).toContain(
+          `Built on Debian 12, that is ${oldest}: `,
+        );
+      }
+    },
+    600_000,
+  );
 });
 
 async function isDebian12(): Promise<boolean> {

@@ -91,6 +91,9 @@ describe("egress/egress", () => {
       kind: "refused",
       error:
         'sandbox.egress: no rule for host "api.example.com" admits DELETE /api/items',
+      summary:
+        "sandbox.egress: no rule for the host admits the request's method and path",
+      afterRedirect: false,
     });
     expect(rig.dialled).toEqual([]);
   });

@@ -20,11 +20,13 @@ import {
   runCompiler,
   type CompilerJob,
   type CompilerOutcome,
+  type IncrementalTask,
 } from "../../../src/engine/compiler-process.js";
 import type * as Native from "../../../src/engine/native.js";
 import { MiB, writeModule } from "../../support/engine.js";
 import { assembleText, guest } from "../../support/guests.js";
 import { compileBomb } from "../../support/hostile-modules.js";
+import { interpreterModule } from "../../support/interpreter-module.js";
 import {
   hasStarted,
   isAlive,
@@ -629,5 +631,46 @@ describe("engine/compiler-process closing", () => {
     await running;
 
     expect(getEventListeners(closing.signal, "abort")).toHaveLength(0);
+  });
+});
+
+describe("engine/compiler-process with the incremental cache", () => {
+  async function compile(
+    name: string,
+    inputs: IncrementalTask["inputs"],
+    maxBytes = MiB,
+  ) {
+    const path = join(dir, `${name}.incremental`);
+    const task = {
+      kind: "component",
+      artifactPath: join(dir, name),
+      sparePath: null,
+      quick: false,
+      cpu: null,
+      snapshot: null,
+      incremental: { inputs, outputPath: path, maxBytes },
+    } as const;
+    const module = await interpreterModule(name);
+    const outcome = await run(await jobOn(module, { task: { compile: task } }));
+    const report = outcome.kind === "done" ? outcome.incremental : undefined;
+    return {
+      hits: report?.hits,
+      file: { path, indexHash: report?.indexHash ?? "" },
+    };
+  }
+
+  it("keeps what fits into the size limit", async () => {
+    const { file } = await compile("one", [], 8_000);
+
+    expect(statSync(file.path).size).toBeLessThanOrEqual(8_000);
+    expect((await compile("two", [file])).hits).toBeGreaterThan(0);
+  });
+
+  it("ignores a file that was replaced after the parent authenticated it", async () => {
+    const { file } = await compile("one", [], 8_000);
+    const other = await compile("two", []);
+    copyFileSync(other.file.path, file.path);
+
+    expect((await compile("six", [file])).hits).toBe(0);
   });
 });

@@ -92,6 +92,7 @@ export function reportOf(part: Partial<RunReport> = {}): RunReport {
     peakMemoryBytes: 65536,
     peakHostBytes: 0,
     memoryDenials: 0,
+    egressFailures: [],
     ...part,
   };
 }

@@ -19,7 +19,11 @@ const MANIFEST = {
   bin: { "function-wasm": "dist/main.js" },
 };
 
+/** Named after the source and the recipe that `beforeEach` writes. */
+const EXTENSION = "upb-1.0-d4b389e505c73e5e";
+
 let root: string;
+let extensions: string;
 
 beforeEach(() => {
   root = mkdtempSync(path.join(os.tmpdir(), "npm-package-test-"));
@@ -42,6 +46,15 @@ beforeEach(() => {
   write("dist/main.js", "main");
   write("dist/main.js.map", "map");
   write("dist/init/typescript/world.d.ts", "types");
+  write(
+    "dist/init/python/wasmfn/recipes/sources.txt",
+    "# Pins\nupb==1.0 --hash=sha256:00\n",
+  );
+  write("dist/init/python/wasmfn/recipes/upb.sh", "recipe");
+  extensions = path.join(root, "extensions");
+  write(`extensions/${EXTENSION}/extension.wasm`, "\0asm");
+  write(`extensions/${EXTENSION}/LICENSE`, "upb's");
+  write("extensions/upb-0.9-0000000000000000/extension.wasm", "\0asm");
   write(compiler, elf(ARM64, "2.17", "2.4"));
   write(addon, elf(ARM64, "2.2.5", "2.28"));
   write("node_modules/yaml/LICENSE", "theirs");
@@ -103,7 +116,7 @@ describe("scripts/build-npm-package", () => {
     ({ native, file, system, wanted }) => {
       for (const name of NATIVE_FILES) write(name, native());
 
-      const made = npmPackage(root);
+      const made = npmPackage(root, extensions);
 
       expect({ file: made.file, system: made.system }).toEqual({
         file,
@@ -116,13 +129,15 @@ describe("scripts/build-npm-package", () => {
   );
 
   it("holds the program, what it reads from packages and all licences, and nothing else", () => {
-    const files = filesIn(npmPackage(root).bytes);
+    const files = filesIn(npmPackage(root, extensions).bytes);
 
     const cedar = "package/dist/node_modules/@cedar-policy/cedar-wasm";
     expect([...files.keys()]).toEqual([
       "package/LICENSE",
       "package/THIRD-PARTY-LICENSES",
       ...NATIVE_FILES.map((name) => `package/${name}`),
+      "package/dist/init/python/wasmfn/recipes/sources.txt",
+      "package/dist/init/python/wasmfn/recipes/upb.sh",
       "package/dist/init/typescript/world.d.ts",
       "package/dist/main.js",
       ...[
@@ -136,6 +151,8 @@ describe("scripts/build-npm-package", () => {
       "package/dist/node_modules/@grpc/reflection/package.json",
       "package/dist/node_modules/grpc-health-check/package.json",
       "package/dist/node_modules/grpc-health-check/proto/x.proto",
+      `package/dist/python-extensions/${EXTENSION}/LICENSE`,
+      `package/dist/python-extensions/${EXTENSION}/extension.wasm`,
       "package/package.json",
     ]);
     expect(files.get("package/THIRD-PARTY-LICENSES")).toBe(
@@ -144,7 +161,7 @@ describe("scripts/build-npm-package", () => {
   });
 
   it("gives the same bytes for the same input", () => {
-    expect(npmPackage(root)).toEqual(npmPackage(root));
+    expect(npmPackage(root, extensions)).toEqual(npmPackage(root, extensions));
   });
 
   it.each([
@@ -164,6 +181,16 @@ describe("scripts/build-npm-package", () => {
       want: `${compiler} and ${addon} are for different systems: run npm run build`,
     },
     {
+      name: "a Python extension of another recipe",
+      arrange: () => write("dist/init/python/wasmfn/recipes/upb.sh", "newer"),
+      want: "expected the Python extension upb-1.0-",
+    },
+    {
+      name: "an empty Python extension",
+      arrange: () => write(`extensions/${EXTENSION}/extension.wasm`, ""),
+      want: "extension.wasm: expected a WebAssembly library",
+    },
+    {
       name: "another libc",
       arrange: () => write(addon, elf(ARM64)),
       want: `${addon} is not linked with glibc: build it on a system that has it`,
@@ -171,7 +198,7 @@ describe("scripts/build-npm-package", () => {
   ])("says what to do about $name", ({ arrange, want }) => {
     arrange();
 
-    expect(() => npmPackage(root)).toThrow(want);
+    expect(() => npmPackage(root, extensions)).toThrow(want);
   });
 });
 

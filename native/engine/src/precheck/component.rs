@@ -50,7 +50,7 @@ pub(super) fn check_component(types: TypesRef<'_>, names: &TopLevelNames) -> Res
         .collect();
     refuse_unknown(
         &unknown,
-        "log of the world wasmfn:function/function and the interfaces of WASI 0.2 and 0.3",
+        "log, struct-to-json and struct-from-json of the package wasmfn:function, and the interfaces of WASI 0.2 and 0.3",
         None,
     )?;
 

@@ -174,3 +174,30 @@ fn request(config: Value) -> RunFunctionRequest {
         ..Default::default()
     }
 }
+
+#[test]
+fn unit_tests_mock_http() {
+    use crate::wasmfn::http;
+
+    let request = http::post("http://localhost/").json(&json!([1])).unwrap();
+    let unmocked = request.send().unwrap_err();
+    http::mock(|request| {
+        Ok(http::Response {
+            status: 404,
+            headers: request.headers.clone(),
+            body: request.body.clone(),
+        })
+    });
+
+    let response = request.send().unwrap();
+
+    assert!(unmocked.0.contains("call wasmfn::http::mock"));
+    assert_eq!(response.header("Content-Type"), Some("application/json"));
+    assert_eq!(response.text(), Ok("[1]"));
+    assert_eq!(response.json::<Value>(), Ok(json!([1])));
+    assert!(response.json::<String>().is_err());
+    assert_eq!(
+        response.error_for_status().unwrap_err().to_string(),
+        "the server returned status 404"
+    );
+}

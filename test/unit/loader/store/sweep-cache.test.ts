@@ -283,3 +283,23 @@ describe("loader/store/sweep-cache of leftovers", () => {
     expect(report.bytesByKind).toEqual({ blobs: 0, compiled: 10 });
   });
 });
+
+describe("loader/store/sweep-cache with incremental cache files", () => {
+  beforeEach(() => {
+    put("compiled/current/sha256-artifact", 40, 5 * HOUR_MS);
+    put("compiled/current/sha256-old.incremental", 30, 2 * HOUR_MS);
+    put("compiled/current/sha256-new.incremental", 30, 0);
+  });
+
+  it.each([
+    { maxBytes: 80, left: ["sha256-artifact", "sha256-new.incremental"] },
+    { maxBytes: 50, left: ["sha256-artifact"] },
+  ])(
+    "evicts them before older artifacts at a limit of $maxBytes bytes",
+    async ({ maxBytes, left }) => {
+      await sweep({ maxBytes });
+
+      expect(readdirSync(at("compiled/current")).sort()).toEqual(left);
+    },
+  );
+});

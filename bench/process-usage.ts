@@ -1,0 +1,24 @@
+import { readdirSync, readFileSync } from "node:fs";
+
+/** The CPU time of a process's threads, in microseconds. Linux only. */
+export function cpuUs(pid: number): number {
+  let nanos = 0;
+  for (const thread of readdirSync(`/proc/${pid}/task`)) {
+    try {
+      const stats = readFileSync(`/proc/${pid}/task/${thread}/schedstat`);
+      nanos += parseInt(stats.toString());
+    } catch {
+      // The thread has ended.
+    }
+  }
+  return nanos / 1000;
+}
+
+/** The peak and current resident set of a process. Linux only. */
+export function memoryOf(pid: number): { peakMb: number; residentMb: number } {
+  const status = readFileSync(`/proc/${pid}/status`, "utf8");
+  const megabytes = (field: string): number =>
+    Number(new RegExp(`^${field}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) /
+    1024;
+  return { peakMb: megabytes("VmHWM"), residentMb: megabytes("VmRSS") };
+}

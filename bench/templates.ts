@@ -1,0 +1,95 @@
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { cp, rm } from "node:fs/promises";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { basename, join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { promisify } from "node:util";
+
+const ROOT = join(import.meta.dirname, "..");
+
+/** A function served by its language's official SDK. */
+export interface NativeServer {
+  readonly pid: number;
+  readonly address: string;
+  stop(): Promise<void>;
+}
+
+export function templateDir(language: string): string {
+  return join(ROOT, "examples", language);
+}
+
+/**
+ * Builds a template, and returns its folder.
+ * @param overlay a folder of `bench/guests/` whose files replace the template's, in a copy
+ */
+export async function buildTemplate(
+  language: string,
+  overlay?: string,
+): Promise<string> {
+  let dir = templateDir(language);
+  if (overlay !== undefined) {
+    const copy = join(ROOT, "build/bench", overlay);
+    await rm(copy, { recursive: true, force: true });
+    await cp(dir, copy, {
+      recursive: true,
+      preserveTimestamps: true,
+      verbatimSymlinks: true,
+      filter: (path) => path !== join(dir, "out") && basename(path) !== ".venv",
+    });
+    await cp(join(ROOT, "bench/guests", overlay), copy, { recursive: true });
+    dir = copy;
+  }
+  await promisify(execFile)(join(dir, "build"));
+  return dir;
+}
+
+/** Serves a built template through `bench/native/<language>`, and waits until it listens. */
+export async function startNative(
+  language: string,
+  dir: string,
+): Promise<NativeServer> {
+  const port = await freePort();
+  const child = spawn(join(ROOT, "bench/native", language), [dir, `${port}`], {
+    stdio: ["ignore", "ignore", "pipe"],
+  });
+  await once(child, "spawn");
+  const ended = once(child, "close");
+  let stderr = "";
+  child.stderr.setEncoding("utf8").on("data", (text: string) => {
+    stderr = (stderr + text).slice(-2_000);
+  });
+  while (!(await isListening(port))) {
+    if (child.exitCode !== null || child.signalCode !== null)
+      throw new Error(`the native ${language} server ended: ${stderr}`);
+    await delay(200);
+  }
+  return {
+    pid: child.pid ?? 0,
+    address: `127.0.0.1:${port}`,
+    async stop() {
+      child.kill("SIGKILL");
+      await ended;
+    },
+  };
+}
+
+async function freePort(): Promise<number> {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo;
+  await once(server.close(), "close");
+  return port;
+}
+
+async function isListening(port: number): Promise<boolean> {
+  const socket = connect(port, "127.0.0.1");
+  try {
+    await once(socket, "connect");
+    return true;
+  } catch {
+    return false;
+  } finally {
+    socket.destroy();
+  }
+}

@@ -1,0 +1,1 @@
+"""Builds a function that uses Crossplane's Python SDK as a WebAssembly module."""

@@ -1,0 +1,25 @@
+"""The failures that the build reports without a traceback."""
+
+import subprocess
+from pathlib import Path
+
+
+class BuildError(Exception):
+    """The build failed."""
+
+    exit_code = 1
+
+
+class MissingToolError(BuildError):
+    """A tool that the build needs is not installed."""
+
+    exit_code = 69
+
+
+def run(task: str, *command: str | Path, cwd: Path | None = None) -> None:
+    """Runs a command, and raises BuildError with its output if it fails."""
+    result = subprocess.run(
+        command, cwd=cwd, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
+    )
+    if result.returncode != 0:
+        raise BuildError(f"{result.stdout.decode(errors='replace')}cannot {task}")

@@ -1,0 +1,62 @@
+"""Replaces grpcio, a native extension, with the names that functions refer to."""
+
+import enum
+import sys
+import types
+from typing import NoReturn
+
+# Generated gRPC code checks for a minimum version.
+__version__ = "1.999.0"
+
+StatusCode = enum.Enum(  # type: ignore[misc]
+    "StatusCode",
+    "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND ALREADY_EXISTS "
+    "PERMISSION_DENIED RESOURCE_EXHAUSTED FAILED_PRECONDITION ABORTED OUT_OF_RANGE "
+    "UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED",
+    start=0,
+)
+
+
+class RpcError(Exception):
+    """The base class of gRPC errors."""
+
+
+class AbortError(Exception):
+    """Raised by `ServicerContext.abort`."""
+
+
+class ServerCredentials:
+    """Named in the annotations of crossplane.function.runtime."""
+
+
+class ServicerContext:
+    """The second argument of RunFunction."""
+
+    def abort(self, code: StatusCode, details: str = "") -> NoReturn:
+        raise AbortError(f"{code.name}: {details}")
+
+    def invocation_metadata(self) -> tuple[()]:
+        return ()
+
+    def time_remaining(self) -> None:
+        return None
+
+
+def __getattr__(name: str) -> NoReturn:
+    raise AttributeError(f"grpc.{name} is not available: a module has no sockets")
+
+
+def _submodule(name: str, **members: object) -> types.ModuleType:
+    module = sys.modules[name] = types.ModuleType(name)
+    vars(module).update(members)
+    return module
+
+
+aio = _submodule("grpc.aio", AbortError=AbortError, ServicerContext=ServicerContext)
+_utilities = _submodule("grpc._utilities", first_version_is_lower=lambda *_: False)
+
+# crossplane.function.runtime imports this. A function may share a file with its server.
+_submodule(
+    "grpc_reflection.v1alpha",
+    reflection=_submodule("grpc_reflection.v1alpha.reflection", SERVICE_NAME=""),
+)

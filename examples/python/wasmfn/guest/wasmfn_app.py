@@ -1,0 +1,55 @@
+"""The module's entry point. Its top level runs once, at build time."""
+
+import gc
+import inspect
+import traceback
+from typing import Any
+
+import grpc
+import wasmfn_asyncio
+import wasmfn_load
+import wasmfn_log
+from componentize_py_types import Err
+
+_runner, _fnv1 = wasmfn_load.load()
+_loop = wasmfn_asyncio.EventLoop()
+
+
+class WitWorld:
+    """The exports of wit/world.wit. componentize-py looks for this name."""
+
+    def run(self, data: bytes) -> bytes:
+        wasmfn_log.connect()
+        try:
+            request = _fnv1.RunFunctionRequest.FromString(data)
+            _use_config_as_input(request)
+            response = _runner.RunFunction(request, grpc.ServicerContext())
+            if inspect.isawaitable(response):
+                response = _loop.run_until_complete(response)
+            if type(response).__name__ != "RunFunctionResponse":
+                raise TypeError(
+                    f"RunFunction returned {type(response).__name__}, "
+                    "expected a RunFunctionResponse"
+                )
+            return response.SerializeToString(deterministic=True)
+        except BaseException as error:
+            traceback.print_exc()
+            raise Err(f"{type(error).__name__}: {error}") from error
+
+
+def _use_config_as_input(request: Any) -> None:
+    """Gives the function the step's `config` where it expects its own Input."""
+    fields = request.input.fields
+    api_version = fields["apiVersion"].string_value if "apiVersion" in fields else ""
+    if not api_version.startswith("wasm.fn.crossplane.io/"):
+        return  # A request that was recorded for the native function.
+    if "config" in fields and fields["config"].HasField("struct_value"):
+        config = fields["config"].struct_value.SerializeToString()
+        request.input.ParseFromString(config)
+    else:
+        request.ClearField("input")
+
+
+# A collection in a run would write to every page of the snapshot, which copies it.
+gc.collect()
+gc.freeze()

@@ -1,0 +1,146 @@
+"""Connects http.client, and with it urllib, urllib3 and requests, to the host.
+
+A module has no sockets and no TLS. Each connection gets a stand-in for its socket,
+which collects the request and returns the host's response.
+"""
+
+import http.client
+import io
+import socket
+import sys
+import urllib.error
+from typing import Any, NoReturn
+
+import wasmfn_host_http as host
+
+_NO_TLS_SETTINGS = (
+    "a module cannot use a client certificate or its own CA: "
+    "the host makes the TLS connection"
+)
+
+
+class _HostSocket:
+    """Carries one HTTP exchange."""
+
+    def __init__(self, connection: http.client.HTTPConnection) -> None:
+        name = f"[{connection.host}]" if ":" in connection.host else connection.host
+        is_default = connection.port == connection.default_port
+        self._authority = name if is_default else f"{name}:{connection.port}"
+        self._scheme = "https" if connection.default_port == 443 else "http"
+        self._sent = io.BytesIO()
+        self.settimeout(connection.timeout)
+
+    def settimeout(self, timeout: object) -> None:
+        self._timeout = timeout if isinstance(timeout, int | float) else None
+
+    def sendall(self, data: bytes) -> None:
+        self._sent.write(data)
+
+    def makefile(self, _mode: str) -> io.BytesIO:
+        try:
+            response = host.send(self._request(), self._timeout)
+        except TimeoutError:
+            raise
+        except OSError as error:
+            # urllib converts errors only while it connects, and callers catch URLError.
+            raise urllib.error.URLError(error) from None
+        return io.BytesIO(_serialize(response))
+
+    def close(self) -> None:
+        pass
+
+    def _request(self) -> host.Request:
+        sent = self._sent
+        sent.seek(0)
+        method, target, _ = sent.readline().decode().split()
+        if not target.startswith("/"):
+            raise OSError("a module cannot use an HTTP proxy")
+        message = http.client.parse_headers(sent)
+        headers = [(name, value.encode("latin-1")) for name, value in message.items()]
+        if message.get("transfer-encoding", "").lower() == "chunked":
+            chunks = []
+            while size := int(sent.readline(), 16):
+                chunks.append(sent.read(size))
+                sent.readline()
+            body = b"".join(chunks)
+        else:
+            body = sent.read()
+        return host.Request(
+            method, self._scheme, self._authority, target, headers, body
+        )
+
+
+def _serialize(response: host.Response) -> bytes:
+    """As HTTP/1.0, so that the client opens a new connection for its next request."""
+    reason = http.client.responses.get(response.status, "")
+    lines = [f"HTTP/1.0 {response.status} {reason}".encode()]
+    lines += [
+        b"%s: %s" % (name.encode(), value)
+        for name, value in response.headers
+        if name.lower() not in ("connection", "keep-alive", "transfer-encoding")
+    ]
+    return b"\r\n".join([*lines, b"", response.body])
+
+
+def _connect(connection: Any) -> None:
+    if connection._tunnel_host:
+        raise OSError("a module cannot use an HTTP proxy")
+    connection.sock = _HostSocket(connection)
+
+
+class _HTTPSConnection(http.client.HTTPConnection):
+    default_port = 443
+
+    def __init__(self, *arguments: Any, context: object = None, **options: Any) -> None:
+        if context is not None:
+            raise OSError(_NO_TLS_SETTINGS)
+        super().__init__(*arguments, **options)
+
+
+def _no_sockets(*_arguments: object, **_options: object) -> NoReturn:
+    raise OSError("a module has no sockets; use urllib or requests for HTTP")
+
+
+def install() -> None:
+    """Patches the standard library. Call it before urllib.request is imported."""
+    client: Any = http.client
+    client.HTTPConnection.connect = _connect
+    client.HTTPSConnection = _HTTPSConnection
+    client._create_https_context = lambda _version: None
+    # These would trap, which no `except` can catch.
+    socket.socket.__init__ = _no_sockets  # type: ignore[method-assign]
+    for name in ("getaddrinfo", "gethostbyaddr", "gethostbyname", "gethostbyname_ex"):
+        setattr(socket, name, _no_sockets)
+
+
+def adapt_libraries() -> None:
+    """Patches urllib3 and requests, if the function has imported them."""
+    if "urllib3" in sys.modules:
+        _adapt_urllib3(sys.modules["urllib3"])
+    if "requests.adapters" in sys.modules:
+        sys.modules["requests.adapters"].HTTPAdapter.cert_verify = _check_tls_settings
+
+
+def _adapt_urllib3(urllib3: Any) -> None:
+    plain = urllib3.connection.HTTPConnection
+    plain.connect = _connect
+
+    class HTTPSConnection(plain):  # type: ignore[misc, valid-type]
+        default_port = 443
+        is_verified = True
+
+        def __init__(self, host: str, port: int, timeout: object, **tls: Any) -> None:
+            settings = "ca_certs ca_cert_dir cert_file ssl_context assert_fingerprint"
+            if any(tls.get(name) for name in settings.split()):
+                raise OSError(_NO_TLS_SETTINGS)
+            super().__init__(host, port, timeout=timeout)
+
+    urllib3.HTTPSConnectionPool.ConnectionCls = HTTPSConnection
+
+
+def _check_tls_settings(
+    _adapter: object, _pool: object, url: str, verify: object, cert: object
+) -> None:
+    """Replaces the method in which requests looks for its CA bundle on disk."""
+    if url.lower().startswith("https") and (cert or not isinstance(verify, bool)):
+        raise OSError(_NO_TLS_SETTINGS)

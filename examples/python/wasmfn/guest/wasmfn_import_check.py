@@ -1,0 +1,156 @@
+"""Checks every import in the project's own source, even inside functions."""
+
+import ast
+import importlib
+import os
+import re
+import sys
+import traceback
+from collections.abc import Iterator
+from importlib import util
+from types import ModuleType
+
+_NO_SOCKETS = "a module has no sockets; use urllib or requests for HTTP"
+_NO_PROCESSES = "a module cannot start processes"
+_UNSUPPORTED = {
+    "ctypes": "a module cannot load native libraries",
+    **dict.fromkeys(
+        "asyncio.subprocess multiprocessing pty subprocess".split(), _NO_PROCESSES
+    ),
+    **dict.fromkeys(
+        "ftplib http.server imaplib poplib smtplib socket socketserver ssl".split(),
+        _NO_SOCKETS,
+    ),
+}
+# An import under such a condition may never run in a module.
+_CONDITIONS = re.compile(
+    r"\b(TYPE_CHECKING|__name__|sys\.platform|sys\.version_info|os\.name)\b"
+)
+_IMPORT_ERRORS = re.compile(r"\b(ImportError|ModuleNotFoundError)\b")
+
+# Where componentize-py mounts the project's folder and its src folder, if any.
+_roots: dict[str, str] = {}
+
+
+def import_project(name: str) -> tuple[ModuleType | None, list[str]]:
+    """Imports a module and all that the project imports later. Returns the problems."""
+    spec = util.find_spec(name)
+    if spec is None or spec.origin is None:
+        return None, [f"{name}.py is missing: it must define `runner`"]
+    root = os.path.dirname(spec.origin)
+    _roots[f"{root}/"] = ""
+    if os.path.isdir(f"{root}/src"):
+        _roots[f"{sys.path[sys.path.index(root) + 1]}/"] = "src/"
+
+    module = None
+    problems: dict[tuple[str, int], str] = {}
+    try:
+        module = importlib.import_module(name)
+    except ImportError as error:
+        problems |= _locate(error)
+
+    checked: set[str] = set()
+    while pending := [each for each in project_modules() if each not in checked]:
+        checked.update(pending)
+        for each in pending:
+            problems |= _check(sys.modules[each])
+    return module, [
+        f"{_project_path(file)}:{line}: {problem}"
+        for (file, line), problem in sorted(problems.items())
+    ]
+
+
+def project_modules() -> list[str]:
+    """Returns the names of the imported modules that are the project's own."""
+    return [
+        name
+        for name, module in list(sys.modules.items())
+        if isinstance(module, ModuleType)
+        and _project_path(vars(module).get("__file__") or "")
+    ]
+
+
+def _project_path(file: str) -> str | None:
+    for root, folder in _roots.items():
+        if file.startswith(root) and file.endswith(".py"):
+            return folder + file.removeprefix(root)
+    return None
+
+
+def _parse(file: str) -> ast.AST:
+    with open(file, "rb") as source:
+        return ast.parse(source.read(), file)
+
+
+def _check(module: ModuleType) -> dict[tuple[str, int], str]:
+    file = str(module.__file__)
+    problems: dict[tuple[str, int], str] = {}
+    for node, is_optional in _imports(_parse(file), is_optional=False):
+        found = {}
+        if refusal := _refusal(_names(node)):
+            found[file, node.lineno] = refusal
+        else:
+            # Running the statement now puts what it imports into the snapshot.
+            scope = {"__name__": module.__name__, "__package__": module.__package__}
+            try:
+                exec(compile(ast.Module([node], []), file, "exec"), scope)
+            except ImportError as error:
+                found = _locate(error)
+        if not is_optional:
+            problems |= found
+    return problems
+
+
+def _locate(error: ImportError) -> dict[tuple[str, int], str]:
+    """Attributes a failed import to the project's innermost line that led to it."""
+    frames = traceback.extract_tb(error.__traceback__)
+    frame = [each for each in frames if _project_path(each.filename)][-1]
+    line = frame.lineno or 0
+    imports = _imports(_parse(frame.filename), is_optional=False)
+    names = [
+        each for node, _ in imports if node.lineno == line for each in _names(node)
+    ]
+    return {(frame.filename, line): _refusal(names) or _failure(error)}
+
+
+def _imports(
+    node: ast.AST, *, is_optional: bool
+) -> Iterator[tuple[ast.Import | ast.ImportFrom, bool]]:
+    """Yields each import statement, and whether the code handles its failure."""
+    if isinstance(node, ast.Import | ast.ImportFrom):
+        yield node, is_optional
+        return
+    if isinstance(node, ast.If) and _CONDITIONS.search(ast.unparse(node.test)):
+        return
+    if isinstance(node, ast.Try):
+        caught = [ast.unparse(each.type) for each in node.handlers if each.type]
+        is_optional |= any(map(_IMPORT_ERRORS.search, caught))
+        # A broad handler around nothing but imports means the same.
+        is_optional |= bool(node.handlers) and all(
+            isinstance(each, ast.Import | ast.ImportFrom) for each in node.body
+        )
+    if isinstance(node, ast.With):
+        is_optional |= any(_IMPORT_ERRORS.search(ast.unparse(i)) for i in node.items)
+    for child in ast.iter_child_nodes(node):
+        if not isinstance(child, ast.expr):
+            yield from _imports(child, is_optional=is_optional)
+
+
+def _names(node: ast.Import | ast.ImportFrom) -> list[str]:
+    if isinstance(node, ast.Import):
+        return [alias.name for alias in node.names]
+    return [] if node.level else [f"{node.module}.{each.name}" for each in node.names]
+
+
+def _refusal(names: list[str]) -> str | None:
+    for unsupported, reason in _UNSUPPORTED.items():
+        if any(f"{name}.".startswith(f"{unsupported}.") for name in names):
+            return f"cannot import {unsupported}: {reason}"
+    return None
+
+
+def _failure(error: ImportError) -> str:
+    """Describes the original error: packages often wrap it in advice of their own."""
+    while isinstance(cause := error.__cause__ or error.__context__, ImportError):
+        error = cause
+    return f"import failed: {error}"

@@ -1,0 +1,123 @@
+"""Makes `import` work for native extensions, and in a run, which has no files."""
+
+import os
+import sys
+import zlib
+from collections.abc import Sequence
+from importlib import machinery, util
+from types import ModuleType
+
+# These need a terminal, a display or processes, or only serve development.
+_NOT_EMBEDDED = frozenset(
+    "_pyrepl antigravity ctypes curses dbm ensurepip idlelib multiprocessing "
+    "pydoc_data test this tkinter turtle turtledemo venv".split()
+)
+
+
+class _PydanticExtension:
+    """The first finder: the build puts this extension outside its package."""
+
+    def find_spec(
+        self, name: str, _path: object, _target: object = None
+    ) -> machinery.ModuleSpec | None:
+        if name == "pydantic_core._pydantic_core":
+            return machinery.PathFinder.find_spec(name, sys.path)
+        return None
+
+
+class _NativeExtensions:
+    """The last finder: it names an extension that exists only for the build machine."""
+
+    def find_spec(
+        self, name: str, path: Sequence[str] | None, _target: object = None
+    ) -> machinery.ModuleSpec | None:
+        prefix = f"{name.rpartition('.')[2]}."
+        for folder in filter(os.path.isdir, path or sys.path):
+            for file in os.listdir(folder):
+                if file.startswith(prefix) and file.endswith(".so"):
+                    raise ModuleNotFoundError(
+                        f"{name} is a native extension, which a module cannot load",
+                        name=name,
+                    )
+        return None
+
+
+class _EmbeddedSources:
+    """Finds and loads the compressed sources that the build stored in memory."""
+
+    def __init__(self) -> None:
+        # By module name: its path, and its source, which a namespace package lacks.
+        self._files: dict[str, tuple[str, bytes | None]] = {}
+
+    def add(self, name: str, path: str) -> None:
+        """Stores a source file, or a package's folder."""
+        if not os.path.isdir(path):
+            if name not in sys.modules:
+                with open(path, "rb") as file:
+                    self._files[name] = path, zlib.compress(file.read(), 1)
+            return
+        self._files.setdefault(name, (f"{path}/__init__.py", None))
+        for entry in os.scandir(path):
+            if entry.name == "__init__.py":
+                self.add(name, entry.path)
+            elif entry.name.endswith(".py"):
+                self.add(f"{name}.{entry.name[:-3]}", entry.path)
+            elif entry.name != "__pycache__" and entry.is_dir(follow_symlinks=False):
+                self.add(f"{name}.{entry.name}", entry.path)
+
+    def find_spec(
+        self, name: str, _path: object, _target: object = None
+    ) -> machinery.ModuleSpec | None:
+        if name not in self._files:
+            return None
+        path = self._files[name][0]
+        is_package = path.endswith("/__init__.py")
+        spec = machinery.ModuleSpec(name, self, origin=path, is_package=is_package)  # type: ignore[arg-type]
+        spec.has_location = True
+        return spec
+
+    def create_module(self, _spec: machinery.ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: ModuleType) -> None:
+        path, source = self._files[module.__name__]
+        if source is not None:
+            code = compile(zlib.decompress(source), path, "exec", dont_inherit=True)
+            exec(code, vars(module))
+
+
+_native_extensions = _NativeExtensions()
+
+
+def install() -> None:
+    """Ignores the extensions that pip installed for the build machine."""
+    sys.path_hooks[:] = [
+        machinery.FileFinder.path_hook(
+            (machinery.ExtensionFileLoader, machinery.EXTENSION_SUFFIXES[:1]),
+            (machinery.SourceFileLoader, machinery.SOURCE_SUFFIXES),
+            (machinery.SourcelessFileLoader, machinery.BYTECODE_SUFFIXES),
+        )
+    ]
+    sys.path_importer_cache.clear()
+    sys.meta_path.insert(0, _PydanticExtension())
+    sys.meta_path.append(_native_extensions)
+
+
+def embed_sources() -> None:
+    """Stores the rest of the standard library, and of every imported package."""
+    sys.meta_path.remove(_native_extensions)
+    sources = _EmbeddedSources()
+    imported = {name.partition(".")[0] for name in sys.modules}
+    for name in sorted((imported | sys.stdlib_module_names) - _NOT_EMBEDDED):
+        if module := sys.modules.get(name):
+            folders = getattr(module, "__path__", [])
+        elif spec := util.find_spec(name):
+            folders = spec.submodule_search_locations or []
+            if not folders and spec.origin and spec.origin.endswith(".py"):
+                sources.add(name, spec.origin)
+        else:
+            continue
+        # In reverse, so that the first folder of a namespace package takes precedence.
+        for folder in reversed(list(folders)):
+            sources.add(name, folder)
+    sys.meta_path.insert(sys.meta_path.index(machinery.PathFinder), sources)

@@ -1,0 +1,102 @@
+"""Imports the function at build time, and reports why it cannot be a module."""
+
+import importlib
+import traceback
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+import wasmfn_asyncio
+import wasmfn_build
+import wasmfn_http
+import wasmfn_import_check
+import wasmfn_imports
+import wasmfn_log
+
+# Libraries import these on first use. Importing them now takes that cost out of runs.
+_PRELOADED = (
+    "_strptime",
+    "encodings.ascii",
+    "encodings.idna",
+    "encodings.latin_1",
+    "google.protobuf.descriptor_pb2",
+    "google.protobuf.text_format",
+    "netrc",
+)
+
+
+class _LoadError(Exception):
+    """Its message is the complete report."""
+
+
+def load() -> tuple[Any, ModuleType]:
+    """Returns the `runner` of module.py, and the SDK's protobuf messages."""
+    try:
+        return _load()
+    except BaseException as error:
+        report = str(error) if isinstance(error, _LoadError) else traceback.format_exc()
+        Path(wasmfn_build.__file__).with_name("error.txt").write_text(report)
+        raise
+
+
+def _load() -> tuple[Any, ModuleType]:
+    wasmfn_imports.install()
+    wasmfn_asyncio.install()
+    wasmfn_http.install()
+    _check_extensions()
+    wasmfn_log.install()
+
+    module, problems = wasmfn_import_check.import_project("module")
+    if problems:
+        raise _LoadError("\n".join(problems))
+    runner = getattr(module, "runner", None)
+    if not callable(getattr(runner, "RunFunction", None)):
+        raise _LoadError(
+            f"module.py: `runner` has no RunFunction method: found {runner!r}"
+        )
+
+    messages = _messages()
+    wasmfn_http.adapt_libraries()
+    wasmfn_log.enable_debug(wasmfn_import_check.project_modules())
+    _warm_up()
+    wasmfn_imports.embed_sources()
+    return runner, messages
+
+
+def _check_extensions() -> None:
+    """Refuses pure-Python protobuf, and a package that its extension does not match."""
+    from google.protobuf.internal import api_implementation
+
+    if (implementation := api_implementation.Type()) != "upb":
+        raise _LoadError(
+            f"protobuf uses its {implementation} implementation, expected upb"
+        )
+    for name, package in (
+        ("protobuf", "google.protobuf"),
+        ("pydantic-core", "pydantic_core"),
+    ):
+        found = importlib.import_module(package).__version__
+        if found != (expected := wasmfn_build.VERSIONS[name]):
+            raise _LoadError(
+                f"found {name} {found}, but its native extension is version {expected}"
+            )
+
+
+def _messages() -> ModuleType:
+    """Returns the messages that the SDK's own server passes to a function."""
+    try:
+        return importlib.import_module("crossplane.function.proto.v1.run_function_pb2")
+    except ModuleNotFoundError:
+        name = "crossplane.function.proto.v1beta1.run_function_pb2"
+        return importlib.import_module(name)
+
+
+def _warm_up() -> None:
+    for name in _PRELOADED:
+        importlib.import_module(name)
+    # pydantic imports most of itself for the first model, as does traceback.
+    pydantic = importlib.import_module("pydantic")
+    try:
+        pydantic.create_model("Model", field=(int, ...))()
+    except pydantic.ValidationError:
+        traceback.format_exc()

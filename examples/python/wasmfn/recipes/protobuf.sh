@@ -1,0 +1,65 @@
+#!/usr/bin/env bash
+# Builds protobuf's C extension (upb) for the CPython 3.14 in componentize-py.
+# Usage, in the unpacked source package: protobuf.sh <output file> <include folder of CPython 3.11 or newer>
+set -euo pipefail
+
+# The extension uses CPython's stable ABI, so the headers of any version do. Only their
+# configuration is specific to the target.
+mkdir objects
+cp -RL "$2" include
+cat >include/pyconfig.h <<'EOF'
+#pragma once
+#define _GNU_SOURCE 1
+#define HAVE_ERRNO_H 1
+#define HAVE_SSIZE_T 1
+#define HAVE_STDDEF_H 1
+#define HAVE_SYS_TYPES_H 1
+#define HAVE_UNISTD_H 1
+#define HAVE_WCHAR_H 1
+#define SIZEOF_INT 4
+#define SIZEOF_LONG 4
+#define SIZEOF_LONG_LONG 8
+#define SIZEOF_SIZE_T 4
+#define SIZEOF_VOID_P 4
+#define SIZEOF_WCHAR_T 4
+EOF
+
+# WebAssembly has no longjmp. upb uses it only for errors, which therefore end the run.
+cat >include/setjmp.h <<'EOF'
+#pragma once
+typedef int jmp_buf[1], sigjmp_buf[1];
+_Noreturn void wasmfn_protobuf_error(void);
+#define setjmp(buffer) 0
+#define sigsetjmp(buffer, mask) 0
+#define longjmp(buffer, value) wasmfn_protobuf_error()
+#define siglongjmp(buffer, value) wasmfn_protobuf_error()
+EOF
+cat >python/wasmfn_error.c <<'EOF'
+#include "Python.h"
+_Noreturn void wasmfn_protobuf_error(void) {
+  PySys_WriteStderr("fatal error: protobuf: a message is malformed or nested too deeply, or memory ran out\n");
+  __builtin_trap();
+}
+EOF
+
+# Three methods lack the second parameter that CPython passes, and WebAssembly traps on such a call.
+# With a new protobuf version, compare every METH_NOARGS method with its signature again.
+sed -i.orig -E 's/(PyUpb_(Message_Clear|RepeatedContainer_(Clear|Reverse))\([A-Za-z_]+\* _?self)\)/\1, PyObject* unused)/
+  s/(PyUpb_Message_Clear\((\([A-Za-z_]+\*\))?[a-z_]+)\)/\1, NULL)/' python/message.c python/repeated.c
+
+libc=/usr/include/wasm32-wasi
+if [[ -n ${WASI_SYSROOT:-} ]]; then
+  libc=$WASI_SYSROOT/include/wasm32-wasi
+  [[ -d $libc ]] || libc=$WASI_SYSROOT/include/wasm32-wasip1
+fi
+count=0
+while read -r file; do
+  # clang 14 emits position-independent code only for the Emscripten target, whose fiprintf wasi-libc lacks.
+  clang --target=wasm32-unknown-emscripten -U__EMSCRIPTEN__ -D__wasi__ -nostdlibinc -isystem "$libc" \
+    -fPIC -fvisibility=hidden -mbulk-memory -fno-builtin-fprintf -O2 -DNDEBUG -DPy_LIMITED_API=0x030b0000 \
+    -Wno-everything -Werror=implicit-function-declaration \
+    -Iinclude -I. -Iutf8_range -c "$file" -o "objects/$((count += 1)).o"
+done < <(find python upb utf8_range google -name '*.c' -not -path '*/decode_fast/*' | LC_ALL=C sort)
+"$(rustc --print target-libdir)/../bin/gcc-ld/wasm-ld" -shared --experimental-pic \
+  --unresolved-symbols=import-dynamic --strip-debug \
+  objects/*.o "$(clang --target=wasm32-wasi -print-libgcc-file-name)" -o "$1"

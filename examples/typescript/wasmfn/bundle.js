@@ -1,0 +1,145 @@
+/** Bundles the function and its dependencies into one file for componentize-js. */
+import { isBuiltin } from "node:module";
+import path from "node:path";
+
+import * as esbuild from "esbuild";
+
+const SDK_FILE = /[\\/]function-sdk-typescript[\\/]dist[\\/]/;
+/** What the SDK imports for its gRPC server, which a module never starts. */
+const SERVER_IMPORT = /^(@grpc\/grpc-js|pino|(node:)?(fs|path|util))$/;
+const SERVER_STUB = `
+  const refuse = () => {
+    throw new Error("a module cannot start the SDK's gRPC server. Move that call to a file that module.mjs does not import.");
+  };
+  export const makeGenericClientConstructor = () => class {};
+  export const Server = function () { refuse(); };
+  export const ServerCredentials = { createInsecure: refuse, createSsl: refuse };
+  export const parseArgs = () => ({ values: {} });
+  export { refuse as pino, refuse as basename, refuse as join, refuse as readFileSync };
+`;
+
+/**
+ * @param {string} entry exports `run`
+ * @param {string} outfile
+ * @returns {Promise<void>}
+ * @throws {Error} with one line for each problem
+ */
+export async function bundle(entry, outfile) {
+  const { metafile, warnings } = await esbuild
+    .build({
+      stdin: {
+        // The globals must exist before any other top-level code runs.
+        contents: `import ${JSON.stringify(own("globals.js"))}; export { run } from ${JSON.stringify(path.resolve(entry))};`,
+        resolveDir: process.cwd(),
+      },
+      outfile,
+      bundle: true,
+      format: "esm",
+      // Many packages only resolve with the `browser` and `main` fields.
+      platform: "browser",
+      target: "es2023",
+      minifySyntax: true,
+      define: { "process.env.NODE_ENV": '"production"' },
+      metafile: true,
+      logLevel: "silent",
+      plugins: [{ name: "wasmfn", setup }],
+    })
+    .catch((/** @type {esbuild.BuildFailure} */ failure) => {
+      if (!failure.errors) throw failure;
+      throw new Error(failure.errors.map(explain).join("\n"));
+    });
+  for (const warning of warnings) console.warn(`warning: ${explain(warning)}`);
+  refuseOptionalBuiltins(metafile);
+}
+
+/**
+ * @param {esbuild.PluginBuild} build
+ * @returns {void}
+ */
+function setup(build) {
+  let sdkDirectory = "";
+  build.onResolve({ filter: /./ }, ({ path: name, importer, resolveDir }) => {
+    if (importer === own("host.js")) return { path: name, external: true };
+    if (name === "buffer" || name === "node:buffer")
+      return build.resolve("buffer/index.js", {
+        kind: "import-statement",
+        resolveDir: import.meta.dirname,
+      });
+    if (name === "process" || name === "node:process")
+      return { path: "process", namespace: "wasmfn" };
+    if (name === "ts-deepmerge" && importer === own("merge.js"))
+      return build.resolve(name, {
+        kind: "import-statement",
+        resolveDir: sdkDirectory,
+      });
+    if (!SDK_FILE.test(importer)) return undefined;
+    if (SERVER_IMPORT.test(name))
+      return { path: "server", namespace: "wasmfn" };
+    if (name === "ts-deepmerge" && path.basename(importer) === "response.js") {
+      sdkDirectory = resolveDir;
+      return { path: own("merge.js") };
+    }
+    return undefined;
+  });
+  build.onLoad({ filter: /./, namespace: "wasmfn" }, ({ path: name }) => ({
+    contents:
+      name === "server"
+        ? SERVER_STUB
+        : "export default process; export const { env } = process;",
+  }));
+}
+
+/**
+ * esbuild ignores an unresolved import inside `try`. Packages use that to detect Node.js, but in the
+ * function's own code it would only postpone the failure.
+ *
+ * @param {esbuild.Metafile} metafile
+ * @returns {void}
+ */
+function refuseOptionalBuiltins({ inputs }) {
+  const problems = Object.entries(inputs)
+    .filter(([file]) => !file.includes("node_modules/"))
+    .flatMap(([file, { imports }]) =>
+      imports
+        .filter((each) => each.external && isBuiltin(each.path))
+        .map((each) => `${file}: ${unsupportedBuiltin(each.path)}`),
+    );
+  if (problems.length > 0) throw new Error(problems.join("\n"));
+}
+
+/**
+ * @param {esbuild.Message} message
+ * @returns {string}
+ */
+function explain({ text, location }) {
+  const where = location ? `${location.file}:${location.line}: ` : "";
+  const unresolved = /^Could not resolve "(.*)"$/.exec(text)?.[1] ?? "";
+  if (isBuiltin(unresolved)) return where + unsupportedBuiltin(unresolved);
+  const addon =
+    /^No loader is configured for "\.node" files: (.*)/.exec(text)?.[1] ??
+    unresolved;
+  return addon.endsWith(".node")
+    ? `${where}unsupported import "${addon}": a module cannot load native addons`
+    : where + text;
+}
+
+/**
+ * @param {string} name
+ * @returns {string}
+ */
+function unsupportedBuiltin(name) {
+  const bare = name.replace(/^node:/, "");
+  let hint = "";
+  if (/^(https?|http2|net|tls)$/.test(bare)) hint = "; use fetch";
+  if (bare === "crypto") hint = "; use the global crypto (Web Crypto)";
+  if (bare === "url") hint = "; use the global URL";
+  return `unsupported import "${name}": Node.js built-in modules are not available in a module${hint}`;
+}
+
+/**
+ * @param {string} file
+ * @returns {string}
+ */
+function own(file) {
+  return path.join(import.meta.dirname, file);
+}

@@ -1,0 +1,79 @@
+/** Turns a function of Crossplane's TypeScript SDK into the `run` export of a module. */
+import { fatal, to } from "@crossplane-org/function-sdk-typescript";
+
+import { decodeRequest, encodeResponse } from "./codec.js";
+import { startRun } from "./globals.js";
+import { Logger } from "./logger.js";
+
+/** @import * as sdk from "@crossplane-org/function-sdk-typescript" */
+
+/**
+ * @param {sdk.ComposeFunction | sdk.FunctionHandler} fn
+ * @param {{ logLevel?: string }} options
+ * @returns {(request: Uint8Array) => Promise<Uint8Array>}
+ */
+export function component(fn, { logLevel = "debug" } = {}) {
+  const logger = /** @type {sdk.Logger} */ (
+    /** @type {unknown} */ (new Logger(logLevel))
+  );
+  const handler = toHandler(fn);
+  return async ({ buffer, byteOffset, length }) => {
+    try {
+      startRun();
+      // The argument comes from another realm, so it is not `instanceof Uint8Array`.
+      const request = decodeRequest(new Uint8Array(buffer, byteOffset, length));
+      // The rest of the step's input is addressed to the runtime.
+      request.input = request.input?.["config"];
+      return encodeResponse(await respond(handler, request, logger));
+    } catch (thrown) {
+      const error =
+        thrown instanceof Error ? thrown : new Error(String(thrown));
+      // componentize-js returns `payload` as the error of `run`.
+      throw Object.assign(error, { payload: error.message });
+    }
+  };
+}
+
+/**
+ * As on the SDK's server, an exception becomes a fatal result.
+ *
+ * @param {sdk.FunctionHandler} handler
+ * @param {sdk.RunFunctionRequest} request
+ * @param {sdk.Logger} logger
+ * @returns {Promise<sdk.RunFunctionResponse>}
+ */
+async function respond(handler, request, logger) {
+  try {
+    const response = await handler.RunFunction(request, logger);
+    if (typeof response === "object" && response !== null) return response;
+    throw new TypeError(
+      `expected the function to return a response, got ${String(response)}`,
+    );
+  } catch (thrown) {
+    const { message, stack } =
+      thrown instanceof Error
+        ? thrown
+        : { message: String(thrown), stack: undefined };
+    logger.error({ error: message, stack }, "Function invocation failed");
+    // `fetch` hides why a request failed. If the run fails, the runtime reports the reason.
+    if (message.startsWith("NetworkError")) throw thrown;
+    return fatal(to(request), message);
+  }
+}
+
+/**
+ * @param {sdk.ComposeFunction | sdk.FunctionHandler} fn
+ * @returns {sdk.FunctionHandler}
+ */
+function toHandler(fn) {
+  if (typeof fn === "function") {
+    return {
+      RunFunction: async (request, logger) =>
+        fn(request, /** @type {sdk.ComposeResponse} */ (to(request)), logger),
+    };
+  }
+  if (typeof fn?.RunFunction === "function") return fn;
+  throw new TypeError(
+    `component(): expected a ComposeFunction or a FunctionHandler, got ${typeof fn}`,
+  );
+}

@@ -1,0 +1,60 @@
+/**
+ * Adds the Node.js globals that functions commonly use. Top-level code runs once, during the build, and its
+ * state is saved in the module, so this file also reports what cannot work at that time.
+ */
+import { Buffer } from "buffer/index.js";
+
+import { getEnvironment } from "./host.js";
+
+let isBuilding = true;
+
+/** @type {Set<string | symbol>} */
+const readDuringBuild = new Set();
+const env = new Proxy(/** @type {Record<string, string>} */ ({}), {
+  get(variables, name) {
+    if (isBuilding) readDuringBuild.add(name);
+    return Reflect.get(variables, name);
+  },
+});
+
+Object.assign(globalThis, { Buffer, process: { env, argv: [] } });
+
+refuseDuringBuild(Math, "random", "Math.random()");
+refuseDuringBuild(crypto, "getRandomValues", "crypto.getRandomValues()");
+refuseDuringBuild(crypto, "randomUUID", "crypto.randomUUID()");
+refuseDuringBuild(globalThis, "fetch", "fetch()");
+
+/**
+ * Call it before the function runs.
+ *
+ * @returns {void}
+ */
+export function startRun() {
+  isBuilding = false;
+  for (const [name, value] of getEnvironment()) {
+    if (readDuringBuild.has(name)) {
+      throw new Error(
+        `top-level code read process.env.${name} during the build, when it was not set. Read it inside the function.`,
+      );
+    }
+    env[name] = value;
+  }
+}
+
+/**
+ * @param {object} owner
+ * @param {string} method
+ * @param {string} name
+ * @returns {void}
+ */
+function refuseDuringBuild(owner, method, name) {
+  const original = Reflect.get(owner, method);
+  Reflect.set(owner, method, (/** @type {unknown[]} */ ...args) => {
+    if (isBuilding) {
+      throw new Error(
+        `${name} cannot be called in top-level code, which runs once, during the build. Call it inside the function.`,
+      );
+    }
+    return original.apply(owner, args);
+  });
+}

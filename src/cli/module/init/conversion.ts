@@ -1,0 +1,19 @@
+import type { NewFile } from "./template.js";
+
+/** What turns an existing function into a module. */
+export interface Additions {
+  /** The build writes `out/<name>.wasm`. */
+  readonly name: string;
+  /** Only files that do not exist yet. */
+  readonly files: readonly NewFile[];
+  /** Printed to stderr, one line each. */
+  readonly notes?: readonly string[];
+}
+
+/** Converts a function that uses one language's official SDK. No existing file is edited. */
+export interface Conversion {
+  /** Whether the folder holds a project in this language. */
+  readonly applies: (folder: string) => Promise<boolean>;
+  /** @throws FileError when the project has no function, or cannot be read */
+  readonly additions: (folder: string) => Promise<Additions>;
+}

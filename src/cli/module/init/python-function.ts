@@ -1,0 +1,160 @@
+import { readdir } from "node:fs/promises";
+import { basename, join } from "node:path";
+
+import { FileError } from "../../files/error.js";
+import { readFileText } from "../../files/text.js";
+import { exists } from "../shared/manifest-file.js";
+import type { Additions, Conversion } from "./conversion.js";
+import { type NewFile, readTemplate } from "./template.js";
+
+/** The template's files that turn a function into a module. */
+const ADDED = /^(?:wasmfn\/|module\.py$|build$|wasmfn\.yaml$)/u;
+const DEPENDENCY_FILES = ["pyproject.toml", "requirements.txt"];
+
+/** Folders that hold no function: tests, environments, generated code and build output. */
+const SKIPPED = /^(?:tests?|v?env|node_modules|wasmfn|proto|build|dist|out)$/u;
+const IDENTIFIER = /^[A-Za-z_]\w*$/u;
+const SOURCE = /^(?!test_)[A-Za-z_]\w*(?<!_test|_pb2|_pb2_grpc)\.py$/u;
+/** Deep enough for `src/<package>/<subpackage>/fn.py`. */
+const MAX_DEPTH = 3;
+
+/** A class with a `RunFunction` method. */
+interface Runner {
+  readonly file: string;
+  readonly name: string;
+}
+
+/** Converts a function that uses Crossplane's Python SDK. */
+export const pythonFunction: Conversion = {
+  async applies(folder) {
+    for (const file of DEPENDENCY_FILES)
+      if (await exists(join(folder, file))) return true;
+    return false;
+  },
+  additions,
+};
+
+async function additions(folder: string): Promise<Additions> {
+  await refuseConflicts(folder);
+  const name = moduleName(basename(folder));
+  const files: NewFile[] = [];
+  const notes: string[] = [];
+  for (const file of await readTemplate("python", name)) {
+    if (!ADDED.test(file.path)) continue;
+    if (!(await exists(join(folder, file.path)))) {
+      files.push({ ...file, text: await adapt(file, folder, name, notes) });
+    } else if (file.path === "build" && !(await hasOurBuild(folder))) {
+      notes.push(
+        `build exists already; build the module with: python3 -m wasmfn.builder module --venv .venv-module out/${name}.wasm`,
+      );
+    }
+  }
+  return { name, files, notes };
+}
+
+/** @throws FileError file-invalid when a file of the project has a name that the module needs */
+async function refuseConflicts(folder: string): Promise<void> {
+  if (await exists(join(folder, "wasmfn.py")))
+    throw new FileError(
+      "file-invalid",
+      `${folder} has wasmfn.py, the private SDK of an earlier template: expected a function that uses Crossplane's Python SDK; see "Upgrade an older project" in docs/python.md`,
+    );
+  const module = join(folder, "module.py");
+  if ((await exists(module)) && !/\brunner\b/u.test(await readFileText(module)))
+    throw new FileError(
+      "file-invalid",
+      `${module} exists and does not define runner: rename it, because the module's entry point needs that name`,
+    );
+}
+
+/** Whether `build` is the template's script. Python's packaging tools write a folder of that name. */
+async function hasOurBuild(folder: string): Promise<boolean> {
+  const entries = await readdir(folder, { withFileTypes: true });
+  return (
+    entries.some((entry) => entry.name === "build" && entry.isFile()) &&
+    (await readFileText(join(folder, "build"))).includes("wasmfn.builder")
+  );
+}
+
+async function adapt(
+  { path, text }: NewFile,
+  folder: string,
+  name: string,
+  notes: string[],
+): Promise<string> {
+  switch (path) {
+    case "wasmfn.yaml":
+      // The template's schema describes the template's config.
+      return `abi: 2\nname: "${name}"\nversion: 0.1.0\n`;
+    case "build":
+      // The project may have a .venv of its own.
+      return text.replace("--venv .venv ", "--venv .venv-module ");
+    case "module.py":
+      return moduleSource(text, await findRunner(folder, notes));
+    default:
+      return text;
+  }
+}
+
+function moduleSource(template: string, { file, name }: Runner): string {
+  const path = file.replace(/^src\//u, "").replace(/(?:\/__init__)?\.py$/u, "");
+  return template
+    .replace(
+      "from function import fn",
+      `from ${path.replaceAll("/", ".")} import ${name}`,
+    )
+    .replace("fn.FunctionRunner()", `${name}()`);
+}
+
+/** @throws FileError file-unreadable, file-invalid when there is none */
+async function findRunner(folder: string, notes: string[]): Promise<Runner> {
+  const runners: Runner[] = [];
+  for (const file of await sourceFiles(folder, "", MAX_DEPTH)) {
+    const text = await readFileText(join(folder, file));
+    for (const block of text.split(/^(?=class |def |async def )/mu)) {
+      const name = /^class (?<name>\w+)/u.exec(block)?.groups?.["name"];
+      if (name !== undefined && /\bdef RunFunction\(/u.test(block))
+        runners.push({ file, name });
+    }
+  }
+  const runner =
+    runners.find(({ name }) => name === "FunctionRunner") ?? runners[0];
+  if (runner === undefined)
+    throw new FileError(
+      "file-invalid",
+      `${folder} has a Python project and no function: expected a class with a RunFunction method, as in Crossplane's Python SDK`,
+    );
+  if (runners.length > 1)
+    notes.push(
+      `${runners.length} classes have a RunFunction method; module.py uses ${runner.name} in ${runner.file}`,
+    );
+  return runner;
+}
+
+/** The importable source files below `folder/prefix`, relative to `folder` and sorted. */
+async function sourceFiles(
+  folder: string,
+  prefix: string,
+  depth: number,
+): Promise<string[]> {
+  const files: string[] = [];
+  const entries = await readdir(join(folder, prefix), { withFileTypes: true });
+  for (const entry of entries) {
+    const { name } = entry;
+    if (entry.isFile() && SOURCE.test(name)) files.push(prefix + name);
+    const isPackage =
+      entry.isDirectory() && IDENTIFIER.test(name) && !SKIPPED.test(name);
+    if (isPackage && depth > 0)
+      files.push(
+        ...(await sourceFiles(folder, `${prefix}${name}/`, depth - 1)),
+      );
+  }
+  return files.sort();
+}
+
+/** Python projects are mostly named `function`, so the folder names the module. */
+function moduleName(folder: string): string {
+  const words = folder.toLowerCase().match(/[a-z0-9]+/gu);
+  const name = (words ?? []).join("-").replace(/^[^a-z]+/u, "");
+  return name.slice(0, 63).replace(/-$/u, "") || "function";
+}

@@ -1,0 +1,163 @@
+import { readdir } from "node:fs/promises";
+import { basename, join, posix } from "node:path";
+
+import { FileError } from "../../files/error.js";
+import { readFileText } from "../../files/text.js";
+import { exists } from "../shared/manifest-file.js";
+import type { Additions, Conversion } from "./conversion.js";
+import { type NewFile, readTemplate } from "./template.js";
+
+const SDK = "@crossplane-org/function-sdk-typescript";
+const ENTRY = "module.mjs";
+/** The template's files that an existing function needs. */
+const ADDED = /^(?:wasmfn\/|module\.mjs$|build$|wasmfn\.yaml$)/u;
+const SOURCE = /(?<!\.(?:test|spec|d))\.m?[jt]s$/u;
+
+const HANDLER_CLASS =
+  /^export\s+(?<isDefault>default\s+)?class\s+(?<name>\w+)\b(?<body>[^]*?)^\}/gmu;
+const HANDLER_METHOD = /^\s*(?:(?:public|async)\s+)*RunFunction\s*[(=]/mu;
+const CONSTRUCTOR_ARGUMENT = /^\s*(?:public\s+)?constructor\s*\(\s*[^\s)]/mu;
+const TYPED_VALUE =
+  /^export\s+const\s+(?<name>\w+)\s*:\s*(?:\w+\.)?(?:ComposeFunction|FunctionHandler)\b/gmu;
+/** Its second parameter, the response, sets it apart from most helpers. */
+const COMPOSE_FUNCTION =
+  /^export\s+(?:async\s+)?function\s+(?<name>\w+)\s*\([^,)]*RunFunctionRequest\s*,[^,)]*ComposeResponse\b/gmu;
+
+/** An exported FunctionHandler or ComposeFunction. */
+interface Candidate {
+  /** Relative to the project. */
+  readonly file: string;
+  readonly name: string;
+  readonly isClass: boolean;
+  readonly isDefault: boolean;
+  readonly takesArguments: boolean;
+}
+
+/** Converts a function that uses Crossplane's TypeScript SDK. */
+export const typeScriptConversion: Conversion = {
+  applies: (folder) => exists(join(folder, "package.json")),
+  additions,
+};
+
+async function additions(folder: string): Promise<Additions> {
+  const name = await moduleName(folder);
+  const files: NewFile[] = [];
+  const notes: string[] = [];
+  for (const file of await readTemplate("typescript", name)) {
+    if (!ADDED.test(file.path)) continue;
+    if (await exists(join(folder, file.path))) {
+      if (file.path === "build") await checkBuildScript(folder);
+      continue;
+    }
+    let { text } = file;
+    if (file.path === "wasmfn.yaml") text = withoutSchema(text);
+    if (file.path === ENTRY) {
+      const found = await findFunction(folder);
+      text = entryFor(found);
+      if (found.takesArguments)
+        notes.push(`pass the arguments of new ${found.name}() in ${ENTRY}`);
+    }
+    files.push({ ...file, text });
+  }
+  return { name, files, notes };
+}
+
+/** @throws FileError when package.json is invalid or does not list the SDK */
+async function moduleName(folder: string): Promise<string> {
+  const file = join(folder, "package.json");
+  const text = await readFileText(file);
+  let fields: Record<string, unknown>;
+  try {
+    fields = Object(JSON.parse(text)) as typeof fields;
+  } catch (cause) {
+    throw new FileError("file-invalid", `${file} is not valid JSON`, { cause });
+  }
+  const lists = [fields["dependencies"], fields["devDependencies"]];
+  if (!lists.some((list) => SDK in Object(list)))
+    throw new FileError(
+      "file-invalid",
+      `${file}: expected ${SDK} among the dependencies of an existing function`,
+    );
+  const { name } = fields;
+  return (
+    basename(typeof name === "string" ? name : folder)
+      .toLowerCase()
+      .replaceAll(/[^a-z0-9]+/gu, "-")
+      .replaceAll(/^[^a-z]+|-$/gu, "") || "function"
+  );
+}
+
+/** @throws FileError when `./build` would not build the module */
+async function checkBuildScript(folder: string): Promise<void> {
+  const script = join(folder, "build");
+  const text = await readFileText(script).catch(() => "");
+  if (!text.includes("wasmfn/build.js"))
+    throw new FileError(
+      "file-invalid",
+      `${script} exists and is not the module's build script: rename it first`,
+    );
+}
+
+/** The template's schema describes the template's config. */
+function withoutSchema(manifest: string): string {
+  const fields = manifest.match(/^(?:abi|name|version|minRuntime):.*\n/gmu);
+  return fields?.join("") ?? "";
+}
+
+/** @throws FileError unless the project exports exactly one function */
+async function findFunction(folder: string): Promise<Candidate> {
+  const found: Candidate[] = [];
+  for (const file of await sourceFiles(folder))
+    found.push(...candidatesIn(file, await readFileText(join(folder, file))));
+  const [first] = found;
+  if (first !== undefined && found.length === 1) return first;
+  const names = found.map(({ file, name }) => `${name} in ${file}`).join(", ");
+  throw new FileError(
+    "file-invalid",
+    `${folder}: expected one exported FunctionHandler class or ComposeFunction in . or src/, found ${names || "none"}. ` +
+      `Write ${ENTRY} yourself (see docs/typescript.md) and run this command again`,
+  );
+}
+
+/** The project's top-level sources and those below src/, without tests. */
+async function sourceFiles(folder: string): Promise<string[]> {
+  const src = join(folder, "src");
+  const nested = await readdir(src, { recursive: true }).catch(() => []);
+  const files = [
+    ...(await readdir(folder)),
+    ...nested.map((file) => posix.join("src", file)),
+  ].filter((file) => SOURCE.test(file) && !file.includes("node_modules/"));
+  // tsc may have written its output next to the sources.
+  const isCompiled = (file: string): boolean =>
+    file.endsWith("js") && files.includes(`${file.slice(0, -2)}ts`);
+  return files.filter((file) => !isCompiled(file)).sort();
+}
+
+function candidatesIn(file: string, text: string): Candidate[] {
+  const matches = (pattern: RegExp): Partial<Record<string, string>>[] =>
+    Array.from(text.matchAll(pattern), ({ groups = {} }) => groups);
+  return [
+    ...matches(HANDLER_CLASS).filter(({ body = "" }) =>
+      HANDLER_METHOD.test(body),
+    ),
+    ...matches(TYPED_VALUE),
+    ...matches(COMPOSE_FUNCTION),
+  ].map(({ name = "", body, isDefault }) => ({
+    file,
+    name,
+    isClass: body !== undefined,
+    isDefault: isDefault !== undefined,
+    takesArguments: CONSTRUCTOR_ARGUMENT.test(body ?? ""),
+  }));
+}
+
+function entryFor({ file, name, isClass, isDefault }: Candidate): string {
+  const local = name === "run" || name === "component" ? "handler" : name;
+  const named = local === name ? name : `${name} as ${local}`;
+  return `// The entry point of the WebAssembly module.
+import ${isDefault ? local : `{ ${named} }`} from ${JSON.stringify(`./${file}`)};
+import { component } from "./wasmfn/component.js";
+
+export const run = component(${isClass ? `new ${local}()` : local});
+`;
+}

@@ -1,0 +1,3 @@
+"""Nothing imports this module by a statement."""
+
+VALUE = "imported in a run"

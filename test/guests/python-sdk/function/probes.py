@@ -1,0 +1,144 @@
+"""Ordinary Python. Each function returns JSON."""
+
+import asyncio
+import datetime
+import importlib
+import logging
+import pathlib
+import random
+import urllib.error
+import urllib.request
+import uuid
+
+import pydantic
+import requests
+import structlog
+import yaml
+from google.protobuf import struct_pb2
+from google.protobuf.internal import api_implementation
+
+try:
+    import socket
+except ImportError:
+    socket = None
+
+
+def strptime():
+    return datetime.datetime.strptime("5 Jan 2026 +0100", "%d %b %Y %z").isoformat()
+
+
+def encodings():
+    return ["ä".encode(name).hex() for name in ("utf-16-le", "utf-16", "cp1252")]
+
+
+def late_imports():
+    import decimal
+
+    return [
+        str(decimal.Decimal("0.1") * 3),
+        importlib.import_module("function.late").VALUE,
+        importlib.import_module("xml.sax.saxutils").escape("<"),
+    ]
+
+
+def validation():
+    class Model(pydantic.BaseModel):
+        size: int = pydantic.Field(gt=0)
+        name: str = pydantic.Field(pattern="^[a-z]+$")
+        url: pydantic.HttpUrl
+        born: pydantic.PastDatetime
+
+    good = Model(
+        size="3", name="a", url="https://example.com", born="2001-02-03T04:05Z"
+    )
+    try:
+        Model(size=0, name="A", url="x", born="2999-01-01T00:00Z")
+    except pydantic.ValidationError as error:
+        return [good.model_dump_json(), *(each["type"] for each in error.errors())]
+
+
+def event_loop():
+    async def double(number):
+        await asyncio.sleep(0.001)
+        return number * 2
+
+    async def main():
+        doubled = await asyncio.gather(double(1), double(2))
+        try:
+            await asyncio.wait_for(asyncio.Event().wait(), 0.001)
+        except TimeoutError:
+            return [*doubled, "timeout"]
+
+    return asyncio.run(main())
+
+
+def protobuf():
+    """Calls the three methods whose C signature the recipe corrects."""
+    numbers = struct_pb2.ListValue()
+    numbers.extend([1, 2])
+    numbers.values.reverse()
+    reversed_numbers = list(numbers)
+    numbers.values.clear()
+    numbers.Clear()
+    return [api_implementation.Type(), reversed_numbers, len(numbers)]
+
+
+def optional_extension():
+    return yaml.safe_load("a: [1, ü]")
+
+
+def missing_file():
+    try:
+        pathlib.Path("missing.yaml").read_text()
+    except OSError as error:
+        return type(error).__name__
+
+
+def randomness():
+    return [random.random(), str(uuid.uuid4())]
+
+
+def log():
+    structlog.get_logger().debug("from structlog", size=3)
+    logging.getLogger(__name__).debug("from %s", "logging", extra={"size": 4})
+    logging.getLogger("library").debug("hunter2")
+
+
+def fail():
+    raise ValueError("no such region")
+
+
+def malformed_message():
+    struct_pb2.Struct.FromString(b"\x0a\x7f")
+
+
+def open_socket():
+    try:
+        socket.create_connection(("127.0.0.1", 1))
+    except OSError as error:
+        return str(error)
+
+
+def fetch(client, url, method="GET", body=None, chunked=False, timeout=None, **tls):
+    data = body and body.encode()
+    if chunked:
+        data = iter([data[:2], data[2:]])
+    headers = {"X-Client": client}
+    try:
+        if client == "requests":
+            rsp = requests.request(
+                method, url, data=data, headers=headers, timeout=timeout, **tls
+            )
+            return _summary(rsp.status_code, rsp.headers, rsp.content)
+        request = urllib.request.Request(url, data, headers, method=method)
+        try:
+            rsp = urllib.request.urlopen(request, timeout=timeout)
+        except urllib.error.HTTPError as error:
+            rsp = error
+        return _summary(rsp.status, rsp.headers, rsp.read())
+    except OSError as error:
+        return {"error": type(error).__name__, "message": str(error)}
+
+
+def _summary(status, headers, body):
+    return {"status": status, "echo": headers.get("x-echo"), "body": body.decode()}

@@ -1,0 +1,17 @@
+import {
+  FunctionRunner,
+  newGrpcServer,
+} from "@crossplane-org/function-sdk-typescript";
+import { ServerCredentials } from "@grpc/grpc-js";
+import { pino } from "pino";
+
+import { Function } from "./function.js";
+
+const logger = pino({ level: "silent" });
+const server = newGrpcServer(
+  new FunctionRunner(new Function(), logger),
+  logger,
+);
+server.bindAsync("127.0.0.1:0", ServerCredentials.createInsecure(), (_, port) =>
+  console.log(port),
+);

@@ -1,0 +1,58 @@
+/** Small pieces of ordinary code, selected by `input.probe`. Each returns a value for a desired resource. */
+import { Buffer as ImportedBuffer } from "node:buffer";
+
+import type {
+  Logger,
+  RunFunctionRequest,
+} from "@crossplane-org/function-sdk-typescript";
+
+type Probe = (
+  input: Record<string, string>,
+  req: RunFunctionRequest,
+  logger?: Logger,
+) => unknown;
+
+const topLevel = [process.env.READ_AT_TOP_LEVEL ?? null];
+for (const call of [Math.random, () => crypto.randomUUID()]) {
+  try {
+    call();
+  } catch (error) {
+    topLevel.push((error as Error).message);
+  }
+}
+
+export const probes: Record<string, Probe> = {
+  topLevel: () => topLevel,
+  random: () => [Math.random(), crypto.randomUUID()],
+  async webGlobals() {
+    await new Promise((resolve) => setTimeout(resolve, 1));
+    const hash = await crypto.subtle.digest("SHA-256", Buffer.from("a"));
+    return structuredClone([Buffer.from(hash).toString("hex", 0, 4)]);
+  },
+  env: () => ({ ...process.env }),
+  optionalValues: () => ({ a: undefined, at: new Date(0), none: null }),
+  map: () => ({ items: [new Map([["a", 1]])] }),
+  loneSurrogate: () => "\ud800",
+  bytes(_, req) {
+    const token = req.credentials.api.credentialData?.data.token;
+    const detail = req.observed?.composite?.connectionDetails.password;
+    return [token, detail].map(
+      (value) => value instanceof Uint8Array && ImportedBuffer.isBuffer(value),
+    );
+  },
+  log(_input, _req, logger) {
+    const child = logger?.child({ step: 1 });
+    child?.warn({ zones: ["a"], none: undefined }, "found %d of %s", 1, "two");
+    return null;
+  },
+  async fetch({ url }) {
+    const response = await fetch(url, { method: "POST", body: "grüezi" });
+    return `${response.status} ${await response.text()}`;
+  },
+  async caughtFetch({ url }) {
+    return await fetch(url).then(
+      () => "fetched",
+      () => "caught",
+    );
+  },
+};

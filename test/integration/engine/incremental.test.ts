@@ -1,0 +1,436 @@
+import { execFileSync } from "node:child_process";
+import {
+  copyFile,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  stat,
+  symlink,
+  truncate,
+  writeFile,
+} from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import type { FoundModule } from "../../../src/common/ports.js";
+import { EngineError } from "../../../src/engine/index.js";
+import { WORKLOADS } from "../../../src/runtime/profiles.js";
+import {
+  messages,
+  MiB,
+  refusal,
+  scope,
+  startEngine,
+  type TestEngine,
+  type TestEngineOptions,
+} from "../../support/engine.js";
+import { assembleText, guest, guestNames } from "../../support/guests.js";
+import {
+  INTERPRETER_FUNCTIONS,
+  interpreterModule,
+  padded,
+} from "../../support/interpreter-module.js";
+
+/** Some unchanged functions miss because of a Cranelift bug; see decision 0014. */
+const MOST_FUNCTIONS = INTERPRETER_FUNCTIONS * 0.6;
+const TEAM_A = "registry.example.org/team-a/fn";
+const TEAM_B = "registry.example.org/team-b/fn";
+const KEY = Buffer.from("hunter2".padEnd(32, "a"));
+const OTHER_KEY = Buffer.from("hunter2".padEnd(32, "b"));
+
+let cacheDir: string;
+const engines: TestEngine[] = [];
+
+beforeEach(async () => {
+  cacheDir = await mkdtemp(join(tmpdir(), "incremental-test-"));
+});
+afterEach(async () => {
+  for (const engine of engines.splice(0)) await engine.close();
+  await rm(cacheDir, { recursive: true });
+});
+
+async function start(options: TestEngineOptions = {}) {
+  const engine = await startEngine({
+    cacheDir,
+    artifactKey: KEY,
+    incrementalCompile: true,
+    ...options,
+  });
+  engines.push(engine);
+  return engine;
+}
+
+async function publish(
+  engine: TestEngine,
+  bytes: Uint8Array,
+  repository?: string,
+): Promise<FoundModule> {
+  const module = await engine.write(bytes);
+  return repository === undefined ? module : { ...module, repository };
+}
+
+async function call(engine: TestEngine, module: FoundModule) {
+  const lease = await engine.engine.load(module, scope());
+  try {
+    return messages(await engine.run(lease));
+  } finally {
+    lease.release();
+  }
+}
+
+/** Runs a version, checks its response, and returns the counts of the last compile. */
+async function run(
+  engine: TestEngine,
+  script: string,
+  repository?: string,
+  interpreter = "a",
+) {
+  const bytes = await interpreterModule(script, interpreter);
+  const module = await publish(engine, bytes, repository);
+  expect(await call(engine, module)).toEqual([`${script} ${interpreter}`]);
+  return lastCompile(engine);
+}
+
+function lastCompile({ lines }: TestEngine) {
+  const { fields } =
+    lines.findLast(({ message }) => message === "compiled") ?? {};
+  return {
+    hits: fields?.["incrementalHits"],
+    misses: fields?.["incrementalMisses"],
+  };
+}
+
+async function cacheFiles({ engine: { compiledDir } }: TestEngine) {
+  const names = await readdir(compiledDir);
+  return names
+    .filter((name) => name.endsWith(".incremental"))
+    .map((name) => join(compiledDir, name));
+}
+
+async function onlyCacheFile(engine: TestEngine) {
+  const files = await cacheFiles(engine);
+  expect(files).toHaveLength(1);
+  return files[0] ?? "";
+}
+
+async function flipByte(path: string, position: number) {
+  const bytes = await readFile(path);
+  const at = position < 0 ? bytes.length + position : position;
+  bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
+  await writeFile(path, bytes);
+}
+
+describe.each([
+  { compiler: "Cranelift", options: {}, entries: MOST_FUNCTIONS },
+  { compiler: "Winch", options: WORKLOADS.fewRuns, entries: 1 },
+])("incremental compilation with $compiler", ({ options, entries }) => {
+  const reused = {
+    hits: expect.toSatisfy((hits: number) => hits >= entries) as unknown,
+  };
+
+  it.each([TEAM_A, undefined])(
+    "reuses the code of an earlier version from %s, also in a new process",
+    async (repository) => {
+      const engine = await start(options);
+
+      expect(await run(engine, "one", repository)).toMatchObject({ hits: 0 });
+      expect(await run(engine, "second", repository)).toMatchObject(reused);
+      expect(
+        await run(await start(options), "the third", repository),
+      ).toMatchObject(reused);
+    },
+  );
+
+  it("starts every run of reused code with fresh state", async () => {
+    const engine = await start(options);
+    await run(engine, "one");
+
+    await run(engine, "second");
+    await run(engine, "second");
+
+    expect(engine.compiles()).toBe(2);
+  });
+
+  it("shares no entries between repositories and local files", async () => {
+    const engine = await start(options);
+    await run(engine, "one", TEAM_A);
+
+    expect(await run(engine, "two", TEAM_B)).toMatchObject({ hits: 0 });
+    expect(await run(engine, "three")).toMatchObject({ hits: 0 });
+  });
+
+  it("runs an artifact built from reused code only for its own repository", async () => {
+    const engine = await start(options);
+    await run(engine, "one", TEAM_A);
+    await run(engine, "second", TEAM_A);
+    await run(engine, "third", TEAM_A);
+    const restarted = await start(options);
+
+    await run(restarted, "third", TEAM_A);
+    expect(restarted.compiles()).toBe(0);
+
+    expect(await run(restarted, "third", TEAM_B)).toMatchObject({ hits: 0 });
+    expect(await run(engine, "second")).toMatchObject({ hits: 0 });
+  });
+
+  it("compiles once per repository when two request a digest concurrently", async () => {
+    const engine = await start(options);
+    await run(engine, "one", TEAM_A);
+
+    await Promise.all([
+      run(engine, "second", TEAM_A),
+      run(engine, "second", TEAM_A),
+    ]);
+    expect(engine.compiles()).toBe(2);
+
+    const bytes = await interpreterModule("third");
+    const ofA = await publish(engine, bytes, TEAM_A);
+    const ofB = { ...ofA, repository: TEAM_B };
+    const responses = await Promise.all([call(engine, ofA), call(engine, ofB)]);
+
+    expect(responses).toEqual([["third a"], ["third a"]]);
+    expect(engine.compiles()).toBe(4);
+    expect(lastCompile(engine)).toMatchObject({ hits: 0 });
+  });
+
+  it("does not use a scope for bytes that another repository supplied", async () => {
+    const engine = await start(options);
+    const ofA = await publish(engine, await interpreterModule("one"), TEAM_A);
+    const claimed = {
+      ...ofA,
+      repository: TEAM_B,
+      locate: () => Promise.reject(new Error("not found")),
+    };
+
+    await Promise.all([call(engine, claimed), call(engine, ofA)]);
+
+    expect(await cacheFiles(engine)).toEqual([]);
+  });
+
+  it("ignores a file that was copied from another scope", async () => {
+    const engine = await start(options);
+    await run(engine, "one", TEAM_B, "b");
+    const ofB = await onlyCacheFile(engine);
+    await run(engine, "one", TEAM_A);
+    const ofA = (await cacheFiles(engine)).find((path) => path !== ofB);
+    await copyFile(ofA ?? "", ofB);
+
+    expect(await run(engine, "second", TEAM_B)).toMatchObject({ hits: 0 });
+  });
+
+  it.each([false, true])(
+    "ignores a file of another key, with trustCacheDir %s",
+    async (trustCacheDir) => {
+      await run(await start(options), "one");
+      const other = await start({
+        ...options,
+        artifactKey: OTHER_KEY,
+        trustCacheDir,
+      });
+
+      expect(await run(other, "second")).toMatchObject({ hits: 0 });
+    },
+  );
+
+  it.each<[string, (path: string) => Promise<unknown>]>([
+    ["a changed index hash", (path) => flipByte(path, 0)],
+    ["a changed HMAC", (path) => flipByte(path, 40)],
+    ["a changed index", (path) => flipByte(path, -20)],
+    ["a changed entry count", (path) => flipByte(path, -1)],
+    [
+      "changed code under an intact index",
+      async (path) => {
+        const bytes = await readFile(path);
+        const indexBytes = 4 + 68 * bytes.readUInt32LE(bytes.length - 4);
+        await writeFile(path, bytes.fill(0xcc, 64, bytes.length - indexBytes));
+      },
+    ],
+    ["a truncated file", (path) => truncate(path, 1000)],
+    ["an empty file", (path) => truncate(path, 0)],
+    ["an oversized file", (path) => truncate(path, 257 * MiB)],
+    [
+      "a symbolic link",
+      async (path) => {
+        await rename(path, `${path}.moved`);
+        await symlink(`${path}.moved`, path);
+      },
+    ],
+    [
+      "a FIFO",
+      async (path) => {
+        await rm(path);
+        execFileSync("mkfifo", [path]);
+      },
+    ],
+  ])("ignores %s, and rebuilds the cache", async (_, damage) => {
+    const engine = await start(options);
+    await run(engine, "one");
+    await damage(await onlyCacheFile(engine));
+
+    expect(await run(engine, "second")).toMatchObject({ hits: 0 });
+    expect(await run(engine, "the third")).toMatchObject(reused);
+  });
+
+  it("compiles and leaves no temporary file when the cache file cannot be stored", async () => {
+    const engine = await start(options);
+    await run(engine, "one");
+    const path = await onlyCacheFile(engine);
+    await rm(path);
+    await mkdir(path);
+
+    expect(await run(engine, "second")).toMatchObject({ hits: 0 });
+    const names = await readdir(engine.engine.compiledDir);
+    expect(names.filter((name) => name.startsWith(".tmp-"))).toEqual([]);
+  });
+
+  it("compiles when the cache directory cannot be written", async () => {
+    const engine = await start(options);
+    await rm(engine.engine.compiledDir, { recursive: true });
+
+    expect(await run(engine, "one")).toMatchObject({ hits: 0 });
+  });
+
+  it("does not grow with the number of versions", async () => {
+    const engine = await start(options);
+    await run(engine, "v");
+    const { size } = await stat(await onlyCacheFile(engine));
+
+    for (let version = 2; version <= 6; version++)
+      await run(engine, "v".repeat(version));
+
+    const last = await stat(await onlyCacheFile(engine));
+    expect(last.size).toBeLessThan(size * 1.05);
+  });
+
+  it("keeps the three most recently used interpreters of a scope", async () => {
+    const engine = await start(options);
+    for (const interpreter of "abc")
+      await run(engine, "one", TEAM_A, interpreter);
+    expect(await run(engine, "two", TEAM_A, "a")).toMatchObject(reused);
+
+    await run(engine, "one", TEAM_A, "d");
+
+    expect(await cacheFiles(engine)).toHaveLength(3);
+    for (const interpreter of "acd")
+      expect(await run(engine, "six", TEAM_A, interpreter)).toMatchObject(
+        reused,
+      );
+    expect(await run(engine, "six", TEAM_A, "b")).not.toMatchObject(reused);
+  });
+
+  it("is not used for small modules, for Go modules or when disabled", async () => {
+    const engine = await start({ ...options, snapshots: false });
+    const ofGo = await assembleText(`(module
+      (@producers (language "Go" "go1.24"))
+      (memory (export "memory") 1)
+      (func (export "_initialize"))
+      (func (export "wasmfn_alloc") (param i32) (result i32) (i32.const 1024))
+      (func (export "wasmfn_run") (param i32 i32) (result i64) (i64.const 0)))`);
+    const disabled = await start({ ...options, incrementalCompile: false });
+
+    await engine.call("v2/hello");
+    await engine.call(padded(ofGo));
+    await run(disabled, "one");
+
+    expect(engine.compiles() + disabled.compiles()).toBe(3);
+    expect(await cacheFiles(engine)).toEqual([]);
+  });
+});
+
+describe("incremental compilation", () => {
+  it("shares an artifact by digest when no entries were available to its compile", async () => {
+    const engine = await start();
+    await run(engine, "one", TEAM_A);
+
+    await run(engine, "one", TEAM_B);
+    const restarted = await start({ incrementalCompile: false });
+    await run(restarted, "one", TEAM_B);
+
+    expect(engine.compiles() + restarted.compiles()).toBe(1);
+  });
+
+  it("does not run a scoped artifact that was renamed to the shared name", async () => {
+    const engine = await start();
+    await run(engine, "one", TEAM_A);
+    await run(engine, "second", TEAM_A);
+    const { compiledDir } = engine.engine;
+    const scoped = (await readdir(compiledDir)).find((name) =>
+      /\.[0-9a-f]{64}$/u.test(name),
+    );
+    const path = join(compiledDir, scoped ?? "");
+    await rename(path, path.slice(0, path.lastIndexOf(".")));
+
+    expect(await run(engine, "second", TEAM_B)).toMatchObject({ hits: 0 });
+  });
+
+  it("remembers a failure after reuse only for its own repository", async () => {
+    const engine = await start();
+    await run(engine, "one", TEAM_A);
+    const invalid = padded(await guest("v2/import-wasi-signature"));
+    const ofA = await publish(engine, invalid, TEAM_A);
+
+    await refusal(engine.engine.load(ofA, scope()));
+    await refusal(engine.engine.load(ofA, scope()));
+    expect(engine.compileAttempts()).toBe(2);
+
+    await refusal(engine.engine.load({ ...ofA, repository: TEAM_B }, scope()));
+    expect(engine.compileAttempts()).toBe(3);
+  });
+
+  it("replaces quick code with optimized code in every version", async () => {
+    const engine = await start({ fastFirstCompile: true });
+    const loads = () =>
+      engine.lines.filter(({ message }) => message === "module loaded").length;
+
+    for (const [index, script] of ["one", "second"].entries()) {
+      await run(engine, script, TEAM_A);
+      await expect.poll(loads).toBe(2 * (index + 1));
+      const module = await publish(
+        engine,
+        await interpreterModule(script),
+        TEAM_A,
+      );
+      const lease = await engine.engine.load(module, scope());
+      // Winch code never runs in the memory pool.
+      expect(lease).toHaveProperty("module.pooled", true);
+      lease.release();
+    }
+
+    expect(lastCompile(engine).hits).toBeGreaterThanOrEqual(MOST_FUNCTIONS);
+  });
+
+  it("gives the same result for a split component as for the whole one", async () => {
+    const split = await start(WORKLOADS.fewRuns);
+    const whole = await startEngine(WORKLOADS.fewRuns);
+    engines.push(whole);
+    const names = guestNames().filter(
+      (name) =>
+        /^(?:v2|p2|p3)\//u.test(name) &&
+        !/loop|spin|ever|sleep|mb$|amplify|huge|random|clock/u.test(name),
+    );
+    const outcomeIn = (engine: TestEngine, bytes: Uint8Array) =>
+      engine
+        .call(bytes, { timeoutMs: 2_000, deadlineMs: 5_000 })
+        .catch((thrown: unknown) => {
+          if (thrown instanceof EngineError) return thrown.message;
+          throw thrown;
+        });
+
+    for (const name of names) {
+      const bytes = padded(await guest(name));
+      expect(await outcomeIn(split, bytes), name).toEqual(
+        await outcomeIn(whole, bytes),
+      );
+    }
+
+    const wereSplit = split.lines.filter(
+      ({ fields }) => fields["incrementalMisses"] === 1,
+    );
+    expect(wereSplit.length).toBeGreaterThan(10);
+  });
+});

@@ -1,0 +1,318 @@
+import { createHash } from "node:crypto";
+import {
+  appendFile,
+  cp,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readFile,
+  rm,
+  writeFile,
+} from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { root } from "../../repo/committed-files.js";
+import { missingPythonTools, shell } from "../../support/python-project.js";
+import { missingTool } from "../../support/tools.js";
+
+const TIMEOUT_MS = 900_000;
+const COMMAND = `node "${root}/dist/main.js"`;
+const INIT = `${COMMAND} module init . --lang python`;
+const RUNNER =
+  "class Runner:\n    async def RunFunction(self, req, _):\n        pass\n";
+
+describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
+  let parent: string;
+  beforeAll(async () => {
+    parent = await mkdtemp(join(tmpdir(), "python-build-test-"));
+  });
+  afterAll(() => rm(parent, { recursive: true, force: true }));
+
+  async function project(
+    files: Readonly<Record<string, string>>,
+  ): Promise<string> {
+    const dir = join(await mkdtemp(join(parent, "project-")), "My_Function");
+    for (const [file, text] of Object.entries(files)) {
+      await mkdir(dirname(join(dir, file)), { recursive: true });
+      await writeFile(join(dir, file), text, { mode: 0o755 });
+    }
+    return dir;
+  }
+
+  async function converted(
+    files: Readonly<Record<string, string>>,
+  ): Promise<string> {
+    const dir = await project(files);
+    expect(await shell(INIT, dir)).toMatchObject({ code: 0 });
+    return dir;
+  }
+
+  describe("module init", () => {
+    it.each([
+      ["function/fn.py", "function.fn"],
+      ["src/acme/__init__.py", "acme"],
+      ["main.py", "main"],
+    ])("finds the function in %s", async (file, module) => {
+      const dir = await converted({
+        "requirements.txt": "",
+        "tests/fake.py": RUNNER,
+        "function/run_function_pb2_grpc.py": RUNNER,
+        [file]: `class Other:\n    pass\n\n${RUNNER}`,
+      });
+
+      expect(await readFile(join(dir, "module.py"), "utf8")).toContain(
+        `from ${module} import Runner\n\nrunner = Runner()\n`,
+      );
+      expect(await readFile(join(dir, "wasmfn.yaml"), "utf8")).toBe(
+        'abi: 2\nname: "my-function"\nversion: 0.1.0\n',
+      );
+      expect((await shell(INIT, dir)).output).toBe(
+        "module init: everything is there already\n./build\nfunction-wasm module run out/my-function.wasm\n",
+      );
+    });
+
+    it("prints the build command when the name build is taken", async () => {
+      const dir = await project({
+        "pyproject.toml": "",
+        "fn.py": RUNNER,
+        "build/lib/x": "",
+      });
+
+      expect((await shell(INIT, dir)).output).toContain(
+        "build exists already; build the module with: python3 -m wasmfn.builder",
+      );
+    });
+
+    it.each([
+      [{ "tool.py": "" }, "has a Python project and no function"],
+      [
+        { "fn.py": RUNNER, "wasmfn.py": "" },
+        "has wasmfn.py, the private SDK of an earlier template",
+      ],
+      [
+        { "fn.py": RUNNER, "module.py": "x = 1" },
+        "module.py exists and does not define runner",
+      ],
+    ])(
+      "adds nothing to a project that it cannot convert: %j",
+      async (files, want) => {
+        const dir = await project({ "pyproject.toml": "", ...files });
+        const before = await readdir(dir);
+
+        expect(await shell(INIT, dir)).toEqual({
+          code: 2,
+          output: expect.stringContaining(want),
+        });
+        expect(await readdir(dir)).toEqual(before);
+      },
+    );
+  });
+
+  describe.skipIf(missingPythonTools())("dependencies", () => {
+    let dir: string;
+    let first: { code: number | null; output: string };
+    beforeAll(async () => {
+      dir = await converted({
+        "requirements.txt": "-r base.txt\n",
+        "base.txt":
+          "crossplane-function-sdk-python==0.15.1\nrpds-py # not pinned\n",
+        "function/fn.py": [
+          "import subprocess",
+          "from typing import TYPE_CHECKING",
+          "if TYPE_CHECKING:",
+          "    import not_installed",
+          "def late():",
+          "    from socket import create_connection",
+          "    import rpds",
+          "    import not_installed",
+          "    from . import helper",
+          RUNNER,
+        ].join("\n"),
+        "function/helper.py": "import ssl\n",
+      });
+      first = await shell("./build", dir);
+    }, TIMEOUT_MS);
+
+    it("names every unsupported import", () => {
+      const noSockets =
+        "a module has no sockets; use urllib or requests for HTTP";
+
+      expect(first.code).toBe(1);
+      expect(
+        first.output.split("\n").filter((line) => line.startsWith("function/")),
+      ).toEqual([
+        "function/fn.py:1: cannot import subprocess: a module cannot start processes",
+        `function/fn.py:6: cannot import socket: ${noSockets}`,
+        "function/fn.py:7: import failed: rpds.rpds is a native extension, which a module cannot load",
+        "function/fn.py:8: import failed: No module named 'not_installed'",
+        `function/helper.py:1: cannot import ssl: ${noSockets}`,
+      ]);
+    });
+
+    it("runs pip again only after a change, and refuses another protobuf", async () => {
+      // The rest of the build is slow, and not under test.
+      await writeFile(
+        join(dir, ".venv-module/bin/componentize-py"),
+        "#!/bin/sh\nexit 1\n",
+      );
+
+      const unchanged = await shell("./build", dir);
+      await appendFile(join(dir, "base.txt"), "protobuf<7\n");
+      const changed = await shell("./build", dir);
+
+      expect(first.output).toContain("installing dependencies");
+      expect(unchanged.output).toMatch(
+        /^(?:note: .*\n)*componentize-py failed\n$/u,
+      );
+      expect(changed).toEqual({
+        code: 1,
+        output: expect.stringContaining(
+          "the project requires protobuf<7, but the module's native extensions need protobuf 7.36.2",
+        ),
+      });
+    });
+  });
+
+  describe.skipIf(missingTool("python3"))("uv sources", () => {
+    async function requirementsWith(source: string) {
+      const dir = await project({
+        "pyproject.toml": '[tool.uv.workspace]\nmembers = ["libs/*"]\n',
+        "libs/schemas/pyproject.toml": '[project]\nname = "acme-models"\n',
+        "fn/pyproject.toml": `[project]\ndependencies = ["acme_models>=1"]\n[tool.uv.sources]\nacme-models = ${source}\n`,
+      });
+      return await shell(
+        "python3 -B -c 'from wasmfn.builder import dependencies; print(*dependencies.read().arguments)'",
+        join(dir, "fn"),
+        { PYTHONPATH: join(root, "examples/python") },
+      );
+    }
+
+    it.each([
+      ["{ workspace = true }", /^\S+\/My_Function\/libs\/schemas\n$/u],
+      ['{ path = "../libs/schemas" }', /^\S+\/My_Function\/libs\/schemas\n$/u],
+      [
+        '{ index = "private" }',
+        /cannot install acme-models from its tool\.uv\.sources entry/u,
+      ],
+    ])(
+      "never takes a package with the source %s from the public index",
+      async (source, want) => {
+        expect((await requirementsWith(source)).output).toMatch(want);
+      },
+    );
+  });
+
+  describe.skipIf(missingPythonTools())("native extensions", () => {
+    const EXPORT = "python3 -B -m wasmfn.builder extensions exported";
+    const environment = (dir: string) => ({
+      FUNCTION_WASM_PYTHON_EXTENSIONS: join(dir, "cache"),
+      PATH: `${dir}/bin:${process.env["PATH"]}`,
+      PIP_FIND_LINKS: dir,
+      PIP_NO_INDEX: "1",
+    });
+
+    /** A project whose only extension is built from a local source package by `recipe`. */
+    async function withRecipe(recipe: string, hash?: string): Promise<string> {
+      const dir = await converted({
+        "requirements.txt": "",
+        "fn.py": RUNNER,
+        "tiny-1.0/LICENSE": "",
+        "tiny-1.0/pyproject.toml":
+          '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]\n',
+        "tiny-1.0/backend.py": [
+          "import pathlib",
+          "def prepare_metadata_for_build_wheel(folder, config_settings=None):",
+          "    info = pathlib.Path(folder, 'tiny-1.0.dist-info')",
+          "    info.mkdir()",
+          "    (info / 'METADATA').write_text('Metadata-Version: 2.1\\nName: tiny\\nVersion: 1.0\\n')",
+          "    return info.name",
+        ].join("\n"),
+      });
+      await shell("tar -czf tiny-1.0.tar.gz tiny-1.0", dir);
+      const archive = await readFile(join(dir, "tiny-1.0.tar.gz"));
+      const digest = hash ?? createHash("sha256").update(archive).digest("hex");
+      await writeFile(
+        join(dir, "wasmfn/recipes/sources.txt"),
+        `tiny==1.0 --hash=sha256:${digest}\n`,
+      );
+      await writeFile(join(dir, "wasmfn/recipes/tiny.sh"), recipe);
+      return dir;
+    }
+
+    it("builds once for concurrent builds, after an interrupted one", async () => {
+      const dir = await withRecipe(
+        'echo half >"$1"; [[ -z $INTERRUPT ]] || { kill -KILL $PPID; exit; }; echo whole >"$1"',
+      );
+      const env = environment(dir);
+
+      const interrupted = await shell(`INTERRUPT=1 ${EXPORT}`, dir, env);
+      const builds = await Promise.all(
+        [1, 2].map((n) => shell(`${EXPORT}-${n}`, dir, env)),
+      );
+
+      expect(interrupted.code).not.toBe(0);
+      expect(
+        builds.filter(({ output }) => output.includes("building")),
+      ).toHaveLength(1);
+      expect(
+        (await shell("cat exported-*/*/extension.wasm; ls cache", dir)).output,
+      ).toMatch(/^whole\nwhole\ntiny-1\.0-\w{16}\ntiny-1\.0-\w{16}\.lock\n$/u);
+    });
+
+    it("refuses a source package with another hash", async () => {
+      const dir = await withRecipe('touch "$1"', "0".repeat(64));
+
+      const { code, output } = await shell(EXPORT, dir, environment(dir));
+
+      expect(code).toBe(1);
+      expect(output).toMatch(
+        /DO NOT MATCH THE HASHES.*cannot download the source package of tiny 1\.0\n$/su,
+      );
+    });
+
+    it("names the missing tools", async () => {
+      const missing = "#!/bin/sh\nexit 127\n";
+      const dir = await converted({
+        "requirements.txt": "",
+        "fn.py": RUNNER,
+        "bin/clang": missing,
+        "bin/function-wasm": missing,
+        "bin/npm": missing,
+        "bin/rustc": missing,
+      });
+
+      const { code, output } = await shell("./build", dir, environment(dir));
+
+      expect(code).toBe(69);
+      expect(output).toMatch(
+        /^cannot find the native extensions of protobuf and pydantic-core\. .*\n {2}.*rustup target add wasm32-wasip2\n {2}clang: install clang\n$/u,
+      );
+    });
+  });
+
+  it.skipIf(missingTool("componentize-py"))(
+    "builds and runs a project of the private SDK",
+    async () => {
+      const dir = join(parent, "private-sdk");
+      await cp(join(root, "test/guests/python-private-sdk"), dir, {
+        recursive: true,
+      });
+      const built = await shell("./build", dir);
+      expect(built.code, built.output).toBe(0);
+
+      const { output } = await shell(
+        `${COMMAND} module run out/greeter.wasm --xr "${root}/examples/python/xr.yaml" --config '{greeting: hi}' --output json 2>/dev/null`,
+        dir,
+        { XDG_CACHE_HOME: join(parent, "cache") },
+      );
+
+      expect(JSON.parse(output)).toMatchObject({
+        resources: { greeting: { data: { greeting: "hi, world" } } },
+        log: [{ message: "greeted", fields: { composite: "world" } }],
+      });
+    },
+  );
+});

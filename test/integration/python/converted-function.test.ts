@@ -1,0 +1,415 @@
+import {
+  cp,
+  mkdir,
+  mkdtemp,
+  readFile,
+  rm,
+  symlink,
+  writeFile,
+} from "node:fs/promises";
+import type { RequestListener } from "node:http";
+import { createServer } from "node:https";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createSecureContext } from "node:tls";
+
+import {
+  create,
+  fromBinary,
+  type JsonObject,
+  toBinary,
+} from "@bufbuild/protobuf";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { type NativeServer, startNative } from "../../../bench/templates.js";
+import { createFunctionClient } from "../../../src/cli/render/function-client.js";
+import type { ModuleLease } from "../../../src/engine/index.js";
+import {
+  RunFunctionRequestSchema,
+  type RunFunctionResponse,
+  RunFunctionResponseSchema,
+} from "../../../src/gen/run_function_pb.js";
+import { root } from "../../repo/committed-files.js";
+import {
+  type CallOptions,
+  createLogCollector,
+  HOUR_MS,
+  MiB,
+  refusal,
+  startEngine,
+  type TestEngine,
+} from "../../support/engine.js";
+import { missingPythonTools, shell } from "../../support/python-project.js";
+import { rule, useRigs } from "../../unit/egress/rig.js";
+import { createCertificateAuthorities } from "../../unit/loader/transport/certificates.js";
+
+const TIMEOUT_MS = 900_000;
+const SOURCE = join(root, "test/guests/python-sdk");
+
+/** One module serves all tests: its input selects a function of function/probes.py. */
+describe.skipIf(missingPythonTools())(
+  "integration/python/converted-function",
+  () => {
+    const rigs = useRigs();
+    let dir: string;
+    let project: string;
+    let buildOutput: string;
+    let engine: TestEngine;
+    let module: ModuleLease;
+    let native: NativeServer;
+
+    beforeAll(async () => {
+      dir = await mkdtemp(join(tmpdir(), "python function "));
+      project = join(dir, "function-buckets");
+      await cp(SOURCE, project, { recursive: true });
+      await succeed(`node "${root}/dist/main.js" module init . --lang python`);
+      buildOutput = await succeed("./build", await onlyTheReleasePackage());
+      engine = await startEngine({ fastFirstCompile: true });
+      module = await engine.load(
+        await readFile(join(project, "out/function-buckets.wasm")),
+      );
+      native = await startNative("python", project);
+    }, TIMEOUT_MS);
+    afterAll(async () => {
+      await native.stop();
+      await engine.close();
+      await rm(dir, { recursive: true, force: true });
+    });
+
+    async function succeed(
+      command: string,
+      env?: NodeJS.ProcessEnv,
+    ): Promise<string> {
+      const { code, output } = await shell(command, project, env);
+      expect(code, output).toBe(0);
+      return output;
+    }
+
+    /** A machine with an empty cache, no compilers, and the command as npm installs it. */
+    async function onlyTheReleasePackage(): Promise<NodeJS.ProcessEnv> {
+      const dist = join(dir, "lib/dist");
+      const bin = join(dir, "bin");
+      await succeed(
+        `python3 -B -m wasmfn.builder extensions "${dist}/python-extensions"`,
+      );
+      await mkdir(bin);
+      for (const file of [
+        join(dist, "main.js"),
+        join(bin, "cargo"),
+        join(bin, "clang"),
+      ])
+        await writeFile(file, "#!/bin/sh\nexit 127\n", { mode: 0o755 });
+      await symlink(join(dist, "main.js"), join(bin, "function-wasm"));
+      return {
+        PATH: `${bin}:${process.env["PATH"]}`,
+        FUNCTION_WASM_PYTHON_EXTENSIONS: join(dir, "empty"),
+      };
+    }
+
+    async function callModule(
+      config: JsonObject,
+      options?: CallOptions,
+    ): Promise<RunFunctionResponse> {
+      const input = { apiVersion: "wasm.fn.crossplane.io/v1beta1", config };
+      const call = {
+        request: requestWith(input),
+        memoryBytes: 128 * MiB,
+        ...options,
+      };
+      return fromBinary(
+        RunFunctionResponseSchema,
+        await engine.run(module, call),
+      );
+    }
+
+    async function callNative(input: JsonObject): Promise<RunFunctionResponse> {
+      const targets = new Map([["native", native.address]]);
+      const client = createFunctionClient(
+        targets,
+        new Date(Date.now() + HOUR_MS),
+        "1h",
+      );
+      try {
+        return await client.call("native", requestWith(input));
+      } finally {
+        await client.close();
+      }
+    }
+
+    async function probe(
+      name: string,
+      args: JsonObject = {},
+      options?: CallOptions,
+    ) {
+      return (await callModule({ probe: name, ...args }, options)).context?.[
+        "result"
+      ];
+    }
+
+    it("edits no file, and reports the protobuf version that it replaces", async () => {
+      const { output } = await shell(
+        `diff -r -x __pycache__ "${SOURCE}" .`,
+        project,
+        { LC_ALL: "C" },
+      );
+
+      expect(output.trim().split("\n")).toEqual(
+        [
+          ".venv-module",
+          "build",
+          "module.py",
+          "out",
+          "wasmfn",
+          "wasmfn.yaml",
+        ].map((name) => `Only in .: ${name}`),
+      );
+      expect(buildOutput).toMatch(
+        /note: the module uses protobuf 7\.36\.2.* selected 7\.35\.0\n/u,
+      );
+    });
+
+    it("responds as its native server does", async () => {
+      const config = { buckets: ["logs", "bücher"] };
+
+      const response = await callModule(config);
+
+      expect(response).toEqual(await callNative(config));
+      expect(Object.keys(response.desired?.resources ?? {}).sort()).toEqual([
+        "bücher",
+        "earlier",
+        "logs",
+      ]);
+      expect(response.results).toMatchObject([
+        { message: "logs: ready at 2026-01-05 10:11:12+00:00" },
+      ]);
+    });
+
+    it.each([
+      ["strptime", "2026-01-05T00:00:00+01:00"],
+      ["encodings", ["e400", "fffee400", "e4"]],
+      ["late_imports", ["0.3", "imported in a run", "&lt;"]],
+      ["event_loop", [2, 4, "timeout"]],
+      ["protobuf", ["upb", [2, 1], 0]],
+      ["optional_extension", { a: [1, "ü"] }],
+      ["missing_file", "FileNotFoundError"],
+      [
+        "validation",
+        [
+          '{"size":3,"name":"a","url":"https://example.com/","born":"2001-02-03T04:05:00Z"}',
+          "greater_than",
+          "string_pattern_mismatch",
+          "url_parsing",
+          "datetime_past",
+        ],
+      ],
+    ])("runs ordinary code as CPython does: %s", async (name, want) => {
+      expect(await probe(name)).toEqual(want);
+      expect((await callNative({ probe: name })).context?.["result"]).toEqual(
+        want,
+      );
+    });
+
+    it("draws new random values in each run", async () => {
+      const values = [
+        await probe("randomness"),
+        await probe("randomness"),
+      ].flat();
+
+      expect(new Set(values).size).toBe(4);
+    });
+
+    it("forwards the function's log, without the debug lines of libraries", async () => {
+      const { logger, lines } = createLogCollector();
+
+      await probe("log", {}, { logger });
+
+      expect(lines).toMatchObject([
+        {
+          level: "info",
+          fields: { guest: "Running function", kv: { tag: "tag" } },
+        },
+        {
+          level: "debug",
+          fields: { guest: "from structlog", kv: { size: "3" } },
+        },
+        {
+          level: "debug",
+          fields: { guest: "from logging", kv: { size: "4" } },
+        },
+      ]);
+    });
+
+    it.each([
+      ["fail", "ValueError: no such region"],
+      ["malformed_message", "protobuf: a message is malformed"],
+    ])("reports why a run failed: %s", async (name, want) => {
+      expect((await refusal(probe(name))).message).toContain(want);
+    });
+
+    it("raises OSError when a library opens a socket", async () => {
+      expect(await probe("open_socket")).toBe(
+        "a module has no sockets; use urllib or requests for HTTP",
+      );
+    });
+
+    describe.each(["urllib", "requests"])("HTTP with %s", (client) => {
+      const url = "http://api.example.com/v1?a=b";
+      const fetch = (args: JsonObject, options?: CallOptions) =>
+        probe("fetch", { client, url, ...args }, options);
+
+      it.each([
+        { method: "GET", body: null, chunked: false },
+        { method: "POST", body: "ü".repeat(100_000), chunked: false },
+        { method: "PUT", body: "in chunks", chunked: true },
+      ])("sends a $method request", async (args) => {
+        const rig = await rigs.http(echo);
+
+        expect(await fetch(args, { egress: rig.open() })).toEqual({
+          status: 200,
+          echo: `${args.method} api.example.com/v1?a=b ${client}`,
+          body: args.body ?? "",
+        });
+      });
+
+      it("returns an error status with its body", async () => {
+        const rig = await rigs.http((_, response) =>
+          response.writeHead(404).end("no such zone"),
+        );
+
+        expect(await fetch({}, { egress: rig.open() })).toMatchObject({
+          status: 404,
+          body: "no such zone",
+        });
+      });
+
+      it("sends a request over https", async () => {
+        const authorities = createCertificateAuthorities();
+        try {
+          const ca = authorities.authority("api");
+          const leaf = authorities.leaf({
+            authority: "api",
+            altNames: "DNS:api.example.com",
+          });
+          const rig = rigs.add(
+            await rigs.servers.add(createServer(leaf, echo)),
+            {
+              rules: [rule({ scheme: "https" })],
+              secureContext: createSecureContext({ ca }),
+            },
+          );
+
+          const result = await fetch(
+            { url: "https://api.example.com/" },
+            { egress: rig.open() },
+          );
+
+          expect(result).toMatchObject({
+            status: 200,
+            echo: `GET api.example.com/ ${client}`,
+          });
+        } finally {
+          authorities.remove();
+        }
+      });
+
+      it("raises a catchable error with the host's reason", async () => {
+        const rig = await rigs.http(echo);
+        const error = client === "urllib" ? "URLError" : "ConnectionError";
+        const denied = {
+          url: "http://other.example.com/",
+          method: "POST",
+          body: "x".repeat(100_000),
+        };
+
+        expect(await fetch(denied, { egress: rig.open() })).toEqual({
+          error,
+          message: expect.stringContaining(
+            'sandbox.egress: no rule for host "other.example.com"',
+          ),
+        });
+        expect(await fetch({})).toEqual({
+          error,
+          message: expect.stringContaining("sandbox.egress: "),
+        });
+      });
+
+      it("applies the caller's timeout", async () => {
+        const rig = await rigs.http(() => undefined);
+
+        expect(
+          await fetch({ timeout: 0.05 }, { egress: rig.open() }),
+        ).toMatchObject({
+          error: client === "urllib" ? "TimeoutError" : "ReadTimeout",
+        });
+      });
+    });
+
+    it.each([
+      [
+        { verify: "ca.pem" },
+        "a module cannot use a client certificate or its own CA",
+      ],
+      [
+        { cert: "client.pem" },
+        "a module cannot use a client certificate or its own CA",
+      ],
+      [
+        { proxies: { https: "http://proxy.example.com" } },
+        "a module cannot use an HTTP proxy",
+      ],
+    ])(
+      "refuses a setting that the host would ignore: %j",
+      async (settings, want) => {
+        const rig = await rigs.http(echo);
+        const args = {
+          client: "requests",
+          url: "https://api.example.com/",
+          ...settings,
+        };
+
+        expect(
+          await probe("fetch", args, { egress: rig.open() }),
+        ).toMatchObject({
+          message: expect.stringContaining(want),
+        });
+        expect(rig.outcomes).toEqual([]);
+      },
+    );
+  },
+);
+
+const echo: RequestListener = (request, response) => {
+  const { headers, method, url } = request;
+  response.setHeader(
+    "x-echo",
+    `${method} ${headers.host}${url} ${String(headers["x-client"])}`,
+  );
+  request.pipe(response);
+};
+
+function requestWith(input: JsonObject): Uint8Array {
+  const conditions = [
+    {
+      type: "Ready",
+      status: "True",
+      lastTransitionTime: "2026-01-05T10:11:12Z",
+    },
+  ];
+  return toBinary(
+    RunFunctionRequestSchema,
+    create(RunFunctionRequestSchema, {
+      meta: { tag: "tag" },
+      input,
+      observed: {
+        composite: { resource: { spec: { region: "eu-west-1" } } },
+        resources: { logs: { resource: { status: { conditions } } } },
+      },
+      desired: {
+        resources: {
+          earlier: { resource: { kind: "Queue", list: [1.5, null, {}, ""] } },
+        },
+      },
+      context: { from: "früher 🪣" },
+    }),
+  );
+}

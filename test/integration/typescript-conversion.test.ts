@@ -1,0 +1,490 @@
+import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import {
+  cp,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readFile,
+  rm,
+  symlink,
+  writeFile,
+} from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { dirname, join, relative } from "node:path";
+import { promisify } from "node:util";
+
+import { fromBinary, fromJson, toBinary, toJson } from "@bufbuild/protobuf";
+import { Client, credentials } from "@grpc/grpc-js";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { realisticStates } from "../../bench/realistic-state.js";
+import { WORKLOADS } from "../../src/runtime/profiles.js";
+import {
+  RunFunctionRequestSchema,
+  RunFunctionResponseSchema,
+  StateSchema,
+} from "../../src/gen/run_function_pb.js";
+import { root } from "../repo/committed-files.js";
+import {
+  type EgressServers,
+  startEgressServers,
+} from "../support/egress-server.js";
+import {
+  type CallOptions,
+  createLogCollector,
+  HOUR_MS,
+  MiB,
+  startEngine,
+  type TestEngine,
+} from "../support/engine.js";
+import { moduleRun } from "../support/module-run.js";
+import { linkInstalled } from "../support/typescript-example.js";
+
+const SDK = "@crossplane-org/function-sdk-typescript";
+const FIXTURE = join(root, "test/guests/typescript/function");
+const RUN_FUNCTION =
+  "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
+const SECRET = Buffer.from("hunter2").toString("base64");
+const CREDENTIALS = { api: { credentialData: { data: { token: SECRET } } } };
+
+let dir = "";
+
+beforeAll(async () => {
+  dir = await mkdtemp(join(tmpdir(), "typescript-conversion-"));
+  // A package that has only a `main` field.
+  await mkdir(join(dir, "node_modules"));
+  const ipaddr = "node_modules/ipaddr.js";
+  await symlink(join(root, ipaddr), join(dir, ipaddr));
+});
+afterAll(async () => {
+  await rm(dir, { recursive: true });
+});
+
+describe("integration/typescript-conversion: a function on the official SDK", () => {
+  let project = "";
+  let before: Record<string, string>;
+  let after: Record<string, string>;
+  let wasm = "";
+  let engine: TestEngine;
+  let lease: Awaited<ReturnType<TestEngine["load"]>>;
+  let native: ChildProcess;
+  let client: Client;
+
+  beforeAll(async () => {
+    project = join(dir, "function");
+    await cp(FIXTURE, project, { recursive: true });
+    before = await contents(project);
+    expect(await init(project)).toMatchObject({ code: 0 });
+    await linkInstalled(project);
+    expect(await run(project, "./build")).toMatchObject({
+      code: 0,
+      stderr: "",
+    });
+    after = await contents(project);
+    wasm = join(project, "out/function-app.wasm");
+    engine = await startEngine({
+      ...WORKLOADS.fewRuns,
+      timeoutLimitMs: HOUR_MS,
+    });
+    lease = await engine.load(await readFile(wasm));
+
+    // The project's own build must still work.
+    expect(await run(project, "npm", "run", "build")).toMatchObject({
+      code: 0,
+    });
+    native = spawn(process.execPath, ["dist/main.js"], { cwd: project });
+    const [port] = await once(native.stdout, "data");
+    client = new Client(
+      `127.0.0.1:${Number(port)}`,
+      credentials.createInsecure(),
+    );
+  });
+  afterAll(async () => {
+    client?.close();
+    native?.kill();
+    lease?.release();
+    await engine?.close();
+  });
+
+  async function callModule({ input, ...request }, options: CallOptions = {}) {
+    const response = await engine.run(lease, {
+      request: encode({ ...request, input: { config: input } }),
+      memoryBytes: 128 * MiB,
+      timeoutMs: HOUR_MS,
+      ...options,
+    });
+    return decode(response);
+  }
+
+  async function callNative(request: object) {
+    const same = (bytes) => Buffer.from(bytes);
+    const call = promisify(client.makeUnaryRequest.bind(client));
+    return decode(await call(RUN_FUNCTION, same, same, encode(request)));
+  }
+
+  async function probe(name: string, request = {}, options?: CallOptions) {
+    const input = { probe: name };
+    const response = await callModule({ ...request, input }, options);
+    return response.desired.resources.probe.resource.value;
+  }
+
+  it("adds files and edits none", () => {
+    const added = Object.keys(after).filter((file) => !(file in before));
+
+    expect(after).toMatchObject(before);
+    expect(new Set(added.map((file) => file.split("/")[0]))).toEqual(
+      new Set(["build", "module.mjs", "out", "wasmfn", "wasmfn.yaml"]),
+    );
+    expect(after["wasmfn.yaml"]).toBe(
+      'abi: 2\nname: "function-app"\nversion: 0.1.0\n',
+    );
+  });
+
+  it.each([0, 1, 50])(
+    "responds like its native server with %i resources",
+    async (count) => {
+      const request = realisticRequest(count);
+
+      const response = await callModule(request);
+
+      expect(response).toEqual(await callNative(request));
+      expect(response.desired.composite.resource.status.ready).toBe(count);
+      expect(response.desired.resources.service.resource.spec.clusterIP).toBe(
+        "10.0.0.255",
+      );
+    },
+  );
+
+  it("reports an exception like its native server", async () => {
+    const request = { ...realisticRequest(1), observed: {} };
+
+    const response = await callModule(request);
+
+    expect(response).toEqual(await callNative(request));
+    expect(response.results).toEqual([
+      { severity: "SEVERITY_FATAL", message: "the XR has no name" },
+    ]);
+  });
+
+  it("omits undefined, and writes a Date as text", async () => {
+    expect(await probe("optionalValues")).toEqual({
+      at: "1970-01-01T00:00:00.000Z",
+      none: null,
+    });
+  });
+
+  it.each([
+    ["map", "value.items[0]: expected a JSON value, got Map"],
+    ["loneSurrogate", "value"],
+  ])("fails the run for the value of %s", async (name, message) => {
+    await expect(probe(name)).rejects.toThrow(
+      `cannot encode desired resource "probe": ${message}`,
+    );
+  });
+
+  it("passes credentials and connection details as Buffers", async () => {
+    const observed = { composite: { connectionDetails: { password: SECRET } } };
+
+    expect(
+      await probe("bytes", { observed, credentials: CREDENTIALS }),
+    ).toEqual([true, true]);
+  });
+
+  it("draws new random numbers in each run, and none during the build", async () => {
+    const [first, second] = [await probe("random"), await probe("random")];
+
+    expect(first[0]).not.toBe(second[0]);
+    expect(first[1]).not.toBe(second[1]);
+    expect(await probe("topLevel")).toEqual([
+      null,
+      expect.stringMatching(/^Math\.random\(\) cannot be called in top-level/u),
+      expect.stringMatching(/^crypto\.randomUUID\(\) cannot be called in top/u),
+    ]);
+  });
+
+  it("has timers, Web Crypto and structuredClone", async () => {
+    expect(await probe("webGlobals")).toEqual(["ca978112"]);
+  });
+
+  it("has the granted variables in process.env, but not in top-level code", async () => {
+    const withVariable = (name: string) =>
+      probe("env", {}, { env: [{ name, value: "eu" }] });
+
+    expect(await withVariable("REGION")).toEqual({ REGION: "eu" });
+    await expect(withVariable("READ_AT_TOP_LEVEL")).rejects.toThrow(
+      "top-level code read process.env.READ_AT_TOP_LEVEL during the build",
+    );
+  });
+
+  it("writes pino's log calls to the runtime's log", async () => {
+    const { lines, logger } = createLogCollector();
+
+    await probe("log", {}, { logger });
+
+    const text = JSON.stringify(lines);
+    expect(text).toContain("found 1 of two");
+    expect(text).toMatch(/step.*1.*zones.*a/u);
+    expect(text).not.toContain("none");
+  });
+
+  describe("fetch", () => {
+    let servers: EgressServers;
+
+    beforeAll(async () => {
+      servers = await startEgressServers();
+    });
+    afterAll(async () => {
+      await servers.close();
+    });
+
+    async function runProbe(probe: string, url: string, isGranted = true) {
+      const config = JSON.stringify({ probe, url });
+      const grant = ["--manifest", servers.manifestFile(2), ...servers.flags];
+      return await moduleRun(
+        [wasm, "--config", config, ...(isGranted ? grant : [])],
+        { ...servers.env, XDG_CACHE_HOME: join(dir, "cache") },
+      );
+    }
+
+    it.each(["http", "https"] as const)("works over %s", async (scheme) => {
+      const { code, stdout } = await runProbe(
+        "fetch",
+        `${servers[scheme]}/echo`,
+      );
+
+      expect(code).toBe(0);
+      expect(stdout).toContain("value: 200 grüezi");
+    });
+
+    it.each([true, false])(
+      "throws a catchable error for a denied request (some egress granted: %s)",
+      async (isGranted) => {
+        servers.requests.length = 0;
+
+        const result = await runProbe("caughtFetch", servers.denied, isGranted);
+
+        expect(result.code).toBe(0);
+        expect(result.stdout).toContain("value: caught");
+        expect(servers.requests).toEqual([]);
+      },
+    );
+
+    it("has the runtime's reason in the fatal result when nothing catches the error", async () => {
+      const { code, stdout } = await runProbe("fetch", servers.denied);
+
+      expect(code).toBe(1);
+      expect(stdout).toMatch(/NetworkError[^]*no\s+rule\s+for\s+host/u);
+    });
+  });
+});
+
+describe("integration/typescript-conversion: build errors", () => {
+  it("names every unsupported import", async () => {
+    const project = await writeProject({
+      "function.ts": `import { execSync } from "node:child_process";
+        import net from "net";
+        import addon from "./hash.node";
+export const compose: ComposeFunction = () => [execSync, net, addon];`,
+      "hash.node": "",
+    });
+
+    const { code, stderr } = await convertAndBuild(project);
+
+    expect(code).toBe(1);
+    expect(stderr.trim().split("\n")).toEqual([
+      'function.ts:1: unsupported import "node:child_process": Node.js built-in modules are not available in a module',
+      'function.ts:2: unsupported import "net": Node.js built-in modules are not available in a module; use fetch',
+      'function.ts:3: unsupported import "hash.node": a module cannot load native addons',
+    ]);
+  });
+
+  it("names an unsupported import inside try", async () => {
+    const project = await writeProject({
+      "function.ts": `export const compose: ComposeFunction = async () => {
+          try { await import("node:fs"); } catch {}
+        };`,
+    });
+
+    const { code, stderr } = await convertAndBuild(project);
+
+    expect(code).toBe(1);
+    expect(stderr).toContain('function.ts: unsupported import "node:fs"');
+  });
+
+  it.each([
+    ["Math.random()", "Math.random() cannot be called in top-level code"],
+    ["serve(compose)", "a module cannot start the SDK's gRPC server"],
+  ])("explains %s in top-level code", async (call, message) => {
+    const project = await writeProject({
+      "function.ts": [
+        `import { serve } from "${SDK}";`,
+        "export const compose: ComposeFunction = (_, response) => response;",
+        `console.log(${call});`,
+      ].join("\n"),
+    });
+
+    const { code, stderr } = await convertAndBuild(project);
+
+    expect(code).toBe(1);
+    expect(stderr).toContain(message);
+  });
+
+  async function convertAndBuild(project: string) {
+    expect(await init(project)).toMatchObject({ code: 0 });
+    await linkInstalled(project);
+    return await run(project, "./build");
+  }
+});
+
+describe("integration/typescript-conversion: finding the function", () => {
+  const handler = (head: string, members = "") =>
+    `${head} {\n${members}  async RunFunction(req) {\n  }\n}\n`;
+
+  it.each([
+    {
+      files: {
+        "fn.ts": `export class Helper {\n}\n${handler("export class Network")}`,
+        "fn.js": handler("export class Network"),
+        "fn.test.ts": handler("export class Fake"),
+      },
+      entry: ['import { Network } from "./fn.ts";', "component(new Network())"],
+    },
+    {
+      files: { "src/a/fn.ts": handler("export default class Fn") },
+      entry: ['import Fn from "./src/a/fn.ts";', "component(new Fn())"],
+    },
+    {
+      files: { "src/fn.ts": "export const run: ComposeFunction = () => {};" },
+      entry: ['{ run as handler } from "./src/fn.ts";', "component(handler)"],
+    },
+    {
+      files: {
+        "src/fn.ts":
+          "export async function compose(\n  req: RunFunctionRequest,\n  rsp: ComposeResponse,\n) {}",
+      },
+      entry: ['{ compose } from "./src/fn.ts";', "component(compose)"],
+    },
+  ])("writes $entry.1", async ({ files, entry }) => {
+    const project = await writeProject(files);
+
+    expect(await init(project)).toMatchObject({ code: 0 });
+
+    const text = await readFile(join(project, "module.mjs"), "utf8");
+    for (const part of entry) expect(text).toContain(part);
+  });
+
+  it("notes a constructor with arguments, and adds nothing the second time", async () => {
+    const project = await writeProject({
+      "fn.ts": handler("export class Fn", "  constructor(region: string) {}\n"),
+    });
+
+    expect((await init(project)).stderr).toContain(
+      "pass the arguments of new Fn() in module.mjs",
+    );
+    expect((await init(project)).stderr).toContain("everything is there");
+  });
+
+  it("keeps a module.mjs that the author wrote", async () => {
+    const project = await writeProject({ "module.mjs": "// mine" });
+
+    expect(await init(project)).toMatchObject({ code: 0 });
+    expect(await contents(project)).toMatchObject({ "module.mjs": "// mine" });
+  });
+
+  it.each([
+    { files: {}, error: "found none" },
+    {
+      files: {
+        "a.ts": handler("export class A"),
+        "b.ts": handler("export class B"),
+      },
+      error: "found A in a.ts, B in b.ts",
+    },
+    { files: { "package.json": "{}" }, error: `expected ${SDK} among` },
+    { files: { "package.json": "{" }, error: "is not valid JSON" },
+    {
+      files: { "a.ts": handler("export class A"), "build/a.js": "" },
+      error: "is not the module's build script",
+    },
+  ])("writes nothing and reports: $error", async ({ files, error }) => {
+    const project = await writeProject(files);
+
+    const { code, stderr } = await init(project);
+
+    expect(code).toBe(2);
+    expect(stderr).toContain(error);
+    expect(existsSync(join(project, "wasmfn"))).toBe(false);
+  });
+});
+
+function realisticRequest(count: number) {
+  const states = realisticStates(count);
+  const [observed, desired] = [states.observed, states.desired].map((bytes) =>
+    toJson(StateSchema, fromBinary(StateSchema, bytes)),
+  );
+  return {
+    meta: { tag: "tag" },
+    observed,
+    desired,
+    input: { cidr: "10.0.0.0/24" },
+    context: {
+      "": "",
+      "ü😀": ["\ufeff\0", -1.5e300, null, {}, "x".repeat(70_000)],
+    },
+    credentials: CREDENTIALS,
+    requiredResources: { zones: { items: [{ resource: { name: "a" } }] } },
+  };
+}
+
+function encode(request: object): Uint8Array {
+  const json = JSON.parse(JSON.stringify(request));
+  return toBinary(
+    RunFunctionRequestSchema,
+    fromJson(RunFunctionRequestSchema, json),
+  );
+}
+
+function decode(response: Uint8Array) {
+  const message = fromBinary(RunFunctionResponseSchema, response);
+  return Object(toJson(RunFunctionResponseSchema, message));
+}
+
+async function writeProject(files: object): Promise<string> {
+  const project = await mkdtemp(join(dir, "project-"));
+  const manifest = JSON.stringify({ dependencies: { [SDK]: "0.7.0" } });
+  for (const [file, text] of Object.entries({
+    "package.json": manifest,
+    ...files,
+  })) {
+    await mkdir(dirname(join(project, file)), { recursive: true });
+    await writeFile(join(project, file), text);
+  }
+  return project;
+}
+
+async function contents(folder: string): Promise<Record<string, string>> {
+  const texts: Record<string, string> = {};
+  for (const entry of await readdir(folder, {
+    recursive: true,
+    withFileTypes: true,
+  })) {
+    const file = join(entry.parentPath, entry.name);
+    if (entry.isFile() && !file.includes("/node_modules/"))
+      texts[relative(folder, file)] = await readFile(file, "utf8");
+  }
+  return texts;
+}
+
+function init(project: string) {
+  const args = ["module", "init", ".", "--lang", "typescript"];
+  return run(project, process.execPath, join(root, "dist/main.js"), ...args);
+}
+
+function run(cwd: string, command: string, ...args: string[]) {
+  return promisify(execFile)(command, args, { cwd }).then(
+    (output) => ({ code: 0, ...output }),
+    ({ code, stdout, stderr }) => ({ code, stdout, stderr }),
+  );
+}

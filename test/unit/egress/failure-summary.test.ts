@@ -1,0 +1,56 @@
+import { describe, expect, it } from "vitest";
+
+import { rule, useRigs } from "./rig.js";
+
+/** Stands for a secret. Not `hunter2`, because hosts and paths are logged. */
+const MARK = "marked";
+const HOST = `${MARK}.example.com`;
+const ADDRESS = "93.184.215.14";
+
+describe("egress/failure summary", () => {
+  const rigs = useRigs();
+  const rules = [
+    rule({ host: "*.example.com", pathPrefix: "/v1" }),
+    rule({ host: "*.example.com", scheme: "https" }),
+  ];
+
+  it.each([
+    { url: `${MARK}://a/`, want: "expected a URL with http or https" },
+    { url: `http://${MARK}.example.org/`, want: "no rule for the host" },
+    {
+      url: `http://${HOST}:81/v1`,
+      want: "no rule for the host admits the request's scheme and port",
+    },
+    {
+      url: `http://${HOST}/${MARK}`,
+      method: MARK,
+      want: "no rule for the host admits the request's method and path",
+    },
+    { options: { names: { [HOST]: [[]] } }, want: "the host has no address" },
+    {
+      options: { names: { [HOST]: [["10.0.0.1"]] } },
+      want: "the host is not one that modules may reach: its address is closed to them",
+    },
+    {
+      options: { refusing: [ADDRESS] },
+      want: "the host could not be reached (ECONNREFUSED)",
+    },
+    { url: `https://${HOST}/`, want: "TLS with the host failed (ERR_SSL_" },
+    { want: "the host gave no valid answer" },
+  ])("quotes nothing of the request: $want", async (row) => {
+    const { url = `http://${HOST}/v1`, method = "GET", options, want } = row;
+    const rig = await rigs.tcp((socket) => socket.end("not HTTP\r\n\r\n"), {
+      rules,
+      ...options,
+    });
+
+    const failure = await rig.ask({ url, method });
+
+    expect(failure).toMatchObject({
+      error: expect.stringContaining(MARK),
+      summary: expect.stringContaining(`sandbox.egress: ${want}`),
+      afterRedirect: false,
+    });
+    expect(failure.summary).not.toMatch(new RegExp(MARK, "iu"));
+  });
+});
