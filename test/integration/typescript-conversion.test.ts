@@ -157,15 +157,22 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     },
   );
 
-  it("reports an exception like its native server", async () => {
+  it("reports an exception with its native server's message", async () => {
+    const request = { ...realisticRequest(1), observed: {} };
+    const [{ message }] = (await callNative(request)).results;
+
+    expect(message).toBe("the XR has no name");
+    await expect(callModule(request)).rejects.toThrow(
+      `run returned an error: ${message}`,
+    );
+  });
+
+  it("withholds an exception's message when the request has secrets", async () => {
     const request = { ...realisticRequest(1), observed: {} };
 
-    const response = await callModule(request);
-
-    expect(response).toEqual(await callNative(request));
-    expect(response.results).toEqual([
-      { severity: "SEVERITY_FATAL", message: "the XR has no name" },
-    ]);
+    await expect(callModule(request, { hasSecrets: true })).rejects.toThrow(
+      /run returned an error; what it said is in the runtime's log$/u,
+    );
   });
 
   it("omits undefined, and writes a Date as text", async () => {

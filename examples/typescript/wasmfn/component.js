@@ -1,5 +1,5 @@
 /** Turns a function of Crossplane's TypeScript SDK into the `run` export of a module. */
-import { fatal, to } from "@crossplane-org/function-sdk-typescript";
+import { to } from "@crossplane-org/function-sdk-typescript";
 
 import { decodeRequest, encodeResponse } from "./codec.js";
 import { startRun } from "./globals.js";
@@ -35,7 +35,8 @@ export function component(fn, { logLevel = "debug" } = {}) {
 }
 
 /**
- * As on the SDK's server, an exception becomes a fatal result.
+ * Logs an exception and rethrows it. The runtime turns it into a fatal result, and withholds its text if the
+ * request contains secrets.
  *
  * @param {sdk.FunctionHandler} handler
  * @param {sdk.RunFunctionRequest} request
@@ -55,9 +56,7 @@ async function respond(handler, request, logger) {
         ? thrown
         : { message: String(thrown), stack: undefined };
     logger.error({ error: message, stack }, "Function invocation failed");
-    // `fetch` hides why a request failed. If the run fails, the runtime reports the reason.
-    if (message.startsWith("NetworkError")) throw thrown;
-    return fatal(to(request), message);
+    throw thrown;
   }
 }
 
