@@ -1,11 +1,10 @@
-import { fromBinary } from "@bufbuild/protobuf";
-
 import { createRequestScope } from "../common/request-scope.js";
 import type { RunFunction } from "../function/index.js";
 import {
   type RunFunctionResponse,
   RunFunctionResponseSchema,
 } from "../gen/run_function_pb.js";
+import { fromBinary } from "../util/protobuf-decode.js";
 
 /**
  * Calls a function in this process, without a deadline.

@@ -1,4 +1,3 @@
-import { fromBinary } from "@bufbuild/protobuf";
 import { Client, credentials, Metadata, status } from "@grpc/grpc-js";
 
 import { errorText, escaped, quoted } from "../../common/errors.js";
@@ -8,6 +7,7 @@ import {
 } from "../../gen/run_function_pb.js";
 import { RenderError } from "./error.js";
 import type { FunctionTargets } from "./functions.js";
+import { fromBinary } from "../../util/protobuf-decode.js";
 
 /** Calls the functions of a pipeline. */
 export interface FunctionClient {

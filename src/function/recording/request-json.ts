@@ -1,7 +1,6 @@
 import {
   type DescField,
   type DescMessage,
-  fromBinary,
   type JsonObject,
   type JsonValue,
   toJson,
@@ -11,6 +10,7 @@ import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
 import { decodeStruct, type ValueCount } from "../protobuf/struct.js";
 import { WireReader, wireType, type WireRange } from "../protobuf/wire.js";
+import { fromBinary } from "../../util/protobuf-decode.js";
 
 /**
  * Values of all resources, the context and the Input together. Each takes up to 200 bytes of memory, and

@@ -1,11 +1,6 @@
 import { basename } from "node:path";
 
-import {
-  create,
-  fromBinary,
-  type JsonObject,
-  toJson,
-} from "@bufbuild/protobuf";
+import { create, type JsonObject, toJson } from "@bufbuild/protobuf";
 
 import { AdmissionError, compositeFromJson } from "../../../admission/index.js";
 import { locationOf } from "../../../common/describe-source.js";
@@ -55,6 +50,7 @@ import { readPool } from "../run/request.js";
 import type { Bench } from "./rounds.js";
 import type { Sample, SampleChoice, Samples } from "./samples.js";
 import type { Version } from "./versions.js";
+import { fromBinary } from "../../../util/protobuf-decode.js";
 
 /** The options that describe requests where none is recorded. */
 export interface XrOptions extends SampleChoice {

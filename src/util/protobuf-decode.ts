@@ -1,0 +1,15 @@
+import {
+  configureTextEncoding,
+  getTextEncoding,
+} from "@bufbuild/protobuf/wire";
+
+const lenient = new TextDecoder("utf-8", { ignoreBOM: true });
+const strict = new TextDecoder("utf-8", { ignoreBOM: true, fatal: true });
+
+configureTextEncoding({
+  ...getTextEncoding(),
+  decodeUtf8: (bytes, isStrict) => (isStrict ? strict : lenient).decode(bytes),
+});
+
+/** Import it from here: by default, protobuf-es drops a byte order mark at the start of a string. */
+export { fromBinary } from "@bufbuild/protobuf";
