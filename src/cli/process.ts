@@ -10,6 +10,7 @@ import {
   createModuleChecker,
   exitProcess,
   returnMemory,
+  tuneGarbageCollector,
 } from "../engine/index.js";
 import { createLogger, openLogOutput } from "../function/index.js";
 import type { createHangUps } from "./sighup.js";
@@ -57,6 +58,7 @@ export function createHost({
       return () => unwatchFile(file, listener);
     },
     returnMemory,
+    tuneGarbageCollector,
     exit: exitProcess,
   };
 }

@@ -33,6 +33,7 @@ export interface ServeHost extends RuntimeHost, Watcher {
   readonly onTerminalClosed: (listener: () => void) => void;
   /** Gives the system back what memory is free. */
   readonly returnMemory: () => void;
+  readonly tuneGarbageCollector: () => void;
   readonly exit: (code: number) => void;
 }
 
@@ -54,6 +55,7 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
   const { clock } = host;
   const tlsCertsDir = tlsCertsDirOf(config);
   requireModuleDir(config);
+  host.tuneGarbageCollector();
   const logger = host.createLogger(config.debug);
   // Now: a process with the number 1 is not ended by a signal that it does not listen to.
   const beforeExit = followTermination(host, logger);

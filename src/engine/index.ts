@@ -18,4 +18,4 @@ export type { Engine, EngineOptions, ModuleLease } from "./engine.js";
 export type { RunRequest } from "./run.js";
 export { createEngine } from "./engine.js";
 export { createModuleChecker } from "./module-checker.js";
-export { exitProcess, returnMemory } from "./process.js";
+export { exitProcess, returnMemory, tuneGarbageCollector } from "./process.js";

@@ -19,6 +19,14 @@ export function returnMemory(): void {
   setTimeout(() => loadAddon().trimMemory(), TRIM_DELAY_MS).unref();
 }
 
+/**
+ * Lets the heap grow to three times its live size between full collections. V8 counts request buffers as
+ * heap growth, so by default a server runs a full collection after every dozen requests of 250 KB.
+ */
+export function tuneGarbageCollector(): void {
+  setFlagsFromString("--heap-growing-percent=200");
+}
+
 /** V8 shows it to contexts that are made while the flag is set. */
 function findCollector(): () => void {
   setFlagsFromString("--expose-gc");

@@ -89,6 +89,7 @@ function startable(
     onReload: (listener) => (reload = listener),
     watchFile: () => () => undefined,
     returnMemory: () => undefined,
+    tuneGarbageCollector: () => undefined,
     exit(code) {
       exits.push(code);
       exited();

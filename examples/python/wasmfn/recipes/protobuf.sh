@@ -55,8 +55,9 @@ fi
 count=0
 while read -r file; do
   # clang 14 emits position-independent code only for the Emscripten target, whose fiprintf wasi-libc lacks.
-  clang --target=wasm32-unknown-emscripten -U__EMSCRIPTEN__ -D__wasi__ -nostdlibinc -isystem "$libc" \
-    -fPIC -fvisibility=hidden -mbulk-memory -fno-builtin-fprintf -O2 -DNDEBUG -DPy_LIMITED_API=0x030b0000 \
+  # Without __int128, upb's hash function multiplies inline instead of calling the compiler's runtime.
+  clang --target=wasm32-unknown-emscripten -U__EMSCRIPTEN__ -U__SIZEOF_INT128__ -D__wasi__ -nostdlibinc -isystem "$libc" \
+    -fPIC -fvisibility=hidden -mbulk-memory -fno-builtin-fprintf -O3 -DNDEBUG -DPy_LIMITED_API=0x030b0000 \
     -Wno-everything -Werror=implicit-function-declaration \
     -Iinclude -I. -Iutf8_range -c "$file" -o "objects/$((count += 1)).o"
 done < <(find python upb utf8_range google -name '*.c' -not -path '*/decode_fast/*' | LC_ALL=C sort)
