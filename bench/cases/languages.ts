@@ -51,12 +51,9 @@ const TEMPLATES: readonly Template[] = [
 
 /** Ascending, because peak memory is never reset. */
 const COUNTS = [1, 10, 50, 500];
-const chosen = process.env["LANGUAGES"]?.split(",");
 
 /** CPU per call and peak memory of each template on realistic state, beside the same source served natively. */
-export const languages: readonly Case[] = TEMPLATES.filter(
-  ({ name }) => chosen?.includes(name) ?? true,
-).map((template) => ({
+export const languages: readonly Case[] = TEMPLATES.map((template) => ({
   name: `languages:${template.name}`,
   run: (bench) => measure(bench, template),
 }));
@@ -197,7 +194,7 @@ function row(
   const peak = ({ pid }: Side) => `${memoryOf(pid).peakMb.toFixed(0)} MB`;
   const ratio = moduleUs / nativeUs;
   return {
-    what: `${name}, ${count} resources: CPU per call, peak memory`,
+    what: `${name}, ${count} resource${count === 1 ? "" : "s"}: CPU per call, peak memory`,
     ours: `${formatUs(moduleUs)}, ${peak(ours)}`,
     beside: `native ${native} ${formatUs(nativeUs)}, ${peak(theirs)}`,
     ratio: formatRatio(ratio),

@@ -20,6 +20,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { FoundModule } from "../../../src/common/ports.js";
 import { EngineError } from "../../../src/engine/index.js";
 import { WORKLOADS } from "../../../src/runtime/profiles.js";
+import { pauseCompiler } from "../../support/compiler-process.js";
 import {
   messages,
   MiB,
@@ -366,6 +367,33 @@ describe("incremental compilation", () => {
     await rename(path, path.slice(0, path.lastIndexOf(".")));
 
     expect(await run(engine, "second", TEAM_B)).toMatchObject({ hits: 0 });
+  });
+
+  it("uses the artifacts of a cache directory that predates the incremental cache", async () => {
+    await run(await start({ incrementalCompile: false }), "one", TEAM_A);
+    const engine = await start();
+
+    await run(engine, "one", TEAM_A);
+
+    expect(engine.compileAttempts()).toBe(0);
+  });
+
+  it("keeps its entries and leaves no temporary file when the compiler crashes", async () => {
+    const engine = await start();
+    await run(engine, "one", TEAM_A);
+    const bytes = await interpreterModule("crash", "a");
+    const module = await publish(engine, bytes, TEAM_A);
+
+    const failed = refusal(engine.engine.load(module, scope()));
+    process.kill(await pauseCompiler(), "SIGKILL");
+    await failed;
+
+    for (const name of await readdir(engine.engine.compiledDir))
+      expect(name).toMatch(
+        /^sha256-[0-9a-f]{64}(\.snapshot|\..*\.incremental)?$/u,
+      );
+    const { hits } = await run(engine, "second", TEAM_A);
+    expect(hits).toBeGreaterThan(MOST_FUNCTIONS);
   });
 
   it("remembers a failure after reuse only for its own repository", async () => {

@@ -1,8 +1,9 @@
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { rm, stat, symlink, writeFile } from "node:fs/promises";
 
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { children, pauseCompiler } from "../../support/compiler-process.js";
 import {
   artifactPaths,
   HOUR_MS,
@@ -291,36 +292,6 @@ describe("integration/engine/load", () => {
     lease.release();
   });
 });
-
-/** Stops the compiler process, so that the load cannot finish, and returns its process ID. */
-function pauseCompiler(): Promise<number> {
-  return vi.waitFor(() => {
-    const [pid] = children().map(Number);
-    if (pid === undefined) throw new Error("no compiler is running");
-    process.kill(pid, "SIGSTOP");
-    // It may have exited just before the signal.
-    expect(readFileSync(`/proc/${pid}/status`, "utf8")).toMatch(/^State:\s+T/m);
-    return pid;
-  });
-}
-
-/** Processes that this one started and that have not ended. */
-function children(): string[] {
-  return readdirSync("/proc")
-    .filter((pid) => /^\d+$/.test(pid))
-    .filter((pid) => {
-      try {
-        const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-        // "pid (name) state ppid …"; a name may hold spaces and parentheses.
-        const [state, parent] = stat
-          .slice(stat.lastIndexOf(")") + 2)
-          .split(" ");
-        return parent === String(process.pid) && state !== "Z";
-      } catch {
-        return false;
-      }
-    });
-}
 
 function flipLastByte(bytes: Buffer): Buffer {
   const changed = Buffer.from(bytes);
