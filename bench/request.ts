@@ -20,6 +20,8 @@ export interface RequestParts {
   readonly module?: Readonly<Record<string, Json>>;
   readonly compositionPolicy?: string;
   readonly config?: Json;
+  /** As the Input's `responseCache.maxAge`. */
+  readonly cacheMaxAge?: string;
   /** For a native function, whose Input is the config itself. */
   readonly isNative?: boolean;
   /** Step credentials: the texts of each by their keys. */
@@ -47,6 +49,9 @@ export function runFunctionRequest(parts: RequestParts): Uint8Array {
     ...(parts.compositionPolicy === undefined
       ? {}
       : { compositionPolicy: parts.compositionPolicy }),
+    ...(parts.cacheMaxAge === undefined
+      ? {}
+      : { responseCache: { maxAge: parts.cacheMaxAge } }),
     ...(parts.config === undefined ? {} : { config: parts.config }),
   };
   return concat([

@@ -24,6 +24,7 @@ import { presence } from "./presence.js";
 import { publishedCode } from "./published-code.js";
 import { realGuest } from "./real-guest.js";
 import { recording } from "./recording.js";
+import { requestHash } from "./request-hash.js";
 import { signatures } from "./signatures.js";
 import { snapshots } from "./snapshots.js";
 import { start } from "./start.js";
@@ -35,6 +36,7 @@ export function casesFor(guests: Guests): readonly Case[] {
   const { echo, echoComponent, built } = guests;
   return [
     ...languages,
+    requestHash,
     ...incremental,
     start,
     warm,

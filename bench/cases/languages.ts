@@ -1,21 +1,12 @@
-import { copyFile, writeFile } from "node:fs/promises";
+import { copyFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { fromBinary, toJson } from "@bufbuild/protobuf";
-
-import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
-import {
-  type Bench,
-  type Case,
-  EXAMPLE_CONFIG,
-  FIRST_CALL_MS,
-} from "../bench.js";
-import { allGood } from "../load-client.js";
-import { ascending, percentile } from "../percentile.js";
-import { cpuUs, memoryOf } from "../process-usage.js";
-import { realisticStates } from "../realistic-state.js";
-import { runFunctionRequest } from "../request.js";
-import { startFunction, withServers } from "../server-process.js";
+import { type Bench, type Case, EXAMPLE_CONFIG } from "../bench.js";
+import { cpuPerCall, type Side } from "../cpu-per-call.js";
+import { connectFunction } from "../function-client.js";
+import { memoryOf } from "../process-usage.js";
+import { type RequestParts, runFunctionRequest } from "../request.js";
+import { startFunction } from "../server-process.js";
 import { formatRatio, formatUs, judge, type Row } from "../table.js";
 import { buildTemplate, startNative, templateDir } from "../templates.js";
 
@@ -58,11 +49,10 @@ export const languages: readonly Case[] = TEMPLATES.map((template) => ({
   run: (bench) => measure(bench, template),
 }));
 
-/** A server under test. */
-interface Side {
+interface Server {
   readonly pid: number;
   readonly address: string;
-  readonly isNative: boolean;
+  stop(): Promise<unknown>;
 }
 
 async function measure(bench: Bench, template: Template): Promise<Row[]> {
@@ -74,115 +64,77 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
     join(dir, "out/greeter.wasm"),
     join(bench.moduleDir, modulePath),
   );
-  const server = await startNative(
-    nativeLanguage,
-    nativeLanguage === language ? dir : templateDir(nativeLanguage),
-  );
-  const cacheDir = join(bench.workDir, `languages-${name}`);
-  return await withServers(
-    [startFunction({ moduleDir: bench.moduleDir, cacheDir })],
-    async ([ours]) => {
-      if (ours === undefined) return [];
-      const sides: readonly [Side, Side] = [
-        { pid: ours.pid, address: ours.address, isNative: false },
-        { pid: server.pid, address: server.address, isNative: true },
-      ];
-      bench.say(`  compiling ${name}`);
-      await (
-        await callerOf(bench, sides[0], modulePath, 1)
-      )(1);
-      if (language === "go") await ours.logged("snapshot taken");
-      const rows: Row[] = [];
-      const perResourceUs = new Map<number, number>();
-      for (const count of COUNTS) {
-        const [moduleUs, nativeUs] = await cpuPerCall(
-          bench,
-          sides,
-          modulePath,
-          count,
-        );
-        perResourceUs.set(count, moduleUs / count);
-        rows.push(row(template, count, [moduleUs, nativeUs], sides));
-      }
-      return [...rows, growthRow(name, perResourceUs)];
-    },
-  ).finally(() => server.stop());
-}
-
-/** Returns a function that makes calls one at a time, and resolves to the server's CPU per call. */
-async function callerOf(
-  bench: Bench,
-  side: Side,
-  modulePath: string,
-  count: number,
-) {
-  const requestFile = join(bench.workDir, `languages-${side.pid}.request`);
-  await writeFile(
-    requestFile,
-    runFunctionRequest({
-      ...realisticStates(count),
-      modulePath,
-      timeout: "30s",
-      config: EXAMPLE_CONFIG,
-      isNative: side.isNative,
-    }),
-  );
-  return async (calls: number): Promise<number> => {
-    const before = cpuUs(side.pid);
-    const [result] = allGood(
-      await bench.client.load({
-        targets: [
-          {
-            name: "template",
-            address: side.address,
-            method: "v1",
-            requestFile,
-          },
-        ],
-        rounds: 1,
-        roundCalls: calls,
-        warmupCalls: 0,
-        concurrency: 1,
-        deadlineMs: FIRST_CALL_MS,
-        maxDurationMs: FIRST_CALL_MS,
-      }),
+  const step = { modulePath, timeout: "30s", config: EXAMPLE_CONFIG };
+  const nativeStep = { ...step, isNative: true };
+  const stops: (() => unknown)[] = [];
+  const sideOf = (server: Server, parts: RequestParts): Side => {
+    const client = connectFunction(server.address);
+    stops.push(
+      () => client.close(),
+      () => server.stop(),
     );
-    const usedUs = cpuUs(side.pid) - before;
-    requireWork(result?.firstAnswer ?? new Uint8Array(), count);
-    return usedUs / calls;
+    return { pid: server.pid, client, step: parts };
   };
-}
-
-/** Both servers must do the same work: add a ConfigMap, and label every desired resource. */
-function requireWork(response: Uint8Array, count: number): void {
-  const message = fromBinary(RunFunctionResponseSchema, response);
-  const json = JSON.stringify(toJson(RunFunctionResponseSchema, message));
-  const labelled = json.split('"app.kubernetes.io/managed-by"').length - 1;
-  if (labelled !== count + 1)
-    throw new Error(
-      `expected ${count + 1} labelled resources, got ${labelled}`,
+  try {
+    const nativeDir =
+      nativeLanguage === language ? dir : templateDir(nativeLanguage);
+    const native = sideOf(
+      await startNative(nativeLanguage, nativeDir),
+      nativeStep,
     );
+    const cacheDir = join(bench.workDir, `languages-${name}`);
+    const server = await startFunction({
+      moduleDir: bench.moduleDir,
+      cacheDir,
+    });
+    const ours = sideOf(server, step);
+    bench.say(`  compiling ${name}`);
+    await ours.client.call(runFunctionRequest(step));
+    if (language === "go") await server.logged("snapshot taken");
+
+    const rows: Row[] = [];
+    const perResourceUs = new Map<number, number>();
+    for (const count of COUNTS) {
+      const [moduleUs = NaN, nativeUs = NaN] = await cpuPerCall(
+        [ours, native],
+        count,
+        bench.quick,
+      );
+      perResourceUs.set(count, moduleUs / count);
+      rows.push(row(template, count, [moduleUs, nativeUs], [ours, native]));
+    }
+    rows.push(growthRow(name, perResourceUs));
+    if (overlay !== undefined) return rows;
+    const nativeGo =
+      nativeLanguage === "go"
+        ? native
+        : sideOf(await startNative("go", templateDir("go")), nativeStep);
+    return [...rows, await cacheHitRow(bench, name, ours, nativeGo)];
+  } finally {
+    for (const stop of stops) await stop();
+  }
 }
 
-/** The median of alternating rounds, after one round of warm-up. */
-async function cpuPerCall(
+async function cacheHitRow(
   bench: Bench,
-  [ours, native]: readonly [Side, Side],
-  modulePath: string,
-  count: number,
-): Promise<[moduleUs: number, nativeUs: number]> {
-  const calls = Math.ceil((bench.quick ? 1_000 : 3_000) / (count + 25));
-  const callModule = await callerOf(bench, ours, modulePath, count);
-  const callNative = await callerOf(bench, native, modulePath, count);
-  const moduleUs: number[] = [];
-  const nativeUs: number[] = [];
-  for (let round = 0; round <= (bench.quick ? 3 : 7); round++) {
-    moduleUs.push(await callModule(calls));
-    nativeUs.push(await callNative(calls));
-  }
-  const median = (samples: number[]) =>
-    percentile(ascending(samples.slice(1)), 50);
-  return [median(moduleUs), median(nativeUs)];
+  name: string,
+  ours: Side,
+  nativeGo: Side,
+): Promise<Row> {
+  const cached = { ...ours, step: { ...ours.step, cacheMaxAge: "1h" } };
+  const [hitUs = NaN, nativeUs = NaN] = await cpuPerCall(
+    [cached, nativeGo],
+    50,
+    bench.quick,
+  );
+  const ratio = hitUs / nativeUs;
+  return {
+    what: `${name}, 50 resources: CPU per response cache hit`,
+    ours: formatUs(hitUs),
+    beside: `native go ${formatUs(nativeUs)}`,
+    ratio: formatRatio(ratio),
+    target: judge(ratio, { kind: "at-most", limit: 0.35, unit: "× native" }),
+  };
 }
 
 function row(

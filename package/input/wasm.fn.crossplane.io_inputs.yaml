@@ -192,6 +192,21 @@ spec:
                   description: How many runs of this step there may be at once. No bound of its own by default.
                   minimum: 1
                   maximum: 9007199254740991
+            responseCache:
+              type: object
+              description: >-
+                Reuses the module's response when a request repeats, instead of running it again. Policies are
+                still evaluated on every call.
+              required: [maxAge]
+              properties:
+                maxAge:
+                  type: string
+                  description: >-
+                    How long a response may be reused: a Go duration such as 10m or 1h, more than 0.
+                  maxLength: 128
+                  pattern: "^\\+?(([0-9]+(\\.[0-9]*)?|\\.[0-9]+)(ns|[mu\u00b5\u03bc]?s|m|h))+$"
+                  allOf:
+                    - pattern: "[1-9]"
             config:
               type: object
               description: >-
@@ -383,6 +398,21 @@ spec:
                   description: How many runs of this step there may be at once. No bound of its own by default.
                   minimum: 1
                   maximum: 9007199254740991
+            responseCache:
+              type: object
+              description: >-
+                Reuses the module's response when a request repeats, instead of running it again. Policies are
+                still evaluated on every call.
+              required: [maxAge]
+              properties:
+                maxAge:
+                  type: string
+                  description: >-
+                    How long a response may be reused: a Go duration such as 10m or 1h, more than 0.
+                  maxLength: 128
+                  pattern: "^\\+?(([0-9]+(\\.[0-9]*)?|\\.[0-9]+)(ns|[mu\u00b5\u03bc]?s|m|h))+$"
+                  allOf:
+                    - pattern: "[1-9]"
             config:
               type: object
               description: >-

@@ -1,5 +1,6 @@
 import { quoted } from "../common/errors.js";
 import { AdmissionError } from "./error.js";
+import { parseGoDuration } from "../util/duration.js";
 import { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
 import { nearestName } from "./nearest.js";
 
@@ -70,6 +71,29 @@ export function textField(value: JsonValue | undefined, path: string): string {
     );
   }
   return value;
+}
+
+/**
+ * The positive Go duration in the field at `path`. `ms` is rounded up.
+ * @throws AdmissionError input-invalid
+ */
+export function durationField(
+  value: JsonValue,
+  path: string,
+  example: string,
+): { readonly text: string; readonly nanos: bigint; readonly ms: number } {
+  if (typeof value !== "string") {
+    throw invalidAt(
+      path,
+      `expected a Go duration such as "${example}", got ${describe(value)}`,
+    );
+  }
+  const duration = parseGoDuration(value);
+  if (duration.kind === "error") throw invalidAt(path, duration.message);
+  const { nanos } = duration;
+  if (nanos <= 0n)
+    throw invalidAt(path, `expected more than 0, got ${describe(value)}`);
+  return { text: value, nanos, ms: Math.ceil(Number(nanos) / 1e6) };
 }
 
 /** A value as a message shows it. */

@@ -8,6 +8,7 @@ import { type ConfigFrom, readConfigFrom } from "./config-from.js";
 import { AdmissionError } from "./error.js";
 import {
   describe,
+  durationField,
   invalid,
   invalidAt,
   objectField,
@@ -31,6 +32,8 @@ export interface AdmittedInput {
   /** Cedar text, not yet compiled, at most 1 MiB and never blank; null = the Input has none. */
   readonly compositionPolicy: string | null;
   readonly limits: RunLimits;
+  /** Null = every call runs the module. */
+  readonly responseCache: { readonly maxAgeMs: number } | null;
   /** Null = the configuration, if there is one, is the Input's own. */
   readonly configFrom: ConfigFrom | null;
 }
@@ -58,6 +61,7 @@ export function admitInput(
       "module",
       "compositionPolicy",
       "limits",
+      "responseCache",
       "config",
       "configFrom",
     ],
@@ -76,8 +80,25 @@ export function admitInput(
     module,
     compositionPolicy: readPolicy(fields.get("compositionPolicy"), module),
     limits: readLimits(fields.get("limits"), ceilings),
+    responseCache: readResponseCache(fields.get("responseCache")),
     configFrom,
   };
+}
+
+function readResponseCache(
+  value: JsonValue | undefined,
+): AdmittedInput["responseCache"] {
+  const object = objectField(value, "responseCache");
+  if (object === undefined) return null;
+  const fields = readFields(object, "responseCache", { supported: ["maxAge"] });
+  const maxAge = fields.get("maxAge");
+  const path = "responseCache.maxAge";
+  if (maxAge === undefined)
+    throw invalid(
+      `${path} is required: expected a Go duration such as "1h"`,
+      path,
+    );
+  return { maxAgeMs: durationField(maxAge, path, "1h").ms };
 }
 
 function readApiVersion(value: JsonValue | undefined): string {

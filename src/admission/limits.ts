@@ -1,9 +1,9 @@
 import { escaped } from "../common/errors.js";
 import type { RunLimits } from "../common/ports.js";
-import { parseGoDuration } from "../util/duration.js";
 import { AdmissionError } from "./error.js";
 import {
   describe,
+  durationField,
   invalidAt,
   namesIn,
   objectField,
@@ -19,8 +19,6 @@ export interface LimitCeilings {
   readonly memoryBytes: number;
   readonly memoryText: string;
 }
-
-const NANOS_PER_MS = 1_000_000;
 
 /**
  * Reads the Input's `limits`; what is absent is the operator's ceiling, concurrency excepted.
@@ -46,30 +44,15 @@ function readTimeoutMs(
   ceilings: LimitCeilings,
 ): number {
   if (value === undefined) return ceilings.timeoutMs;
-  if (typeof value !== "string") {
-    throw invalidAt(
-      "limits.timeout",
-      `expected a Go duration such as "5s", got ${describe(value)}`,
-    );
-  }
-  const duration = parseGoDuration(value);
-  if (duration.kind === "error")
-    throw invalidAt("limits.timeout", duration.message);
-  if (duration.nanos <= 0n) {
-    throw invalidAt(
-      "limits.timeout",
-      `expected more than 0, got ${describe(value)}`,
-    );
-  }
-  if (duration.nanos > ceilings.timeoutMs * NANOS_PER_MS) {
+  const duration = durationField(value, "limits.timeout", "5s");
+  if (duration.nanos > ceilings.timeoutMs * 1e6) {
     throw exceeded(
       "limits.timeout",
-      value,
+      duration.text,
       `--module-timeout of ${ceilings.timeoutText}`,
     );
   }
-  const timeoutMs = Math.ceil(Number(duration.nanos) / NANOS_PER_MS);
-  return Math.min(timeoutMs, ceilings.timeoutMs);
+  return Math.min(duration.ms, ceilings.timeoutMs);
 }
 
 function readMemoryBytes(

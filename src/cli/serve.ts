@@ -7,6 +7,7 @@ import {
   createExplainLog,
   createMetrics,
   createRecorder,
+  createResponseCache,
   startHealthServer,
   startMetricsServer,
   startServer,
@@ -77,6 +78,14 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
       : createRecorder({ dir, maxPerModule }, clock, logger, metrics);
   const runFunction = runtime.createFunction({
     recorder,
+    responseCache:
+      config.responseCacheBytes === 0
+        ? null
+        : createResponseCache(config.responseCacheBytes, {
+            engine,
+            clock,
+            metrics,
+          }),
     explainer: createExplainLog(logger),
     ttlNanos: config.ttlNanos,
     minModuleTtlNanos: config.minModuleTtlNanos,

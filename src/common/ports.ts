@@ -443,4 +443,28 @@ export interface Metrics {
   clientRefused(refusal: ClientRefusal): void;
   /** What came of a request that was to be recorded. */
   requestRecorded(outcome: RecordOutcome): void;
+  /** A call of a step with `responseCache` was looked up. */
+  responseLookedUp(result: "hit" | "miss"): void;
+  /** After a miss, the response was not stored. */
+  responseNotCached(reason: UncacheableReason): void;
+  responseCacheBytes(bytes: number): void;
+}
+
+/** Why a run's response is not stored; `docs/response-cache.md` describes each. */
+export const UNCACHEABLE_REASONS = [
+  "egress",
+  "failed",
+  "fatal",
+  "zero-ttl",
+  "request",
+  "full",
+] as const;
+export type UncacheableReason = (typeof UNCACHEABLE_REASONS)[number];
+
+/** SHA-256 hashes of a request with its maps sorted, as opaque strings. */
+export interface RequestHashes {
+  /** Of the whole request except `meta.tag`, and of the caller's context. */
+  readonly key: string;
+  readonly observed: string;
+  readonly input: string;
 }

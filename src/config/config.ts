@@ -124,6 +124,8 @@ export interface Config {
   readonly recordDir: string | null;
   /** Composite resources of one module. */
   readonly recordMax: number;
+  /** 0 = no response cache. */
+  readonly responseCacheBytes: number;
 }
 
 /** Thrown when a flag or variable cannot be honoured; the process must not start. */
@@ -242,6 +244,10 @@ export function configFrom(command: Command, env: Environment): Config {
         "max-request-memory",
         parseSize("MB", { minBytes: mib, maxBytes: 1024 * gib }),
       )?.bytes ?? Math.floor(availableMemoryBytes() / 8),
+    responseCacheBytes: required(
+      "response-cache-size",
+      parseSize("MB", { minBytes: mib, maxBytes: 64 * gib, orZero: true }),
+    ).bytes,
     maxConnectionAgeMs: required("max-connection-age", parseDurationMs),
     maxConnectionAgeGraceMs: required(
       "max-connection-age-grace",

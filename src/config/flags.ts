@@ -33,6 +33,7 @@ export const flags = [
   { name: "max-connection-age-grace", env: "MAX_CONNECTION_AGE_GRACE", default: "2m", unit: "duration", group: "Server", help: "how long the calls on such a connection may still take" },
   { name: "ttl", env: "TTL", default: "60s", unit: "duration", group: "Server", help: "how long Crossplane may reuse what the runtime itself answers, and answers of modules that give no meta" },
   { name: "min-module-ttl", env: "MIN_MODULE_TTL", default: "10s", unit: "duration", group: "Server", help: "minimum response TTL of a module chosen by module.from; a shorter non-zero TTL is raised to it, and 0 disables the minimum" },
+  { name: "response-cache-size", env: "RESPONSE_CACHE_SIZE", default: "64", unit: "MB", group: "Server", help: "memory for the cached responses of steps that set responseCache; 0 disables the cache" },
   { name: "debug", short: "d", env: "DEBUG", default: "false", unit: null, group: "Server", help: "log more, as text for people instead of JSON" },
   { name: "module-dir", env: "MODULE_DIR", default: null, unit: "dir", group: "Modules", help: "directory of Path modules; unset refuses them" },
   { name: "max-module-size", env: "MAX_MODULE_SIZE", default: "128", unit: "MB", group: "Modules", help: "largest module" },

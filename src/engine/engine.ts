@@ -7,6 +7,7 @@ import type {
   FoundModule,
   Logger,
   Metrics,
+  RequestHashes,
   RequestScope,
 } from "../common/ports.js";
 import { openArtifactStore, whyUntrusted } from "./artifact-store.js";
@@ -39,6 +40,8 @@ const SMALL_LIMIT_BYTES = 128 * 1024 * 1024;
 const ARTIFACT_KEY_BYTES = 32;
 /** Cancelled runs end within a tick; a bulk instruction may take longer. */
 const CLOSE_WAIT_MS = 2_000;
+/** Hashing this much blocks the event loop for about a millisecond. */
+const MAX_INLINE_HASH_BYTES = 384 * 1024;
 
 /** What the operator set. Sizes in bytes, times in milliseconds. */
 export interface EngineOptions {
@@ -118,6 +121,14 @@ export interface Engine {
     request: RunRequest,
     scope: RequestScope,
   ): Promise<Uint8Array>;
+  /**
+   * Hashes RunFunctionRequest bytes together with `context`. Null if they are malformed, nested too
+   * deeply or have a duplicate map key.
+   */
+  hashRequest(
+    bytes: Uint8Array,
+    context: string,
+  ): Promise<RequestHashes | null>;
   /** Resolves when the modules that were loaded have their snapshots, or are known to have none. */
   snapshotsSettled(): Promise<void>;
   /** Where artifacts are written to, absolute. */
@@ -261,6 +272,11 @@ export function createEngine(
     trustsCacheDir,
     snapshotsSettled: async () => await snapshots?.settled(),
     forgetUntrustedCode: () => published.forgetUntrusted(),
+
+    hashRequest: async (bytes, context) =>
+      closed || bytes.length <= MAX_INLINE_HASH_BYTES
+        ? native.hashRequest(bytes, context)
+        : await native.hashRequestAsync(bytes, context),
 
     async load(module, scope, maySnapshot = true) {
       const stored = await compiledModules.load(module, scope, maySnapshot);

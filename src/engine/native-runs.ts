@@ -141,4 +141,5 @@ const CANCELLED: RunReport = {
   peakHostBytes: 0,
   memoryDenials: 0,
   egressFailures: [],
+  attemptedEgress: false,
 };

@@ -13,6 +13,7 @@ import type {
   ModuleKind,
   Replay,
   RequestFailure,
+  RequestHashes,
 } from "../common/ports.js";
 import { EngineError } from "./error.js";
 
@@ -75,6 +76,8 @@ export interface RunReport {
   memoryDenials: number;
   /** Distinct reasons why HTTP requests failed, earliest request first. */
   egressFailures: RequestFailure[];
+  /** Whether it started an HTTP request, granted or not. */
+  attemptedEgress: boolean;
 }
 
 /**
@@ -145,6 +148,11 @@ export interface NativeEngine {
     artifact: ArtifactRef,
   ): Promise<null>;
   load(artifact: ArtifactRef): Promise<NativeModule>;
+  hashRequest(request: Uint8Array, context: string): RequestHashes | null;
+  hashRequestAsync(
+    request: Uint8Array,
+    context: string,
+  ): Promise<RequestHashes | null>;
   /**
    * Starts a run under a number that no other run under way has. `deadlineInMs` may be infinite.
    * Throws when the module was disposed of or the engine is closed.

@@ -51,6 +51,8 @@ export interface RunRequest {
   readonly hasSecrets: () => boolean;
   /** Called before a run returns its response, if any of its HTTP requests failed. */
   readonly onEgressFailures?: (failures: readonly RequestFailure[]) => void;
+  /** Called before a run ends, if it started an HTTP request, granted or not. */
+  readonly onEgressAttempt?: () => void;
   /** Where the module is from, which metrics may name it by. */
   readonly source: ModuleSource;
   /** Runs with equal keys share `limits.concurrency`. */
@@ -125,6 +127,7 @@ export function run(
             logger,
             report.failure !== undefined,
           );
+          if (report.attemptedEgress) request.onEgressAttempt?.();
           if (report.failure === undefined && report.egressFailures.length > 0)
             request.onEgressFailures?.(report.egressFailures);
         }

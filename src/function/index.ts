@@ -32,6 +32,7 @@ export {
   scanRequest,
   type ScannedRequest,
 } from "./request.js";
+export { createResponseCache } from "./response-cache/response-cache.js";
 export { maxReceivableBytes } from "./response-size.js";
 export {
   createRunFunction,

@@ -74,11 +74,14 @@ export function finishResponse(
 
 /**
  * What the first fatal result of a module's response says, for the log: printable, 1,000 characters at
- * most; null when there is none among the first {@link maxScannedFields} fields. The engine has
+ * most; null when there is none among the first `maxFields` fields. The engine has
  * already checked the response.
  */
-export function findFatalResult(bytes: Uint8Array): string | null {
-  let unscanned = maxScannedFields;
+export function findFatalResult(
+  bytes: Uint8Array,
+  maxFields = maxScannedFields,
+): string | null {
+  let unscanned = maxFields;
   const response = new WireReader(bytes);
   while (unscanned-- > 0 && response.next()) {
     if (response.fieldNumber !== responseField.results) continue;
@@ -218,6 +221,17 @@ function encodeTtl(ttlNanos: bigint): Uint8Array {
     varintField(durationField.nanos, Number(ttlNanos % nanosPerSecond)),
   ]);
   return bytesField(metaField.ttl, ttl);
+}
+
+/** Replaces `meta.tag` of a response that has a `meta`, and keeps its TTL. */
+export function withTag(bytes: Uint8Array, tag: string): Uint8Array {
+  const meta = bytesField(metaField.tag, Buffer.from(tag));
+  return Buffer.concat([bytes, bytesField(responseField.meta, meta)]);
+}
+
+/** Whether a response has a `meta`. @throws FunctionError wire-malformed */
+export function hasMeta(bytes: Uint8Array): boolean {
+  return lookThrough(bytes).meta;
 }
 
 /** Crossplane requeues the composite resource when the TTL expires, so a short one is a busy loop. */

@@ -8,7 +8,12 @@ import {
   type ModuleManifest,
 } from "../admission/index.js";
 import type { Egress } from "../egress/index.js";
-import { egressDetail, egressNote, type Engine } from "../engine/index.js";
+import {
+  egressDetail,
+  egressNote,
+  type Engine,
+  type RunRequest,
+} from "../engine/index.js";
 import type { Loader, PullContext } from "../loader/index.js";
 import { WasmFunctionError } from "../common/errors.js";
 import type {
@@ -31,6 +36,7 @@ import { FunctionError } from "./error.js";
 import type { Explainer } from "./explain/explainer.js";
 import { Trail } from "./explain/explanation.js";
 import { fatalFrom, type Fatal, namingModule } from "./fatal.js";
+import type { ResponseCache } from "./response-cache/response-cache.js";
 import { holdToFence } from "./response-policy/index.js";
 import { createInputCache, type AdmittedStep } from "./input-cache.js";
 import { type ChosenModule, prepareModule } from "./prepare-module.js";
@@ -59,6 +65,8 @@ export interface RunFunctionOptions {
   readonly egress: Pick<Egress, "open">;
   /** Null = no request is recorded, which is the default. */
   readonly recorder: Recorder | null;
+  /** By default every call runs its module. */
+  readonly responseCache?: ResponseCache | null;
   /** By default no request is explained. */
   readonly explainer?: Explainer;
   /** TTL of the host's own responses; those of transient failures have none. */
@@ -209,7 +217,7 @@ async function runModule(
   call: StepCall,
   options: RunFunctionOptions,
 ): Promise<StepOutcome> {
-  const { loader, engine, ttlNanos } = options;
+  const { loader, engine, responseCache, ttlNanos } = options;
   const { step, request, scope, trail, xr } = call;
   const minTtlNanos =
     step.input.module.kind === "from" ? (options.minModuleTtlNanos ?? 0n) : 0n;
@@ -255,22 +263,28 @@ async function runModule(
     let egressFailures: readonly RequestFailure[] = [];
     try {
       trail?.begin("run");
-      const response = await engine.run(
-        lease,
-        {
-          bytes: forwarded(),
-          limits: step.input.limits,
-          env,
-          egress: openEgress(grants, module.digest, logger, options),
-          privateTmp: grants.privateTmp,
-          hasSecrets,
-          onEgressFailures: (failures) => (egressFailures = failures),
-          source: chosen.source,
-          stepKey: step.key,
-          logger,
-        },
-        scope,
-      );
+      const runRequest: RunRequest = {
+        bytes: forwarded(),
+        limits: step.input.limits,
+        env,
+        egress: openEgress(grants, module.digest, logger, options),
+        privateTmp: grants.privateTmp,
+        hasSecrets,
+        onEgressFailures: (failures) => (egressFailures = failures),
+        source: chosen.source,
+        stepKey: step.key,
+        logger,
+      };
+      const caching = step.input.responseCache;
+      const response = await (caching && responseCache
+        ? responseCache.run(lease, runRequest, scope, {
+            maxAgeMs: caching.maxAgeMs,
+            grants,
+            xr: describeXr(xr) ?? "",
+            tag: request.tag,
+            onOutcome: (used) => trail?.usedResponseCache(used),
+          })
+        : engine.run(lease, runRequest, scope));
       trail?.begin("answer");
       const bytes = finishResponse(
         response,

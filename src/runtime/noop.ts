@@ -33,4 +33,7 @@ export const noMetrics: Metrics = {
   signedManifests: () => undefined,
   clientRefused: () => undefined,
   requestRecorded: () => undefined,
+  responseLookedUp: () => undefined,
+  responseNotCached: () => undefined,
+  responseCacheBytes: () => undefined,
 };

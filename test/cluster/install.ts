@@ -14,8 +14,6 @@ export function installFunction(options: Options): void {
     textOf("examples/package/deployment-runtime-config.yaml"),
   );
   const deployment = config.spec.deploymentTemplate.spec;
-  // Each replica would compile the modules again.
-  deployment.replicas = 1;
   if (options.insecureHost !== undefined)
     deployment.template.spec.containers[0].args.push(
       `--insecure-registry=${options.insecureHost}`,

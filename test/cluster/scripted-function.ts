@@ -13,6 +13,7 @@ import {
   getComposite,
   getConfig,
   getNamespace,
+  getObserved,
   setDesired,
 } from "../guests/typescript/legacy/src/wasmfn.ts";
 
@@ -35,6 +36,12 @@ export const run = component((request, response) => {
   // These make what the module received visible in the cluster.
   if (config.boolean("reportContext", false))
     add("context", { context: JSON.stringify(request.context) });
+  const noted = config.string("reportNoteOf", "");
+  if (noted !== "") {
+    const metadata = getObserved(request, noted)?.object("metadata");
+    const note = metadata?.object("annotations").string("example.org/note", "");
+    add("note", { note: note ?? "" });
+  }
   for (const [name, { items }] of Object.entries(request.requiredResources))
     add(name, { items: JSON.stringify(items.map((item) => item.resource)) });
 });

@@ -16,9 +16,9 @@ import { moduleAnswering } from "../support/fixed-response.js";
 import { importFromTemplate } from "../support/typescript-example.js";
 
 const [intro = "", ...sections] = textOf("docs/cookbook.md").split(/^## /mu);
-const [hook, labels, gate, environment, teams] = sections.map(recipeOf) as [
-  ...[Recipe, Recipe, Recipe, Recipe, Recipe],
-];
+const [hook, labels, gate, environment, teams, cached] = sections.map(
+  recipeOf,
+) as [...[Recipe, Recipe, Recipe, Recipe, Recipe, Recipe]];
 
 /** A section of the page. */
 interface Recipe {
@@ -47,7 +47,7 @@ describe.concurrent("integration/cookbook", () => {
     await rm(dir, { recursive: true });
   });
 
-  it.each([hook, labels, gate, environment, teams])(
+  it.each([hook, labels, gate, environment, teams, cached])(
     "admits the Composition of $title",
     async ({ command, composition, xr }) => {
       const { code, output } = await run(command, composition, xr);

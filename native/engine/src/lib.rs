@@ -13,6 +13,7 @@ mod inner;
 mod module;
 mod one_call;
 mod precheck;
+mod request_hash;
 mod response;
 mod run;
 mod sandbox;
@@ -21,6 +22,7 @@ mod source;
 mod split;
 mod ticker;
 mod unmetered;
+mod wire;
 
 pub use artifact::{ArtifactKey, Trust, seal};
 pub use config::{
@@ -38,6 +40,7 @@ pub use inner::{InnerModule, inner_module};
 pub use module::{CompiledModule, Copied};
 pub use one_call::without_post_return;
 pub use precheck::{ModuleKind, Precheck, precheck};
+pub use request_hash::{RequestHashes, hash_request};
 pub use run::{Report, RunOptions};
 pub use sandbox::Sandbox;
 pub use snapshot::{SnapshotBounds, Snapshotter};

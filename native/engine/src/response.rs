@@ -1,6 +1,8 @@
 //! Is an answer a RunFunctionResponse? Checked on the wire, so that what Crossplane receives is
 //! something it can decode. Iterative: an answer may nest as deep as it likes.
 
+use crate::wire::{LENGTH_DELIMITED, Malformed, Reader};
+
 /// A message type, as far as it matters on the wire.
 #[derive(Clone, Copy)]
 enum Message {
@@ -26,19 +28,16 @@ enum Message {
     Condition,
 }
 
-/// How a known field is encoded.
+/// A field whose content has to be checked.
 #[derive(Clone, Copy)]
 enum Field {
-    Varint,
-    Fixed64,
-    Bytes,
     Text,
     Nested(Message),
 }
 
-/// The known fields; anything else is an unknown field, skipped like a decoder would.
+/// The strings and messages; any other field is skipped.
 fn field(message: Message, number: u32) -> Option<Field> {
-    use Field::{Bytes, Fixed64, Nested, Text, Varint};
+    use Field::{Nested, Text};
     use Message as M;
 
     let field = match (message, number) {
@@ -52,10 +51,8 @@ fn field(message: Message, number: u32) -> Option<Field> {
         (M::State, 1) | (M::ResourceEntry, 2) => Nested(M::Resource),
         (M::State, 2) => Nested(M::ResourceEntry),
         (M::Resource, 2) => Nested(M::ConnectionDetailEntry),
-        (M::ConnectionDetailEntry, 2) => Bytes,
         (M::Struct, 1) => Nested(M::StructEntry),
         (M::StructEntry, 2) | (M::ListValue, 1) => Nested(M::Value),
-        (M::Value, 2) => Fixed64,
         (M::Value, 6) => Nested(M::ListValue),
         (M::Requirements, 1 | 2) => Nested(M::SelectorEntry),
         (M::Requirements, 3) => Nested(M::SchemaSelectorEntry),
@@ -77,11 +74,6 @@ fn field(message: Message, number: u32) -> Option<Field> {
         | (M::Selector, 1 | 2 | 3 | 5)
         | (M::Result, 2 | 3)
         | (M::Condition, 1 | 3 | 4) => Text,
-        (M::Duration, 1 | 2)
-        | (M::Resource, 3)
-        | (M::Value, 1 | 4)
-        | (M::Result, 1 | 4)
-        | (M::Condition, 2 | 5) => Varint,
         _ => return None,
     };
     Some(field)
@@ -93,149 +85,38 @@ fn field(message: Message, number: u32) -> Option<Field> {
 ///
 /// One line that says where it stops being one.
 pub(crate) fn check(bytes: &[u8]) -> Result<(), String> {
-    let mut open = vec![(Message::Response, bytes.len())];
+    walk(bytes).map_err(|error| format!("the response is not a RunFunctionResponse: {error}"))
+}
+
+fn walk(bytes: &[u8]) -> Result<(), Malformed> {
+    let mut open = Vec::new();
+    let (mut message, mut end) = (Message::Response, bytes.len());
     let mut reader = Reader { bytes, at: 0 };
-    while let Some((message, end)) = open.last().copied() {
+    loop {
         if reader.at == end {
-            open.pop();
+            let Some(outer) = open.pop() else {
+                return Ok(());
+            };
+            (message, end) = outer;
             continue;
         }
         let (number, wire) = reader.tag(end)?;
-        let Some(known) = field(message, number) else {
-            reader.skip(number, wire, end)?;
-            continue;
-        };
-        match (known, wire) {
-            (Field::Varint, 0) => {
-                reader.varint(end)?;
-            }
-            (Field::Fixed64, 1) => {
-                reader.take(8, end)?;
-            }
-            (Field::Bytes, 2) => {
-                let length = reader.length(end)?;
-                reader.take(length, end)?;
-            }
-            (Field::Text, 2) => {
+        match (field(message, number), wire) {
+            (Some(Field::Text), LENGTH_DELIMITED) => {
                 let at = reader.at;
-                let length = reader.length(end)?;
-                if str::from_utf8(reader.take(length, end)?).is_err() {
-                    return Err(not_one(&format!(
-                        "the text at byte {at} is not valid UTF-8"
-                    )));
+                let text = &bytes[reader.delimited(end)?];
+                if !text.is_ascii() && str::from_utf8(text).is_err() {
+                    return Err(Malformed::NotUtf8 { at });
                 }
             }
-            (Field::Nested(nested), 2) => {
-                let length = reader.length(end)?;
-                let nested_end = reader.at.saturating_add(length);
-                if nested_end > end {
-                    return Err(reader.truncated());
-                }
-                open.push((nested, nested_end));
+            (Some(Field::Nested(nested)), LENGTH_DELIMITED) => {
+                let content = reader.delimited(end)?;
+                open.push((message, end));
+                (message, end, reader.at) = (nested, content.end, content.start);
             }
-            // A decoder takes a known number with another wire type for an unknown field.
+            // Scalars need no check. A decoder takes a known number with another wire type for an
+            // unknown field.
             _ => reader.skip(number, wire, end)?,
-        }
-    }
-    Ok(())
-}
-
-fn not_one(reason: &str) -> String {
-    format!("the response is not a RunFunctionResponse: {reason}")
-}
-
-struct Reader<'a> {
-    bytes: &'a [u8],
-    at: usize,
-}
-
-impl<'a> Reader<'a> {
-    fn truncated(&self) -> String {
-        not_one(&format!("it is cut off at byte {}", self.at))
-    }
-
-    fn take(&mut self, length: usize, end: usize) -> Result<&'a [u8], String> {
-        let stop = self.at.saturating_add(length);
-        if stop > end {
-            return Err(self.truncated());
-        }
-        let taken = &self.bytes[self.at..stop];
-        self.at = stop;
-        Ok(taken)
-    }
-
-    fn varint(&mut self, end: usize) -> Result<u64, String> {
-        let mut value = 0_u64;
-        for shift in (0..70).step_by(7) {
-            if self.at >= end {
-                return Err(self.truncated());
-            }
-            let byte = self.bytes[self.at];
-            self.at += 1;
-            if shift == 63 && byte > 1 {
-                break;
-            }
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err(not_one(&format!(
-            "the number before byte {} is too long",
-            self.at
-        )))
-    }
-
-    fn length(&mut self, end: usize) -> Result<usize, String> {
-        usize::try_from(self.varint(end)?).map_err(|_| self.truncated())
-    }
-
-    fn tag(&mut self, end: usize) -> Result<(u32, u8), String> {
-        let at = self.at;
-        let tag = self.varint(end)?;
-        match u32::try_from(tag >> 3) {
-            Ok(number @ 1..=0x1fff_ffff) => Ok((number, (tag & 7) as u8)),
-            _ => Err(not_one(&format!(
-                "byte {at} holds field number {}",
-                tag >> 3
-            ))),
-        }
-    }
-
-    /// Skips an unknown field; groups without recursion.
-    fn skip(&mut self, number: u32, wire: u8, end: usize) -> Result<(), String> {
-        let mut groups: Vec<u32> = Vec::new();
-        let (mut number, mut wire) = (number, wire);
-        loop {
-            match wire {
-                0 => {
-                    self.varint(end)?;
-                }
-                1 => {
-                    self.take(8, end)?;
-                }
-                2 => {
-                    let length = self.length(end)?;
-                    self.take(length, end)?;
-                }
-                3 => groups.push(number),
-                4 if groups.last() == Some(&number) => {
-                    groups.pop();
-                }
-                5 => {
-                    self.take(4, end)?;
-                }
-                _ => {
-                    return Err(not_one(&format!(
-                        "field {number} before byte {} has wire type {wire}",
-                        self.at
-                    )));
-                }
-            }
-            if groups.is_empty() {
-                return Ok(());
-            }
-            (number, wire) = self.tag(end)?;
         }
     }
 }

@@ -58,6 +58,8 @@ pub struct Report {
     pub memory_denials: u32,
     /// Why HTTP requests failed, earliest request first.
     pub egress_failures: Vec<EgressFailure>,
+    /// Whether it started an HTTP request, granted or not.
+    pub attempted_egress: bool,
 }
 
 impl Report {
@@ -73,6 +75,7 @@ impl Report {
             peak_host_bytes: 0,
             memory_denials: 0,
             egress_failures: Vec::new(),
+            attempted_egress: false,
         }
     }
 }
@@ -121,6 +124,10 @@ impl Sandbox {
             memory_denials: run
                 .memory_denials
                 .saturating_add(run.is_over_budget().into()),
+            attempted_egress: run
+                .egress_failures
+                .as_ref()
+                .is_some_and(EgressFailures::any_started),
             egress_failures: run
                 .egress_failures
                 .map_or_else(Vec::new, |failures| failures.take()),

@@ -57,6 +57,12 @@ impl EgressFailures {
         recorded.started
     }
 
+    /// Whether the guest started any request, whatever came of it.
+    #[must_use]
+    pub fn any_started(&self) -> bool {
+        self.lock().started > 0
+    }
+
     pub(crate) fn record(&self, position: u64, failure: &EgressFailure) {
         let failures = &mut self.lock().failures;
         match failures.iter_mut().find(|(_, known)| known == failure) {

@@ -68,6 +68,7 @@ pub(crate) async fn http(mut caller: Caller<'_, RunState>, ptr: i32, len: i32) -
     let state = caller.data_mut();
     state.asked_servers = true;
     let egress = state.egress.clone();
+    let position = egress.failures.start_request();
     let document = read_document(&mut caller, ptr.cast_unsigned(), len.cast_unsigned())?;
     let answer = match egress.outlet {
         // What nobody answers need not be understood.
@@ -75,7 +76,6 @@ pub(crate) async fn http(mut caller: Caller<'_, RunState>, ptr: i32, len: i32) -
         Some(_) => send(&egress, document).await,
     };
     if let Err(failure) = &answer {
-        let position = egress.failures.start_request();
         egress.failures.record(position, failure);
     }
     let body = answer.as_ref().map_or(&[][..], |ok| ok.body.as_ref());

@@ -8,6 +8,7 @@ mod error;
 mod live;
 mod promise;
 mod report;
+mod request_hash;
 mod threads;
 
 use std::panic::AssertUnwindSafe;
@@ -30,6 +31,7 @@ use crate::egress::{Answer, AskArguments, Question, Questions};
 use crate::error::{EngineError, EngineResult};
 use crate::live::LiveRuns;
 use crate::report::{Completion, Response, RunReport};
+use crate::request_hash::RequestHashes;
 
 #[global_allocator]
 static ALLOCATOR: MeteredAllocator = MeteredAllocator;
@@ -331,6 +333,26 @@ impl NativeEngine {
             })
             .await
         })
+    }
+
+    /// Hashes a request on the calling thread.
+    #[napi(catch_unwind)]
+    #[must_use]
+    pub fn hash_request(&self, request: &[u8], context: String) -> Option<RequestHashes> {
+        RequestHashes::of(request, &context)
+    }
+
+    /// Hashes a copy of a request on a thread that runs no modules.
+    #[napi(ts_return_type = "Promise<RequestHashes | null>", catch_unwind)]
+    pub fn hash_request_async<'env>(
+        &self,
+        env: &'env Env,
+        request: &[u8],
+        context: String,
+    ) -> napi::Result<Object<'env>> {
+        let request = request.to_vec();
+        let work = blocking(move || Ok(RequestHashes::of(&request, &context)));
+        promise::settle(env, &self.open()?.runtime, work)
     }
 
     /// Starts a run under a number that no other run under way has. Whatever happens in the sandbox,

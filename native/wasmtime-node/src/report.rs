@@ -30,6 +30,7 @@ impl Completion {
             peak_host_bytes,
             memory_denials,
             egress_failures,
+            attempted_egress,
         } = self.report;
         let (response, failure) = match answer {
             Ok(bytes) => (Some(bytes), None),
@@ -39,7 +40,7 @@ impl Completion {
             && lines.is_empty()
             && dropped_lines == 0
             && memory_denials == 0
-            && egress_failures.is_empty()
+            && !attempted_egress
             && peak_host_bytes < REPORTED_HOST_BYTES;
         let report = (!plain).then(|| RunReport {
             failure: failure.map(|failure| RunFailure {
@@ -54,6 +55,7 @@ impl Completion {
             peak_host_bytes: as_number(peak_host_bytes as u64),
             memory_denials,
             egress_failures: egress_failures.into_iter().map(Into::into).collect(),
+            attempted_egress,
         });
         (self.id, Response(response), report)
     }
@@ -93,6 +95,7 @@ pub struct RunReport {
     pub peak_host_bytes: f64,
     pub memory_denials: u32,
     pub egress_failures: Vec<RequestFailure>,
+    pub attempted_egress: bool,
 }
 
 /// `RunFailure` of native.ts.

@@ -1,4 +1,4 @@
-import { type Command } from "commander";
+import { type Command, InvalidArgumentError } from "commander";
 
 import { outputOption } from "../common/options.js";
 import { addFlags } from "../../config/config.js";
@@ -6,6 +6,7 @@ import { commandFlags } from "../../config/flag-groups.js";
 import { createRequestScope } from "../../common/request-scope.js";
 import { jsonLine } from "../common/json-line.js";
 import { readSettings, schemeOptions } from "../../runtime/settings.js";
+import { parseGoDuration } from "../../util/duration.js";
 import type { ModuleHost } from "../common/host.js";
 import { requireRuntime } from "./shared/manifest-file.js";
 import { openPublisher } from "../common/open-publisher.js";
@@ -28,14 +29,19 @@ export function addStepCommand(group: Command, host: ModuleHost): void {
       "print a Composition's step for a published module: pinned by digest, with its credentials, config and Cedar rules; the module is not pulled",
     )
     .argument("<reference>", "registry/repository with a tag or a digest")
+    .option(
+      "--response-cache <duration>",
+      "reuse the module's response to a repeated request for up to this long, such as 1h",
+      readMaxAge,
+    )
     .addOption(
       outputOption("text, which is YAML for a pipeline, or json: one object"),
     );
   addFlags(command, commandFlags["module step"])
     .addHelpText("after", HELP)
-    .action(async (refText: string, { output }: Options) => {
+    .action(async (refText: string, options: Options) => {
       process.exitCode = await attempt("module step", (say) =>
-        step(refText, output, command, host, say),
+        step(refText, options, command, host, say),
       );
     });
 }
@@ -47,11 +53,21 @@ Exit code: 0 it is printed, 1 the module or its manifest is refused, 2 anything 
 
 interface Options {
   readonly output: "text" | "json";
+  readonly responseCache?: string;
+}
+
+function readMaxAge(text: string): string {
+  const duration = parseGoDuration(text);
+  if (duration.kind === "error" || duration.nanos <= 0n)
+    throw new InvalidArgumentError(
+      "expected a Go duration of more than 0, such as 1h",
+    );
+  return text;
 }
 
 async function step(
   refText: string,
-  output: Options["output"],
+  { output, responseCache }: Options,
   command: Command,
   host: ModuleHost,
   say: Say,
@@ -66,7 +82,7 @@ async function step(
     );
     if (found.manifest !== null)
       requireRuntime(found.manifest, `OCI ${ref.text}`);
-    const made = stepFor(ref, found);
+    const made = stepFor(ref, found, responseCache);
     process.stdout.write(
       output === "json"
         ? jsonLine({ ...jsonOf(made), configSchema: found.configSchema })

@@ -17,6 +17,7 @@ import type {
   Witness,
 } from "../../common/ports.js";
 import type { Fatal } from "../fatal.js";
+import type { CacheOutcome } from "../response-cache/response-cache.js";
 
 /** The way of one request; null where it did not come that far. `docs/rolling-out.md` promises its fields. */
 export interface Explanation extends Ending {
@@ -41,6 +42,8 @@ export interface Explanation extends Ending {
   /** How many of `asks` and `answer` are not there, for they were too many. */
   readonly omitted: number;
   readonly limits: RunLimits | null;
+  /** Null = the response cache was not used. */
+  readonly responseCache: CacheOutcome | null;
   /** The stages that it came to, in order. */
   readonly stagesMs: Readonly<Partial<Record<Stage, number>>>;
 }
@@ -80,6 +83,7 @@ export class Trail implements Witness {
   #found: ResolvedModule | null = null;
   #manifest: ModuleManifest | null = null;
   #cache: CacheTier | null = null;
+  #responseCache: CacheOutcome | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -110,6 +114,10 @@ export class Trail implements Witness {
 
   loaded(from: CacheTier): void {
     this.#cache = from;
+  }
+
+  usedResponseCache(outcome: CacheOutcome): void {
+    this.#responseCache = outcome;
   }
 
   /** Ends the stage before. */
@@ -147,6 +155,7 @@ export class Trail implements Witness {
       omitted:
         allAsks.length - asks.length + allOfAnswer.length - answer.length,
       limits: this.#input?.limits ?? null,
+      responseCache: this.#responseCache,
       stagesMs: this.#stagesMs,
     };
   }

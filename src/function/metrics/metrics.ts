@@ -1,7 +1,7 @@
 import { Registry } from "prom-client";
 
 import { FIELD_OF_TYPE } from "../../common/describe-source.js";
-import type { Metrics } from "../../common/ports.js";
+import { type Metrics, UNCACHEABLE_REASONS } from "../../common/ports.js";
 import { addGrpcMetrics, type GrpcMetrics } from "./grpc-metrics.js";
 import { metricMakers, seriesOf, type MetricText } from "./metric-makers.js";
 import { chooseMetricsFormat, openMetricsFrom } from "./metrics-format.js";
@@ -195,7 +195,29 @@ function addOwnMetrics(
     help: "Requests that were to be recorded for --record-dir, by what came of them.",
     labels: ["outcome"],
   });
+  const responseLookups = make.counter({
+    name: "function_wasm_response_cache_lookups_total",
+    help: "Calls of steps that set responseCache, by whether the response was cached.",
+    labels: ["result"],
+  });
+  const uncacheable = make.counter({
+    name: "function_wasm_response_cache_uncacheable_total",
+    help: "Misses whose response was not stored, by reason.",
+    labels: ["reason"],
+  });
+  const responseBytes = make.gauge({
+    name: "function_wasm_response_cache_bytes",
+    help: "Memory used by the response cache.",
+    labels: [],
+  });
   return {
+    responseLookedUp: seriesOf(["hit", "miss"], (result) =>
+      responseLookups({ result }),
+    ),
+    responseNotCached: seriesOf(UNCACHEABLE_REASONS, (reason) =>
+      uncacheable({ reason }),
+    ),
+    responseCacheBytes: responseBytes({}),
     requestEnded: seriesOf(
       ["ok", "refused", "error", "fatal", "skipped"],
       (outcome) => requests({ outcome }),

@@ -25,6 +25,7 @@ const WHOLE_INPUTS: readonly InputRow[] = [
       ...pathModule({ manifestPath: "wasmfn.yaml", allowEmpty: false }),
       compositionPolicy: POLICY,
       limits: { timeout: "5s", memory: "128Mi", concurrency: 3 },
+      responseCache: { maxAge: "1h" },
       config: { greeting: "hello", list: [1, null, { deep: true }] },
     },
   },
@@ -212,6 +213,10 @@ const VALUES: readonly InputRow[] = [
     ],
     (memory) => limited({ memory }),
   ),
+  ...rowsOf("responseCache.maxAge", ["1ns", "1h30m", "8760h"], (maxAge) => ({
+    ...pathModule(),
+    responseCache: { maxAge },
+  })),
   ...rowsOf(
     "limits.concurrency",
     [1, 64, Number.MAX_SAFE_INTEGER],

@@ -157,6 +157,26 @@ const LIMITS: readonly RefusedRow[] = [
     (timeout) => limited({ timeout }),
   ),
   ...rowsOf(
+    "responseCache.maxAge",
+    [
+      "",
+      "0",
+      "0s",
+      "-1h",
+      "60",
+      "1d",
+      "1 h",
+      `${"0".repeat(127)}5s`,
+      null,
+      ...NOT_TEXTS,
+    ],
+    (maxAge) => ({ ...pathModule(), responseCache: { maxAge } }),
+  ),
+  ...rowsOf("responseCache", [{}, true, "1h", ["1h"]], (responseCache) => ({
+    ...pathModule(),
+    responseCache,
+  })),
+  ...rowsOf(
     "limits.memory",
     [
       ...["", "0", "0Mi", "0.0", "0e5", "-1", "-1Mi", "Mi", ".", "+", "1 Gi"],

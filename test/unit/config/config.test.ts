@@ -73,6 +73,7 @@ describe("config", () => {
       trustCacheDir: false,
       recordDir: null,
       recordMax: 500,
+      responseCacheBytes: 64 * 1024 * 1024,
     });
     expect(engineWorkers).toBeGreaterThanOrEqual(1);
   });
@@ -402,6 +403,12 @@ describe("config", () => {
     },
     { flag: "record-max", text: "50", key: "recordMax", want: 50 },
     {
+      flag: "response-cache-size",
+      text: "0",
+      key: "responseCacheBytes",
+      want: 0,
+    },
+    {
       flag: "artifact-key-file",
       text: "/key",
       key: "artifactKeyFile",
@@ -674,6 +681,10 @@ describe("config", () => {
       want: `--module-dir: expected a path, got ""`,
     },
     { argv: ["--record-max", "0"], want: "--record-max: expected" },
+    {
+      argv: ["--response-cache-size", "lots"],
+      want: "--response-cache-size: expected",
+    },
     { argv: ["--cache-dir", "a\0b"], want: "--cache-dir: expected a path" },
     {
       argv: ["-d=maybe"],

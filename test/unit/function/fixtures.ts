@@ -83,6 +83,7 @@ export function fakeEngine(
       runs.push(request);
       return run(request, scope);
     },
+    hashRequest: () => Promise.resolve(null),
     compiledDir: "/cache/compiled/0",
     trustsCacheDir: false,
     snapshotsSettled: () => Promise.resolve(),
@@ -161,6 +162,9 @@ export function recordingMetrics(): Metrics & { readonly counted: string[] } {
     signedManifests: (state, count) => counted.push(`signed ${state} ${count}`),
     clientRefused: (refusal) => counted.push(`client ${refusal}`),
     requestRecorded: (outcome) => counted.push(`recorded ${outcome}`),
+    responseLookedUp: (result) => counted.push(`response ${result}`),
+    responseNotCached: (reason) => counted.push(`uncacheable ${reason}`),
+    responseCacheBytes: () => undefined,
   };
 }
 

@@ -30,6 +30,8 @@ export interface ModuleStep {
   readonly config: JsonObject | null;
   /** Why the schema does not take that; null = it does. */
   readonly configProblem: string | null;
+  /** `responseCache.maxAge`; null = the step has no response cache. */
+  readonly cacheMaxAge: string | null;
 }
 
 /** A credential of a step, from a Secret that is called like it. */
@@ -44,6 +46,7 @@ export interface StepCredential {
 export function stepFor(
   ref: OciReference,
   { artifact, configSchema, manifest }: ArtifactOfModule,
+  cacheMaxAge: string | null = null,
 ): ModuleStep {
   const granted = manifest === null ? [] : grantRules(manifest);
   const names = manifest === null ? [] : requiredCredentials(manifest);
@@ -64,12 +67,14 @@ export function stepFor(
     configFields: fields,
     config: Object.keys(config).length === 0 ? null : config,
     configProblem: manifest?.configSchema?.check(config) ?? null,
+    cacheMaxAge,
   };
 }
 
 /** The step as a Composition has it. */
 export function stepObject(step: ModuleStep) {
-  const { compositionPolicy, config, credentials, name, ref } = step;
+  const { cacheMaxAge, compositionPolicy, config, credentials, name, ref } =
+    step;
   return {
     step: name,
     // As it is called where it was installed as documented.
@@ -79,6 +84,7 @@ export function stepObject(step: ModuleStep) {
       kind: "Input",
       module: moduleObject(ref),
       compositionPolicy,
+      ...(cacheMaxAge !== null && { responseCache: { maxAge: cacheMaxAge } }),
       ...(config !== null && { config }),
     },
     ...(credentials.length > 0 && {

@@ -14,7 +14,7 @@ const MAX_TEXT_CHARS = 1_000;
 /** The step as YAML for a Composition's `pipeline`; whatever is for somebody else is in comments. */
 export function stepText(step: ModuleStep): string {
   const { functionRef, input, step: name } = stepObject(step);
-  const { apiVersion, kind, module } = input;
+  const { apiVersion, kind, module, responseCache } = input;
   const start = {
     step: name,
     functionRef,
@@ -25,6 +25,7 @@ export function stepText(step: ModuleStep): string {
     ...linesOf(writeYaml(start, "given")),
     ...indented(6, pullLines(step.pullCredential)),
     ...indented(2, policyLines(step)),
+    ...indented(2, responseCache ? linesOf(writeYaml({ responseCache })) : []),
     ...indented(2, fieldLines(step)),
     ...credentialLines(step),
   ];

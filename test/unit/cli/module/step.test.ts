@@ -62,6 +62,24 @@ ${pipeline}`,
   return { code, stderr, verdict: jsonLines(stdout)[0] };
 }
 
+describe("cli/module/step --response-cache", () => {
+  it("writes a responseCache that validate admits", async () => {
+    const text = await step(null, "--response-cache", "1h");
+    const json = await step(null, "--response-cache=1h", "--output=json");
+
+    const responseCache = { maxAge: "1h" };
+    expect(parse(text.stdout)[0].input).toMatchObject({ responseCache });
+    expect(JSON.parse(json.stdout).step.input).toMatchObject({ responseCache });
+    expect(await judge(text.stdout)).toMatchObject({ code: 0 });
+  });
+
+  it.each(["0", "0s", "1d", "60"])("refuses the duration %s", async (text) => {
+    await expect(step(null, "--response-cache", text)).rejects.toThrow(
+      /--response-cache.*expected a Go duration/u,
+    );
+  });
+});
+
 describe("cli/module/step", () => {
   const credentials = {
     credentials: [

@@ -1,0 +1,59 @@
+import { randomBytes } from "node:crypto";
+
+import { loadAddon } from "../../src/engine/native.js";
+import type { Case } from "../bench.js";
+import { ascending, percentile } from "../percentile.js";
+import { realisticStates } from "../realistic-state.js";
+import { runFunctionRequest } from "../request.js";
+import { shuffleMaps } from "../shuffle-maps.js";
+import { formatUs, judge, type Row } from "../table.js";
+
+const MB = 1024 * 1024;
+
+/** The cost of a response cache key, and how much of it is on the event loop. */
+export const requestHash: Case = {
+  name: "request-hash",
+  async run(): Promise<Row[]> {
+    const settings = {
+      engineWorkers: 1,
+      stackLimitBytes: MB,
+      memoryLimitBytes: MB,
+      poolSlots: 1,
+      quickCompiles: false,
+      artifactKey: randomBytes(32),
+      trustCacheDir: false,
+      maxResponseBytes: MB,
+    };
+    const ignore = (): void => undefined;
+    const engine = new (loadAddon().NativeEngine)(settings, ignore, ignore);
+    const states = realisticStates(800);
+    const request = shuffleMaps(
+      runFunctionRequest({ ...states, modulePath: "a.wasm", timeout: "1s" }),
+    );
+    const blockedMs: number[] = [];
+    const totalMs: number[] = [];
+    for (let round = 0; round < 31; round++) {
+      const startedAtMs = performance.now();
+      const hashes = engine.hashRequestAsync(request, "");
+      blockedMs.push(performance.now() - startedAtMs);
+      if ((await hashes) === null) throw new Error("the request has no key");
+      totalMs.push(performance.now() - startedAtMs);
+    }
+    engine.close();
+    const perMb = (samples: number[]): number =>
+      percentile(ascending(samples), 50) / (request.length / MB);
+    return [
+      {
+        what: "response cache key per MB of request, p50",
+        ours: formatUs(perMb(totalMs) * 1000),
+        beside: `on the event loop ${formatUs(perMb(blockedMs) * 1000)}`,
+        ratio: "",
+        target: judge(perMb(totalMs), {
+          kind: "at-most",
+          limit: 4,
+          unit: "ms",
+        }),
+      },
+    ];
+  },
+};

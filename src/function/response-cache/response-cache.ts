@@ -1,0 +1,114 @@
+/** Skips the run of a module when its request repeats. See docs/response-cache.md. */
+import type { Grants } from "../../admission/index.js";
+import type {
+  Clock,
+  Metrics,
+  RequestScope,
+  UncacheableReason,
+} from "../../common/ports.js";
+import type { Engine, ModuleLease, RunRequest } from "../../engine/index.js";
+import { FunctionError } from "../error.js";
+import { readTtlNanos } from "../response-ttl.js";
+import { findFatalResult, hasMeta, withTag } from "../response.js";
+import { type CachedResponse, ResponseStore } from "./response-store.js";
+
+type MissOutcome = "stored" | UncacheableReason;
+export type CacheOutcome = "hit" | MissOutcome;
+
+/** A call of a step that sets `responseCache`. */
+export interface CachedCall {
+  readonly maxAgeMs: number;
+  readonly grants: Grants;
+  /** Identifies the composite resource. It affects only what is evicted. */
+  readonly xr: string;
+  /** `meta.tag` of the request. */
+  readonly tag: string;
+  readonly onOutcome: (outcome: CacheOutcome) => void;
+}
+
+export interface ResponseCache {
+  /** As {@link Engine.run}, but may return the response of an earlier run. */
+  run(
+    lease: ModuleLease,
+    request: RunRequest,
+    scope: RequestScope,
+    call: CachedCall,
+  ): Promise<Uint8Array>;
+}
+
+export interface ResponseCacheParts {
+  readonly engine: Pick<Engine, "hashRequest" | "run">;
+  readonly clock: Clock;
+  readonly metrics: Metrics;
+}
+
+export function createResponseCache(
+  maxBytes: number,
+  { engine, clock, metrics }: ResponseCacheParts,
+): ResponseCache {
+  const store = new ResponseStore(maxBytes, clock, (bytes) =>
+    metrics.responseCacheBytes(bytes),
+  );
+  return {
+    async run(lease, request, scope, call) {
+      const context = contextOf(lease, request, call.grants);
+      const hashes = await engine.hashRequest(request.bytes, context);
+      const cached = hashes && store.get(call.xr, hashes);
+      metrics.responseLookedUp(cached ? "hit" : "miss");
+      if (cached) {
+        call.onOutcome("hit");
+        // Without a `meta`, the caller adds one.
+        return cached.ttlMs === null
+          ? cached.bytes
+          : withTag(cached.bytes, call.tag);
+      }
+
+      const expiresAtMs = clock.monotonicMs() + call.maxAgeMs;
+      const egress = { isAttempted: false };
+      const keep = (bytes: Uint8Array): MissOutcome => {
+        if (egress.isAttempted) return "egress";
+        if (hashes === null) return "request";
+        const response = cacheable(bytes);
+        if (typeof response === "string") return response;
+        const isStored = store.set(call.xr, hashes, response, expiresAtMs);
+        return isStored ? "stored" : "full";
+      };
+      let outcome: MissOutcome = "failed";
+      try {
+        const onEgressAttempt = () => (egress.isAttempted = true);
+        const bytes = await engine.run(
+          lease,
+          { ...request, onEgressAttempt },
+          scope,
+        );
+        outcome = keep(bytes);
+        return bytes;
+      } finally {
+        if (outcome !== "stored") metrics.responseNotCached(outcome);
+        call.onOutcome(outcome);
+      }
+    },
+  };
+}
+
+/** Everything besides the request that a run can see. */
+function contextOf(
+  { digest }: ModuleLease,
+  { limits, env }: RunRequest,
+  { carried, egress, privateTmp }: Grants,
+): string {
+  const grants = [[...carried], egress?.rules ?? null, privateTmp];
+  return JSON.stringify([digest, limits, env, grants]);
+}
+
+function cacheable(bytes: Uint8Array): CachedResponse | UncacheableReason {
+  try {
+    if (findFatalResult(bytes, Infinity) !== null) return "fatal";
+    if (!hasMeta(bytes)) return { bytes, ttlMs: null };
+    const ttlMs = Number(readTtlNanos(bytes)) / 1e6;
+    return ttlMs > 0 ? { bytes, ttlMs } : "zero-ttl";
+  } catch (thrown) {
+    if (thrown instanceof FunctionError) return "failed";
+    throw thrown;
+  }
+}

@@ -1,0 +1,158 @@
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+
+import { ResponseStore } from "../../../src/function/response-cache/response-store.js";
+
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
+const BYTES = new Uint8Array(9_000);
+/** Room for 100 entries. */
+const MAX_BYTES = 1_010_000;
+
+let store: ResponseStore;
+let sizes: number[];
+beforeEach(() => {
+  vi.useFakeTimers();
+  sizes = [];
+  const clock = { nowMs: Date.now, monotonicMs: () => Date.now() };
+  store = new ResponseStore(MAX_BYTES, clock, (bytes) => sizes.push(bytes));
+});
+afterEach(() => {
+  vi.useRealTimers();
+});
+
+/** Returns whether the call was a hit. */
+function call(
+  xr: string,
+  { observed = "", input = "", rest = "", ttlMs = MINUTE_MS } = {},
+) {
+  const hashes = { key: [xr, observed, input, rest].join(), observed, input };
+  if (store.get(xr, hashes) !== null) return true;
+  store.set(xr, hashes, { bytes: BYTES, ttlMs }, Date.now() + HOUR_MS);
+  return false;
+}
+
+/** One poll interval. Returns the share of XRs for which `reconcile` reports a hit. */
+function cycle(
+  count: number,
+  reconcile = (index: number) => call(`xr-${index}`),
+  intervalMs = MINUTE_MS,
+) {
+  let hits = 0;
+  for (let index = 0; index < count; index++) {
+    if (reconcile(index)) hits++;
+    vi.advanceTimersByTime(intervalMs / count);
+  }
+  return hits / count;
+}
+
+describe("ResponseStore", () => {
+  it.each([1, 10])(
+    "keeps half of a working set of twice its size, polled every %i minutes",
+    (minutes) => {
+      const rates = Array.from({ length: 5 }, () =>
+        cycle(200, undefined, minutes * MINUTE_MS),
+      );
+
+      expect(rates).toEqual([0, 0.5, 0.5, 0.5, 0.5]);
+      expect(Math.max(...sizes)).toBeLessThanOrEqual(MAX_BYTES);
+    },
+  );
+
+  it("keeps entries with a long TTL between their polls", () => {
+    const poll = () =>
+      cycle(
+        200,
+        (index) => call(`xr-${index}`, { ttlMs: 30 * MINUTE_MS }),
+        30 * MINUTE_MS,
+      );
+
+    expect([poll(), poll()]).toEqual([0, 0.5]);
+  });
+
+  it.each(["observed", "rest"])(
+    "is neither flushed nor filled by an XR whose %s changes constantly",
+    (part) => {
+      let version = 0;
+      const withChurn = (index: number) => {
+        for (let count = 0; count < 5; count++) {
+          const request = { [part]: `${version++}` };
+          call("churning", request);
+          call("churning", request);
+        }
+        return call(`xr-${index}`);
+      };
+
+      expect([cycle(90, withChurn), cycle(90, withChurn)]).toEqual([0, 1]);
+    },
+  );
+
+  it("keeps every step and round of an XR while other XRs overfill it", () => {
+    const reconcile = () =>
+      Array.from({ length: 60 }, (_, index) =>
+        call("large", {
+          input: `${Math.floor(index / 6)}`,
+          rest: `${index % 6}`,
+        }),
+      );
+    reconcile();
+
+    cycle(500);
+    cycle(500, (index) => call(`xr-${index}`, { observed: "edited" }));
+
+    expect(reconcile()).not.toContain(false);
+  });
+
+  it("replaces the entries of edited XRs at once when it is full", () => {
+    cycle(100);
+    const edited = () =>
+      cycle(100, (index) => call(`xr-${index}`, { observed: "edited" }));
+
+    expect([edited(), edited()]).toEqual([0, 1]);
+  });
+
+  it("gives the space of deleted XRs to new ones after 15 minutes", () => {
+    cycle(100);
+
+    const rates = Array.from({ length: 18 }, () =>
+      cycle(100, (index) => call(`new-${index}`)),
+    );
+
+    expect(rates[13]).toBe(0);
+    expect(rates[17]).toBe(1);
+  });
+
+  it("expires an entry at its maximum age, however often it is used", () => {
+    call("xr");
+    vi.advanceTimersByTime(HOUR_MS - 1);
+    expect(call("xr")).toBe(true);
+
+    vi.setSystemTime(Date.now() + 1);
+
+    expect(call("xr")).toBe(false);
+  });
+
+  it("frees expired entries without being called, and then stops its timer", () => {
+    cycle(10);
+
+    vi.advanceTimersByTime(HOUR_MS + MINUTE_MS);
+
+    expect(sizes.at(-1)).toBe(0);
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  it("refuses a response larger than itself without evicting anything", () => {
+    call("xr", { observed: "old" });
+    call("xr", { observed: "new" });
+    const huge = { bytes: new Uint8Array(MAX_BYTES), ttlMs: null };
+
+    expect(
+      store.set(
+        "other",
+        { key: "huge", observed: "", input: "" },
+        huge,
+        Infinity,
+      ),
+    ).toBe(false);
+    expect(call("xr", { observed: "old" })).toBe(true);
+  });
+});
