@@ -262,9 +262,9 @@ describe("an attack by a tenant's hook", () => {
 
     await setTimeout(30_000);
 
-    // One call every 10 s. In a flood, Crossplane records about 25 events and drops the rest.
+    // A few calls for the edit, then one every 10 s. In a flood, Crossplane records about 25 events and drops the rest.
     expect(calls()).toBeGreaterThan(before);
-    expect(calls()).toBeLessThan(8);
+    expect(calls()).toBeLessThan(15);
   });
 });
 

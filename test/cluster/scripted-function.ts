@@ -35,7 +35,7 @@ export const run = component((request, response) => {
     add(name, { tier: "small" }, platform.object(name).value);
   // These make what the module received visible in the cluster.
   if (config.boolean("reportContext", false))
-    add("context", { context: JSON.stringify(request.context) });
+    add("context", { context: stableJson(request.context) });
   const noted = config.string("reportNoteOf", "");
   if (noted !== "") {
     const metadata = getObserved(request, noted)?.object("metadata");
@@ -43,5 +43,18 @@ export const run = component((request, response) => {
     add("note", { note: note ?? "" });
   }
   for (const [name, { items }] of Object.entries(request.requiredResources))
-    add(name, { items: JSON.stringify(items.map((item) => item.resource)) });
+    add(name, { items: stableJson(items.map((item) => item.resource)) });
 });
+
+/** Maps arrive in random order. Text that depended on it would change on every reconcile. */
+function stableJson(value: unknown): string {
+  return JSON.stringify(value, (_, member) =>
+    member === null || typeof member !== "object" || Array.isArray(member)
+      ? member
+      : Object.fromEntries(
+          Object.keys(member)
+            .sort()
+            .map((key) => [key, member[key]]),
+        ),
+  );
+}
