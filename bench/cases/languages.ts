@@ -17,26 +17,27 @@ interface Template {
   readonly overlay?: string;
   /** The language of the native server. Rust has no official SDK. */
   readonly native: string;
-  /** The largest acceptable ratio to native CPU, at 50 resources. */
-  readonly limit?: number;
+  /** The largest acceptable ratio to native CPU, by number of resources. */
+  readonly limits: Readonly<Record<number, number>>;
 }
 
 const TEMPLATES: readonly Template[] = [
-  { name: "go", language: "go", native: "go" },
-  { name: "rust", language: "rust", native: "go" },
-  { name: "python", language: "python", native: "python", limit: 3 },
+  { name: "go", language: "go", native: "go", limits: { 10: 2.5, 50: 2 } },
+  { name: "go-templating", language: "go", overlay: "go-templating", native: "go", limits: { 10: 2.5, 50: 2 } },
+  { name: "rust", language: "rust", native: "go", limits: { 50: 1.1 } },
+  { name: "python", language: "python", native: "python", limits: { 50: 3 } },
   {
     name: "typescript",
     language: "typescript",
     native: "typescript",
-    limit: 2,
+    limits: { 50: 2 },
   },
   {
     name: "typescript-read-all",
     language: "typescript",
     overlay: "typescript-read-all",
     native: "typescript",
-    limit: 3,
+    limits: { 50: 3 },
   },
 ];
 
@@ -138,20 +139,21 @@ async function cacheHitRow(
 }
 
 function row(
-  { limit, name, native }: Template,
+  { limits, name, native }: Template,
   count: number,
   [moduleUs, nativeUs]: readonly [number, number],
   [ours, theirs]: readonly [Side, Side],
 ): Row {
   const peak = ({ pid }: Side) => `${memoryOf(pid).peakMb.toFixed(0)} MB`;
   const ratio = moduleUs / nativeUs;
+  const limit = limits[count];
   return {
     what: `${name}, ${count} resource${count === 1 ? "" : "s"}: CPU per call, peak memory`,
     ours: `${formatUs(moduleUs)}, ${peak(ours)}`,
     beside: `native ${native} ${formatUs(nativeUs)}, ${peak(theirs)}`,
     ratio: formatRatio(ratio),
     target:
-      count === 50 && limit !== undefined
+      limit !== undefined
         ? judge(ratio, { kind: "at-most", limit, unit: "× native" })
         : "",
   };

@@ -2,9 +2,19 @@
 
 package main
 
-import "example.com/function-greeter/wasmfn"
+import (
+	_ "embed"
 
-// The host starts a module, which runs this, and never calls its main.
+	"example.com/function-greeter/wasmfn"
+)
+
+// warmUp is a typical request. It is published with the module, so keep secrets out of it.
+//
+//go:embed warmup.json
+var warmUp []byte
+
+// The host starts a module, which runs this, and never calls its main. Read environment variables and /tmp in
+// RunFunction, not here or in a sync.Once; otherwise remove SnapshotWithGrants.
 func init() {
-	wasmfn.Run(&Function{log: wasmfn.Logger()})
+	wasmfn.Run(&Function{log: wasmfn.Logger()}, wasmfn.WarmUp(warmUp), wasmfn.SnapshotWithGrants())
 }

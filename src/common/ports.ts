@@ -411,6 +411,8 @@ export interface Metrics {
   compileEnded(seconds: number): void;
   /** A snapshot of a module was taken, or there is none. */
   snapshotEnded(outcome: "taken" | "none"): void;
+  /** A Go module ran without a snapshot. */
+  snapshotMissed(reason: SnapshotMiss): void;
   /** What came of the search for published code; counted only where somebody's would be believed. */
   codeObtained(outcome: CodeOutcome): void;
   /** A compiled module was brought into memory. */
@@ -449,6 +451,10 @@ export interface Metrics {
   responseNotCached(reason: UncacheableReason): void;
   responseCacheBytes(bytes: number): void;
 }
+
+/** Why a run did not begin with a snapshot; `docs/sandbox.md` describes each. */
+export const SNAPSHOT_MISSES = ["unavailable", "disabled", "grants", "memory"] as const;
+export type SnapshotMiss = (typeof SNAPSHOT_MISSES)[number];
 
 /** Why a run's response is not stored; `docs/response-cache.md` describes each. */
 export const UNCACHEABLE_REASONS = [

@@ -129,6 +129,8 @@ export function createCompiledModules(
   const flights = new Map<Digest, Flight>();
   /** Modules that run already, and whose better code is being made. */
   const improving = new Map<Digest, Promise<void>>();
+  /** For modules that a step with `snapshot: off` loaded: how to attach the snapshot when another step wants it. */
+  const deferredSnapshots = new WeakMap<NativeModule, (found: FoundModule, logFields: LogFields) => void>();
   const copyWarning = createLogOnce();
   const failures = new LRUCache<Digest, Unloadable>({
     max: MAX_REMEMBERED,
@@ -142,7 +144,12 @@ export function createCompiledModules(
       const inMemory = leaseFor(module);
       metrics.compiledLookedUp(inMemory === null ? "miss" : "hit");
       if (inMemory !== null) scope.witness?.loaded("memory");
-      return inMemory ?? (await bring(module, scope, maySnapshot));
+      const lease = inMemory ?? (await bring(module, scope, maySnapshot));
+      if (maySnapshot && deferredSnapshots.has(lease.module)) {
+        deferredSnapshots.get(lease.module)?.(module, scope.logFields);
+        deferredSnapshots.delete(lease.module);
+      }
+      return lease;
     },
   };
 
@@ -366,6 +373,8 @@ export function createCompiledModules(
       snapshots === null
         ? Promise.resolve()
         : published.attachSnapshot(ref, module, snapshot);
+    if (snapshots === null && parts.snapshots !== null)
+      deferredSnapshots.set(module, () => void published.attachSnapshot(ref, module, snapshot));
     void ready.then(() => {
       lease.release();
     });
@@ -490,8 +499,8 @@ export function createCompiledModules(
   async function loadArtifact(
     artifact: ArtifactRef,
     key: Digest,
-    { digest, logFields }: Work,
-    { snapshots, locate }: SnapshotSource,
+    { digest, logFields, snapshots: wanted }: Work,
+    source: SnapshotSource,
   ): Promise<Unloadable | Unusable | null> {
     const startedMs = clock.monotonicMs();
     let mapped: NativeModule;
@@ -511,6 +520,11 @@ export function createCompiledModules(
     if (mapped.copied !== null)
       tellOfCopies({ ...artifact, digest }, mapped.copied);
     metrics.moduleLoaded(mapped.abi === 1 ? 1 : 2);
+    const { snapshots, locate } = source;
+    if (wanted === null && source !== NO_SNAPSHOT && mapped.isGo)
+      deferredSnapshots.set(mapped, (found, fields) => {
+        void parts.snapshots?.attach(digest, mapped, () => found.locate(), fields);
+      });
     const attached = snapshots?.attach(digest, mapped, locate, logFields);
     if (parts.awaitsSnapshots) await attached;
     const lease = store.add(key, mapped);

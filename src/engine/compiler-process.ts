@@ -129,7 +129,12 @@ export type CompilerOutcome =
 
 /** Whether a snapshot was written. */
 export type SnapshotOutcome =
-  | { readonly kind: "taken"; readonly code: PackedCode | null }
+  | {
+      readonly kind: "taken";
+      readonly code: PackedCode | null;
+      /** Why the module's own warm-up request was not used. */
+      readonly warmUpSkipped?: string;
+    }
   | { readonly kind: "none"; readonly reason: string };
 
 /** A compiler at work. Its promises never reject. */
@@ -296,8 +301,13 @@ function saidOfSnapshot(
   why: string,
 ): SnapshotOutcome {
   const fields = fieldsOf(line);
-  const { snapshot, reason } = fields;
-  if (snapshot === true) return { kind: "taken", code: packedIn(fields) };
+  const { snapshot, reason, warmUpSkipped } = fields;
+  if (snapshot === true)
+    return {
+      kind: "taken",
+      code: packedIn(fields),
+      ...(typeof warmUpSkipped === "string" && { warmUpSkipped: printable(warmUpSkipped, MAX_REASON_CHARS) }),
+    };
   return {
     kind: "none",
     reason:

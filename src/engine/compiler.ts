@@ -101,7 +101,7 @@ export interface PackedVariants {
 
 /** Where a snapshot was written, or why there is none. */
 export type TakenSnapshot =
-  | { readonly kind: "taken"; readonly path: string }
+  | { readonly kind: "taken"; readonly path: string; readonly warmUpSkipped?: string | undefined }
   | { readonly kind: "none"; readonly reason: string };
 
 /** The artifact is whole and at the spare path; `text` says why. */
@@ -167,7 +167,7 @@ export function createCompiler(
             done.spared === undefined ? artifactPath : (sparePath ?? "");
           onSnapshot?.(
             taken.kind === "taken"
-              ? { kind: "taken", path: written + SNAPSHOT_SUFFIX }
+              ? { kind: "taken", path: written + SNAPSHOT_SUFFIX, warmUpSkipped: taken.warmUpSkipped }
               : taken,
           );
         },

@@ -129,6 +129,11 @@ export interface Engine {
     bytes: Uint8Array,
     context: string,
   ): Promise<RequestHashes | null>;
+  /**
+   * Why a server would run this request without the Go module's snapshot. Null if it would use one, or
+   * the module is not Go. It starts the module twice, outside the bounds on concurrent runs.
+   */
+  whyNoSnapshot(lease: ModuleLease, request: Pick<RunRequest, "env" | "privateTmp">): Promise<string | null>;
   /** Resolves when the modules that were loaded have their snapshots, or are known to have none. */
   snapshotsSettled(): Promise<void>;
   /** Where artifacts are written to, absolute. */
@@ -283,13 +288,17 @@ export function createEngine(
       return new EngineLease(native, module, stored, maySnapshot);
     },
 
-    async run(lease, request, scope) {
-      if (!(lease instanceof EngineLease) || lease.native !== native) {
-        throw new EngineError(
-          "engine-fault",
-          "the module is not a lease of this engine",
-        );
-      }
+    async whyNoSnapshot(given, { env, privateTmp }) {
+      const { module, maySnapshot } = ownLease(given, native);
+      if (!module.isGo) return null;
+      if (!maySnapshot) return "its manifest sets `snapshot: off`";
+      const { timeoutLimitMs, memoryLimitBytes } = options;
+      const hasEnvOrTmp = env.length > 0 || privateTmp;
+      return await native.whyNoSnapshot(module, timeoutLimitMs, memoryLimitBytes, hasEnvOrTmp);
+    },
+
+    async run(given, request, scope) {
+      const lease = ownLease(given, native);
       const bounded: BoundedRunRequest = {
         ...boundedBy(options.maxTotalRunMemoryBytes, request),
         maySnapshot: lease.maySnapshot,
@@ -387,6 +396,12 @@ class EngineLease implements ModuleLease {
   release(): void {
     this.#stored.release();
   }
+}
+
+/** @throws EngineError engine-fault */
+function ownLease(lease: ModuleLease, native: NativeEngine): EngineLease {
+  if (lease instanceof EngineLease && lease.native === native) return lease;
+  throw new EngineError("engine-fault", "the module is not a lease of this engine");
 }
 
 /** No run alone may hold more than all runs together. */

@@ -14,6 +14,7 @@ import type {
   Replay,
   RequestFailure,
   RequestHashes,
+  SnapshotMiss,
 } from "../common/ports.js";
 import { EngineError } from "./error.js";
 
@@ -78,6 +79,8 @@ export interface RunReport {
   egressFailures: RequestFailure[];
   /** Whether it started an HTTP request, granted or not. */
   attemptedEgress: boolean;
+  /** Set when a Go module ran without a snapshot. */
+  snapshotMiss?: SnapshotMiss;
 }
 
 /**
@@ -130,6 +133,8 @@ export interface NativeModule {
   readonly abi: number;
   /** Whether runs take their memory from the pool. */
   readonly pooled: boolean;
+  /** Whether it is a core module that was built with Go. */
+  readonly isGo: boolean;
   /** `null` when its machine code is mapped from the disk. */
   readonly copied: CopiedArtifact | null;
   /** From now on runs may begin with `snapshot`, which may be disposed of. */
@@ -148,6 +153,7 @@ export interface NativeEngine {
     artifact: ArtifactRef,
   ): Promise<null>;
   load(artifact: ArtifactRef): Promise<NativeModule>;
+  whyNoSnapshot(module: NativeModule, timeoutMs: number, memoryLimitBytes: number, hasEnvOrTmp: boolean): Promise<string | null>;
   hashRequest(request: Uint8Array, context: string): RequestHashes | null;
   hashRequestAsync(
     request: Uint8Array,

@@ -20,6 +20,7 @@ export const noMetrics: Metrics = {
   cacheSwept: () => undefined,
   compileEnded: () => undefined,
   snapshotEnded: () => undefined,
+  snapshotMissed: () => undefined,
   codeObtained: () => undefined,
   moduleLoaded: () => undefined,
   runQueued: () => undefined,

@@ -32,12 +32,17 @@ func wasmfnRun(request unsafe.Pointer, size uint32) uint64 {
 		// There is no response to carry the reason, so trap: the host shows the panic's text.
 		panic(err)
 	}
-	if len(response) == 0 {
+	return pin(response)
+}
+
+// pin returns the address and size of a message for the host.
+func pin(message []byte) uint64 {
+	if len(message) == 0 {
 		return 0
 	}
-	pinned = append(pinned, response)
-	address := uint64(uintptr(unsafe.Pointer(unsafe.SliceData(response))))
-	return address<<32 | uint64(len(response))
+	pinned = append(pinned, message)
+	address := uint64(uintptr(unsafe.Pointer(unsafe.SliceData(message))))
+	return address<<32 | uint64(len(message))
 }
 
 //go:wasmimport wasmfn log

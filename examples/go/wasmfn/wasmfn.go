@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/crossplane/function-sdk-go/logging"
@@ -22,8 +21,11 @@ var function fnv1.FunctionRunnerServiceServer
 // The Input that fn gets is the config of its step in the Composition, so that request.GetInput reads it as it does
 // where the function has a container of its own. An error that fn returns ends the pipeline and is shown on the
 // composite resource, and so is a panic.
-func Run(fn fnv1.FunctionRunnerServiceServer) {
+func Run(fn fnv1.FunctionRunnerServiceServer, options ...Option) {
 	function = fn
+	for _, apply := range options {
+		apply()
+	}
 }
 
 // Logger returns a logger for the function. In a module its lines, those for debugging too, go to the host's log,
@@ -37,8 +39,8 @@ func answer(request []byte) ([]byte, error) {
 	if function == nil {
 		return nil, errors.New("the module runs nothing: call wasmfn.Run in an init function")
 	}
-	req := &fnv1.RunFunctionRequest{}
-	if err := proto.Unmarshal(request, req); err != nil {
+	req, err := decodeRequest(request)
+	if err != nil {
 		return nil, fmt.Errorf("cannot read the request: %w", err)
 	}
 	req.Input = config(req.GetInput())
@@ -53,7 +55,7 @@ func answer(request []byte) ([]byte, error) {
 			Results: []*fnv1.Result{{Severity: fnv1.Severity_SEVERITY_FATAL, Message: err.Error()}},
 		}
 	}
-	return proto.MarshalOptions{Deterministic: true}.Marshal(rsp)
+	return encodeResponse(rsp)
 }
 
 // config returns what a step has in its config. An Input that is not function-wasm's is a config itself.

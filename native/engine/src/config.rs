@@ -109,7 +109,7 @@ pub const WASMTIME_VERSION: &str = "48.0.11";
 
 /// What we make of modules before and after wasmtime compiles them, snapshots above all. To be raised when
 /// that changes: what earlier versions made is then made anew.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 
 /// Names every setting and the version that an artifact depends on, as 16 hex digits. Without a level it is
 /// about code for this very processor.

@@ -13,7 +13,7 @@ use crate::artifact::{self, Artifact, ArtifactKey, Trust};
 use crate::failure::LoadError;
 use crate::precheck::ModuleKind;
 use crate::sandbox::{Allocator, Sandbox};
-use crate::snapshot::Notes;
+use crate::snapshot::{GO_MARKER, Notes};
 use crate::split::{STATE_IMPORT, read_state};
 
 /// Where the system names this process's open files.
@@ -143,13 +143,27 @@ impl CompiledModule {
         Some((module, notes))
     }
 
+    /// Whichever variant is loaded.
+    pub(crate) fn linked(&self) -> Option<&Linked> {
+        self.pooled
+            .as_ref()
+            .or_else(|| self.on_demand.get()?.as_ref().ok())
+    }
+
+    /// Whether it is a core module with this export.
+    pub(crate) fn exports(&self, name: &str) -> bool {
+        matches!(self.linked(), Some(Linked::Core(pre)) if pre.module().get_export_index(name).is_some())
+    }
+
+    /// Whether it is a core module that was built with Go.
+    #[must_use]
+    pub fn is_go(&self) -> bool {
+        self.exports(GO_MARKER)
+    }
+
     /// What a snapshot tells by the names of its exports.
     fn notes(&self) -> Option<Notes> {
-        let linked = self.pooled.as_ref().or(match self.on_demand.get() {
-            Some(Ok(linked)) => Some(linked),
-            _ => None,
-        });
-        match linked? {
+        match self.linked()? {
             Linked::Core(pre) => pre
                 .module()
                 .exports()

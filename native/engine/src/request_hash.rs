@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use sha2::{Digest, Sha256};
 
+use crate::request_schema::{INPUT, META, Message, OBSERVED};
 use crate::wire::{LENGTH_DELIMITED, Malformed, Reader};
 
 /// Nested messages. One level of a JSON object takes three.
@@ -16,10 +17,7 @@ const MAX_DEPTH: usize = 400;
 /// The hash function is slow for small updates.
 const BUFFER_BYTES: usize = 16 << 10;
 
-const META: u32 = 1;
 const META_TAG: u32 = 1;
-const OBSERVED: u32 = 2;
-const INPUT: u32 = 4;
 const ENTRY_KEY: u32 = 1;
 
 /// SHA-256 hashes of a request's canonical form.
@@ -62,47 +60,6 @@ pub fn hash_request(request: &[u8], context: &[u8]) -> Option<RequestHashes> {
         observed,
         input,
     })
-}
-
-/// The messages of a request that contain a map, at any depth.
-#[derive(Clone, Copy)]
-enum Message {
-    Request,
-    State,
-    Resource,
-    Resources,
-    Credentials,
-    CredentialData,
-    Schema,
-    Struct,
-    Value,
-    ListValue,
-    /// A map entry, with the type of its value unless that is `bytes`.
-    Entry(Option<&'static Message>),
-}
-
-impl Message {
-    /// The type of a length-delimited field; `None` if it is opaque.
-    fn field(self, number: u32) -> Option<Self> {
-        Some(match (self, number) {
-            (Self::Struct, 1) => Self::Entry(Some(&Self::Value)),
-            (Self::Entry(value), 2) => *value?,
-            (Self::Request, 4 | 5) | (Self::Resource | Self::Schema, 1) | (Self::Value, 5) => {
-                Self::Struct
-            }
-            (Self::Value, 6) => Self::ListValue,
-            (Self::ListValue, 1) => Self::Value,
-            (Self::Request, 2 | 3) => Self::State,
-            (Self::Request, 6 | 8) => Self::Entry(Some(&Self::Resources)),
-            (Self::Request, 7) => Self::Entry(Some(&Self::Credentials)),
-            (Self::Request, 9) => Self::Entry(Some(&Self::Schema)),
-            (Self::State | Self::Resources, 1) => Self::Resource,
-            (Self::State, 2) => Self::Entry(Some(&Self::Resource)),
-            (Self::Resource, 2) | (Self::CredentialData, 1) => Self::Entry(None),
-            (Self::Credentials, 1) => Self::CredentialData,
-            _ => return None,
-        })
-    }
 }
 
 /// The request has no canonical form.

@@ -13,6 +13,7 @@ use wasmtime::{Engine, Error, InstancePre, PoolConcurrencyLimitError, ResourceLi
 
 use crate::call::{Called, CoreGuest, call_component};
 use crate::failure::{Failure, FailureKind, stop_failure};
+use crate::hooks::RESUME;
 use crate::module::{CompiledModule, Linked};
 use crate::response;
 use crate::sandbox::Sandbox;
@@ -43,6 +44,12 @@ pub struct RunOptions {
     pub outlet: Option<Arc<dyn Outlet>>,
 }
 
+impl RunOptions {
+    fn has_env_or_tmp(&self) -> bool {
+        !self.env.is_empty() || self.private_tmp
+    }
+}
+
 /// What came of a run.
 pub struct Report {
     /// RunFunctionResponse bytes.
@@ -60,6 +67,20 @@ pub struct Report {
     pub egress_failures: Vec<EgressFailure>,
     /// Whether it started an HTTP request, granted or not.
     pub attempted_egress: bool,
+    /// Set when a Go module ran without a snapshot.
+    pub snapshot_miss: Option<SnapshotMiss>,
+}
+
+/// Why a run did not begin with a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SnapshotMiss {
+    /// The module has none, or not yet.
+    Unavailable,
+    Disabled,
+    /// It has an environment or a `/tmp`, and the module did not opt in.
+    Grants,
+    /// It ran out of memory with the snapshot.
+    Memory,
 }
 
 impl Report {
@@ -76,6 +97,7 @@ impl Report {
             memory_denials: 0,
             egress_failures: Vec::new(),
             attempted_egress: false,
+            snapshot_miss: None,
         }
     }
 }
@@ -101,6 +123,8 @@ impl Sandbox {
             memory_denials: 0,
             held: None,
             egress_failures: None,
+            snapshot_miss: None,
+            tuning: Tuning::Offered,
         };
         let answer = AssertUnwindSafe(async {
             tokio::select! {
@@ -124,6 +148,7 @@ impl Sandbox {
             memory_denials: run
                 .memory_denials
                 .saturating_add(run.is_over_budget().into()),
+            snapshot_miss: run.snapshot_miss.filter(|_| module.is_go()),
             attempted_egress: run
                 .egress_failures
                 .as_ref()
@@ -145,6 +170,16 @@ struct Run<'a> {
     held: Option<Arc<HeldMemory>>,
     /// Of the latest attempt.
     egress_failures: Option<EgressFailures>,
+    snapshot_miss: Option<SnapshotMiss>,
+    tuning: Tuning,
+}
+
+/// Whether the guest is told its memory limit, which lets it collect garbage less often.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tuning {
+    Offered,
+    Accepted,
+    Withheld,
 }
 
 impl Run<'_> {
@@ -157,20 +192,34 @@ impl Run<'_> {
         if let Some(stop) = self.options.deadline.stop() {
             return Err(stop_failure(stop));
         }
-        // A snapshot has started without an environment and without files.
-        if self.options.may_use_snapshot
-            && self.options.env.is_empty()
-            && !self.options.private_tmp
-            && let Some((snapshot, notes)) = module.snapshot()
-        {
-            let answer = self.attempt_with(sandbox, snapshot, Some(notes)).await;
-            // It begins with more memory than the module itself, which a low limit may not allow.
-            if answer.is_ok() || self.memory_denials == 0 || self.is_over_budget() {
-                return answer;
+        let miss = match module.snapshot() {
+            _ if !self.options.may_use_snapshot => SnapshotMiss::Disabled,
+            None => SnapshotMiss::Unavailable,
+            Some(_) if self.options.has_env_or_tmp() && !module.exports(RESUME) => {
+                SnapshotMiss::Grants
             }
+            Some((snapshot, notes)) => {
+                match self.attempt_with(sandbox, snapshot, Some(notes)).await {
+                    Err(CallError::NotResumed) => SnapshotMiss::Grants,
+                    // It begins with more memory than the module itself.
+                    Err(_) if self.was_denied_memory() => {
+                        self.tuning = Tuning::Withheld;
+                        SnapshotMiss::Memory
+                    }
+                    answer => return answer.map_err(CallError::into_failure),
+                }
+            }
+        };
+        self.snapshot_miss = Some(miss);
+        self.forget();
+        let mut answer = self.attempt_with(sandbox, module, None).await;
+        // Whatever fits with the guest's default garbage collection must still fit.
+        if answer.is_err() && self.was_denied_memory() && self.tuning == Tuning::Accepted {
+            self.tuning = Tuning::Withheld;
             self.forget();
+            answer = self.attempt_with(sandbox, module, None).await;
         }
-        self.attempt_with(sandbox, module, None).await
+        answer.map_err(CallError::into_failure)
     }
 
     async fn attempt_with(
@@ -178,25 +227,21 @@ impl Run<'_> {
         sandbox: &Sandbox,
         module: &CompiledModule,
         notes: Option<&Notes>,
-    ) -> Result<Vec<u8>, Failure> {
+    ) -> Result<Vec<u8>, CallError> {
         if let Some(linked) = module.pooled() {
             match self.call(linked, notes).await {
                 Err(CallError::PoolFull) => self.forget(),
-                Err(CallError::Failed(failure)) => return Err(failure),
-                Ok(answer) => return Ok(answer),
+                answer => return answer,
             }
         }
         let linked = module
             .on_demand(sandbox)
-            .map_err(|error| Failure::new(FailureKind::Internal, &error))?;
-        match self.call(linked, notes).await {
-            Ok(answer) => Ok(answer),
-            Err(CallError::Failed(failure)) => Err(failure),
-            Err(CallError::PoolFull) => Err(Failure::new(
-                FailureKind::Internal,
-                "the on-demand engine has no pool",
-            )),
-        }
+            .map_err(|error| CallError::Failed(Failure::new(FailureKind::Internal, &error)))?;
+        self.call(linked, notes).await
+    }
+
+    fn was_denied_memory(&self) -> bool {
+        self.memory_denials > 0 && !self.is_over_budget()
     }
 
     /// Nothing of an attempt that another one replaces is the run's.
@@ -218,7 +263,14 @@ impl Run<'_> {
                 let mut store = store(pre.module().engine());
                 self.egress_failures = Some(store.data().egress_failures());
                 let held = self.held.insert(store.data().budget.held());
-                let call = call_core(&mut store, pre, notes, self.request, self.options);
+                let call = call_core(
+                    &mut store,
+                    pre,
+                    notes,
+                    self.request,
+                    self.options,
+                    &mut self.tuning,
+                );
                 let called = held.enforce(call).await;
                 self.account(&store.data().budget);
                 called
@@ -228,7 +280,7 @@ impl Run<'_> {
                 self.egress_failures = Some(store.data().egress_failures());
                 let held = self.held.insert(store.data().budget.held());
                 let call = call_component(&mut store, pre, self.request, max_response_bytes);
-                let called = held.enforce(call).await;
+                let called = held.enforce(call.map(|answer| answer.map(Some))).await;
                 self.account(&store.data().budget);
                 called
             }
@@ -240,6 +292,7 @@ impl Run<'_> {
             Called::Error(error) if error.is::<PoolConcurrencyLimitError>() => CallError::PoolFull,
             called => CallError::Failed(called.into_failure(self.memory_denials)),
         })?;
+        let answer = answer.ok_or(CallError::NotResumed)?;
         response::check(&answer)
             .map_err(|reason| CallError::Failed(Failure::new(FailureKind::Response, &reason)))?;
         Ok(answer)
@@ -291,26 +344,56 @@ pub(crate) fn new_store(
 
 enum CallError {
     PoolFull,
+    /// The guest declined to use its snapshot for this run.
+    NotResumed,
     Failed(Failure),
 }
 
+impl CallError {
+    fn into_failure(self) -> Failure {
+        match self {
+            Self::Failed(failure) => failure,
+            Self::PoolFull | Self::NotResumed => Failure::new(
+                FailureKind::Internal,
+                "the last way to run the module was not available",
+            ),
+        }
+    }
+}
+
+/// `None` = [`CallError::NotResumed`].
 async fn call_core(
     store: &mut Store<RunState>,
     pre: &InstancePre<RunState>,
     notes: Option<&Notes>,
     request: &[u8],
     options: &RunOptions,
-) -> Result<Vec<u8>, Called> {
+    tuning: &mut Tuning,
+) -> Result<Option<Vec<u8>>, Called> {
     let guest = CoreGuest::start(store, pre).await?;
     if let Some(notes) = notes {
         notes
             .places
             .refresh(guest.memory.data_mut(&mut *store), options.replay)
             .map_err(Error::new)?;
+        for line in &notes.lines {
+            let output = &store.data().output;
+            output.log(line.source, &line.message, line.pairs.clone());
+        }
+        // A snapshot has started without an environment and without files.
+        if options.has_env_or_tmp() && !guest.resume(store).await? {
+            return Ok(None);
+        }
     }
-    guest
-        .answer(store, request, options.max_response_bytes)
-        .await
+    if *tuning != Tuning::Withheld
+        && guest
+            .set_memory_limit(store, options.memory_limit_bytes)
+            .await?
+    {
+        *tuning = Tuning::Accepted;
+    }
+    let answer = guest.answer(store, request, options.max_response_bytes);
+    answer.await.map(Some)
 }
 
 fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {

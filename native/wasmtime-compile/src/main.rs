@@ -13,6 +13,7 @@
 
 mod artifact;
 mod incremental;
+mod jump_threading;
 mod limits;
 mod unzstd;
 
@@ -24,13 +25,13 @@ use std::time::Duration;
 
 use artifact::{Code, Functions, Purpose};
 use engine::{
-    CpuLevel, ModuleKind, SnapshotBounds, Snapshotter, SourceError, inner_module, precheck,
-    read_module, without_post_return,
+    CpuLevel, ModuleKind, SnapshotBounds, Snapshotter, SourceError, inner_module, mark_if_go,
+    precheck, read_module, without_post_return,
 };
 use incremental::{IncrementalCache, IncrementalReport, IncrementalTask};
 use rayon::ThreadPoolBuilder;
 use serde::{Deserialize, Serialize};
-use wasmtime::CacheStore;
+use wasmtime::{CacheStore, Engine};
 
 /// What to do, as JSON in the only argument. Sizes in bytes, times in seconds.
 #[derive(Deserialize)]
@@ -118,6 +119,8 @@ enum Outcome {
         #[serde(skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
         #[serde(skip_serializing_if = "Option::is_none")]
+        warm_up_skipped: Option<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
         code: Option<Code>,
     },
 }
@@ -177,7 +180,7 @@ fn perform(job: &Job) -> Result<(), Refusal> {
         Task::Check { memory_limit_bytes } => check(job, &module_of(job)?, *memory_limit_bytes),
         Task::Compile(task) => {
             let module = module_of(job)?;
-            in_threads(job.threads, || compile(job, task, &module))
+            in_threads(job.threads, || compile(job, task, module))
         }
         Task::Unpack {
             artifact_path,
@@ -229,7 +232,7 @@ fn check(job: &Job, module: &[u8], memory_limit_bytes: u64) -> Result<(), Refusa
 }
 
 /// The artifact can be used from the moment it is told.
-fn compile(job: &Job, task: &CompileTask, module: &[u8]) -> Result<(), Refusal> {
+fn compile(job: &Job, task: &CompileTask, module: Vec<u8>) -> Result<(), Refusal> {
     let kind = ModuleKind::from_name(&task.kind).ok_or_else(|| usage("unknown kind"))?;
     let purpose = purpose_of(task)?;
     let cache = task
@@ -247,26 +250,14 @@ fn compile(job: &Job, task: &CompileTask, module: &[u8]) -> Result<(), Refusal> 
     };
     let engine = artifact::engine(job.stack_limit_bytes, purpose, functions)
         .map_err(|error| io("cannot start the compiler", &error))?;
-    let for_one_call;
-    let module = match kind {
-        ModuleKind::Core => module,
-        ModuleKind::Component => {
-            for_one_call = without_post_return(module);
-            for_one_call.as_deref().unwrap_or(module)
-        }
-        ModuleKind::Inner => {
-            inner_module(module, engine.get_wasm_features())
-                .ok_or_else(|| usage("the component has no module to be run by itself"))?
-                .bytes
-        }
-    };
+    let module = &rewritten(module, kind, task.quick, &engine)?;
     let wanted = task
         .snapshot
         .as_ref()
         .map(|bounds| (bounds, Snapshotter::new(module, kind)));
     let module = match &wanted {
         Some((_, Ok(snapshotter))) => snapshotter.module(),
-        _ => module,
+        _ => module.as_slice(),
     };
     let split = cache
         .as_ref()
@@ -324,25 +315,55 @@ fn compile(job: &Job, task: &CompileTask, module: &[u8]) -> Result<(), Refusal> 
         limits::return_memory();
         let mut path = written_path.clone().into_os_string();
         path.push(SNAPSHOT_SUFFIX);
-        artifact::compile(&snapshot, &engine, kind)
+        artifact::compile(&snapshot.module, &engine, kind)
             .and_then(|compiled| {
                 if is_packed {
                     return artifact::pack(&compiled, path.as_ref()).map(Some);
                 }
                 artifact::store(&compiled, path.as_ref(), None).map(|_| None)
             })
+            .map(|code| (code, snapshot.warm_up_skipped))
             .map_err(|refusal| refusal.message)
     });
-    let (code, reason) = match taken {
-        Ok(code) => (code, None),
-        Err(reason) => (None, Some(reason)),
+    let ((code, warm_up_skipped), reason) = match taken {
+        Ok(taken) => (taken, None),
+        Err(reason) => ((None, None), Some(reason)),
     };
     say(&Outcome::Snapshot {
         snapshot: reason.is_none(),
         reason,
+        warm_up_skipped,
         code,
     });
     Ok(())
+}
+
+/// The module as it is compiled. Each step frees its input.
+fn rewritten(
+    module: Vec<u8>,
+    kind: ModuleKind,
+    is_quick: bool,
+    engine: &Engine,
+) -> Result<Vec<u8>, Refusal> {
+    let step =
+        |module: Vec<u8>, rewrite: fn(&[u8]) -> Option<Vec<u8>>| rewrite(&module).unwrap_or(module);
+    let core = match kind {
+        ModuleKind::Component => return Ok(step(module, without_post_return)),
+        ModuleKind::Core => module,
+        ModuleKind::Inner => {
+            let inner = inner_module(&module, engine.get_wasm_features())
+                .ok_or_else(|| usage("the component has no module to be run by itself"))?;
+            let core = inner.bytes.to_vec();
+            drop(module);
+            core
+        }
+    };
+    let mut core = step(core, mark_if_go);
+    if !is_quick {
+        core = step(core, jump_threading::thread_jumps);
+    }
+    limits::return_memory();
+    Ok(core)
 }
 
 fn purpose_of(task: &CompileTask) -> Result<Purpose, Refusal> {

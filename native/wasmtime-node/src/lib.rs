@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use engine::{
     ArtifactKey, CancelToken, CompiledModule, CpuLevel, Deadline, EngineConfig, MeteredAllocator,
-    ModuleKind, Report, RunOptions, Sandbox, Trust,
+    ModuleKind, Report, RunOptions, Sandbox, SnapshotBounds, Trust,
 };
 use futures::FutureExt as _;
 use napi::bindgen_prelude::{FnArgs, Function, Object, Uint8Array};
@@ -153,6 +153,11 @@ impl NativeModule {
     #[napi(getter, catch_unwind)]
     pub fn pooled(&self) -> napi::Result<bool> {
         Ok(self.get()?.is_pooled())
+    }
+
+    #[napi(getter, catch_unwind)]
+    pub fn is_go(&self) -> napi::Result<bool> {
+        Ok(self.get()?.is_go())
     }
 
     #[napi(getter, catch_unwind)]
@@ -332,6 +337,32 @@ impl NativeEngine {
                 })
             })
             .await
+        })
+    }
+
+    /// Why a server would run a Go module without a snapshot.
+    #[napi(ts_return_type = "Promise<string | null>", catch_unwind)]
+    pub fn why_no_snapshot<'env>(
+        &self,
+        env: &'env Env,
+        module: &NativeModule,
+        timeout_ms: f64,
+        memory_limit_bytes: f64,
+        has_env_or_tmp: bool,
+    ) -> napi::Result<Object<'env>> {
+        let Open {
+            sandbox, runtime, ..
+        } = self.open()?;
+        let (sandbox, module) = (Arc::clone(sandbox), Arc::clone(module.get()?));
+        let bounds = SnapshotBounds {
+            timeout: millis(timeout_ms),
+            memory_limit_bytes: bytes(memory_limit_bytes),
+            max_response_bytes: self.max_response_bytes,
+        };
+        promise::settle(env, runtime, async move {
+            Ok(sandbox
+                .why_no_snapshot(&module, &bounds, has_env_or_tmp)
+                .await)
         })
     }
 

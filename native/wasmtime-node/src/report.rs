@@ -1,6 +1,6 @@
 //! The outcome of a run, as it crosses to JavaScript.
 
-use engine::{Line, Report, Source};
+use engine::{Line, Report, SnapshotMiss, Source};
 use napi::bindgen_prelude::{Buffer, BufferSlice, ToNapiValue};
 use napi::{Env, sys};
 use napi_derive::napi;
@@ -31,6 +31,7 @@ impl Completion {
             memory_denials,
             egress_failures,
             attempted_egress,
+            snapshot_miss,
         } = self.report;
         let (response, failure) = match answer {
             Ok(bytes) => (Some(bytes), None),
@@ -41,6 +42,7 @@ impl Completion {
             && dropped_lines == 0
             && memory_denials == 0
             && !attempted_egress
+            && snapshot_miss.is_none()
             && peak_host_bytes < REPORTED_HOST_BYTES;
         let report = (!plain).then(|| RunReport {
             failure: failure.map(|failure| RunFailure {
@@ -56,6 +58,15 @@ impl Completion {
             memory_denials,
             egress_failures: egress_failures.into_iter().map(Into::into).collect(),
             attempted_egress,
+            snapshot_miss: snapshot_miss.map(|miss| {
+                match miss {
+                    SnapshotMiss::Unavailable => "unavailable",
+                    SnapshotMiss::Disabled => "disabled",
+                    SnapshotMiss::Grants => "grants",
+                    SnapshotMiss::Memory => "memory",
+                }
+                .to_owned()
+            }),
         });
         (self.id, Response(response), report)
     }
@@ -96,6 +107,7 @@ pub struct RunReport {
     pub memory_denials: u32,
     pub egress_failures: Vec<RequestFailure>,
     pub attempted_egress: bool,
+    pub snapshot_miss: Option<String>,
 }
 
 /// `RunFailure` of native.ts.

@@ -39,6 +39,7 @@ import {
   readRequest,
   type RequestOptions,
 } from "./run/request.js";
+import { withSnapshotNote } from "./run/snapshot-note.js";
 import { fatalMessage, jsonReport, textReport } from "./run/report.js";
 
 /** Adds `module run`, which runs a module once and prints what it did. */
@@ -143,7 +144,7 @@ async function runCommand(
       if (fatal !== null) say(shown(fatal));
     };
     try {
-      const local = runtime.createFunction();
+      const local = runtime.createFunction({ engine: withSnapshotNote(runtime.engine(), say) });
       await (options.watch
         ? forEver(filesOf(wasmFile, options), () => once(local), say)
         : once(local));

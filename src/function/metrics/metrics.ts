@@ -1,7 +1,7 @@
 import { Registry } from "prom-client";
 
 import { FIELD_OF_TYPE } from "../../common/describe-source.js";
-import { type Metrics, UNCACHEABLE_REASONS } from "../../common/ports.js";
+import { type Metrics, SNAPSHOT_MISSES, UNCACHEABLE_REASONS } from "../../common/ports.js";
 import { addGrpcMetrics, type GrpcMetrics } from "./grpc-metrics.js";
 import { metricMakers, seriesOf, type MetricText } from "./metric-makers.js";
 import { chooseMetricsFormat, openMetricsFrom } from "./metrics-format.js";
@@ -122,6 +122,11 @@ function addOwnMetrics(
     help: "Snapshots of modules that take long to start, by how taking them ended.",
     labels: ["outcome"],
   });
+  const snapshotMisses = make.counter({
+    name: "function_wasm_module_runs_without_snapshot_total",
+    help: "Runs of Go modules that started the Go runtime instead of using a snapshot, by reason.",
+    labels: ["reason"],
+  });
   const codes = make.counter({
     name: "function_wasm_published_code_total",
     help: "Modules that had to be had for --compiled-code-public-key, by where their code came from.",
@@ -236,6 +241,7 @@ function addOwnMetrics(
     snapshotEnded: seriesOf(["taken", "none"], (outcome) =>
       snapshots({ outcome }),
     ),
+    snapshotMissed: seriesOf(SNAPSHOT_MISSES, (reason) => snapshotMisses({ reason })),
     codeObtained: seriesOf(["published", "compiled", "refused"], (outcome) =>
       codes({ outcome }),
     ),

@@ -84,6 +84,7 @@ export function fakeEngine(
       return run(request, scope);
     },
     hashRequest: () => Promise.resolve(null),
+    whyNoSnapshot: () => Promise.resolve(null),
     compiledDir: "/cache/compiled/0",
     trustsCacheDir: false,
     snapshotsSettled: () => Promise.resolve(),

@@ -70,7 +70,7 @@ pub(super) fn can_run_inner(inner: &InnerModule<'_>, engine: &Engine) -> Result<
 }
 
 /// Whether `payload` is the section in which Go's linker, and no other, says that Go made the module.
-pub(super) fn names_go_as_its_language(payload: &Payload<'_>) -> bool {
+pub(crate) fn names_go_as_its_language(payload: &Payload<'_>) -> bool {
     let Payload::CustomSection(section) = payload else {
         return false;
     };

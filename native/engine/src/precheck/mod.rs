@@ -22,7 +22,8 @@ use crate::failure::LoadError;
 use crate::inner::{InnerModule, inner_module};
 use bounds::Bounds;
 use component::{TopLevelNames, check_component, has_all_levels};
-use core_module::{CoreHost, can_run_inner, check_core, names_go_as_its_language};
+pub(crate) use core_module::names_go_as_its_language;
+use core_module::{CoreHost, can_run_inner, check_core};
 pub use kind::ModuleKind;
 
 /// What a refusal lists at most of unknown imports or of exports.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use host::{Line, Source};
 use wasm_encoder::reencode::{Reencode as _, RoundtripReencoder};
 use wasm_encoder::{DataSection, ExportKind, ExportSection, Module, RawSection};
 use wasmparser::{DataKind, Export, Parser, Payload};
@@ -19,9 +20,38 @@ pub(crate) struct Notes {
     pub(crate) places: Places,
     /// Where its monotonic clock stood.
     pub(crate) clock: Duration,
+    /// What the start wrote. Every run begins with it.
+    pub(crate) lines: Vec<Line>,
 }
 
+/// A [`Line`] as JSON: the index of its source in [`SOURCES`], its message and its pairs.
+type StoredLine = (usize, String, Vec<(String, String)>);
+
+const SOURCES: [Source; 6] = [
+    Source::Debug,
+    Source::Info,
+    Source::Warn,
+    Source::Error,
+    Source::Stdout,
+    Source::Stderr,
+];
+/// A name has at most 100,000 bytes.
+const MAX_NAME_BYTES: usize = 64 << 10;
+
 impl Notes {
+    pub(super) fn new(places: Places, clock: Duration, lines: Vec<Line>) -> Result<Self, String> {
+        let notes = Self {
+            places,
+            clock,
+            lines,
+        };
+        if notes.to_name().len() > MAX_NAME_BYTES {
+            let limit = MAX_NAME_BYTES >> 10;
+            return Err(format!("it logs more than {limit} KiB when it starts"));
+        }
+        Ok(notes)
+    }
+
     fn to_name(&self) -> String {
         let list = |places: &[usize]| {
             places
@@ -34,11 +64,21 @@ impl Notes {
             generators,
             sources,
         } = &self.places;
+        let stored = |line: &Line| -> StoredLine {
+            let source = SOURCES.iter().position(|source| *source == line.source);
+            (
+                source.unwrap_or(0),
+                line.message.clone(),
+                line.pairs.clone(),
+            )
+        };
+        let lines: Vec<_> = self.lines.iter().map(stored).collect();
         format!(
-            "{NOTES_PREFIX} {} {} {}",
+            "{NOTES_PREFIX} {} {} {} {}",
             self.clock.as_nanos(),
             list(generators),
-            list(sources)
+            list(sources),
+            serde_json::json!(lines)
         )
     }
 
@@ -50,13 +90,27 @@ impl Notes {
                 .map(|place| place.parse().ok())
                 .collect::<Option<Vec<_>>>()
         };
-        let mut words = name.strip_prefix(NOTES_PREFIX)?.split(' ').skip(1);
+        let mut words = name.strip_prefix(NOTES_PREFIX)?.splitn(5, ' ').skip(1);
         let clock = Duration::from_nanos(words.next()?.parse().ok()?);
         let places = Places {
             generators: list(words.next()?)?,
             sources: list(words.next()?)?,
         };
-        Some(Self { places, clock })
+        let stored: Vec<StoredLine> = serde_json::from_str(words.next()?).ok()?;
+        let line = |(source, message, pairs): StoredLine| {
+            let source = *SOURCES.get(source)?;
+            Some(Line {
+                source,
+                message,
+                pairs,
+            })
+        };
+        let lines = stored.into_iter().map(line).collect::<Option<_>>()?;
+        Some(Self {
+            places,
+            clock,
+            lines,
+        })
     }
 }
 
@@ -141,6 +195,11 @@ mod tests {
                     sources,
                 },
                 clock: Duration::from_nanos(123_456_789_012),
+                lines: vec![Line {
+                    source: Source::Stderr,
+                    message: "a \"quoted\" text".to_owned(),
+                    pairs: vec![("a key".to_owned(), "é".to_owned())],
+                }],
             };
             assert_eq!(Notes::from_name(&notes.to_name()), Some(notes));
         }

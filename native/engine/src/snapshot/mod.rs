@@ -5,28 +5,31 @@
 //! run that began with one, but by the clock.
 
 mod image;
+mod marker;
 mod randomness;
 mod requests;
+mod starter;
+mod warm_up;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use host::{CancelToken, Clocks, Deadline, Line, Output, RunState, printable};
+use host::{Line, printable};
 use tokio::runtime::Builder;
 use tokio::time::timeout;
-use wasmtime::{Engine, InstancePre, Module, Store, Val};
-use wasmtime_wizer::{InstanceState, ModuleContext, SnapshotVal, ValType, Wizer};
+use wasmtime::{Engine, Module};
+use wasmtime_wizer::{ModuleContext, Wizer};
 
-use crate::call::{Called, CoreGuest};
-use crate::failure::{Failure, stop_failure};
+use crate::module::{CompiledModule, Linked};
 use crate::precheck::ModuleKind;
-use crate::run::{RunOptions, new_store};
+use crate::sandbox::Sandbox;
 use crate::ticker::Ticker;
 pub(crate) use image::Notes;
+pub(crate) use marker::GO_MARKER;
+pub use marker::mark_if_go;
 use randomness::Places;
+use starter::{Started, Starter};
 
 const START: &str = "_initialize";
-/// Go's runtime asks once for random bytes, to seed the generator that each run gets anew.
-const RANDOM_CALLS_OF_RUNTIME: u32 = 1;
 /// How much later the second start believes to be: what a module derives from the time, by the second
 /// or by the day, differs.
 const LATER: Duration = Duration::from_secs(40 * 24 * 3_600 + 3_661);
@@ -34,8 +37,8 @@ const LATER: Duration = Duration::from_secs(40 * 24 * 3_600 + 3_661);
 /// What a snapshot may have more than its module: what a server maps for each is no larger than that.
 const MAX_ADDED_BYTES: usize = 64 << 20;
 
-/// For all starts and answers together, however slow the machine is. Others wait to be compiled.
-const MAX_TIME: Duration = Duration::from_mins(1);
+/// For the snapshot, and again for its warm-up, however slow the machine is. Others wait to be compiled.
+const MAX_TIME: Duration = Duration::from_secs(30);
 
 /// The bounds of each start, those of a run.
 pub struct SnapshotBounds {
@@ -90,7 +93,7 @@ impl<'a> Snapshotter<'a> {
         engine: &Engine,
         artifact: &[u8],
         bounds: &SnapshotBounds,
-    ) -> Result<Vec<u8>, String> {
+    ) -> Result<Snapshot, String> {
         // SAFETY: the caller's promise.
         let module = unsafe { Module::deserialize(engine, artifact) }.map_err(text)?;
         let linker = match self.kind {
@@ -109,23 +112,33 @@ impl<'a> Snapshotter<'a> {
             .enable_time()
             .build()
             .map_err(|error| error.to_string())?;
-        runtime
-            .block_on(async { timeout(MAX_TIME, self.take_of(&starter)).await })
-            .unwrap_or_else(|_| Err(format!("it takes more than {} s", MAX_TIME.as_secs())))
+        runtime.block_on(self.take_of(&starter))
     }
 
-    /// With what a first request leaves behind (types that were looked up, pools that were filled),
-    /// unless that shows in later answers.
-    async fn take_of(&self, starter: &Starter<'_>) -> Result<Vec<u8>, String> {
-        let [first, second] = requests::neutral_requests();
-        let cold = self.freeze(starter, None, &second).await?;
-        if cold.answer.is_some()
-            && let Ok(warm) = self.freeze(starter, Some(&first), &second).await
-            && warm.answer == cold.answer
-        {
-            return Ok(warm.module);
-        }
-        Ok(cold.module)
+    /// Keeps what a first request leaves behind (types that were looked up, pools that were filled),
+    /// unless that shows in later responses.
+    async fn take_of(&self, starter: &Starter<'_>) -> Result<Snapshot, String> {
+        let cold = within_time(self.freeze(starter, None)).await?;
+        let mut has_sample = true;
+        let warm = within_time(async {
+            let mut started = starter.start(Duration::ZERO, None).await?;
+            let sample = started.warm_up_request().await?;
+            drop(started);
+            has_sample = !sample.is_empty();
+            let request = warm_up::verified_request(starter, sample).await?;
+            self.freeze(starter, Some(&request)).await
+        })
+        .await;
+        Ok(match warm {
+            Ok(module) => Snapshot {
+                module,
+                warm_up_skipped: None,
+            },
+            Err(reason) => Snapshot {
+                module: cold,
+                warm_up_skipped: has_sample.then_some(reason),
+            },
+        })
     }
 
     /// One instance at a time: each takes 4 GiB of address space.
@@ -133,186 +146,100 @@ impl<'a> Snapshotter<'a> {
         &self,
         starter: &Starter<'_>,
         warm_up: Option<&[u8]>,
-        probe: &[u8],
-    ) -> Result<Frozen, String> {
+    ) -> Result<Vec<u8>, String> {
         let mut first = starter.start(Duration::ZERO, warm_up).await?;
-        let clock = first.began.elapsed();
-        let memory = first.memory().to_vec();
+        let state = State::of(&first);
         let snapshot = self
             .wizer
             .snapshot(&self.context, &mut first)
             .await
             .map_err(text)?;
-        let answer = first.answer(probe).await;
         drop(first);
 
-        let mut second = starter.start(LATER, warm_up).await?;
-        let places = Places::find(&memory, second.memory())?;
-        let second_answer = second.answer(probe).await;
-        let module = image::finish(&snapshot, &self.module, &Notes { places, clock })?;
-        if module.len() > self.module.len() + MAX_ADDED_BYTES {
-            return Err(format!(
-                "it has more than {} MiB in memory when it has started",
-                MAX_ADDED_BYTES >> 20
-            ));
+        let notes = state.into_notes(&starter.start(LATER, warm_up).await?)?;
+        let module = image::finish(&snapshot, &self.module, &notes)?;
+        require_size(module.len().saturating_sub(self.module.len()))?;
+        Ok(module)
+    }
+}
+
+/// A module that begins where another one's start ended.
+pub struct Snapshot {
+    pub module: Vec<u8>,
+    /// Why the module's own warm-up request was not used.
+    pub warm_up_skipped: Option<String>,
+}
+
+/// What is read from a first start.
+struct State {
+    memory: Vec<u8>,
+    clock: Duration,
+    lines: Vec<Line>,
+}
+
+impl State {
+    fn of(started: &Started) -> Self {
+        Self {
+            memory: started.memory().to_vec(),
+            clock: started.began.elapsed(),
+            lines: started.lines.clone(),
         }
-        Ok(Frozen {
-            module,
-            answer: answer.filter(|answer| Some(answer) == second_answer.as_ref()),
-        })
+    }
+
+    fn into_notes(self, second_start: &Started) -> Result<Notes, String> {
+        let places = Places::find(&self.memory, second_start.memory())?;
+        Notes::new(places, self.clock, self.lines)
     }
 }
 
-/// A state that was kept.
-struct Frozen {
-    module: Vec<u8>,
-    /// How it answers the probe; `None` when that is another answer each time.
-    answer: Option<Answer>,
-}
-
-/// What can be compared of an answer. Go encodes maps in any order, and log lines tell times.
-#[derive(PartialEq, Eq)]
-struct Answer {
-    bytes: Vec<u8>,
-    lines: Vec<String>,
-}
-
-impl Answer {
-    fn new(mut bytes: Vec<u8>, lines: &[Line]) -> Self {
-        bytes.sort_unstable();
-        let mut lines: Vec<_> = lines
-            .iter()
-            .map(|Line { message, pairs, .. }| {
-                let mut text = format!("{message} {pairs:?}");
-                text.retain(|c| !c.is_ascii_digit());
-                text
-            })
-            .collect();
-        lines.sort_unstable();
-        Self { bytes, lines }
-    }
-}
-
-struct Starter<'a> {
-    pre: InstancePre<RunState>,
-    bounds: &'a SnapshotBounds,
-}
-
-impl Starter<'_> {
-    async fn start(&self, wall_ahead: Duration, warm_up: Option<&[u8]>) -> Result<Started, String> {
-        let options = RunOptions {
-            env: Vec::new(),
-            deadline: deadline(self.bounds.timeout),
-            memory_limit_bytes: self.bounds.memory_limit_bytes,
-            max_response_bytes: self.bounds.max_response_bytes,
-            private_tmp: false,
-            may_use_snapshot: false,
-            replay: None,
-            outlet: None,
+impl Sandbox {
+    /// Starts a Go module twice to find out why a server would run it without a snapshot. `None` if it
+    /// would have one, or is no Go module.
+    pub async fn why_no_snapshot(
+        &self,
+        module: &CompiledModule,
+        bounds: &SnapshotBounds,
+        has_env_or_tmp: bool,
+    ) -> Option<String> {
+        let Some(Linked::Core(pre)) = module.linked().filter(|_| module.is_go()) else {
+            return None;
         };
-        let output = Output::default();
-        let clocks = Clocks {
-            wall_ahead,
-            ..Clocks::default()
+        let _ticking = self.activate();
+        let starter = Starter {
+            pre: pre.clone(),
+            bounds,
         };
-        let mut store = new_store(self.pre.module().engine(), &options, output.clone(), clocks);
-        let began = Instant::now();
-        let guest = within(&options.deadline, async {
-            Ok(CoreGuest::start(&mut store, &self.pre).await?)
-        })
-        .await
-        .map_err(|called| {
-            let Failure { kind, detail, .. } = called.into_failure(store.data().budget.denials());
-            format!("it does not start ({}: {detail})", kind.name())
-        })?;
-        if !output.take().0.is_empty() {
-            return Err("it writes lines when it starts, which each run has to have".into());
-        }
-        let mut started = Started {
-            store,
-            guest,
-            output,
-            began,
-            timeout: self.bounds.timeout,
-            max_response_bytes: self.bounds.max_response_bytes,
+        let check = async {
+            let state = State::of(&starter.start(Duration::ZERO, None).await?);
+            // An estimate: the module's static data is at most its initial memory.
+            let in_use = state.memory.chunks(64).filter(|chunk| *chunk != [0; 64]);
+            let initial = pre.module().resources_required().max_initial_memory_size;
+            let initial_bytes = usize::try_from(initial.unwrap_or(0) << 16).unwrap_or(0);
+            require_size((in_use.count() * 64).saturating_sub(initial_bytes))?;
+            let mut second = starter.start(LATER, None).await?;
+            state.into_notes(&second)?;
+            if has_env_or_tmp && !second.resumes().await {
+                return Err("it is granted environment variables or /tmp, and does not opt in to a snapshot with them".to_owned());
+            }
+            Ok(())
         };
-        if let Some(request) = warm_up {
-            let answer = started.answer(request).await;
-            answer.ok_or("it does not answer a neutral request")?;
-        }
-        if started.store.data().asked_servers {
-            return Err("it asks servers when it starts, which a run may be granted".into());
-        }
-        if started.store.data().random_calls > RANDOM_CALLS_OF_RUNTIME {
-            return Err("it asks for random bytes when it starts, which differ in each run".into());
-        }
-        Ok(started)
+        check.await.err()
     }
 }
 
-/// An instance that has started, and maybe answered.
-struct Started {
-    store: Store<RunState>,
-    guest: CoreGuest,
-    output: Output,
-    began: Instant,
-    timeout: Duration,
-    max_response_bytes: usize,
+fn require_size(added_bytes: usize) -> Result<(), String> {
+    if added_bytes > MAX_ADDED_BYTES {
+        return Err(format!(
+            "it has more than {} MiB in memory when it has started",
+            MAX_ADDED_BYTES >> 20
+        ));
+    }
+    Ok(())
 }
 
-impl Started {
-    fn memory(&self) -> &[u8] {
-        self.guest.memory.data(&self.store)
-    }
-
-    /// `None` when it fails.
-    async fn answer(&mut self, request: &[u8]) -> Option<Answer> {
-        let deadline = deadline(self.timeout);
-        self.store.data_mut().deadline = deadline.clone();
-        let work = self
-            .guest
-            .answer(&mut self.store, request, self.max_response_bytes);
-        let bytes = within(&deadline, work).await.ok()?;
-        Some(Answer::new(bytes, &self.output.take().0))
-    }
-}
-
-/// Names are those that wizer exported the state by.
-impl InstanceState for Started {
-    async fn global_get(&mut self, name: &str, _: ValType) -> SnapshotVal {
-        let global = self.guest.instance.get_global(&mut self.store, name);
-        match global.map(|global| global.get(&mut self.store)) {
-            Some(Val::I32(value)) => SnapshotVal::I32(value),
-            Some(Val::I64(value)) => SnapshotVal::I64(value),
-            Some(Val::F32(value)) => SnapshotVal::F32(value),
-            Some(Val::F64(value)) => SnapshotVal::F64(value),
-            Some(Val::V128(value)) => SnapshotVal::V128(value.as_u128()),
-            _ => unreachable!("wizer refuses modules with other globals"),
-        }
-    }
-
-    async fn memory_contents(&mut self, name: &str, contents: impl FnOnce(&[u8]) + Send) {
-        let memory = self.guest.instance.get_memory(&mut self.store, name);
-        contents(memory.map_or(&[], |memory| memory.data(&self.store)));
-    }
-}
-
-fn deadline(timeout: Duration) -> Deadline {
-    let deadline = Deadline::new(timeout, None, CancelToken::default());
-    deadline.begin();
-    deadline
-}
-
-/// Ends with the work, or when its time is up: a guest may wait where no epoch ends it.
-async fn within<T>(
-    deadline: &Deadline,
-    work: impl Future<Output = Result<T, Called>>,
-) -> Result<T, Called> {
-    tokio::select! {
-        biased;
-        done = work => done,
-        stop = deadline.expired() => Err(Called::Failed(stop_failure(stop))),
-    }
+async fn within_time<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    let late = |_| Err(format!("it takes more than {} s", MAX_TIME.as_secs()));
+    timeout(MAX_TIME, work).await.unwrap_or_else(late)
 }
 
 fn text(error: wasmtime::Error) -> String {

@@ -18,23 +18,27 @@ mod fields {
     pub(super) const VALUE_STRUCT: u32 = 5;
 }
 
-/// Two requests that differ in every value, so that an answer tells which of them a module has in mind.
-pub(super) fn neutral_requests() -> [Vec<u8>; 2] {
+/// A warm-up request, and two that differ from it in every value, so that a response tells which of them a
+/// module has in mind. Only the last has a config.
+pub(super) fn neutral_requests() -> [Vec<u8>; 3] {
+    let first = Subject {
+        tag: "first",
+        kind: "XFirst",
+        name: "one",
+        namespace: "north",
+        path: "a.wasm",
+    };
+    let second = Subject {
+        tag: "second!",
+        kind: "XSecondKind",
+        name: "quite-another",
+        namespace: "south-west",
+        path: "later/b.wasm",
+    };
     [
-        request(&Subject {
-            tag: "first",
-            kind: "XFirst",
-            name: "one",
-            namespace: "north",
-            path: "a.wasm",
-        }),
-        request(&Subject {
-            tag: "second!",
-            kind: "XSecondKind",
-            name: "quite-another",
-            namespace: "south-west",
-            path: "later/b.wasm",
-        }),
+        request(&first, &[]),
+        request(&second, &[]),
+        request(&second, &[("probe", text("a value"))]),
     ]
 }
 
@@ -46,7 +50,7 @@ struct Subject {
     path: &'static str,
 }
 
-fn request(subject: &Subject) -> Vec<u8> {
+fn request(subject: &Subject, config: &[(&str, Vec<u8>)]) -> Vec<u8> {
     let composite = object(&[
         ("apiVersion", text("example.org/v1")),
         ("kind", text(subject.kind)),
@@ -70,8 +74,7 @@ fn request(subject: &Subject) -> Vec<u8> {
             "module",
             nested(&[("type", text("Path")), ("path", text(subject.path))]),
         ),
-        // Without a field: Go words its refusal of an unknown one at random.
-        ("config", nested(&[])),
+        ("config", nested(config)),
     ]);
     [
         field(
@@ -123,7 +126,7 @@ mod tests {
 
     #[test]
     fn writes_what_crossplane_sends() {
-        let [first, second] = neutral_requests();
+        let [first, second, _] = neutral_requests();
 
         assert!(first.starts_with(b"\x0a\x07\x0a\x05first\x12"));
         assert!(second.starts_with(b"\x0a\x09\x0a\x07second!\x12"));

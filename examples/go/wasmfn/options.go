@@ -1,0 +1,42 @@
+package wasmfn
+
+import (
+	"fmt"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	fnv1 "github.com/crossplane/function-sdk-go/proto/v1"
+)
+
+// An Option configures the module's snapshot. The runtime starts a module once, and begins every call with a copy of that
+// state.
+type Option func()
+
+var (
+	warmUpJSON         []byte
+	snapshotWithGrants bool
+)
+
+// WarmUp sets a sample RunFunctionRequest, in JSON. The runtime sends it before it takes the snapshot, so that calls do
+// not repeat the function's lazy initialization. The sample is published with the module: put no secrets in it.
+func WarmUp(request []byte) Option {
+	return func() { warmUpJSON = request }
+}
+
+// SnapshotWithGrants keeps the snapshot for calls that are granted environment variables or /tmp. Use it only if the
+// function reads them in every call: neither exists during init or the warm-up.
+func SnapshotWithGrants() Option {
+	return func() { snapshotWithGrants = true }
+}
+
+// warmUpRequest returns the encoded sample, which is empty if there is none.
+func warmUpRequest() ([]byte, error) {
+	if warmUpJSON == nil {
+		return nil, nil
+	}
+	req := &fnv1.RunFunctionRequest{}
+	if err := protojson.Unmarshal(warmUpJSON, req); err != nil {
+		return nil, fmt.Errorf("wasmfn.WarmUp: expected a RunFunctionRequest in JSON: %w", err)
+	}
+	return deterministic.Marshal(req)
+}

@@ -1,0 +1,31 @@
+//! Marks Go modules with an export, because compiled code does not keep the `producers` section.
+
+use wasm_encoder::reencode::{Reencode as _, RoundtripReencoder};
+use wasm_encoder::{ExportKind, ExportSection, Module, RawSection};
+use wasmparser::{Parser, Payload};
+
+use crate::precheck::names_go_as_its_language;
+
+pub(crate) const GO_MARKER: &str = "wasmfn_built_with_go";
+
+/// `None` if the core module was not built with Go, or needs no change.
+#[must_use]
+pub fn mark_if_go(module: &[u8]) -> Option<Vec<u8>> {
+    let payloads = || Parser::new(0).parse_all(module).map_while(Result::ok);
+    payloads().find(names_go_as_its_language)?;
+    let mut marked = Module::new();
+    for payload in payloads() {
+        if let Payload::ExportSection(section) = &payload {
+            let mut exports = ExportSection::new();
+            for export in section.clone() {
+                let export = export.ok().filter(|export| export.name != GO_MARKER)?;
+                RoundtripReencoder.parse_export(&mut exports, export).ok()?;
+            }
+            marked.section(exports.export(GO_MARKER, ExportKind::Memory, 0));
+        } else if let Some((id, range)) = payload.as_section() {
+            let data = module.get(range)?;
+            marked.section(&RawSection { id, data });
+        }
+    }
+    Some(marked.finish())
+}

@@ -1,0 +1,135 @@
+//! Chooses the warm-up request, and checks that it leaves no trace in the responses to other requests.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use super::requests::neutral_requests;
+use super::starter::{Answer, Starter};
+use crate::request_schema::{INPUT, Message, OBSERVED};
+use crate::wire::{LENGTH_DELIMITED, Malformed, Reader};
+
+const MAX_SAMPLE_BYTES: usize = 1 << 20;
+/// Each takes two starts.
+const MAX_INPUT_PROBES: usize = 12;
+/// Go's JSON package words an error in one of two ways, at random.
+const COLD_ATTEMPTS: usize = 8;
+const MAX_DEPTH: usize = 100;
+
+/// Returns `sample`, or a built-in request if it is empty.
+///
+/// # Errors
+///
+/// Why the state after that request must not be kept.
+pub(super) async fn verified_request(
+    starter: &Starter<'_>,
+    sample: Vec<u8>,
+) -> Result<Vec<u8>, String> {
+    if sample.len() > MAX_SAMPLE_BYTES {
+        return Err(format!(
+            "its warm-up request has {} bytes, expected at most {MAX_SAMPLE_BYTES}",
+            sample.len()
+        ));
+    }
+    let [built_in, neutral @ ..] = neutral_requests();
+    let mut probes = Vec::from(neutral);
+    let request = if sample.is_empty() {
+        built_in
+    } else {
+        let variations = variations(&sample);
+        probes.extend(
+            variations.map_err(|error| format!("its warm-up request is malformed: {error}"))?,
+        );
+        sample
+    };
+    for probe in &probes {
+        let warm = respond(starter, Some(&request), probe).await?;
+        if !is_cold_response(starter, probe, warm.as_ref()).await? {
+            return Err("after the warm-up, it responds differently to another request".to_owned());
+        }
+    }
+    Ok(request)
+}
+
+async fn is_cold_response(
+    starter: &Starter<'_>,
+    probe: &[u8],
+    response: Option<&Answer>,
+) -> Result<bool, String> {
+    for _ in 0..COLD_ATTEMPTS {
+        if respond(starter, None, probe).await?.as_ref() == response {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+async fn respond(
+    starter: &Starter<'_>,
+    warm_up: Option<&[u8]>,
+    probe: &[u8],
+) -> Result<Option<Answer>, String> {
+    // A snapshot is used at another time than it was taken.
+    let wall_ahead = warm_up.map_or(Duration::ZERO, |_| super::LATER);
+    let mut started = starter.start(wall_ahead, warm_up).await?;
+    Ok(started.answer(probe).await)
+}
+
+/// The sample with one value of its Input changed, the longest values first, and with all observed values
+/// changed. A function that keeps its first config usually refuses one in which everything differs.
+fn variations(sample: &[u8]) -> Result<Vec<Vec<u8>>, Malformed> {
+    let mut input = scalars_in(sample, INPUT)?;
+    input.sort_by_key(|scalar| usize::MAX - scalar.len());
+    input.truncate(MAX_INPUT_PROBES);
+    let observed = scalars_in(sample, OBSERVED)?;
+    let edits = input.chunks(1).chain([observed.as_slice()]);
+    Ok(edits.map(|scalars| edited(sample, scalars)).collect())
+}
+
+/// Flips one bit in each range, which keeps the encoding valid.
+fn edited(sample: &[u8], scalars: &[Range<usize>]) -> Vec<u8> {
+    let mut copy = sample.to_vec();
+    for scalar in scalars {
+        let bytes = &mut copy[scalar.clone()];
+        let last_letter = bytes.iter().rposition(u8::is_ascii_alphanumeric);
+        if let Some(at) = last_letter.or(bytes.len().checked_sub(1)) {
+            bytes[at] ^= 1;
+        }
+    }
+    copy
+}
+
+/// The strings, booleans and numbers in the objects of one field of a request.
+fn scalars_in(request: &[u8], field: u32) -> Result<Vec<Range<usize>>, Malformed> {
+    let mut scalars = Vec::new();
+    let mut open = vec![(Message::Request, 0..request.len(), 0)];
+    while let Some((message, Range { start, end }, depth)) = open.pop() {
+        let mut reader = Reader {
+            bytes: request,
+            at: start,
+        };
+        while reader.at < end {
+            let (number, wire) = reader.tag(end)?;
+            let at = reader.at;
+            let is_value = matches!(message, Message::Value);
+            if wire != LENGTH_DELIMITED {
+                reader.skip(number, wire, end)?;
+                match (is_value, number, wire) {
+                    // The byte with the highest bits of a double's mantissa.
+                    (true, 2, 1) => scalars.push(at + 6..at + 7),
+                    (true, 4, 0) => scalars.push(at..at + 1),
+                    _ => {}
+                }
+                continue;
+            }
+            let content = reader.delimited(end)?;
+            match message.field(number) {
+                Some(nested) if depth < MAX_DEPTH && (depth > 0 || number == field) => {
+                    open.push((nested, content, depth + 1));
+                }
+                None if is_value && number == 3 => scalars.push(content),
+                _ => {}
+            }
+        }
+    }
+    Ok(scalars)
+}

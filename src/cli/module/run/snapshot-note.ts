@@ -1,0 +1,23 @@
+import type { Engine } from "../../../engine/index.js";
+import type { Say } from "../../common/exit-code.js";
+import { shown } from "../../common/guest-log.js";
+
+/** An engine that reports, once per module, why a server would run it without a snapshot. */
+export function withSnapshotNote(
+  engine: Engine,
+  say: Say,
+): Pick<Engine, "load" | "run"> {
+  const checked = new Set<string>();
+  return {
+    load: (...args) => engine.load(...args),
+    async run(lease, request, scope) {
+      const response = await engine.run(lease, request, scope);
+      if (checked.has(lease.digest)) return response;
+      checked.add(lease.digest);
+      const reason = await engine.whyNoSnapshot(lease, request);
+      if (reason !== null)
+        say(`no snapshot, so a server would start the Go runtime on every call: ${shown(reason)}`);
+      return response;
+    },
+  };
+}
