@@ -1,6 +1,7 @@
 import { requestFile, type Bench } from "./bench.js";
 import { ECHO_WHOLE } from "./echo-methods.js";
 import { allGood, type LoadPlan, type TargetResult } from "./load-client.js";
+import type { RequestParts } from "./request.js";
 import { startEcho, startFunction, withServers } from "./server-process.js";
 
 /** How calls follow each other. */
@@ -14,12 +15,14 @@ export async function loadTinyGuests(
   bench: Bench,
   cacheName: string,
   pace: Pace,
+  states: Pick<RequestParts, "observed"> = {},
 ): Promise<readonly TargetResult[]> {
-  const v1 = await requestFile(bench, "echo", bench.guests.echo);
+  const v1 = await requestFile(bench, "echo", bench.guests.echo, states);
   const v2 = await requestFile(
     bench,
     "echo-component",
     bench.guests.echoComponent,
+    states,
   );
   const cacheDir = `${bench.workDir}/${cacheName}`;
   const starting = [

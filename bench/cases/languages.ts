@@ -23,7 +23,13 @@ interface Template {
 
 const TEMPLATES: readonly Template[] = [
   { name: "go", language: "go", native: "go", limits: { 10: 2.5, 50: 2 } },
-  { name: "go-templating", language: "go", overlay: "go-templating", native: "go", limits: { 10: 2.5, 50: 2 } },
+  {
+    name: "go-templating",
+    language: "go",
+    overlay: "go-templating",
+    native: "go",
+    limits: { 10: 2.5, 50: 2 },
+  },
   { name: "rust", language: "rust", native: "go", limits: { 50: 1.1 } },
   { name: "python", language: "python", native: "python", limits: { 50: 3 } },
   {

@@ -84,14 +84,11 @@ async function measure(
       ours: formatUs(oursPerMb),
       beside: `echo ${formatUs(echoPerMb)}`,
       ratio: `${moreUs < 0 ? "-" : "+"}${formatUs(Math.abs(moreUs))}`,
-      target:
-        where === "observed"
-          ? judge(moreUs / 1000, {
-              kind: "at-most",
-              limit: 2,
-              unit: "ms more than echo",
-            })
-          : "",
+      target: judge(moreUs / 1000, {
+        kind: "at-most",
+        limit: where === "observed" ? 2 : 3,
+        unit: "ms more than echo",
+      }),
     };
   });
 }

@@ -453,7 +453,12 @@ export interface Metrics {
 }
 
 /** Why a run did not begin with a snapshot; `docs/sandbox.md` describes each. */
-export const SNAPSHOT_MISSES = ["unavailable", "disabled", "grants", "memory"] as const;
+export const SNAPSHOT_MISSES = [
+  "unavailable",
+  "disabled",
+  "grants",
+  "memory",
+] as const;
 export type SnapshotMiss = (typeof SNAPSHOT_MISSES)[number];
 
 /** Why a run's response is not stored; `docs/response-cache.md` describes each. */

@@ -130,7 +130,10 @@ export function createCompiledModules(
   /** Modules that run already, and whose better code is being made. */
   const improving = new Map<Digest, Promise<void>>();
   /** For modules that a step with `snapshot: off` loaded: how to attach the snapshot when another step wants it. */
-  const deferredSnapshots = new WeakMap<NativeModule, (found: FoundModule, logFields: LogFields) => void>();
+  const deferredSnapshots = new WeakMap<
+    NativeModule,
+    (found: FoundModule, logFields: LogFields) => void
+  >();
   const copyWarning = createLogOnce();
   const failures = new LRUCache<Digest, Unloadable>({
     max: MAX_REMEMBERED,
@@ -374,7 +377,10 @@ export function createCompiledModules(
         ? Promise.resolve()
         : published.attachSnapshot(ref, module, snapshot);
     if (snapshots === null && parts.snapshots !== null)
-      deferredSnapshots.set(module, () => void published.attachSnapshot(ref, module, snapshot));
+      deferredSnapshots.set(
+        module,
+        () => void published.attachSnapshot(ref, module, snapshot),
+      );
     void ready.then(() => {
       lease.release();
     });
@@ -523,7 +529,12 @@ export function createCompiledModules(
     const { snapshots, locate } = source;
     if (wanted === null && source !== NO_SNAPSHOT && mapped.isGo)
       deferredSnapshots.set(mapped, (found, fields) => {
-        void parts.snapshots?.attach(digest, mapped, () => found.locate(), fields);
+        void parts.snapshots?.attach(
+          digest,
+          mapped,
+          () => found.locate(),
+          fields,
+        );
       });
     const attached = snapshots?.attach(digest, mapped, locate, logFields);
     if (parts.awaitsSnapshots) await attached;

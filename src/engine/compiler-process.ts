@@ -306,7 +306,9 @@ function saidOfSnapshot(
     return {
       kind: "taken",
       code: packedIn(fields),
-      ...(typeof warmUpSkipped === "string" && { warmUpSkipped: printable(warmUpSkipped, MAX_REASON_CHARS) }),
+      ...(typeof warmUpSkipped === "string" && {
+        warmUpSkipped: printable(warmUpSkipped, MAX_REASON_CHARS),
+      }),
     };
   return {
     kind: "none",

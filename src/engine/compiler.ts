@@ -101,7 +101,11 @@ export interface PackedVariants {
 
 /** Where a snapshot was written, or why there is none. */
 export type TakenSnapshot =
-  | { readonly kind: "taken"; readonly path: string; readonly warmUpSkipped?: string | undefined }
+  | {
+      readonly kind: "taken";
+      readonly path: string;
+      readonly warmUpSkipped?: string | undefined;
+    }
   | { readonly kind: "none"; readonly reason: string };
 
 /** The artifact is whole and at the spare path; `text` says why. */
@@ -167,7 +171,11 @@ export function createCompiler(
             done.spared === undefined ? artifactPath : (sparePath ?? "");
           onSnapshot?.(
             taken.kind === "taken"
-              ? { kind: "taken", path: written + SNAPSHOT_SUFFIX, warmUpSkipped: taken.warmUpSkipped }
+              ? {
+                  kind: "taken",
+                  path: written + SNAPSHOT_SUFFIX,
+                  warmUpSkipped: taken.warmUpSkipped,
+                }
               : taken,
           );
         },

@@ -133,7 +133,10 @@ export interface Engine {
    * Why a server would run this request without the Go module's snapshot. Null if it would use one, or
    * the module is not Go. It starts the module twice, outside the bounds on concurrent runs.
    */
-  whyNoSnapshot(lease: ModuleLease, request: Pick<RunRequest, "env" | "privateTmp">): Promise<string | null>;
+  whyNoSnapshot(
+    lease: ModuleLease,
+    request: Pick<RunRequest, "env" | "privateTmp">,
+  ): Promise<string | null>;
   /** Resolves when the modules that were loaded have their snapshots, or are known to have none. */
   snapshotsSettled(): Promise<void>;
   /** Where artifacts are written to, absolute. */
@@ -294,7 +297,12 @@ export function createEngine(
       if (!maySnapshot) return "its manifest sets `snapshot: off`";
       const { timeoutLimitMs, memoryLimitBytes } = options;
       const hasEnvOrTmp = env.length > 0 || privateTmp;
-      return await native.whyNoSnapshot(module, timeoutLimitMs, memoryLimitBytes, hasEnvOrTmp);
+      return await native.whyNoSnapshot(
+        module,
+        timeoutLimitMs,
+        memoryLimitBytes,
+        hasEnvOrTmp,
+      );
     },
 
     async run(given, request, scope) {
@@ -401,7 +409,10 @@ class EngineLease implements ModuleLease {
 /** @throws EngineError engine-fault */
 function ownLease(lease: ModuleLease, native: NativeEngine): EngineLease {
   if (lease instanceof EngineLease && lease.native === native) return lease;
-  throw new EngineError("engine-fault", "the module is not a lease of this engine");
+  throw new EngineError(
+    "engine-fault",
+    "the module is not a lease of this engine",
+  );
 }
 
 /** No run alone may hold more than all runs together. */

@@ -153,7 +153,12 @@ export interface NativeEngine {
     artifact: ArtifactRef,
   ): Promise<null>;
   load(artifact: ArtifactRef): Promise<NativeModule>;
-  whyNoSnapshot(module: NativeModule, timeoutMs: number, memoryLimitBytes: number, hasEnvOrTmp: boolean): Promise<string | null>;
+  whyNoSnapshot(
+    module: NativeModule,
+    timeoutMs: number,
+    memoryLimitBytes: number,
+    hasEnvOrTmp: boolean,
+  ): Promise<string | null>;
   hashRequest(request: Uint8Array, context: string): RequestHashes | null;
   hashRequestAsync(
     request: Uint8Array,

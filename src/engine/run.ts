@@ -127,7 +127,8 @@ export function run(
             logger,
             report.failure !== undefined,
           );
-          if (report.snapshotMiss !== undefined) metrics.snapshotMissed(report.snapshotMiss);
+          if (report.snapshotMiss !== undefined)
+            metrics.snapshotMissed(report.snapshotMiss);
           if (report.attemptedEgress) request.onEgressAttempt?.();
           if (report.failure === undefined && report.egressFailures.length > 0)
             request.onEgressFailures?.(report.egressFailures);

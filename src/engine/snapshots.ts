@@ -93,8 +93,10 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
       const kept = keep(digest, kind, taken).then((reason) => {
         const elapsedMs = Math.round(clock.monotonicMs() - startedMs);
         const fields = { ...logFields, digest, elapsedMs };
-        const warmUpSkipped = taken.kind === "taken" ? taken.warmUpSkipped : undefined;
-        if (reason === null) logger.info({ ...fields, warmUpSkipped }, "snapshot taken");
+        const warmUpSkipped =
+          taken.kind === "taken" ? taken.warmUpSkipped : undefined;
+        if (reason === null)
+          logger.info({ ...fields, warmUpSkipped }, "snapshot taken");
         else
           logger.info(
             { ...fields, reason },

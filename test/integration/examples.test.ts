@@ -112,7 +112,9 @@ describe("integration/examples", () => {
       };
       try {
         await greet();
-        await quick.logged("snapshot taken");
+        expect(await quick.logged("snapshot taken")).not.toHaveProperty(
+          "warmUpSkipped",
+        );
         await greet();
       } finally {
         await quick.stop();

@@ -128,6 +128,44 @@ describe("integration/module init", () => {
     expect(filesIn(folder)).toEqual(before);
   });
 
+  it("lists the fields that main.go sets and module.go does not", () => {
+    const folder = join(dir, "fields");
+    mkdirSync(folder);
+    writeFileSync(
+      join(folder, "go.mod"),
+      "module github.com/example/function-hello\n",
+    );
+    writeFileSync(
+      join(folder, "fn.go"),
+      "package main\n\ntype Function struct {\n\thooks map[string]struct{}\n\tfnv1.UnimplementedFunctionRunnerServiceServer\n\tlog logging.Logger\n\tttl time.Duration\n}\n",
+    );
+    writeFileSync(
+      join(folder, "main.go"),
+      "package main\n\nfunc main() {\n\tfunction.Serve(&Function{\n\t\tlog: log,\n\t\tttl: time.Minute,\n\t})\n}\n",
+    );
+    const warning =
+      "module.go does not set the field ttl, which main.go:6 sets";
+    const moduleGo = join(folder, "module.go");
+
+    expect(init("fields", "--lang", "go").stderr.match(/warning.*/gu)).toEqual([
+      expect.stringContaining(warning),
+    ]);
+    const written = readFileSync(moduleGo, "utf8");
+    expect(written).toContain("// TODO: set the field ttl");
+    const [, shown] =
+      /```go\n(.*?)```/su.exec(
+        readFileSync(join(root, "docs/existing-functions.md"), "utf8"),
+      ) ?? [];
+    expect(shown).toBe(written.replaceAll(/^\t?\/\/ .*\n/gmu, ""));
+
+    expect(init("fields", "--lang", "go").stderr).toContain(warning);
+    writeFileSync(
+      moduleGo,
+      written.replace("{log:", "{ttl: time.Minute, log:"),
+    );
+    expect(init("fields", "--lang", "go").stderr).not.toContain("warning");
+  });
+
   it("names a folder of Go that has no function", () => {
     mkdirSync(join(dir, "tool"));
     writeFileSync(join(dir, "tool/go.mod"), "module example.com/tool\n");

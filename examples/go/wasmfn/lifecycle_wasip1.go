@@ -79,7 +79,7 @@ func wasmfnSetMemoryLimit(limit uint64) {
 		return
 	}
 	debug.SetMemoryLimit(int64(min(limit/2, maxUncollected)))
-	// After that collection, Go's defaults apply again: a heap near the limit would be collected continuously.
+	// Soon after that collection, Go's defaults apply again: a heap near the limit would be collected continuously.
 	runtime.SetFinalizer(new([32]byte), func(*[32]byte) {
 		debug.SetGCPercent(defaultGCPercent)
 		debug.SetMemoryLimit(math.MaxInt64)

@@ -5,12 +5,15 @@
 //! itself a valid encoding of the same message. Two requests therefore share a form only if they decode
 //! to the same message. Unknown fields are opaque bytes.
 
+use std::cmp::Ordering;
 use std::ops::Range;
 
 use sha2::{Digest, Sha256};
 
 use crate::request_schema::{INPUT, META, Message, OBSERVED};
-use crate::wire::{LENGTH_DELIMITED, Malformed, Reader};
+use crate::wire::{
+    LENGTH_DELIMITED, Malformed, Reader, is_scalar_or_empty, split_usual_entry, whole_content,
+};
 
 /// Nested messages. One level of a JSON object takes three.
 const MAX_DEPTH: usize = 400;
@@ -34,6 +37,7 @@ pub struct RequestHashes {
 /// `context` is whatever else the response depends on.
 #[must_use]
 pub fn hash_request(request: &[u8], context: &[u8]) -> Option<RequestHashes> {
+    u32::try_from(request.len()).ok()?;
     let mut walker = Walker {
         bytes: request,
         entries: Vec::new(),
@@ -71,20 +75,89 @@ impl From<Malformed> for Unhashable {
     }
 }
 
-/// A map entry that waits to be sorted.
-#[derive(Clone)]
-struct Entry<'a> {
-    number: u32,
-    key: &'a [u8],
+/// A map entry that waits to be sorted. It is small, because sorting moves it.
+#[derive(Clone, Copy)]
+struct Entry {
+    /// The field number and the first bytes of the key, which decide most comparisons.
+    prefix: u64,
+    key: (u32, u32),
     /// Of its tag.
-    start: usize,
-    content: Range<usize>,
+    start: u32,
+    content: u32,
+    end: u32,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy)]
+enum Kind {
+    /// It contains no other entry.
+    Leaf,
+    /// It ends with the content of a Struct, which is its whole value.
+    Object {
+        length: u32,
+    },
+    Other,
+}
+
+/// [`hash_request`] refuses a request whose positions do not fit.
+fn narrow(position: usize) -> u32 {
+    u32::try_from(position).unwrap_or(u32::MAX)
+}
+
+impl Entry {
+    #[inline]
+    fn new(
+        bytes: &[u8],
+        number: u32,
+        key: &Range<usize>,
+        start: usize,
+        content: &Range<usize>,
+        kind: Kind,
+    ) -> Self {
+        Self {
+            prefix: u64::from(number) << 56 | first_bytes(bytes, key) >> 8,
+            key: (narrow(key.start), narrow(key.end)),
+            start: narrow(start),
+            content: narrow(content.start),
+            end: narrow(content.end),
+            kind,
+        }
+    }
+
+    fn number(&self) -> u32 {
+        (self.prefix >> 56) as u32
+    }
+
+    #[inline]
+    fn compare(&self, other: &Self, bytes: &[u8]) -> Ordering {
+        let key = |entry: &Self| &bytes[entry.key.0 as usize..entry.key.1 as usize];
+        self.prefix
+            .cmp(&other.prefix)
+            .then_with(|| key(self).cmp(key(other)))
+    }
+}
+
+/// The first eight bytes of a range as a big-endian number, padded with zeros.
+#[inline]
+fn first_bytes(bytes: &[u8], range: &Range<usize>) -> u64 {
+    let word = bytes[range.start..]
+        .first_chunk()
+        .copied()
+        .unwrap_or_else(|| {
+            let mut padded = [0; 8];
+            padded[..range.len()].copy_from_slice(&bytes[range.clone()]);
+            padded
+        });
+    let beyond = (0..8)
+        .contains(&range.len())
+        .then(|| u64::MAX >> (8 * range.len()));
+    u64::from_be_bytes(word) & !beyond.unwrap_or(0)
 }
 
 struct Walker<'a> {
     bytes: &'a [u8],
     /// A stack: the entries of all open messages.
-    entries: Vec<Entry<'a>>,
+    entries: Vec<Entry>,
     buffer: Vec<u8>,
     hasher: Sha256,
 }
@@ -103,6 +176,9 @@ impl<'a> Walker<'a> {
         }
         let first_entry = self.entries.len();
         let mut reader = self.reader(start);
+        if matches!(message, Message::Struct) {
+            reader.at = self.push_usual_entries(start, end);
+        }
         while reader.at < end {
             let start = reader.at;
             let (number, wire) = reader.tag(end)?;
@@ -115,12 +191,17 @@ impl<'a> Walker<'a> {
             }
             let content = reader.delimited(end)?;
             match message.field(number) {
-                Some(Message::Entry(_)) => self.entries.push(Entry {
-                    number,
-                    key: self.key_of(content.clone())?,
-                    start,
-                    content,
-                }),
+                Some(Message::Entry(_)) => {
+                    let key = self.key_of(content.clone())?;
+                    self.entries.push(Entry::new(
+                        self.bytes,
+                        number,
+                        &key,
+                        start,
+                        &content,
+                        Kind::Other,
+                    ));
+                }
                 Some(nested) => self.nested(nested, start, content, depth)?,
                 None if depth == 0 && number == META => self.meta(content)?,
                 None => self.write(&self.bytes[start..content.end]),
@@ -132,6 +213,40 @@ impl<'a> Walker<'a> {
         Ok(())
     }
 
+    /// A fast path for the entries of a Struct that begin with their key. Returns where it stopped.
+    fn push_usual_entries(&mut self, mut start: usize, end: usize) -> usize {
+        loop {
+            let (header, length) = match self.bytes[start..end] {
+                [0x0a, length @ ..0x80, ..] => (2, usize::from(length)),
+                [0x0a, low, high @ ..0x80, ..] => {
+                    (3, usize::from(high) << 7 | usize::from(low & 0x7f))
+                }
+                _ => return start,
+            };
+            let content = start + header..start + header + length;
+            let Some(entry) = self.bytes[..end].get(content.clone()) else {
+                return start;
+            };
+            let Some((key, value)) = split_usual_entry(entry) else {
+                return start;
+            };
+            let key = content.start + 2..content.start + 2 + key.len();
+            let kind = match value {
+                _ if is_scalar_or_empty(value) => Kind::Leaf,
+                [0x2a, ..] => match whole_content(&value[1..]) {
+                    Some(object) => Kind::Object {
+                        length: narrow(object.len()),
+                    },
+                    None => Kind::Other,
+                },
+                _ => Kind::Other,
+            };
+            self.entries
+                .push(Entry::new(self.bytes, 1, &key, start, &content, kind));
+            start = content.end;
+        }
+    }
+
     /// Writes and removes the entries from `first` on.
     fn sorted_entries(
         &mut self,
@@ -140,22 +255,36 @@ impl<'a> Walker<'a> {
         depth: usize,
     ) -> Result<(), Unhashable> {
         let entries = &mut self.entries[first..];
-        entries.sort_unstable_by_key(|entry| (entry.number, entry.key));
+        let bytes = self.bytes;
+        entries.sort_unstable_by(|one, other| one.compare(other, bytes));
         // The last duplicate wins, so their order would matter.
-        let is_duplicate =
-            |pair: &[Entry]| pair[0].number == pair[1].number && pair[0].key == pair[1].key;
-        if entries.windows(2).any(is_duplicate) {
+        if !entries.is_sorted_by(|one, next| one.compare(next, bytes).is_lt()) {
             return Err(Unhashable);
         }
         for index in first..self.entries.len() {
-            let entry = self.entries[index].clone();
-            let kind = message.field(entry.number).ok_or(Unhashable)?;
-            self.nested(kind, entry.start, entry.content, depth)?;
+            let entry = self.entries[index];
+            let (start, end) = (entry.start as usize, entry.end as usize);
+            match entry.kind {
+                Kind::Leaf => self.write(&bytes[start..end]),
+                Kind::Object { length } => {
+                    self.nested(
+                        Message::Struct,
+                        start,
+                        end - length as usize..end,
+                        depth + 2,
+                    )?;
+                }
+                Kind::Other => {
+                    let kind = message.field(entry.number()).ok_or(Unhashable)?;
+                    self.nested(kind, start, entry.content as usize..end, depth)?;
+                }
+            }
         }
         self.entries.truncate(first);
         Ok(())
     }
 
+    #[inline]
     fn nested(
         &mut self,
         message: Message,
@@ -168,13 +297,13 @@ impl<'a> Walker<'a> {
     }
 
     /// An absent key is empty. Decoders disagree about an entry with several.
-    fn key_of(&self, Range { start, end }: Range<usize>) -> Result<&'a [u8], Unhashable> {
+    fn key_of(&self, Range { start, end }: Range<usize>) -> Result<Range<usize>, Unhashable> {
         let mut key = None;
         let mut reader = self.reader(start);
         while reader.at < end {
             match reader.tag(end)? {
                 (ENTRY_KEY, LENGTH_DELIMITED) if key.is_none() => {
-                    key = Some(&self.bytes[reader.delimited(end)?]);
+                    key = Some(reader.delimited(end)?);
                 }
                 (ENTRY_KEY, _) => return Err(Unhashable),
                 (_, LENGTH_DELIMITED) => _ = reader.delimited(end)?,
@@ -210,18 +339,19 @@ impl<'a> Walker<'a> {
         if self.buffer.len() + bytes.len() <= BUFFER_BYTES {
             self.buffer.extend_from_slice(bytes);
         } else {
-            self.flush();
-            self.hasher.update(bytes);
+            self.flush(bytes);
         }
     }
 
-    fn flush(&mut self) {
+    #[cold]
+    fn flush(&mut self, more: &[u8]) {
         self.hasher.update(&self.buffer);
+        self.hasher.update(more);
         self.buffer.clear();
     }
 
     fn finish(&mut self) -> [u8; 32] {
-        self.flush();
+        self.flush(&[]);
         self.hasher.finalize_reset().into()
     }
 }

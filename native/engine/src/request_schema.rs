@@ -23,6 +23,7 @@ pub(crate) enum Message {
 
 impl Message {
     /// The type of a length-delimited field; `None` if it is opaque.
+    #[inline]
     pub(crate) fn field(self, number: u32) -> Option<Self> {
         Some(match (self, number) {
             (Self::Struct, 1) => Self::Entry(Some(&Self::Value)),

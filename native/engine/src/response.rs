@@ -1,7 +1,7 @@
 //! Is an answer a RunFunctionResponse? Checked on the wire, so that what Crossplane receives is
 //! something it can decode. Iterative: an answer may nest as deep as it likes.
 
-use crate::wire::{LENGTH_DELIMITED, Malformed, Reader};
+use crate::wire::{LENGTH_DELIMITED, Malformed, Reader, is_scalar_or_empty, split_usual_entry};
 
 /// A message type, as far as it matters on the wire.
 #[derive(Clone, Copy)]
@@ -36,6 +36,7 @@ enum Field {
 }
 
 /// The strings and messages; any other field is skipped.
+#[inline]
 fn field(message: Message, number: u32) -> Option<Field> {
     use Field::{Nested, Text};
     use Message as M;
@@ -111,6 +112,14 @@ fn walk(bytes: &[u8]) -> Result<(), Malformed> {
             }
             (Some(Field::Nested(nested)), LENGTH_DELIMITED) => {
                 let content = reader.delimited(end)?;
+                let nested_bytes = &bytes[content.clone()];
+                if matches!(nested, Message::StructEntry)
+                    && split_usual_entry(nested_bytes)
+                        .is_some_and(|(_, value)| is_scalar_or_empty(value))
+                    && nested_bytes.is_ascii()
+                {
+                    continue;
+                }
                 open.push((message, end));
                 (message, end, reader.at) = (nested, content.end, content.start);
             }

@@ -52,9 +52,15 @@ impl Reader<'_> {
             self.at += 1;
             return Ok(self.bytes[self.at - 1].into());
         }
+        if self.at + 1 < end && self.bytes[self.at + 1] < 0x80 {
+            let (low, high) = (self.bytes[self.at] & 0x7f, self.bytes[self.at + 1]);
+            self.at += 2;
+            return Ok(u64::from(high) << 7 | u64::from(low));
+        }
         self.long_varint(end)
     }
 
+    #[cold]
     fn long_varint(&mut self, end: usize) -> Result<u64, Malformed> {
         let mut value = 0_u64;
         for shift in (0..70).step_by(7) {
@@ -113,5 +119,41 @@ impl Reader<'_> {
             }
             (number, wire) = self.tag(end)?;
         }
+    }
+}
+
+/// Splits a map entry that consists of a short key and then a value. Nearly all do, and need no general parser.
+#[inline]
+pub(crate) fn split_usual_entry(entry: &[u8]) -> Option<(&[u8], &[u8])> {
+    let [0x0a, length @ ..0x80, rest @ ..] = entry else {
+        return None;
+    };
+    let (key, [0x12, value @ ..]) = rest.split_at_checked((*length).into())? else {
+        return None;
+    };
+    Some((key, whole_content(value)?))
+}
+
+/// What follows a length of one or two bytes, if that is exactly the rest of `field`.
+#[inline]
+pub(crate) fn whole_content(field: &[u8]) -> Option<&[u8]> {
+    let (length, content) = match field {
+        [length @ ..0x80, content @ ..] => (usize::from(*length), content),
+        [low, high @ ..0x80, content @ ..] => {
+            (usize::from(*high) << 7 | usize::from(low & 0x7f), content)
+        }
+        _ => return None,
+    };
+    (length == content.len()).then_some(content)
+}
+
+/// Whether a `google.protobuf.Value` is one string, number, null, boolean, empty object or empty list.
+#[inline]
+pub(crate) fn is_scalar_or_empty(value: &[u8]) -> bool {
+    match value {
+        [0x1a, text @ ..] => whole_content(text).is_some(),
+        [0x11, number @ ..] => number.len() == 8,
+        [0x08 | 0x20, ..0x80] | [0x2a | 0x32, 0] => true,
+        _ => false,
     }
 }

@@ -212,4 +212,6 @@ fn labels_of(table: &BrTable<'_>) -> Option<Vec<u32>> {
 }
 
 #[cfg(test)]
+mod go_tests;
+#[cfg(test)]
 mod tests;

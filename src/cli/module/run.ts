@@ -144,7 +144,9 @@ async function runCommand(
       if (fatal !== null) say(shown(fatal));
     };
     try {
-      const local = runtime.createFunction({ engine: withSnapshotNote(runtime.engine(), say) });
+      const local = runtime.createFunction({
+        engine: withSnapshotNote(runtime.engine(), say),
+      });
       await (options.watch
         ? forEver(filesOf(wasmFile, options), () => once(local), say)
         : once(local));

@@ -1,7 +1,11 @@
 import { Registry } from "prom-client";
 
 import { FIELD_OF_TYPE } from "../../common/describe-source.js";
-import { type Metrics, SNAPSHOT_MISSES, UNCACHEABLE_REASONS } from "../../common/ports.js";
+import {
+  type Metrics,
+  SNAPSHOT_MISSES,
+  UNCACHEABLE_REASONS,
+} from "../../common/ports.js";
 import { addGrpcMetrics, type GrpcMetrics } from "./grpc-metrics.js";
 import { metricMakers, seriesOf, type MetricText } from "./metric-makers.js";
 import { chooseMetricsFormat, openMetricsFrom } from "./metrics-format.js";
@@ -241,7 +245,9 @@ function addOwnMetrics(
     snapshotEnded: seriesOf(["taken", "none"], (outcome) =>
       snapshots({ outcome }),
     ),
-    snapshotMissed: seriesOf(SNAPSHOT_MISSES, (reason) => snapshotMisses({ reason })),
+    snapshotMissed: seriesOf(SNAPSHOT_MISSES, (reason) =>
+      snapshotMisses({ reason }),
+    ),
     codeObtained: seriesOf(["published", "compiled", "refused"], (outcome) =>
       codes({ outcome }),
     ),

@@ -10,6 +10,7 @@ import (
 	random "math/rand/v2"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 	"unsafe"
@@ -43,6 +44,11 @@ func init() {
 	}
 	if habit == "speaks" {
 		os.Stderr.WriteString("started\n")
+	}
+	if habit == "shouts" {
+		for range 100 {
+			os.Stderr.WriteString(hex(string(make([]byte, 500))) + "\n")
+		}
 	}
 	if habit == "draws" {
 		rand.Read(secret[:])
@@ -104,6 +110,9 @@ func answer(request string) string {
 	case "remembers":
 		once.Do(func() { first = request })
 		return hex(first)
+	case "configures":
+		once.Do(func() { first = strconv.FormatBool(strings.Contains(request, "probe")) })
+		return first
 	case "warns":
 		once.Do(func() { os.Stderr.WriteString("old config\n") })
 		return hex(request)

@@ -140,6 +140,7 @@ describe.skipIf(missingTool("go"))(
       ["remembers", 0, []],
       ["warns", 0, ["old config"]],
       ["keeps", 0, []],
+      ["speaks", 1, ["started"]],
     ])(
       "begins each run of a module that %s after %i answers, and nobody notices",
       async (habit, answers, want) => {
@@ -156,6 +157,29 @@ describe.skipIf(missingTool("go"))(
         }
       },
     );
+
+    it("does not warm up a module that keeps its first config", async () => {
+      const engine = await start();
+      const lease = await engine.load(await build("configures"));
+      await snapshotEnded(engine, "snapshot taken");
+
+      expect(await ask(engine, lease, "probe")).toBe("true");
+    });
+
+    it("takes a snapshot for a step although another loaded the module with `snapshot: off`", async () => {
+      const misses: string[] = [];
+      const snapshotMissed = (reason: string) => void misses.push(reason);
+      const engine = await start({ metrics: { ...noMetrics, snapshotMissed } });
+      const file = await engine.write(await build("repeats"));
+      const off = await engine.engine.load(file, scope(), false);
+
+      const on = await engine.engine.load(file, scope());
+      await snapshotEnded(engine, "snapshot taken");
+
+      expect(await ask(engine, on, "answered")).toBe("1");
+      expect(await ask(engine, off, "answered")).toBe("0");
+      expect(misses).toEqual(["disabled"]);
+    });
 
     it("keeps no answer of a server from before the first request", async () => {
       const engine = await start();
@@ -192,7 +216,7 @@ describe.skipIf(missingTool("go"))(
     });
 
     it.each([
-      ["speaks", "it writes lines when it starts"],
+      ["shouts", "it logs more than 64 KiB when it starts"],
       ["draws", "it asks for random bytes when it starts"],
       ["dies", "it does not start (trap"],
       ["spins", "it does not start (timeout"],
@@ -221,6 +245,10 @@ describe.skipIf(missingTool("go"))(
 
         expect(line.fields["reason"]).toContain(reason);
         expect(outcomes).toEqual(["none"]);
+        const request = { env: [], privateTmp: false };
+        expect(await engine.engine.whyNoSnapshot(lease, request)).toContain(
+          reason,
+        );
         const env = [{ name: "GREETING", value: "hello" }];
         expect(await ask(engine, lease, "x", { env })).toBe(
           `plain ${hex("x")}`,

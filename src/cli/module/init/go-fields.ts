@@ -43,7 +43,9 @@ export function missingFields(
 ): SetField[] {
   const declared = declaredFields(declaration);
   const moduleCode = withoutLiterals(module);
-  const known = new Set(fieldsSetIn(moduleCode, type, declared).map(({ name }) => name));
+  const known = new Set(
+    fieldsSetIn(moduleCode, type, declared).map(({ name }) => name),
+  );
   const missing: SetField[] = [];
   for (const [file, text] of sources) {
     const code = withoutLiterals(text);
@@ -58,7 +60,10 @@ export function missingFields(
 
 /** In order. An embedded field is named after its type. */
 function declaredFields(declaration: string): string[] {
-  const embedded = new RegExp(String.raw`^\*?(?:${NAME}\.)?(${NAME})\s*"*$`, "u");
+  const embedded = new RegExp(
+    String.raw`^\*?(?:${NAME}\.)?(${NAME})\s*"*$`,
+    "u",
+  );
   const named = new RegExp(String.raw`^${NAME}(?:\s*,\s*${NAME})*`, "u");
   return declaration.split(/[\n;]/u).flatMap((text) => {
     const line = text.trim();
@@ -68,25 +73,34 @@ function declaredFields(declaration: string): string[] {
 }
 
 /** By a composite literal, or by an assignment in a file that creates the function or has `main`. */
-function fieldsSetIn(code: string, type: string, declared: readonly string[]): { name: string; at: number }[] {
+function fieldsSetIn(
+  code: string,
+  type: string,
+  declared: readonly string[],
+): { name: string; at: number }[] {
   const found: { name: string; at: number }[] = [];
   // After `*` or `)` the type is a result, and the brace opens a function body.
   const literals = new RegExp(String.raw`(?<![\w.*]|\) )${type}\{`, "gu");
   let createsFunction = /^func main\(/mu.test(code);
-  for (let match; (match = literals.exec(code)) !== null; ) {
+  for (let match; (match = literals.exec(code)) !== null;) {
     createsFunction = true;
     let at = literals.lastIndex;
     const body = bodyAt(code, at);
     literals.lastIndex = match.index + match[0].length + body.length;
     for (const [index, element] of body.split(",").entries()) {
-      const key = new RegExp(String.raw`^\s*(${NAME})\s*:`, "u").exec(element)?.[1];
+      const key = new RegExp(String.raw`^\s*(${NAME})\s*:`, "u").exec(
+        element,
+      )?.[1];
       const name = key ?? declared[index];
-      if (name !== undefined && element.trim() !== "") found.push({ name, at: at + element.search(/\S/u) });
+      if (name !== undefined && element.trim() !== "")
+        found.push({ name, at: at + element.search(/\S/u) });
       at += element.length + 1;
     }
   }
   const assignments = new RegExp(String.raw`\.(${NAME})\s*=(?!=)`, "gu");
-  for (const { 1: name = "", index } of createsFunction ? code.matchAll(assignments) : [])
+  for (const { 1: name = "", index } of createsFunction
+    ? code.matchAll(assignments)
+    : [])
     if (declared.includes(name)) found.push({ name, at: index });
   return found.filter(({ name }) => !name.startsWith("Unimplemented"));
 }

@@ -6,7 +6,12 @@ import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
 import { exists } from "../shared/manifest-file.js";
 import type { Additions } from "./conversion.js";
-import { bodyAt, missingFields, type SetField, withoutLiterals } from "./go-fields.js";
+import {
+  bodyAt,
+  missingFields,
+  type SetField,
+  withoutLiterals,
+} from "./go-fields.js";
 import { type NewFile, readTemplate } from "./template.js";
 
 /** What makes a function of Crossplane's Go SDK a module. */
@@ -37,9 +42,18 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
   const existing = sources.get(MODULE_FILE);
   const hasLog = /^\s*log\s+logging\.Logger\b/mu.test(fields);
   const value = `&${type}{${hasLog ? "log: wasmfn.Logger()" : ""}}`;
-  const missing = missingFields(type, fields, existing ?? value, [...sources].filter(([file]) => file !== MODULE_FILE));
+  const missing = missingFields(
+    type,
+    fields,
+    existing ?? value,
+    [...sources].filter(([file]) => file !== MODULE_FILE),
+  );
   if (existing === undefined)
-    files.push({ path: MODULE_FILE, text: moduleFile(path, value, missing), mode: 0o644 });
+    files.push({
+      path: MODULE_FILE,
+      text: moduleFile(path, value, missing),
+      mode: 0o644,
+    });
   for (const added of await readTemplate("go", name)) {
     if (!ADDED.test(added.path) || (await exists(join(folder, added.path))))
       continue;
@@ -51,14 +65,21 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
     files.push({ ...added, text });
   }
   const notes = missing.map(
-    (field) => `warning: ${MODULE_FILE} does not set ${describe(field)}; a module never runs main, so set it there`,
+    (field) =>
+      `warning: ${MODULE_FILE} does not set ${describe(field)}; a module never runs main, so set it there`,
   );
   return { name, files, notes };
 }
 
 /** Unlike a new project's, it has no warm-up request and does not opt in to a snapshot with grants. */
-function moduleFile(path: string, value: string, missing: readonly SetField[]): string {
-  const reminders = missing.map((field) => `\t// TODO: set ${describe(field)}.\n`);
+function moduleFile(
+  path: string,
+  value: string,
+  missing: readonly SetField[],
+): string {
+  const reminders = missing.map(
+    (field) => `\t// TODO: set ${describe(field)}.\n`,
+  );
   return `//go:build wasip1
 
 package main
@@ -80,7 +101,8 @@ function describe({ name, file, line }: SetField): string {
 async function readSources(folder: string): Promise<Map<string, string>> {
   const sources = new Map<string, string>();
   for (const file of (await readdir(folder)).sort()) {
-    if (/(?<!_test)\.go$/u.test(file)) sources.set(file, await readFileText(join(folder, file)));
+    if (/(?<!_test)\.go$/u.test(file))
+      sources.set(file, await readFileText(join(folder, file)));
   }
   return sources;
 }
@@ -89,12 +111,16 @@ async function readSources(folder: string): Promise<Map<string, string>> {
  * The name of the function's type, and the source of its fields.
  * @throws FileError file-invalid where there is none
  */
-function functionIn(sources: ReadonlyMap<string, string>, folder: string): { type: string; fields: string } {
+function functionIn(
+  sources: ReadonlyMap<string, string>,
+  folder: string,
+): { type: string; fields: string } {
   for (const text of sources.values()) {
     const code = withoutLiterals(text);
     for (const match of code.matchAll(/^type (\w+) struct \{/gmu)) {
       const fields = bodyAt(code, match.index + match[0].length);
-      if (/\bUnimplementedFunctionRunnerServiceServer\b/u.test(fields)) return { type: match[1] ?? "", fields };
+      if (/\bUnimplementedFunctionRunnerServiceServer\b/u.test(fields))
+        return { type: match[1] ?? "", fields };
     }
   }
   throw new FileError(

@@ -16,7 +16,9 @@ export function withSnapshotNote(
       checked.add(lease.digest);
       const reason = await engine.whyNoSnapshot(lease, request);
       if (reason !== null)
-        say(`no snapshot, so a server would start the Go runtime on every call: ${shown(reason)}`);
+        say(
+          `no snapshot, so a server would start the Go runtime on every call: ${shown(reason)}`,
+        );
       return response;
     },
   };

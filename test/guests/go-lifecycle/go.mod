@@ -1,0 +1,3 @@
+module example.org/go-lifecycle
+
+go 1.24

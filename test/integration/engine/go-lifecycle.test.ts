@@ -1,0 +1,220 @@
+import { execFile } from "node:child_process";
+import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+
+import {
+  afterAll,
+  beforeAll,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from "vitest";
+
+import { noMetrics } from "../../../src/runtime/noop.js";
+import { root, textOf } from "../../repo/committed-files.js";
+import {
+  type CallOptions,
+  messages,
+  MiB,
+  snapshotEnded,
+  startEngine,
+} from "../../support/engine.js";
+import { moduleRun } from "../../support/module-run.js";
+import { missingTool } from "../../support/tools.js";
+
+const env = [{ name: "GREETING", value: "hunter2=a" }];
+
+/** The Go template's optional exports, in a module that is small because it lacks the SDK. */
+describe.skipIf(missingTool("go"))(
+  "Go lifecycle exports",
+  { timeout: 600_000 },
+  () => {
+    let dir: string;
+    beforeAll(async () => {
+      dir = await mkdtemp(join(tmpdir(), "go-lifecycle-"));
+      await cp(join(root, "test/guests/go-lifecycle"), dir, {
+        recursive: true,
+      });
+      const exports = textOf("examples/go/wasmfn/lifecycle_wasip1.go");
+      await writeFile(
+        join(dir, "lifecycle.go"),
+        exports.replace("package wasmfn", "package main"),
+      );
+    });
+    afterAll(() => rm(dir, { recursive: true }));
+
+    async function build(habit: string): Promise<string> {
+      const file = join(dir, `${habit}.wasm`);
+      await promisify(execFile)(
+        "go",
+        [
+          "build",
+          "-buildmode=c-shared",
+          "-trimpath",
+          `-ldflags=-s -w -X main.habit=${habit}`,
+          "-o",
+          file,
+          ".",
+        ],
+        { cwd: dir, env: { ...process.env, GOOS: "wasip1", GOARCH: "wasm" } },
+      );
+      return file;
+    }
+
+    async function load(habit: string, snapshots = true) {
+      const misses: string[] = [];
+      const snapshotMissed = (reason: string) => void misses.push(reason);
+      const engine = await startEngine({
+        snapshots,
+        metrics: { ...noMetrics, snapshotMissed },
+      });
+      const lease = await engine.load(await readFile(await build(habit)));
+      const taken =
+        snapshots && (await snapshotEnded(engine, "snapshot taken"));
+      const ask = async (request: string, options: CallOptions = {}) =>
+        messages(
+          await engine.run(lease, {
+            request: Buffer.from(request),
+            ...options,
+          }),
+        ).join();
+      return {
+        ask,
+        engine,
+        misses,
+        warmUpSkipped: taken && taken.fields["warmUpSkipped"],
+      };
+    }
+
+    describe("with a snapshot", () => {
+      let module: Awaited<ReturnType<typeof load>>;
+      beforeAll(async () => {
+        module = await load("plain");
+        return () => module.engine.close();
+      }, 600_000);
+
+      it("warms up with the module's own request", async () => {
+        expect(module.warmUpSkipped).toBeUndefined();
+        expect(await module.ask("warm")).toBe("true");
+      });
+
+      it("gives each run its own environment and /tmp, and keeps the snapshot", async () => {
+        expect(await module.ask("environment", { env })).toBe(
+          "/GREETING=hunter2=a",
+        );
+        expect(await module.ask("tmp", { privateTmp: true })).toBe("written");
+        expect(await module.ask("warm", { env, privateTmp: true })).toBe(
+          "true",
+        );
+        expect(await module.ask("environment")).toBe("/");
+        expect(await module.ask("tmp")).toMatch(/no such file/iu);
+      });
+
+      it("starts the module itself for a variable that Go's runtime reads", async () => {
+        const env = [{ name: "GOGC", value: "50" }];
+
+        expect(await module.ask("warm", { env })).toBe("false");
+      });
+
+      it.each([
+        ["does not collect while memory is plentiful", 128, 40, /^0 after 1$/u],
+        ["keeps Go's defaults under a small limit", 32, 40, /^[1-9]\d+ /u],
+        [
+          "returns to Go's defaults after a few collections",
+          128,
+          400,
+          /^[1-9]\d+ /u,
+        ],
+      ])("%s", async (_, limit, garbage, collections) => {
+        const options = { memoryBytes: limit * MiB };
+
+        expect(await module.ask(`allocate ${garbage} 0`, options)).toMatch(
+          collections,
+        );
+      });
+
+      it("still fits what fits only with Go's default collector", async () => {
+        module.misses.length = 0;
+
+        await module.ask("allocate 24 44", { memoryBytes: 64 * MiB });
+
+        expect(module.misses).toEqual(["memory"]);
+      });
+    });
+
+    it("postpones collection without a snapshot too, and still fits the same", async () => {
+      const { ask, engine, misses } = await load("plain", false);
+      onTestFinished(() => engine.close());
+
+      expect(await ask("allocate 20 0")).toBe("0 after 0");
+      expect(await ask("allocate 24 44")).toMatch(/^[1-9]/u);
+      expect(misses).toEqual(["unavailable", "unavailable"]);
+    });
+
+    it.each([
+      ["draws", "it asks for random bytes during the warm-up"],
+      ["asks", "it sends an HTTP request during the warm-up"],
+      ["caches", "it responds differently to another request"],
+      ["breaks", "the sample is not JSON"],
+    ])(
+      "keeps the state before the warm-up of a module that %s",
+      async (habit, reason) => {
+        const { ask, engine, misses, warmUpSkipped } = await load(habit);
+        onTestFinished(() => engine.close());
+
+        expect(warmUpSkipped).toContain(reason);
+        expect(await ask("warm")).toBe("false");
+        expect(await ask("Sample <xyz>")).toBe("<xyz>");
+        expect(misses).toEqual([]);
+      },
+    );
+
+    it("starts a module that does not opt in with its environment", async () => {
+      const { ask, engine, misses } = await load("declines");
+      onTestFinished(() => engine.close());
+
+      expect(await ask("environment", { env })).toBe(
+        "hunter2=a/GREETING=hunter2=a",
+      );
+      expect(await ask("warm")).toBe("true");
+      expect(misses).toEqual(["grants"]);
+    });
+
+    it.each([
+      [
+        "plain",
+        "requires: {filesystem: {privateTmp: true}}",
+        /^(?![^]*snapshot)/u,
+      ],
+      ["plain", "snapshot: off", /no snapshot.*manifest sets `snapshot: off`/u],
+      [
+        "declines",
+        "requires: {filesystem: {privateTmp: true}}",
+        /no snapshot.*does not opt in/u,
+      ],
+    ])(
+      "module run says whether a %s module with `%s` has a snapshot",
+      async (habit, manifest, note) => {
+        await writeFile(join(dir, "wasmfn.yaml"), `abi: 1\n${manifest}\n`);
+        const policy = join(dir, "policy.cedar");
+        await writeFile(
+          policy,
+          'permit (principal, action == Action::"usePrivateTmp", resource);',
+        );
+
+        const { code, stderr } = await moduleRun(
+          [await build(habit), "--sandbox-policy-file", policy],
+          {
+            XDG_CACHE_HOME: join(dir, "cache"),
+          },
+        );
+
+        expect(code, stderr).toBe(0);
+        expect(stderr).toMatch(note);
+      },
+    );
+  },
+);
