@@ -98,7 +98,7 @@ async function start(
     input = {},
     xr = {},
     ...request
-  }: Record<string, any> = {}) {
+  }: Record<string, object | string> = {}) {
     const resource = {
       apiVersion: "example.org/v1",
       kind: "App",

@@ -37,6 +37,7 @@ describe("admission/input", () => {
       },
       compositionPolicy: null,
       limits: { timeoutMs: 30_000, memoryBytes: 536870912, concurrency: null },
+      responseCache: null,
       configFrom: null,
     });
   });
@@ -687,7 +688,7 @@ describe("admission/input", () => {
           '{"apiVersion":"wasm.fn.crossplane.io/v1","kind":"Input","__proto__":{"module":{}}}',
         ) as JsonObject,
         code: "field-unknown",
-        want: "unknown field __proto__, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, config, configFrom",
+        want: "unknown field __proto__, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom",
       },
       {
         name: "an unknown field with a hostile name",
@@ -705,13 +706,13 @@ describe("admission/input", () => {
         name: "an unknown field whose name is too long for one",
         object: input({ module: PATH_MODULE, ["a".repeat(65)]: {} }),
         code: "field-unknown",
-        want: "unknown field (what it is called is no name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, config, configFrom",
+        want: "unknown field (what it is called is no name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom",
       },
       {
         name: "an unknown field with the longest name",
         object: input({ module: PATH_MODULE, ["a".repeat(64)]: {} }),
         code: "field-unknown",
-        want: `unknown field ${"a".repeat(64)}, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, config, configFrom`,
+        want: `unknown field ${"a".repeat(64)}, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom`,
       },
       {
         name: "the removed policy, set to null",

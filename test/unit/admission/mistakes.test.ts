@@ -77,14 +77,14 @@ describe("admission/mistakes", () => {
       },
       want: ["constructor", "toString"].map(
         (name) =>
-          `${name}: unknown field ${name}, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, config, configFrom`,
+          `${name}: unknown field ${name}, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom`,
       ),
     },
     {
       name: "a field whose name is a path, and what is missing",
       fields: { "module.oci.ref": "ghcr.io/a/b" },
       want: [
-        "module.oci.ref: unknown field (what it is called is no name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, config, configFrom",
+        "module.oci.ref: unknown field (what it is called is no name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom",
         "module: module is required",
       ],
     },

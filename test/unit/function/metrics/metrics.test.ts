@@ -33,6 +33,16 @@ const list: Readonly<Record<string, Listed>> = {
   ),
   function_wasm_module_compile_duration_seconds: histogram([{}]),
   function_wasm_module_snapshots_total: counter(by("outcome", "taken", "none")),
+  function_wasm_module_runs_without_snapshot_total: counter(
+    by("reason", "unavailable", "disabled", "grants", "memory"),
+  ),
+  function_wasm_response_cache_lookups_total: counter(
+    by("result", "hit", "miss"),
+  ),
+  function_wasm_response_cache_uncacheable_total: counter(
+    by("reason", "egress", "failed", "fatal", "zero-ttl", "request", "full"),
+  ),
+  function_wasm_response_cache_bytes: gauge([{}]),
   function_wasm_published_code_total: counter(
     by("outcome", "published", "compiled", "refused"),
   ),
