@@ -2,6 +2,7 @@ import { copyFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { type Bench, type Case, EXAMPLE_CONFIG } from "../bench.js";
+import { coldStartUs } from "../cold-start.js";
 import { cpuPerCall, type Side } from "../cpu-per-call.js";
 import { connectFunction } from "../function-client.js";
 import { memoryOf } from "../process-usage.js";
@@ -90,13 +91,15 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
       nativeStep,
     );
     const cacheDir = join(bench.workDir, `languages-${name}`);
+    bench.say(`  compiling ${name}`);
+    const startedAtMs = performance.now();
     const server = await startFunction({
       moduleDir: bench.moduleDir,
       cacheDir,
     });
     const ours = sideOf(server, step);
-    bench.say(`  compiling ${name}`);
     await ours.client.call(runFunctionRequest(step));
+    const compiledUs = (performance.now() - startedAtMs) * 1000;
     if (language === "go") await server.logged("snapshot taken");
 
     const rows: Row[] = [];
@@ -116,7 +119,16 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
       nativeLanguage === "go"
         ? native
         : sideOf(await startNative("go", templateDir("go")), nativeStep);
-    return [...rows, await cacheHitRow(bench, name, ours, nativeGo)];
+    rows.push(await cacheHitRow(bench, name, ours, nativeGo));
+    const precompiledUs = await coldStartUs(bench, modulePath, "precompiled");
+    rows.push({
+      what: `${name}: cold start with precompiled code`,
+      ours: formatUs(precompiledUs),
+      beside: `by default ${formatUs(compiledUs)}`,
+      ratio: formatRatio(precompiledUs / compiledUs),
+      target: "",
+    });
+    return rows;
   } finally {
     for (const stop of stops) await stop();
   }

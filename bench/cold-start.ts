@@ -1,0 +1,76 @@
+import { execFile } from "node:child_process";
+import { generateKeyPairSync } from "node:crypto";
+import { mkdtemp, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+
+import { fromBinary } from "@bufbuild/protobuf";
+
+import { RunFunctionResponseSchema } from "../src/gen/run_function_pb.js";
+import { startDockerRegistry } from "../test/support/docker-registry.js";
+import { type Bench, BIG_TIMEOUT, EXAMPLE_CONFIG } from "./bench.js";
+import { connectFunction } from "./function-client.js";
+import { ascending, percentile } from "./percentile.js";
+import { runFunctionRequest } from "./request.js";
+import { startFunction } from "./server-process.js";
+
+const PROGRAM = fileURLToPath(new URL("../dist/main.js", import.meta.url));
+
+/**
+ * Pushes a module of the module directory to a local registry, and measures from the start of a process with
+ * an empty cache to its first response. With precompiled code, it is the median of three.
+ */
+export async function coldStartUs(
+  bench: Bench,
+  modulePath: string,
+  code: "compiled" | "precompiled",
+): Promise<number> {
+  const dir = await mkdtemp(join(bench.workDir, "cold-start-"));
+  const { privateKey, publicKey } = generateKeyPairSync("ed25519");
+  const [keyFile, publicKeyFile] = [join(dir, "key.pem"), join(dir, "key.pub")];
+  await writeFile(keyFile, privateKey.export({ type: "pkcs8", format: "pem" }));
+  await writeFile(
+    publicKeyFile,
+    publicKey.export({ type: "spki", format: "pem" }),
+  );
+  const registry = await startDockerRegistry();
+  try {
+    const { stdout } = await promisify(execFile)(process.execPath, [
+      ...[PROGRAM, "module", "push", join(bench.moduleDir, modulePath)],
+      ...[`${registry.authority}/module:v1`, "--no-manifest"],
+      ...(code === "precompiled" ? ["--compiled-code-key", keyFile] : []),
+    ]);
+    const request = runFunctionRequest({
+      modulePath,
+      module: { type: "OCI", oci: { ref: stdout.split("\n", 1)[0] ?? "" } },
+      timeout: BIG_TIMEOUT,
+      config: EXAMPLE_CONFIG,
+    });
+    const samplesUs: number[] = [];
+    for (let run = 0; run < (code === "precompiled" ? 3 : 1); run++) {
+      const startedAtMs = performance.now();
+      const server = await startFunction({
+        moduleDir: bench.moduleDir,
+        cacheDir: join(dir, `cache-${run}`),
+        flags: ["--compiled-code-public-key", publicKeyFile],
+      });
+      const client = connectFunction(server.address);
+      try {
+        requireSuccess(await client.call(request));
+        samplesUs.push((performance.now() - startedAtMs) * 1000);
+      } finally {
+        client.close();
+        await server.stop();
+      }
+    }
+    return percentile(ascending(samplesUs), 50);
+  } finally {
+    await registry.stop();
+  }
+}
+
+function requireSuccess(response: Uint8Array): void {
+  const [result] = fromBinary(RunFunctionResponseSchema, response).results;
+  if (result !== undefined) throw new Error(result.message);
+}
