@@ -309,7 +309,8 @@ describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
     beforeAll(async () => {
       await init("go");
       for (const file of await readdir(at("go", "wasmfn")))
-        if (file.startsWith("http")) await rm(at("go", `wasmfn/${file}`));
+        if (/^(?:http|lifecycle)/u.test(file))
+          await rm(at("go", `wasmfn/${file}`));
       await build("go", "go-previous");
       // As for an existing function: this adds the files that are missing.
       await init("go");

@@ -32,17 +32,12 @@ func wasmfnRun(request unsafe.Pointer, size uint32) uint64 {
 		// There is no response to carry the reason, so trap: the host shows the panic's text.
 		panic(err)
 	}
-	return pin(response)
-}
-
-// pin returns the address and size of a message for the host.
-func pin(message []byte) uint64 {
-	if len(message) == 0 {
+	if len(response) == 0 {
 		return 0
 	}
-	pinned = append(pinned, message)
-	address := uint64(uintptr(unsafe.Pointer(unsafe.SliceData(message))))
-	return address<<32 | uint64(len(message))
+	pinned = append(pinned, response)
+	address := uint64(uintptr(unsafe.Pointer(unsafe.SliceData(response))))
+	return address<<32 | uint64(len(response))
 }
 
 //go:wasmimport wasmfn log

@@ -17,7 +17,11 @@ func wasmfnWarmUpRequest() uint64 {
 	if err != nil {
 		panic(err)
 	}
-	return pin(request)
+	if len(request) == 0 {
+		return 0
+	}
+	pinned = append(pinned, request)
+	return uint64(uintptr(unsafe.Pointer(unsafe.SliceData(request))))<<32 | uint64(len(request))
 }
 
 //go:wasmexport wasmfn_before_snapshot
@@ -59,29 +63,23 @@ var runtimeVariables = map[string]bool{
 }
 
 const (
-	// Below this limit, code and static data leave too little memory for garbage.
-	minTunedLimit = 64 << 20
-	// Beyond this, touching new memory costs more than a collection.
-	maxUncollected = 64 << 20
-
 	defaultGCPercent = 100
+	// The first collection comes at 32 MiB or later. Beyond that, touching new memory costs more than collecting.
+	tunedGCPercent = 800
+	// The part of a small limit that static data and fragmentation may take.
+	reserve = 32 << 20
 )
 
-// wasmfnSetMemoryLimit postpones the first garbage collection. The instance ends after one request, so most calls need none.
+// wasmfnSetMemoryLimit postpones garbage collection. The instance ends after one request, so most calls need none.
 //
 //go:wasmexport wasmfn_set_memory_limit
 func wasmfnSetMemoryLimit(limit uint64) {
-	if limit < minTunedLimit || debug.SetMemoryLimit(-1) != math.MaxInt64 {
+	if limit < 2*reserve || debug.SetMemoryLimit(-1) != math.MaxInt64 {
 		return
 	}
-	if percent := debug.SetGCPercent(-1); percent != defaultGCPercent {
+	if percent := debug.SetGCPercent(tunedGCPercent); percent != defaultGCPercent {
 		debug.SetGCPercent(percent) // The function chose its own setting.
 		return
 	}
-	debug.SetMemoryLimit(int64(min(limit/2, maxUncollected)))
-	// Soon after that collection, Go's defaults apply again: a heap near the limit would be collected continuously.
-	runtime.SetFinalizer(new([32]byte), func(*[32]byte) {
-		debug.SetGCPercent(defaultGCPercent)
-		debug.SetMemoryLimit(math.MaxInt64)
-	})
+	debug.SetMemoryLimit(int64(limit - max(reserve, limit/4)))
 }

@@ -120,14 +120,9 @@ describe.skipIf(missingTool("go"))(
       });
 
       it.each([
-        ["does not collect while memory is plentiful", 128, 40, /^0 after 1$/u],
-        ["keeps Go's defaults under a small limit", 32, 40, /^[1-9]\d+ /u],
-        [
-          "returns to Go's defaults after a few collections",
-          128,
-          400,
-          /^[1-9]\d+ /u,
-        ],
+        ["does not collect while memory is plentiful", 128, 18, /^0 after 1$/u],
+        ["keeps Go's defaults under a small limit", 32, 18, /^[1-9]/u],
+        ["collects a large amount of garbage", 512, 200, /^[1-9] /u],
       ])("%s", async (_, limit, garbage, collections) => {
         const options = { memoryBytes: limit * MiB };
 
@@ -139,7 +134,7 @@ describe.skipIf(missingTool("go"))(
       it("still fits what fits only with Go's default collector", async () => {
         module.misses.length = 0;
 
-        await module.ask("allocate 24 44", { memoryBytes: 64 * MiB });
+        await module.ask("allocate 16 48", { memoryBytes: 64 * MiB });
 
         expect(module.misses).toEqual(["memory"]);
       });
@@ -149,8 +144,8 @@ describe.skipIf(missingTool("go"))(
       const { ask, engine, misses } = await load("plain", false);
       onTestFinished(() => engine.close());
 
-      expect(await ask("allocate 20 0")).toBe("0 after 0");
-      expect(await ask("allocate 24 44")).toMatch(/^[1-9]/u);
+      expect(await ask("allocate 14 0")).toBe("0 after 0");
+      expect(await ask("allocate 16 48")).toMatch(/^[1-9]/u);
       expect(misses).toEqual(["unavailable", "unavailable"]);
     });
 

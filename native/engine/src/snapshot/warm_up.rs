@@ -70,8 +70,8 @@ async fn respond(
 ) -> Result<Option<Answer>, String> {
     // A snapshot is used at another time than it was taken.
     let wall_ahead = warm_up.map_or(Duration::ZERO, |_| super::LATER);
-    let mut started = starter.start(wall_ahead, warm_up).await?;
-    Ok(started.answer(probe).await)
+    let mut instance = starter.start(wall_ahead, warm_up).await?;
+    Ok(instance.answer(probe).await)
 }
 
 /// The sample with one value of its Input changed, the longest values first, and with all observed values

@@ -80,27 +80,27 @@ fn statements(code: &mut InstructionSink<'_>, random: &mut Random, loop_label: u
                 _ = code
                     .i32_const(random.small())
                     .local_set(SELECTOR)
-                    .br(loop_label)
+                    .br(loop_label);
             }
             3 => {
                 _ = code
                     .i32_const(random.small())
                     .local_set(SELECTOR)
-                    .br(any_label)
+                    .br(any_label);
             }
             4 => _ = code.i32_const(random.small()).local_set(SELECTOR),
             5 => {
                 _ = code
                     .i32_const(random.small())
                     .local_set(TRACE)
-                    .br(loop_label)
+                    .br(loop_label);
             }
             6 => {
                 _ = code
                     .i32_const(random.small())
                     .local_get(STEPS)
                     .local_set(SELECTOR)
-                    .br(loop_label)
+                    .br(loop_label);
             }
             7 => {
                 condition(code, random.below(8));
