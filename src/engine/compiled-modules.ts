@@ -148,9 +148,10 @@ export function createCompiledModules(
       metrics.compiledLookedUp(inMemory === null ? "miss" : "hit");
       if (inMemory !== null) scope.witness?.loaded("memory");
       const lease = inMemory ?? (await bring(module, scope, maySnapshot));
-      if (maySnapshot && deferredSnapshots.has(lease.module)) {
-        deferredSnapshots.get(lease.module)?.(module, scope.logFields);
+      const attachSnapshot = deferredSnapshots.get(lease.module);
+      if (maySnapshot && attachSnapshot !== undefined) {
         deferredSnapshots.delete(lease.module);
+        attachSnapshot(module, scope.logFields);
       }
       return lease;
     },

@@ -281,6 +281,7 @@ export function createEngine(
     snapshotsSettled: async () => await snapshots?.settled(),
     forgetUntrustedCode: () => published.forgetUntrusted(),
 
+    // A closed engine has no threads, and its run reports the shutdown.
     hashRequest: async (bytes, context) =>
       closed || bytes.length <= MAX_INLINE_HASH_BYTES
         ? native.hashRequest(bytes, context)

@@ -11,6 +11,7 @@ export interface SetField {
 const COMMENT_OR_STRING =
   /\/\/.*|\/\*[^]*?(?:\*\/|$)|`[^`]*`?|"(?:[^"\\\n]|\\.)*"?|'(?:[^'\\\n]|\\.)*'?/gu;
 const NAME = String.raw`[\p{L}_][\p{L}\p{N}_]*`;
+const ELEMENT_KEY = new RegExp(String.raw`^\s*(${NAME})\s*:`, "u");
 
 /** Blanks comments and strings. Offsets and line numbers stay the same. */
 export function withoutLiterals(source: string): string {
@@ -82,16 +83,13 @@ function fieldsSetIn(
   // After `*` or `)` the type is a result, and the brace opens a function body.
   const literals = new RegExp(String.raw`(?<![\w.*]|\) )${type}\{`, "gu");
   let createsFunction = /^func main\(/mu.test(code);
-  for (let match; (match = literals.exec(code)) !== null;) {
+  while (literals.test(code)) {
     createsFunction = true;
     let at = literals.lastIndex;
     const body = bodyAt(code, at);
-    literals.lastIndex = match.index + match[0].length + body.length;
+    literals.lastIndex += body.length;
     for (const [index, element] of body.split(",").entries()) {
-      const key = new RegExp(String.raw`^\s*(${NAME})\s*:`, "u").exec(
-        element,
-      )?.[1];
-      const name = key ?? declared[index];
+      const name = ELEMENT_KEY.exec(element)?.[1] ?? declared[index];
       if (name !== undefined && element.trim() !== "")
         found.push({ name, at: at + element.search(/\S/u) });
       at += element.length + 1;
