@@ -14,8 +14,12 @@ const [failedChecks, cargoCode, cargoFile, vitestCode, vitestFile, imageFile] =
   process.argv.slice(2);
 const report = textOf(vitestFile);
 
-for (const test of failedTests(report, process.cwd()))
-  console.log(`failed: ${test}`);
+const failures = failedTests(report, process.cwd());
+for (const test of failures) console.log(`failed: ${test}`);
+if (Number(vitestCode) !== 0 && failures.length === 0)
+  console.log(
+    "failed: vitest, although no test did: look above for an unhandled error or a planted secret",
+  );
 // That run repeats tests, so .ci/run counts it as one check.
 for (const test of failedTests(textOf(imageFile), process.cwd()))
   console.log(`failed on the Node of the image: ${test}`);

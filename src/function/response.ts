@@ -74,14 +74,19 @@ export function finishResponse(
 
 /**
  * What the first fatal result of a module's response says, for the log: printable, 1,000 characters at
- * most; null when there is none among the first `maxFields` fields. The engine has
+ * most; null when there is none among the first {@link maxScannedFields} fields. The engine has
  * already checked the response.
  */
-export function findFatalResult(
-  bytes: Uint8Array,
-  maxFields = maxScannedFields,
-): string | null {
-  let unscanned = maxFields;
+export function findFatalResult(bytes: Uint8Array): string | null {
+  return scanResults(bytes).fatal;
+}
+
+/** As {@link findFatalResult}, and whether the scan reached the end of the response. */
+export function scanResults(bytes: Uint8Array): {
+  readonly fatal: string | null;
+  readonly isComplete: boolean;
+} {
+  let unscanned = maxScannedFields;
   const response = new WireReader(bytes);
   while (unscanned-- > 0 && response.next()) {
     if (response.fieldNumber !== responseField.results) continue;
@@ -101,9 +106,9 @@ export function findFatalResult(
     // A character has 4 bytes at most.
     const end = Math.min(message.end, message.start + 4 * 1_001);
     const text = new TextDecoder().decode(bytes.subarray(message.start, end));
-    return printable(text, 1_000);
+    return { fatal: printable(text, 1_000), isComplete: false };
   }
-  return null;
+  return { fatal: null, isComplete: unscanned >= 0 };
 }
 
 /**

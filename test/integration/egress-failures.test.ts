@@ -162,7 +162,8 @@ describe.skipIf(missingTool("openssl"))("integration/egress failures", () => {
   });
 
   it("keeps the URL out of the result when the request has secrets", async () => {
-    const secret = "{apiVersion: v1, kind: Secret, stringData: {a: hunter2}}";
+    // Not a planted secret: the report prints the context that it was given.
+    const secret = "{apiVersion: v1, kind: Secret, stringData: {a: b}}";
 
     const { fatal } = await report(
       await component(servers.denied),

@@ -9,7 +9,7 @@ import type {
 import type { Engine, ModuleLease, RunRequest } from "../../engine/index.js";
 import { FunctionError } from "../error.js";
 import { readTtlNanos } from "../response-ttl.js";
-import { findFatalResult, hasMeta, withTag } from "../response.js";
+import { hasMeta, scanResults, withTag } from "../response.js";
 import { type CachedResponse, ResponseStore } from "./response-store.js";
 
 type MissOutcome = "stored" | UncacheableReason;
@@ -103,7 +103,9 @@ function contextOf(
 
 function cacheable(bytes: Uint8Array): CachedResponse | UncacheableReason {
   try {
-    if (findFatalResult(bytes, Infinity) !== null) return "fatal";
+    const { fatal, isComplete } = scanResults(bytes);
+    if (fatal !== null) return "fatal";
+    if (!isComplete) return "failed";
     if (!hasMeta(bytes)) return { bytes, ttlMs: null };
     const ttlMs = Number(readTtlNanos(bytes)) / 1e6;
     return ttlMs > 0 ? { bytes, ttlMs } : "zero-ttl";

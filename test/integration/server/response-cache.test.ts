@@ -49,12 +49,12 @@ function moduleOf(response: object, url?: string): Promise<Uint8Array> {
   return assembleText(`(module
     (import "wasi_snapshot_preview1" "random_get" (func $random (param i32 i32) (result i32)))
     (import "wasmfn" "http" (func $http (param i32 i32) (result i64)))
-    (memory (export "memory") 2)
+    (memory (export "memory") 8)
     (data (i32.const 0) "${escape(bytes)}")
-    (data (i32.const 2048) "${escape(request)}")
-    (func (export "wasmfn_alloc") (param i32) (result i32) (i32.const 4096))
+    (data (i32.const 262144) "${escape(request)}")
+    (func (export "wasmfn_alloc") (param i32) (result i32) (i32.const 266240))
     (func (export "wasmfn_run") (param i32 i32) (result i64)
-      ${url ? `(drop (call $http (i32.const 2048) (i32.const ${request.length})))` : ""}
+      ${url ? `(drop (call $http (i32.const 262144) (i32.const ${request.length})))` : ""}
       (drop (call $random (i32.const ${bytes.length}) (i32.const 8)))
       (i64.const ${bytes.length + 8})))`);
 }
@@ -254,6 +254,14 @@ describe("the response cache", () => {
     ["zero-ttl", () => moduleOf({ meta: { ttl: { seconds: 0n } } })],
     ["zero-ttl", () => moduleOf({ meta: { tag: "no TTL" } })],
     ["failed", () => guest("v1/abort")],
+    [
+      "failed",
+      () =>
+        moduleOf({
+          meta: { ttl: { seconds: 60n } },
+          results: Array(100_001).fill({}),
+        }),
+    ],
     ["egress", () => moduleOf({}, "http://127.0.0.1:1/not-granted")],
   ])("does not store a run for the reason %s", async (reason, module) => {
     const { call, metric } = await start(module());
