@@ -66,9 +66,16 @@ export function runFunctionRequest(parts: RequestParts): Uint8Array {
 /** A State that holds nothing but a small composite resource. */
 export function smallState(
   spec: Readonly<Record<string, Json>> = {},
+  metadata: Readonly<Record<string, Json>> = {},
 ): Uint8Array {
-  const { spec: own, ...rest } = composite;
-  return delimited(1, resource({ ...rest, spec: { ...own, ...spec } }));
+  return delimited(
+    1,
+    resource({
+      ...composite,
+      metadata: { ...composite.metadata, ...metadata },
+      spec: { ...composite.spec, ...spec },
+    }),
+  );
 }
 
 /**

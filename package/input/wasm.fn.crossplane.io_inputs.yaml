@@ -71,7 +71,7 @@ spec:
                   description: A module in an OCI registry.
                   required: [ref]
                   x-kubernetes-validations:
-                    - rule: "!has(self.expectedDigest) || !self.ref.contains('@') || self.ref.endsWith('@' + self.expectedDigest)"
+                    - rule: "!has(self.expectedDigest) || !self.expectedDigest.startsWith('sha256:') || !self.ref.contains('@') || self.ref.endsWith('@' + self.expectedDigest)"
                       message: expectedDigest differs from the digest that ref is pinned to
                   properties:
                     ref:
@@ -86,9 +86,9 @@ spec:
                       type: string
                       description: >-
                         Digest of the manifest that the tag must resolve to; while it resolves to another one,
-                        nothing runs. Beside a ref with a digest it must be the same one.
+                        nothing runs. Beside a ref with a digest it must be the same one. Blank is none.
                       maxLength: 71
-                      pattern: "^sha256:[0-9a-f]{64}$"
+                      pattern: '^(sha256:[0-9a-f]{64}|[\t-\r ]*)$'
                     credentials:
                       type: string
                       description: >-
@@ -277,7 +277,7 @@ spec:
                   description: A module in an OCI registry.
                   required: [ref]
                   x-kubernetes-validations:
-                    - rule: "!has(self.expectedDigest) || !self.ref.contains('@') || self.ref.endsWith('@' + self.expectedDigest)"
+                    - rule: "!has(self.expectedDigest) || !self.expectedDigest.startsWith('sha256:') || !self.ref.contains('@') || self.ref.endsWith('@' + self.expectedDigest)"
                       message: expectedDigest differs from the digest that ref is pinned to
                   properties:
                     ref:
@@ -292,9 +292,9 @@ spec:
                       type: string
                       description: >-
                         Digest of the manifest that the tag must resolve to; while it resolves to another one,
-                        nothing runs. Beside a ref with a digest it must be the same one.
+                        nothing runs. Beside a ref with a digest it must be the same one. Blank is none.
                       maxLength: 71
-                      pattern: "^sha256:[0-9a-f]{64}$"
+                      pattern: '^(sha256:[0-9a-f]{64}|[\t-\r ]*)$'
                     credentials:
                       type: string
                       description: >-

@@ -59,3 +59,4 @@ export { requirementsOf } from "./policy/requirements.js";
 export { resourceKindOf } from "./policy/resource-kind.js";
 export { checkAbi, checkSuitability } from "./policy/suitability.js";
 export { parseQuantity, type QuantityResult } from "../util/quantity.js";
+export { guestfnConfigWarning, guestfnHint } from "./guestfn-input.js";

@@ -15,6 +15,7 @@ import {
   ownField,
   readFields,
 } from "./fields.js";
+import { guestfnHint } from "./guestfn-input.js";
 import type { JsonObject, JsonValue } from "../util/json.js";
 import { type LimitCeilings, readLimits } from "./limits.js";
 import { type ModuleChoice, readModuleChoice } from "./module-choice.js";
@@ -51,7 +52,7 @@ export function admitInput(
   ceilings: InputCeilings,
   parsers: SourceParsers,
 ): AdmittedInput {
-  const apiVersion = readApiVersion(ownField(input, "apiVersion"));
+  const apiVersion = readApiVersion(input);
   readKind(ownField(input, "kind"));
   const fields = readFields(input, "", {
     supported: [
@@ -101,13 +102,15 @@ function readResponseCache(
   return { maxAgeMs: durationField(maxAge, path, "1h").ms };
 }
 
-function readApiVersion(value: JsonValue | undefined): string {
+function readApiVersion(input: JsonObject): string {
+  const value = ownField(input, "apiVersion");
   if (value === CURRENT_API_VERSION || value === DEPRECATED_API_VERSION)
     return value;
   throw wrongVersion(
     "apiVersion",
     `${CURRENT_API_VERSION} or ${DEPRECATED_API_VERSION}`,
     value,
+    guestfnHint(input),
   );
 }
 
@@ -119,11 +122,12 @@ function wrongVersion(
   name: string,
   expected: string,
   got: JsonValue | undefined,
+  hint: string | null = null,
 ): AdmissionError {
   const found = got === undefined || got === null ? "none" : describe(got);
   return new AdmissionError(
     "input-version",
-    `${name}: expected ${expected}, got ${found}`,
+    `${name}: expected ${expected}, got ${found}${hint === null ? "" : `; ${hint}`}`,
     { field: [name] },
   );
 }

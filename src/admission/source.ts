@@ -73,7 +73,7 @@ export function readOciTexts(
   });
   return {
     ref: textField(fields.get("ref"), fieldPath(at, "ref")),
-    expectedDigest: optionalText(fields, at, "expectedDigest"),
+    expectedDigest: writtenText(fields, at, "expectedDigest"),
     credentials: writtenText(fields, at, "credentials"),
   };
 }

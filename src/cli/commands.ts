@@ -29,7 +29,7 @@ const commands: Readonly<Record<string, AddCommand>> = {
   },
   async pin(program, { clock, env }) {
     const { addPinCommand } = await import("./pin.js");
-    addPinCommand(program, { clock, env });
+    addPinCommand(program, { clock, env, stdin });
   },
   async module(program, start) {
     const { addModuleCommand } = await import("./module.js");

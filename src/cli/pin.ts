@@ -7,6 +7,7 @@ import type { Clock } from "../common/ports.js";
 import { createRequestScope } from "../common/request-scope.js";
 import { outputOption } from "./common/options.js";
 import { FileError } from "./files/error.js";
+import { refuseSecondStdin } from "./files/text.js";
 import { openPublisher } from "./common/open-publisher.js";
 import { declare } from "./outline.js";
 import {
@@ -16,7 +17,13 @@ import {
 } from "./pin/compositions.js";
 import { type Answer, lookUpTags, tagText } from "./pin/look-up.js";
 import { hasTag, type NamedModule, placeText } from "./pin/named-modules.js";
-import { pinsOf } from "./pin/pins.js";
+import {
+  conflictText,
+  findPatchedModules,
+  isConflict,
+  type PatchedModule,
+} from "./pin/overlay-conflicts.js";
+import { type Pin, pinsOf } from "./pin/pins.js";
 import { reportLine } from "./pin/report.js";
 import { failureText } from "./common/error-text.js";
 import { readSettings, schemeOptions } from "../runtime/settings.js";
@@ -25,6 +32,7 @@ import { readSettings, schemeOptions } from "../runtime/settings.js";
 export interface PinHost {
   readonly env: Environment;
   readonly clock: Clock;
+  readonly stdin?: () => AsyncIterable<Uint8Array>;
 }
 
 /**
@@ -35,9 +43,13 @@ export function addPinCommand(program: Command, host: PinHost): void {
   const command = declare(program, "pin")
     .argument(
       "<files...>",
-      "YAML or JSON files, or directories of .yaml and .yml files, also in directories inside them",
+      "YAML or JSON files, or directories of .yaml and .yml files, also in directories inside them; with --check, - is stdin",
     )
     .option("--check", "change nothing, and exit with 1 if something would")
+    .option(
+      "--in-ref",
+      "write a new digest into ref, as tag@digest, instead of expectedDigest",
+    )
     .addOption(outputOption("text, or json: an object on each line"));
   addFlags(command, commandFlags.pin)
     .addHelpText("after", HELP)
@@ -51,13 +63,15 @@ A step whose ref has a tag gets the current digest of that tag: in expectedDiges
 where that has a digest. Nothing else in the file changes. Steps without a tag are passed over, and
 named on the standard error.
 The registries are asked with the credentials that the Docker config (DOCKER_CONFIG) has for them.
-When a file cannot be read or a tag cannot be looked up, no file is written.
+No file is written when one cannot be read, a tag cannot be resolved, or expectedDigest would break a
+Kustomize overlay that patches ref.
 
-Exit code: 0 every tag is pinned, 1 with --check a tag has moved or a step has no digest, 2 anything
-else.`;
+Exit code: 0 every tag is pinned, 1 with --check a tag has moved, a step has no digest or an overlay
+is broken, 2 any other error.`;
 
 interface Options {
   readonly check?: true;
+  readonly inRef?: true;
   readonly output: "text" | "json";
 }
 
@@ -71,12 +85,19 @@ async function pin(
   host: PinHost,
 ): Promise<ExitCode> {
   try {
+    const { check: isCheck = false, inRef = false } = options;
+    refuseSecondStdin(locations);
+    if (locations.includes("-") && !isCheck)
+      throw new FileError(
+        "file-invalid",
+        "stdin (-) cannot be rewritten: add --check, or name a file",
+      );
     const settings = readSettings(command, host.env);
     const parsers = createSourceParsers(
       schemeOptions(settings),
       "registry/repository:tag",
     );
-    const found = await readCompositions(locations, parsers);
+    const found = await readCompositions(locations, parsers, host.stdin);
     sayPassedOver(found);
     if (found.problems.length > 0) return fail(...found.problems);
     if (found.modules.length + found.others.length === 0)
@@ -89,20 +110,26 @@ async function pin(
     );
     if (sayFailures(found.modules, answers) > 0) return 2;
     const pins = pinsOf(found.modules, answers);
-    const isCheck = options.check ?? false;
+    const conflicts = sayPatches(
+      await findPatchedModules(found, locations),
+      pins,
+      inRef,
+    );
+    if (conflicts > 0 && !isCheck) return 2;
     if (!isCheck)
       await writeDigests(
         found,
         (module) => pins.get(module)?.newDigest ?? null,
         parsers,
         "composition",
+        inRef,
       );
     for (const each of pins.values())
       process.stdout.write(reportLine(each, options.output, isCheck));
     const isPinned = [...pins.values()].every(
       ({ newDigest, oldDigest }) => newDigest === oldDigest,
     );
-    return isCheck && !isPinned ? 1 : 0;
+    return isCheck && (!isPinned || conflicts > 0) ? 1 : 0;
   } catch (thrown) {
     return fail(thrown);
   }
@@ -122,6 +149,25 @@ function sayFailures(
   }
   for (const line of failures.values()) say(line);
   return failures.size;
+}
+
+/** Names each Kustomize patch of a `ref`; returns how many conflict with an `expectedDigest`. */
+function sayPatches(
+  patched: readonly PatchedModule[],
+  pins: ReadonlyMap<NamedModule, Pin>,
+  inRef: boolean,
+): number {
+  const conflicts = patched.filter((one) => isConflict(one, inRef));
+  const lines = patched.map((one) =>
+    conflicts.includes(one)
+      ? conflictText(
+          one,
+          pins.get(one.module)?.newDigest ?? one.module.ref.digest ?? "",
+        )
+      : `${one.patch}: the ref in this patch was not checked: pipe the output of kustomize build to pin --check -`,
+  );
+  for (const line of new Set(lines)) say(line);
+  return conflicts.length;
 }
 
 function sayPassedOver({ modules, others, passedOver }: Compositions): void {

@@ -6,13 +6,15 @@ import { parseTimeoutMs } from "../config/flag-values.js";
 import { commandFlags } from "../config/flag-groups.js";
 import type { Clock } from "../common/ports.js";
 import type { RuntimeHost } from "../runtime/create.js";
+import { FileError } from "./files/error.js";
 import { RenderError, type RenderErrorCode } from "./render/error.js";
 import {
-  createFunctionClient,
-  type FunctionClient,
-} from "./render/function-client.js";
-import { parseTarget } from "./render/functions.js";
-import { type InputLocations, readInputs } from "./render/inputs.js";
+  checkFunctionModules,
+  findRoutes,
+  parseTarget,
+  type Route,
+} from "./render/functions.js";
+import type { LocalClient } from "./render/local-client.js";
 import {
   formatOutput,
   formatResults,
@@ -20,25 +22,20 @@ import {
   type OutputOptions,
 } from "./render/output.js";
 import { runPipeline } from "./render/pipeline.js";
-import { sayOnce } from "./render/requirements.js";
+import {
+  readRender,
+  type RenderArguments,
+  type RenderFileOptions,
+} from "./render/read-render.js";
+import {
+  addRequestOptions,
+  functionModuleOption,
+} from "./render/request-options.js";
+import { createRoutedClient, type Timeout } from "./render/routed-client.js";
 import { idleXr } from "./render/stored-xr.js";
 import { declare } from "./outline.js";
-import { append, appendPair, type Pair } from "./common/options.js";
-
-/** What `render` prints, and its exit code: 0 rendered, 1 the pipeline failed, 2 anything else. */
-interface RenderOutcome {
-  readonly exitCode: 0 | 1 | 2;
-  readonly stdout: string;
-  /** One line, or empty. */
-  readonly stderr: string;
-}
-
-/** What `render` was asked to do. */
-interface RenderRequest {
-  readonly locations: InputLocations;
-  readonly output: OutputOptions;
-  readonly timeout: { readonly ms: number; readonly text: string };
-}
+import type { Say } from "./common/exit-code.js";
+import { appendPair, type Pair } from "./common/options.js";
 
 /** The outside world, as far as rendering needs it. */
 export interface RenderHost {
@@ -59,57 +56,19 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
       "YAML file of the composite resource, or of an Operation, CronOperation or WatchOperation",
     )
     .argument(
-      "<composition>",
-      "YAML file of the Composition, mode Pipeline; an Operation has none: leave it out",
+      "[composition]",
+      "YAML file of the Composition, mode Pipeline; omit it for an Operation",
     )
     .argument(
       "[functions]",
-      "YAML file or directory of the Functions; not needed for steps of this function alone, nor with --target",
-    )
-    .option(
-      "--xr-name <name>",
-      "which of several in the file of the composite resource: its name, or namespace/name",
-    )
-    .option(
-      "-o, --observed-resources <path>",
-      "YAML file or directory of composed resources that exist already",
-    )
+      "YAML file or directory of the Functions; needed only for functions that run as servers",
+    );
+  addRequestOptions(command)
     .option(
       "-w, --watched-resource <file>",
       "YAML file of the resource whose change a WatchOperation is for",
     )
-    .option(
-      "-e, --required-resources <path>",
-      "YAML file or directory of resources that functions may require; repeatable",
-      append,
-    )
-    .option(
-      "--extra-resources <path>",
-      "the same, by its former name; repeatable",
-      append,
-    )
-    .option(
-      "-s, --required-schemas <path>",
-      "directory of the OpenAPI documents with the schemas that functions may require, in JSON, as kubectl get --raw /openapi/v3/<group-version> writes them",
-    )
-    .option(
-      "--xrd <file>",
-      "YAML file of the CompositeResourceDefinition, whose defaults the composite resource gets",
-    )
-    .option(
-      "--context-values <key=value>",
-      "a value of the context, in YAML or JSON; repeatable",
-      appendPair,
-    )
-    .option(
-      "--context-files <key=file>",
-      "a value of the context from a file; repeatable",
-      appendPair,
-    )
-    .option(
-      "--function-credentials <path>",
-      "YAML file or directory of the Secrets that steps refer to",
-    )
+    .addOption(functionModuleOption())
     .option(
       "-a, --function-annotations <key=value>",
       "an annotation that every Function gets, whatever its file says; repeatable",
@@ -126,10 +85,11 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
       "print the whole composite resource or Operation",
     )
     .option("-c, --include-context", "print the context")
+    .option("-q, --quiet", "print nothing on stderr except a fatal error")
     .addOption(
       new Option(
         "--timeout <duration>",
-        "how long the whole pipeline may take, of functions that already run",
+        "total time limit for calls to functions that run as servers",
       )
         .argParser(timeout)
         .default(timeout("1m"), "1m"),
@@ -139,83 +99,81 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
     .action(
       async (
         xr: string,
-        composition: string,
+        composition: string | undefined,
         functions: string | undefined,
         options: Options,
       ) => {
-        const files = { xr, composition, functions: functions ?? null };
-        const request = toRequest(files, options);
-        const { exitCode, stdout, stderr } = await render(
-          request,
-          command,
-          host,
-        );
-        process.stdout.write(stdout);
-        if (stderr !== "") process.stderr.write(`${stderr}\n`);
-        process.exitCode = exitCode;
+        try {
+          await render([xr, composition, functions], options, command, host);
+          process.exitCode = 0;
+        } catch (thrown) {
+          printError(errorText(thrown));
+          process.exitCode =
+            thrown instanceof RenderError ? EXIT[thrown.code] : 2;
+        }
       },
     );
 }
 
 const HELP = `
-Without a file of Functions and without --target, every step must be one of this function, which then
-runs its modules here, with the flags below that serve has. Their machine code is kept in
-$XDG_CACHE_HOME/function-wasm. Other functions have to run already, without TLS: serve --insecure.
+Steps of function-wasm run in this process, with the serve flags above, unless the Functions file
+or --target names a development target. Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
+Another function needs --function-module, or must already be running with --insecure.
 
-Exit code: 0 it is rendered, 1 the pipeline failed, or what it returned cannot be
-applied, 2 a file or flag cannot be used, or a function cannot be reached or does
-not answer as one.`;
+Exit code: 0 rendered, 1 the pipeline failed or its output cannot be applied, 2 a file or flag is
+invalid, or a function is unreachable or returned an invalid response.`;
 
-/** Runs a Composition's pipeline and formats what came of it. Does not throw. */
+function printError(line: string): void {
+  process.stderr.write(`render: ${line}\n`);
+}
+
+/** Runs the pipeline and prints its output. */
 async function render(
-  { locations, output, timeout }: RenderRequest,
+  files: RenderArguments,
+  options: Options,
   command: Command,
   host: RenderHost,
-): Promise<RenderOutcome> {
-  let stdout = "";
+): Promise<void> {
+  const say: Say = options.quiet ? () => undefined : printError;
+  const { inputs, functions } = await readRender(files, options, say);
+  checkFunctionModules(inputs.steps, options.functionModule);
+  const routes = findRoutes(inputs.steps, { ...options, functions }, say);
+  for (const route of routes.values())
+    if (route.kind === "unavailable")
+      throw new FileError("file-invalid", route.reason);
+  const idle = inputs.isOperation ? null : idleXr(inputs);
+  if (idle !== null) {
+    process.stdout.write(formatStream([idle.object]));
+    say(`${idle.reason}: Crossplane runs no pipeline for it`);
+    return;
+  }
+  const local = await openLocal(routes, options, command, host, say);
+  const client = createRoutedClient(routes, local, options.timeout, host.clock);
   try {
-    const inputs = await readInputs(
-      locations,
-      sayOnce((line) => process.stderr.write(`render: ${line}\n`)),
-    );
-    const idle = inputs.isOperation ? null : idleXr(inputs);
-    if (idle !== null) {
-      const stderr = `render: ${idle.reason}: Crossplane runs no pipeline for it`;
-      return { exitCode: 0, stdout: formatStream([idle.object]), stderr };
+    const steps = inputs.steps.map((step) => local?.convert(step) ?? step);
+    const outcome = await runPipeline({ ...inputs, steps }, client);
+    if (outcome.failure !== null) {
+      process.stdout.write(formatResults(outcome.results, options));
+      throw outcome.failure;
     }
-    const client =
-      inputs.targets === null
-        ? await runHere(command, host)
-        : createFunctionClient(
-            inputs.targets,
-            new Date(host.clock.nowMs() + timeout.ms),
-            timeout.text,
-          );
-    try {
-      const outcome = await runPipeline(inputs, client);
-      if (outcome.failure === null) {
-        stdout = formatOutput(inputs, outcome, output);
-      } else {
-        stdout = formatResults(outcome.results, output);
-        throw outcome.failure;
-      }
-    } finally {
-      await client.close();
-    }
-    return { exitCode: 0, stdout, stderr: "" };
-  } catch (thrown) {
-    const exitCode = thrown instanceof RenderError ? EXIT[thrown.code] : 2;
-    return { exitCode, stdout, stderr: `render: ${errorText(thrown)}` };
+    process.stdout.write(formatOutput(inputs, outcome, options));
+  } finally {
+    await client.close();
   }
 }
 
-/** Loads what it needs only now: most of it would make a quick command slow. */
-async function runHere(
+/** Null when every function is remote. The runtime is slow to load, so it is imported only here. */
+async function openLocal(
+  routes: ReadonlyMap<string, Route>,
+  { functionModule = [] }: Options,
   command: Command,
   { openLocalHost }: RenderHost,
-): Promise<FunctionClient> {
+  say: Say,
+): Promise<LocalClient | null> {
+  if ([...routes.values()].every(({ kind }) => kind === "remote")) return null;
   const { openLocalClient } = await import("./render/local-client.js");
-  return await openLocalClient(command, await openLocalHost());
+  const host = await openLocalHost();
+  return await openLocalClient(routes, functionModule, command, host, say);
 }
 
 const EXIT = {
@@ -226,54 +184,11 @@ const EXIT = {
   "pipeline-unstable": 1,
 } as const satisfies Record<RenderErrorCode, 1 | 2>;
 
-interface Options {
-  readonly xrName?: string;
-  readonly observedResources?: string;
-  readonly watchedResource?: string;
-  readonly requiredResources?: readonly string[];
-  readonly extraResources?: readonly string[];
-  readonly requiredSchemas?: string;
-  readonly xrd?: string;
-  readonly functionAnnotations?: readonly Pair[];
-  readonly contextValues?: readonly Pair[];
-  readonly contextFiles?: readonly Pair[];
-  readonly functionCredentials?: string;
+interface Options extends RenderFileOptions, OutputOptions {
+  readonly functionModule?: readonly Pair[];
   readonly target?: string;
-  readonly includeFunctionResults?: true;
-  readonly includeFullXr?: true;
-  readonly includeContext?: true;
-  readonly timeout: RenderRequest["timeout"];
-}
-
-function toRequest(
-  files: Pick<InputLocations, "xr" | "composition" | "functions">,
-  options: Options,
-): RenderRequest {
-  return {
-    locations: {
-      ...files,
-      xrName: options.xrName ?? null,
-      target: options.target ?? null,
-      observedResources: options.observedResources ?? null,
-      watchedResource: options.watchedResource ?? null,
-      requiredResources: [
-        ...(options.extraResources ?? []),
-        ...(options.requiredResources ?? []),
-      ],
-      requiredSchemas: options.requiredSchemas ?? null,
-      definition: options.xrd ?? null,
-      functionAnnotations: options.functionAnnotations ?? [],
-      functionCredentials: options.functionCredentials ?? null,
-      contextValues: options.contextValues ?? [],
-      contextFiles: options.contextFiles ?? [],
-    },
-    output: {
-      includeFunctionResults: options.includeFunctionResults ?? false,
-      includeFullXr: options.includeFullXr ?? false,
-      includeContext: options.includeContext ?? false,
-    },
-    timeout: options.timeout,
-  };
+  readonly quiet?: true;
+  readonly timeout: Timeout;
 }
 
 /** Commas may part them, as for `crossplane render`. */
@@ -289,7 +204,7 @@ function target(text: string): string {
   throw new InvalidArgumentError("expected host:port or dns:///host:port");
 }
 
-function timeout(text: string): RenderRequest["timeout"] {
+function timeout(text: string): Timeout {
   const parsed = parseTimeoutMs(text);
   if (parsed.kind === "ok") return parsed.value;
   throw new InvalidArgumentError(`expected ${parsed.expected}`);

@@ -71,11 +71,14 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
   const engine = runtime.engine();
   // Other processes that share the cache may trust other keys.
   if (sharedCache === null) void engine.forgetUntrustedCode();
-  const { recordDir: dir, recordMax: maxPerModule } = config;
+  const { recordDir: dir, recordMax, recordMaxBytes } = config;
   const recorder =
     dir === null
       ? null
-      : createRecorder({ dir, maxPerModule }, clock, logger, metrics);
+      : createRecorder(
+          { dir, maxPerModule: recordMax, maxBytes: recordMaxBytes },
+          { engine, clock, logger, metrics },
+        );
   const runFunction = runtime.createFunction({
     recorder,
     responseCache:

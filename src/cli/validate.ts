@@ -1,7 +1,7 @@
 import { type Command, Option } from "commander";
 
 import { type AdmissionError, compositeFromJson } from "../admission/index.js";
-import { addFlags } from "../config/config.js";
+import { addFlags, ConfigError } from "../config/config.js";
 import { commandFlags } from "../config/flag-groups.js";
 import { flags } from "../config/flags.js";
 import {
@@ -11,16 +11,19 @@ import {
 import type { RuntimeHost } from "../runtime/create.js";
 import { openRuntime } from "./common/open-runtime.js";
 import { append, outputOption } from "./common/options.js";
-import { readObject } from "./files/kubernetes-object.js";
 import { namingFlag } from "./files/naming-flag.js";
 import { readRecordings } from "./files/recorded-requests.js";
 import { refuseSecondStdin } from "./files/text.js";
-import { sayOnce } from "./render/requirements.js";
+import { sayOnce } from "./common/say-once.js";
 import {
   inputCeilings,
   readSettings,
   requireModuleDir,
 } from "../runtime/settings.js";
+import { readXr } from "./render/read-xr.js";
+import { readDefinition } from "./render/request-files.js";
+import { addXrOptions, type XrOptions } from "./render/request-options.js";
+import { observedXr } from "./render/stored-xr.js";
 import { githubReport } from "./validate/github.js";
 import { type ExitCode, fail, judgeFiles } from "./validate/judge.js";
 import type { ObservedXr } from "./validate/check.js";
@@ -45,14 +48,15 @@ export function addValidateCommand(program: Command, host: ValidateHost): void {
     .option(
       "--xr <file>",
       "the observed composite resource: what module.from reads, and who asks the policies; without it module.from is left open, and the policies are asked for a request without namespace and kind",
-    )
+    );
+  addXrOptions(command)
     .addOption(
       new Option(
         "--requests <path>",
         "file or directory of recorded requests: says which of them the Inputs in the files would refuse, or without files the flags and the operator policy; implies --resolve; repeatable",
       )
         .argParser(append)
-        .conflicts("xr"),
+        .conflicts(["xr", "xrName", "xrd"]),
     )
     .option(
       "--function-name <name>",
@@ -108,7 +112,7 @@ Exit code: 0 every Input is admitted, 1 one is refused, 2 a file, flag or policy
 cannot be used, an Input could not be checked or there was none. Warnings do not
 change it.`;
 
-interface Options {
+interface Options extends XrOptions {
   readonly xr?: string;
   readonly functionName?: string;
   readonly resolve?: boolean;
@@ -143,7 +147,7 @@ async function validate(
         parts: {
           admission: runtime.admission,
           ceilings: inputCeilings(config),
-          xr: options.xr === undefined ? null : await readXr(options.xr),
+          xr: await readObservedXr(options),
           unknownXr: compositeFromJson(undefined),
           resolve: resolves ? { runtime, onLoad: sayOnce(showProgress) } : null,
           logger: runtime.logger,
@@ -162,10 +166,23 @@ async function validate(
   }
 }
 
-async function readXr(file: string): Promise<ObservedXr> {
-  const { apiVersion, kind, object } = await namingFlag("--xr", () =>
-    readObject(file),
+/** The XR as `render` sends it. */
+async function readObservedXr(options: Options): Promise<ObservedXr | null> {
+  const { xr: file, xrName, xrd } = options;
+  if (file === undefined) {
+    if ((xrName ?? xrd) === undefined) return null;
+    throw new ConfigError("flag-invalid", "--xr-name and --xrd need --xr");
+  }
+  const definition = await readDefinition(options);
+  const found = await namingFlag("--xr", () =>
+    readXr(file, xrName, definition),
   );
+  const { apiVersion, kind } = found.xr;
+  const object = observedXr({
+    ...found,
+    composition: null,
+    observed: new Map(),
+  });
   return { type: { apiVersion, kind }, resource: compositeFromJson(object) };
 }
 

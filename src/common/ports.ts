@@ -388,11 +388,16 @@ export type ClientRefusal =
   | "no-http2"
   | "handshake";
 
-/**
- * What came of a request that was to be recorded: `dropped` for want of time or memory, `refused` because
- * its secrets could not be left out or it is too large, `error` when the disk did not take it.
- */
-export type RecordOutcome = "written" | "dropped" | "refused" | "error";
+/** What happened to a request that was to be recorded; `docs/metrics.md` describes each. */
+export const RECORD_OUTCOMES = [
+  "written",
+  "skipped",
+  "dropped",
+  "evicted",
+  "refused",
+  "error",
+] as const;
+export type RecordOutcome = (typeof RECORD_OUTCOMES)[number];
 
 /** What is counted. Labels are constants: no host or digest, and no module unless the operator wants it. */
 export interface Metrics {

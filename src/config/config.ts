@@ -124,6 +124,7 @@ export interface Config {
   readonly recordDir: string | null;
   /** Composite resources of one module. */
   readonly recordMax: number;
+  readonly recordMaxBytes: number;
   /** 0 = no response cache. */
   readonly responseCacheBytes: number;
 }
@@ -323,6 +324,10 @@ export function configFrom(command: Command, env: Environment): Config {
     trustCacheDir: required("trust-cache-dir", parseBoolean),
     recordDir: optional("record-dir", parsePath),
     recordMax: required("record-max", parseWholeNumber(1)),
+    recordMaxBytes: required(
+      "record-max-size",
+      parseSize("MB", { minBytes: mib, maxBytes: 64 * gib }),
+    ).bytes,
   });
 }
 

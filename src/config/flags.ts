@@ -75,8 +75,9 @@ export const flags = [
   { name: "max-cache-size", env: "MAX_CACHE_SIZE", default: "0", unit: "MB", group: "Cache", help: "size of --cache-dir above which the least recently used files are deleted; 0 is unbounded" },
   { name: "artifact-key-file", env: "ARTIFACT_KEY_FILE", default: null, unit: "file", group: "Cache", help: "key that authenticates compiled modules across restarts" },
   { name: "trust-cache-dir", env: "TRUST_CACHE_DIR", default: "false", unit: null, group: "Cache", help: "use compiled modules of earlier processes without a key" },
-  { name: "record-dir", env: "RECORD_DIR", default: null, unit: "dir", group: "Server", help: "directory where recent requests of each module are recorded, without their secrets and 100 MB at most; unset records none" },
+  { name: "record-dir", env: "RECORD_DIR", default: null, unit: "dir", group: "Server", help: "directory where recent requests of each module are recorded, with secrets redacted; unset records none" },
   { name: "record-max", env: "RECORD_MAX", default: "500", unit: "n", group: "Server", help: "how many composite resources of each module have their newest request in --record-dir" },
+  { name: "record-max-size", env: "RECORD_MAX_SIZE", default: "256", unit: "MB", group: "Server", help: "size limit of --record-dir; requests that wait to be written may use half as much memory" },
 ] as const satisfies readonly Flag[];
 
 /** The name of a flag, without its dashes. */

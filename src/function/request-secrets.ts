@@ -3,7 +3,7 @@
  * request is decoded for this, so call these functions only after a failure.
  */
 import { requestJson } from "./recording/request-json.js";
-import { forEachSecret } from "./recording/secret-fields.js";
+import { forEachSecret, type SecretValue } from "./recording/secret-fields.js";
 import {
   createSecretTexts,
   type SecretTexts,
@@ -17,6 +17,7 @@ const REDACTED = '"(redacted)"';
 /** Indexing secrets blocks the event loop. Beyond these limits, everything quoted is redacted. */
 const MAX_SECRETS = 1_000;
 const MAX_SECRET_CHARS = 256 * 1024;
+const MAX_FORMS = 20_000;
 
 /**
  * Whether a RunFunctionRequest contains credentials, connection details or a Secret's values. True
@@ -46,8 +47,8 @@ export function redactQuotedSecrets(
     const chars = secrets.reduce((sum, { value }) => sum + value.length, 0);
     if (secrets.length > MAX_SECRETS || chars > MAX_SECRET_CHARS)
       return message.replace(QUOTED, REDACTED);
-    const texts = createSecretTexts();
-    for (const { value, isBase64 } of secrets) texts.add(value, isBase64);
+    const texts = createSecretTexts(MAX_FORMS);
+    for (const secret of secrets) texts.add(secret);
     return message.replace(QUOTED, (text) =>
       mayBeSecret(text, texts) ? REDACTED : text,
     );
@@ -62,17 +63,11 @@ function mayBeSecret(quotedText: string, secrets: SecretTexts): boolean {
   return text.endsWith("…") || secrets.without(text) !== text;
 }
 
-interface Secret {
-  readonly value: string;
-  readonly isBase64: boolean;
-}
-
-function secretsOf(request: Uint8Array): Secret[] {
-  const secrets: Secret[] = [];
-  forEachSecret(requestJson(request), (value, shape) => {
+function secretsOf(request: Uint8Array): SecretValue[] {
+  const secrets: SecretValue[] = [];
+  forEachSecret(requestJson(request), (secret) => {
     // Every object from `kubectl apply` has that annotation. A Secret in it is visited separately.
-    if (value !== "" && shape !== "applied")
-      secrets.push({ value, isBase64: shape === "base64" });
+    if (secret.value !== "" && secret.kind !== "applied") secrets.push(secret);
   });
   return secrets;
 }

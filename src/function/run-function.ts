@@ -326,7 +326,8 @@ async function runModule(
       digest: module.digest,
       imageDigest: found.imageDigest,
       outcome,
-      sizeBytes: request.bytes.length,
+      step,
+      request,
       bytes: () => config.placeIn(request.bytes),
     });
   }

@@ -5,6 +5,7 @@ import type {
   Resources,
   RunFunctionRequest,
   RunFunctionResponse,
+  Schema,
 } from "../gen/run_function_pb.js";
 import type { ResolvedModule } from "../loader/index.js";
 import type { Replay, RunEgress } from "../common/ports.js";
@@ -112,10 +113,16 @@ export function unmetBy(
   const missing = (
     given: object,
     asked: object = {},
-    found: Record<string, Partial<Resources>> = {},
+    found: Record<
+      string,
+      Partial<Pick<Resources, "items"> & Pick<Schema, "openapiV3">>
+    > = {},
   ) =>
     Object.keys(asked).filter(
-      (name) => !Object.hasOwn(given, name) && !found[name]?.items?.length,
+      (name) =>
+        !Object.hasOwn(given, name) &&
+        !found[name]?.items?.length &&
+        !found[name]?.openapiV3,
     );
   return [
     ...missing(
@@ -130,7 +137,11 @@ export function unmetBy(
       completed.extraResources,
     ),
     /* eslint-enable @typescript-eslint/no-deprecated */
-    ...missing(request.requiredSchemas, requirements?.schemas),
+    ...missing(
+      request.requiredSchemas,
+      requirements?.schemas,
+      completed.requiredSchemas,
+    ),
   ];
 }
 

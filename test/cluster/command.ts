@@ -11,6 +11,7 @@ export function run(
   const { error, status, stdout, stderr } = spawnSync(program, args, {
     cwd: root,
     encoding: "utf8",
+    maxBuffer: 1024 ** 3,
     ...options,
   });
   if (error) throw new Error(`cannot run ${program}: ${error.message}`);

@@ -11,6 +11,7 @@ export function define(
   kind: string,
   scope: "Namespaced" | "Cluster" | "Claim",
   pipeline: object[],
+  labels: Record<string, string> = {},
 ): void {
   const name = kind.toLowerCase();
   const xrd = parse(textOf("examples/package/xrd.yaml"));
@@ -26,7 +27,7 @@ export function define(
   } else xrd.spec.scope = scope;
 
   const composition = parse(textOf("examples/package/composition.yaml"));
-  composition.metadata.name = name;
+  composition.metadata = { name, labels };
   composition.spec.compositeTypeRef.kind = kind;
   composition.spec.pipeline = pipeline;
 

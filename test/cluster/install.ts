@@ -14,10 +14,10 @@ export function installFunction(options: Options): void {
     textOf("examples/package/deployment-runtime-config.yaml"),
   );
   const deployment = config.spec.deploymentTemplate.spec;
+  const [{ args }] = deployment.template.spec.containers;
+  args.push("--record-dir=/cache/recorded");
   if (options.insecureHost !== undefined)
-    deployment.template.spec.containers[0].args.push(
-      `--insecure-registry=${options.insecureHost}`,
-    );
+    args.push(`--insecure-registry=${options.insecureHost}`);
   const policy = {
     apiVersion: "v1",
     kind: "ConfigMap",

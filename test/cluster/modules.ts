@@ -1,9 +1,10 @@
-/** Builds and publishes the modules under test, one from the TypeScript template and one from its previous version. */
-import { readFileSync, writeFileSync } from "node:fs";
+/** Builds and publishes the modules under test. */
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 
 import { parse } from "yaml";
 
 import { textOf } from "../repo/committed-files.js";
+import { cannedModule, desiring } from "../support/canned-module.js";
 import {
   linkInstalled,
   writeLegacyProject,
@@ -30,27 +31,53 @@ export async function publishModules(options: Options): Promise<void> {
     ),
     "wasmfn.yaml": "abi: 2\n",
   });
+  const small = desiring({ size: "small" });
+  const versions = {
+    "sizes-v1": await cannedModule(small),
+    "sizes-v2": await cannedModule(small, {
+      when: "postgres",
+      then: desiring({ size: "large" }),
+    }),
+  };
+  for (const [name, wasm] of Object.entries(versions)) {
+    mkdirSync(inWorkspace(name));
+    writeFileSync(inWorkspace(name, "sizes.wasm"), wasm);
+    push(options, name, "sizes.wasm", `sizes:${name}`);
+  }
 }
 
 /** The pipeline step that `module step` printed for a module. */
-export function stepOf(name: "greeter" | "scripted") {
+export function stepOf(name: "greeter" | "scripted" | "sizes-v1" | "sizes-v2") {
   return parse(readFileSync(inWorkspace(name, "step.yaml"), "utf8"))[0];
 }
 
 function publish(
-  { registry, insecureHost }: Options,
+  options: Options,
   name: string,
   repository: string,
   files: Record<string, string>,
 ): void {
-  const insecure = insecureHost ? ["--insecure-registry", insecureHost] : [];
-  const ref = `${registry}/${repository}:cluster-test`;
-
   for (const [file, text] of Object.entries(files))
     writeFileSync(inWorkspace(name, file), text);
   run(inWorkspace(name, "build"), []);
-  const wasm = inWorkspace(name, "out/greeter.wasm");
-  runModuleCommand("push", wasm, ref, "--overwrite", ...insecure);
+  push(options, name, "out/greeter.wasm", `${repository}:cluster-test`);
+}
+
+function push(
+  { registry, insecureHost }: Options,
+  name: string,
+  file: string,
+  repositoryAndTag: string,
+): void {
+  const insecure = insecureHost ? ["--insecure-registry", insecureHost] : [];
+  const ref = `${registry}/${repositoryAndTag}`;
+  runModuleCommand(
+    "push",
+    inWorkspace(name, file),
+    ref,
+    "--overwrite",
+    ...insecure,
+  );
   const step = runModuleCommand("step", ref, ...insecure);
   writeFileSync(inWorkspace(name, "step.yaml"), step);
 }

@@ -1,4 +1,5 @@
 import { AdmissionError } from "../error.js";
+import { guestfnConfigWarning } from "../guestfn-input.js";
 import type { JsonValue } from "../../util/json.js";
 import {
   guestfnCompatibility,
@@ -32,9 +33,10 @@ export function checkSuitability(
   const given = config() ?? {};
   const problem = configSchema.check(given);
   if (problem !== null) {
+    const hint = guestfnConfigWarning(given);
     throw new AdmissionError(
       "config-invalid",
-      `module ${module}: config does not match the module's schema: ${problem}`,
+      `module ${module}: config does not match the module's schema: ${problem}${hint === null ? "" : `; ${hint}`}`,
     );
   }
   return configSchema

@@ -10,7 +10,7 @@ import {
 } from "../../runtime/profiles.js";
 import type { Settings } from "../../runtime/settings.js";
 import { openPassingCache, openUserCache } from "../../runtime/user-cache.js";
-import { sayOnce } from "../render/requirements.js";
+import { sayOnce } from "./say-once.js";
 import type { Say } from "./exit-code.js";
 import { loggedText, moduleLogger } from "./guest-log.js";
 

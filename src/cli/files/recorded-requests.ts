@@ -1,6 +1,10 @@
+import { lstat, stat } from "node:fs/promises";
+import { basename } from "node:path";
+
 import { fromJson, type JsonObject, type JsonValue } from "@bufbuild/protobuf";
 
 import {
+  errnoOf,
   errorText,
   escaped,
   listed,
@@ -13,13 +17,17 @@ import {
 } from "../../gen/run_function_pb.js";
 import type { Parsed } from "../../common/ports.js";
 import {
+  GAP_FILE,
+  gapOf,
   LAST_APPLIED,
-  parseRecordedRequest,
+  parseRecordingLine,
   type RecordedRequest,
+  type RecordingGap,
 } from "../../function/recording/index.js";
 import { isJsonObject } from "../../util/json.js";
 import { FileError } from "./error.js";
 import { objectOrEmpty } from "./fields.js";
+import { byNameAndAge, type Gap, gapText, nameOf } from "./current-requests.js";
 import { packageName } from "./package-name.js";
 import { readRecordingBytes, recordingFilesBelow } from "./text.js";
 
@@ -28,7 +36,7 @@ export interface FoundRecording {
   readonly file: string;
   /** For example `recorded.jsonl, line 12`. */
   readonly where: string;
-  readonly recorded: Parsed<RecordedRequest>;
+  readonly recorded: Parsed<RecordedRequest | RecordingGap>;
 }
 
 /**
@@ -40,19 +48,44 @@ export interface FoundRecording {
 export async function* readRecordedRequests(
   location: string,
 ): AsyncGenerator<FoundRecording> {
-  for (const file of await recordingFilesBelow(location)) {
-    const name = escaped(file, 4096);
-    try {
-      const bytes = await readRecordingBytes(file);
-      for (const { line, text } of valuesIn(bytes))
-        yield { file, where: `${name}, line ${line}`, recorded: parse(text) };
-    } catch (thrown) {
-      // A server that records removes old ones meanwhile.
-      if (file === location || !(thrown instanceof FileError)) throw thrown;
-      const { message } = thrown;
-      yield { file, where: name, recorded: { kind: "error", message } };
+  const read = new Set<string>();
+  // A running server replaces files meanwhile, and closes gaps by writing new ones.
+  for (let pass = 0; pass < MAX_PASSES; pass += 1) {
+    const files = await recordingFilesBelow(location);
+    for (const file of files.filter((one) => !read.has(one))) {
+      try {
+        yield* readFile(file);
+      } catch (thrown) {
+        if (file === location) throw thrown;
+        if (await isGone(file, thrown)) continue;
+        if (!(thrown instanceof FileError)) throw thrown;
+        const recorded = { kind: "error", message: thrown.message } as const;
+        yield { file, where: escaped(file, 4096), recorded };
+      }
+      read.add(file);
     }
   }
+}
+
+const MAX_PASSES = 3;
+
+async function* readFile(file: string): AsyncGenerator<FoundRecording> {
+  const name = escaped(file, 4096);
+  const bytes = await readRecordingBytes(file);
+  if (bytes.length === 0 && GAP_FILE.test(basename(file))) {
+    const time = (await stat(file)).mtime.toISOString();
+    const value = gapOf({ time, resource: null, module: null }, "error");
+    yield { file, where: name, recorded: { kind: "ok", value } };
+  }
+  for (const { line, text } of valuesIn(bytes))
+    yield { file, where: `${name}, line ${line}`, recorded: parse(text) };
+}
+
+/** Whether the file was deleted after the listing. A dangling link was not. */
+async function isGone(file: string, thrown: unknown): Promise<boolean> {
+  const cause = thrown instanceof FileError ? thrown.cause : thrown;
+  const stats = await lstat(file).catch(() => null);
+  return errnoOf(cause) === "ENOENT" && stats?.isSymbolicLink() !== true;
 }
 
 /** A recorded request, and where it was found. */
@@ -66,6 +99,8 @@ export interface Recording
 export interface Recordings {
   /** At least one, in order of name and then the newest first. */
   readonly requests: readonly Recording[];
+  /** In the same order. Another pod may have recorded the request: see `currentOf`. */
+  readonly gaps: readonly Gap[];
   /** What stands among them and is none. */
   readonly unreadable: readonly {
     readonly where: string;
@@ -74,14 +109,15 @@ export interface Recordings {
 }
 
 /**
- * Reads files and directories, and keeps the newest request of each composite resource for each version of
- * each module.
+ * Reads files and directories, and keeps the newest request of each composite resource for each step and
+ * version of each module.
  * @throws FileError file-unreadable, file-invalid also when there is none
  */
 export async function readRecordings(
   locations: readonly string[],
 ): Promise<Recordings> {
   const newest = new Map<string, Recording>();
+  const gaps: Gap[] = [];
   const unreadable: { where: string; reason: string }[] = [];
   for (const location of locations)
     for await (const { recorded, ...place } of readRecordedRequests(location)) {
@@ -89,38 +125,31 @@ export async function readRecordings(
         unreadable.push({ where: place.where, reason: recorded.message });
         continue;
       }
-      const { module, resource } = recorded.value;
-      const name = printable(resource ?? "Operation", 500);
+      const name = nameOf(recorded.value);
+      if (recorded.value.kind === "UnrecordedRequest") {
+        gaps.push({ ...recorded.value, name });
+        continue;
+      }
+      const { module, step } = recorded.value;
       const found = { ...recorded.value, ...place, name };
-      const key = JSON.stringify([name, module.location, module.digest]);
+      const key = JSON.stringify([name, module.location, module.digest, step]);
       if (byNameAndAge(found, newest.get(key) ?? found) <= 0)
         newest.set(key, found);
     }
-  if (newest.size > 0)
-    return { requests: [...newest.values()].sort(byNameAndAge), unreadable };
+  gaps.sort(byNameAndAge);
+  const requests = [...newest.values()].sort(byNameAndAge);
+  if (requests.length > 0) return { requests, gaps, unreadable };
   const [first] = unreadable;
+  const [gap] = gaps;
+  const expected = gap
+    ? gapText(gap)
+    : "expected what `module recorded` prints of a server's --record-dir";
   throw new FileError(
     "file-invalid",
     first === undefined
-      ? `no request is recorded in ${listed(locations.map((one) => escaped(one, 4096)))}: expected what \`module recorded\` prints of a server's --record-dir`
+      ? `no request is recorded in ${listed(locations.map((one) => escaped(one, 4096)))}: ${expected}`
       : `${first.where}: ${first.reason}`,
   );
-}
-
-function byNameAndAge(a: Recording, b: Recording): number {
-  if (a.name !== b.name) return a.name < b.name ? -1 : 1;
-  return Date.parse(b.time) - Date.parse(a.time);
-}
-
-/** The first request of each composite resource, or of whatever else `keyOf` tells apart. */
-export function firstOfEach(
-  requests: readonly Recording[],
-  keyOf = ({ name }: Recording) => name,
-): Recording[] {
-  const first = new Map<string, Recording>();
-  for (const one of requests)
-    if (!first.has(keyOf(one))) first.set(keyOf(one), one);
-  return [...first.values()];
 }
 
 /**
@@ -136,6 +165,23 @@ export function ofModule(
   throw noSuchModule(
     location,
     requests.map(({ module }) => module.location),
+  );
+}
+
+/**
+ * Those of `--step`; all without it.
+ * @throws FileError file-invalid when there are none
+ */
+export function ofStep<T extends Pick<RecordingGap, "step">>(
+  all: readonly T[],
+  step: string | undefined,
+): readonly T[] {
+  const found = all.filter((one) => step === undefined || one.step === step);
+  if (found.length > 0) return found;
+  const ids = all.flatMap((one) => one.step ?? []).map((id) => escaped(id));
+  throw new FileError(
+    "file-invalid",
+    `--step: no recorded request has the step ${quoted(step ?? "")}, expected ${listed(ids) || "a recording with steps"}`,
   );
 }
 
@@ -189,12 +235,15 @@ export function pathsText(paths: readonly string[]): string {
   );
 }
 
-/** Whether it ran the module of a location, which may be written with a tag or a digest. */
+/** Whether it ran the module of a location, which may have a tag or a digest. An unknown module may be any. */
 export function isOfModule(
-  { module }: RecordedRequest,
+  { module }: Pick<RecordingGap, "module">,
   location: string,
 ): boolean {
-  return [location, packageName(location)].includes(module.location);
+  return (
+    module === null ||
+    [location, packageName(location)].includes(module.location)
+  );
 }
 
 /**
@@ -239,7 +288,7 @@ function* valuesIn(
   }
 }
 
-function parse(text: string): Parsed<RecordedRequest> {
+function parse(text: string): FoundRecording["recorded"] {
   let value: JsonValue;
   try {
     value = JSON.parse(text) as JsonValue;
@@ -249,5 +298,5 @@ function parse(text: string): Parsed<RecordedRequest> {
       message: `expected JSON: ${escaped(errorText(thrown), 200)}`,
     };
   }
-  return parseRecordedRequest(value);
+  return parseRecordingLine(value);
 }

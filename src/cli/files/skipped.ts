@@ -1,5 +1,6 @@
 import type { JsonValue } from "@bufbuild/protobuf";
 
+import { guestfnHint } from "../../admission/index.js";
 import { escaped, quoted } from "../../common/errors.js";
 
 /** What an object says it is; texts are empty where it says nothing. */
@@ -35,9 +36,11 @@ export function createPassedOver(): PassedOver {
   };
   const count = countIn(documents);
   const countStep = countIn(steps);
+  let hint: string | null = null;
   return {
     document(type) {
       const text = typeText(type);
+      hint ??= guestfnHint({ apiVersion: type.apiVersion });
       count(
         text === ""
           ? "documents without apiVersion and kind"
@@ -54,6 +57,7 @@ export function createPassedOver(): PassedOver {
     },
     stepWithInput(type) {
       const text = typeText(type);
+      hint ??= guestfnHint({ apiVersion: type.apiVersion });
       countStep(
         text === ""
           ? "steps without an input that says what it is"
@@ -75,7 +79,7 @@ export function createPassedOver(): PassedOver {
       const others = counts.length - shown.length;
       const items = shown.map(([what, times]) => `${what}: ${times}`);
       if (others > 0) items.push(`and ${others} other kinds`);
-      return items.join(", ");
+      return items.join(", ") + (hint === null ? "" : `; ${hint}`);
     },
   };
 }

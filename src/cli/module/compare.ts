@@ -4,24 +4,34 @@ import pLimit from "p-limit";
 import { addFlags, ConfigError } from "../../config/config.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import type { RuntimeHost } from "../../runtime/create.js";
-import { append, appendPair, outputOption } from "../common/options.js";
-import { readSettings } from "../../runtime/settings.js";
+import { findModule } from "../common/find-module.js";
+import { append, outputOption } from "../common/options.js";
+import { readSettings, type Settings } from "../../runtime/settings.js";
 import { silentLogger } from "../../runtime/noop.js";
 import { WORKLOADS } from "../../runtime/profiles.js";
 import { openRunRuntime } from "../common/open-runtime.js";
 import {
   compositionSamples,
-  type XrOptions,
+  type CompositionOptions,
 } from "./compare/composite-resources.js";
-import { createJudge, type Finding, notCompared } from "./compare/judge.js";
+import {
+  createJudge,
+  type Finding,
+  notCompared,
+  unlessInconclusive,
+} from "./compare/judge.js";
 import { exitCodeOf, REPORTS } from "./compare/report.js";
 import type { Bench } from "./compare/rounds.js";
-import { recordedSamples, type Sample } from "./compare/samples.js";
+import {
+  recordedSamples,
+  type RecordingOptions,
+} from "./compare/recorded-samples.js";
+import type { Sample, Samples } from "./compare/samples.js";
 import { withheldCredentials } from "./compare/stand-ins.js";
 import {
   compileVersions,
-  findVersion,
   newlyRequired,
+  type Side,
 } from "./compare/versions.js";
 import {
   attemptVerdict,
@@ -29,7 +39,17 @@ import {
   type Say,
 } from "../common/exit-code.js";
 import { sayingSo } from "../common/guest-log.js";
-import { readPool } from "./run/request.js";
+import { findFunctionModules } from "../render/function-modules.js";
+import {
+  readRequestFiles,
+  type RequestFiles,
+} from "../render/request-files.js";
+import {
+  addRequestOptions,
+  functionModuleOption,
+  REQUEST_CONTENT_OPTIONS,
+  type RequestOptions,
+} from "../render/request-options.js";
 
 /** Adds `module compare`, which says what a new version of a module would change, and for whom. */
 export function addCompareCommand(group: Command, host: RuntimeHost): void {
@@ -49,7 +69,24 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
         "file or directory of recorded requests (see `module recorded`); repeatable, once for each pod",
       )
         .argParser(append)
-        .conflicts(["xrs", "composition", "step", "observed", "context"]),
+        .conflicts([
+          "xrs",
+          "composition",
+          "functions",
+          "functionModule",
+          "functionCredentials",
+          ...REQUEST_CONTENT_OPTIONS,
+        ]),
+    )
+    .addOption(
+      new Option(
+        "--live-xrs <paths...>",
+        "with --requests: the XRs that exist now, from kubectl get -o yaml; finds those that are paused, deleted or missing from the recording",
+      ).conflicts("xrs"),
+    )
+    .option(
+      "--allow-redacted",
+      "accept an unchanged result although part of the XR's spec or the config was redacted",
     )
     .option(
       "--module <location>",
@@ -70,22 +107,14 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
     )
     .option(
       "--step <name>",
-      "with --xrs: the step that runs <old>, where that is not clear",
+      "the step that runs <old>, where there are several: its name with --xrs, its id with --requests",
     )
     .option(
-      "--observed <path>",
-      "with --xrs: YAML file or directory of their composed resources",
+      "--functions <path>",
+      "with --xrs: YAML file or directory of Functions, for earlier steps that have a development target",
     )
-    .option(
-      "--context <key=value>",
-      "with --xrs: a value of the context, in YAML or JSON; repeatable",
-      appendPair,
-    )
-    .option(
-      "--required-resources <path>",
-      "YAML file or directory of resources that the modules may ask for; repeatable",
-      append,
-    )
+    .addOption(functionModuleOption());
+  addRequestOptions(command)
     .option(
       "--old-manifest <file>",
       "the manifest of a file <old>; without this option the wasmfn.yaml beside it, if there is one",
@@ -111,11 +140,11 @@ Both get the same request, time of day and random numbers, and reach no server. 
 --sandbox-policy-file the operator is taken to grant what they ask for. Their machine code
 is kept in $XDG_CACHE_HOME/function-wasm. The signature flags apply to references, not files.
 
-Exit code: 0 nothing changes, 1 something does, 2 it could not be told.`;
+Exit code: 0 nothing changes, 1 something changes, 2 inconclusive or an error.`;
 
-interface Options extends Partial<XrOptions> {
-  readonly requests?: readonly string[];
-  readonly requiredResources?: readonly string[];
+interface Options
+  extends RequestOptions, Partial<CompositionOptions & RecordingOptions> {
+  readonly allowRedacted?: true;
   readonly oldManifest?: string;
   readonly newManifest?: string;
   readonly output: keyof typeof REPORTS;
@@ -129,40 +158,57 @@ async function compare(
   say: Say,
 ): Promise<ExitCode> {
   const readSamples = samplesOf(options);
+  const given = readSettings(command, host.env);
   const settings = {
-    ...readSettings(command, host.env),
+    ...given,
     allowUnpinnedTags: true,
+    moduleDir: given.moduleDir ?? process.cwd(),
   };
-  const { requiredResources } = options;
-  const pool = requiredResources
-    ? await readPool(requiredResources, say)
-    : null;
+  const files = await readRequestFiles(options, say);
+  const { extraResources, requiredResources, requiredSchemas } = options;
+  const hasPool =
+    (requiredResources ?? extraResources ?? requiredSchemas) !== undefined;
+  const pool = hasPool ? { ...files.pool, keepsGiven: true } : null;
   const parts = await openRunRuntime(
-    { ...settings, moduleDir: settings.moduleDir ?? process.cwd() },
+    settings,
     host,
     say,
     // Nothing is given away: no server is reached, no request has a credential, and /tmp is memory.
     { engine: WORKLOADS.manyRuns, grantsAll: true, logger: silentLogger },
   );
   try {
+    const findVersion = (side: Side, text: string, file: string | undefined) =>
+      findModule(
+        {
+          text,
+          label: `<${side}>`,
+          manifest: { flag: `--${side}-manifest`, file },
+        },
+        settings,
+        parts,
+      );
     const [old, next] = await Promise.all([
-      findVersion("old", oldText, options.oldManifest, settings, parts),
-      findVersion("new", newText, options.newManifest, settings, parts),
+      findVersion("old", oldText, options.oldManifest),
+      findVersion("new", newText, options.newManifest),
     ]);
     const bench = { versions: { old, new: next }, parts, pool };
-    const { remarks, samples, unusable } = await sayingSo(
+    const { remarks, samples, unaffected, unusable } = await sayingSo(
       say,
-      readSamples(bench),
+      readSamples(bench, files, settings),
     );
     await sayingSo(say, compileVersions(bench.versions, parts));
     const findings = [
-      ...(await judgeAll(samples, bench, say)),
-      ...unusable.map(({ name, reason }) => notCompared(name, reason)),
+      ...(await judgeAll(samples, bench, options.allowRedacted ?? false, say)),
+      ...unusable.map(({ name, reason, step }) => ({
+        ...notCompared(name, reason),
+        step,
+      })),
     ];
     process.stdout.write(
       REPORTS[options.output]({
         versions: bench.versions,
         findings,
+        unaffected,
         remarks: [
           ...old.remarks,
           ...next.remarks,
@@ -182,14 +228,20 @@ async function compare(
 }
 
 /** Where the requests come from. */
-function samplesOf(options: Options) {
-  const { composition, requests, xrs } = options;
+function samplesOf(
+  options: Options,
+): (bench: Bench, files: RequestFiles, settings: Settings) => Promise<Samples> {
+  const { composition, functionModule = [], requests, xrs } = options;
   if (requests !== undefined)
-    return ({ versions }: Bench) =>
-      recordedSamples(requests, versions.old, options);
+    return (bench) => recordedSamples({ ...options, requests }, bench);
   if (xrs !== undefined && composition !== undefined)
-    return (bench: Bench) =>
-      compositionSamples({ ...options, composition, xrs }, bench);
+    return async (bench, files, settings) =>
+      await compositionSamples(
+        { ...options, composition, xrs },
+        files,
+        await findFunctionModules(functionModule, settings, bench.parts),
+        bench,
+      );
   throw new ConfigError(
     "flag-invalid",
     "expected something to compare them on: give --requests with a recording, or both --xrs and --composition",
@@ -202,6 +254,7 @@ const AT_ONCE = 4;
 async function judgeAll(
   samples: readonly Sample[],
   bench: Bench,
+  allowRedacted: boolean,
   say: Say,
 ): Promise<Finding[]> {
   const judge = createJudge(bench);
@@ -210,7 +263,10 @@ async function judgeAll(
   try {
     return await sayingSo(
       say,
-      limit.map(samples, judge),
+      limit.map(samples, async (sample) => ({
+        ...unlessInconclusive(await judge(sample), sample, allowRedacted),
+        step: sample.step,
+      })),
       () => `${samples.length - left()} of ${samples.length} are compared`,
     );
   } finally {

@@ -5,9 +5,11 @@ import { addFlags } from "../../config/config.js";
 import { escaped, listed } from "../../common/errors.js";
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import { isRecordedRequest } from "../../function/recording/index.js";
+import { byXrAndModule, currentOf } from "../files/current-requests.js";
 import { FileError } from "../files/error.js";
 import {
   ofModule,
+  ofStep,
   onlyOf,
   readRecordings,
   type Recording,
@@ -50,6 +52,10 @@ export function addExplainCommand(group: Command, host: RuntimeHost): void {
       "--module <location>",
       "which module, where several are recorded, such as ghcr.io/acme/greeter",
     )
+    .option(
+      "--step <id>",
+      "which step, where several run the module: the `step` of a recorded request",
+    )
     .addOption(outputOption("text, or json: one object"));
   addFlags(command, commandFlags["module explain"])
     .addHelpText("after", HELP)
@@ -73,6 +79,7 @@ Exit code: 0 it ran, 1 it is refused or ends the pipeline, 2 anything else.`;
 interface Options {
   readonly only?: string;
   readonly module?: string;
+  readonly step?: string;
   readonly output: "text" | "json";
 }
 
@@ -143,20 +150,27 @@ async function findRequest(location: string, options: Options, say: Say) {
 function choose(
   all: readonly Recording[],
   where: string,
-  { module, only }: Options,
+  { module, only, step }: Options,
 ): Recording {
-  const found = onlyOf(
-    module === undefined ? all : ofModule(all, module),
-    only === undefined ? [] : [only],
+  const found = ofStep(
+    currentOf(
+      onlyOf(
+        module === undefined ? all : ofModule(all, module),
+        only === undefined ? [] : [only],
+      ),
+      byXrAndModule,
+    ),
+    step,
   );
-  const names = new Set(found.map(({ name }) => name));
-  const modules = new Set(
-    found.map((one) => escaped(one.module.location, 1_000)),
-  );
-  const [newest] = found;
-  if (newest && names.size === 1 && modules.size === 1) return newest;
-  const [several, flag] =
-    names.size > 1 ? [names, "--only"] : [modules, "--module"];
+  const [first] = found;
+  if (first && found.length === 1) return first;
+  const choices = [
+    ["--only", found.map(({ name }) => name)],
+    ["--module", found.map((one) => escaped(one.module.location, 1_000))],
+    ["--step", found.map((one) => escaped(one.step ?? ""))],
+  ] as const;
+  const [flag, several] =
+    choices.find(([, names]) => new Set(names).size > 1) ?? choices[0];
   throw new FileError(
     "file-invalid",
     `${where}: expected one request, got those of ${listed(several)}: choose one with ${flag}`,

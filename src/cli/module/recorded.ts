@@ -1,6 +1,16 @@
 import type { Command } from "commander";
 
-import { escaped } from "../../common/errors.js";
+import { escaped, listed } from "../../common/errors.js";
+import { headerOf } from "../../function/recording/index.js";
+import {
+  byXrAndModule,
+  currentOf,
+  type Entry,
+  type Gap,
+  gapText,
+  isGap,
+  nameOf,
+} from "../files/current-requests.js";
 import {
   isOfModule,
   noSuchModule,
@@ -33,9 +43,10 @@ export function addRecordedCommand(group: Command): void {
 }
 
 const HELP = `
-Files that hold no recorded request are passed over, and named on the standard error.
+Requests that the server dropped, evicted or has not written yet follow as lines of kind
+UnrecordedRequest, and are counted on stderr. Invalid files are skipped and named on stderr.
 
-Exit code: 0 they are printed, or there is none yet, 2 anything else.`;
+Exit code: 0 printed, or nothing is recorded yet, 2 any other error.`;
 
 async function print(
   dir: string,
@@ -43,21 +54,41 @@ async function print(
   say: Say,
 ): Promise<void> {
   const others = new Set<string>();
-  let printed = 0;
+  const entries: Entry[] = [];
   for await (const { where, recorded } of readRecordedRequests(dir)) {
     if (recorded.kind === "error") {
       say(`passed over ${where}: ${recorded.message}`);
-    } else if (module === null || isOfModule(recorded.value, module)) {
-      process.stdout.write(jsonLine(recorded.value));
-      printed += 1;
+      continue;
+    }
+    const { value } = recorded;
+    const name = nameOf(value);
+    if (module !== null && !isOfModule(value, module)) {
+      others.add(value.module?.location ?? "");
+    } else if (value.kind === "UnrecordedRequest") {
+      entries.push({ ...value, name });
     } else {
-      others.add(recorded.value.module.location);
+      process.stdout.write(jsonLine(value));
+      const { kind, version } = value;
+      entries.push({ ...headerOf(value), kind, version, name });
     }
   }
-  if (printed > 0) return;
+  printGaps(currentOf(entries, byXrAndModule).filter(isGap), say);
+  if (entries.length > 0) return;
   if (module === null || others.size === 0) {
     say(`no request is recorded in ${escaped(dir, 4096)} yet`);
     return;
   }
   throw noSuchModule(module, [...others]);
+}
+
+function printGaps(gaps: readonly Gap[], say: Say): void {
+  for (const gap of gaps)
+    process.stdout.write(jsonLine({ ...gap, name: undefined }));
+  for (const text of new Set(gaps.map(gapText))) {
+    const names = gaps
+      .filter((gap) => gapText(gap) === text)
+      .map(({ name }) => name);
+    const count = `${names.length} ${names.length === 1 ? "request" : "requests"}`;
+    say(`${count} ${text}: ${listed(names, 3)}`);
+  }
 }

@@ -2,7 +2,7 @@ import { unwatchFile, watchFile } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 
 import { type JsonObject, toBinary } from "@bufbuild/protobuf";
-import { type Command } from "commander";
+import { type Command, Option } from "commander";
 
 import { addFlags } from "../../config/config.js";
 import { escaped } from "../../common/errors.js";
@@ -15,7 +15,11 @@ import type { RunFunction } from "../../function/index.js";
 import { callFunction } from "../../runtime/call.js";
 import type { RuntimeHost } from "../../runtime/create.js";
 import { callUntilStable } from "../render/requirements.js";
-import { append, appendPair, outputOption } from "../common/options.js";
+import {
+  addRequestOptions,
+  REQUEST_CONTENT_OPTIONS,
+} from "../render/request-options.js";
+import { outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
 import { openRunRuntime } from "../common/open-runtime.js";
 import { refuseOptionWithItsNo } from "../common/exclusive-options.js";
@@ -35,9 +39,8 @@ import {
 } from "../common/guest-log.js";
 import {
   isInline,
-  readPool,
   readRequest,
-  type RequestOptions,
+  type RunRequestOptions,
 } from "./run/request.js";
 import { withSnapshotNote } from "./run/snapshot-note.js";
 import { fatalMessage, jsonReport, textReport } from "./run/report.js";
@@ -57,24 +60,13 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
     .option(
       "--config <file>",
       "YAML file of the step's config, or the config itself when it begins with {",
-    )
-    .option(
-      "--observed <path>",
-      "YAML file or directory of composed resources that exist already",
-    )
-    .option(
-      "--required-resources <path>",
-      "YAML file or directory of resources that the module may ask for; repeatable",
-      append,
-    )
-    .option(
-      "--context <key=value>",
-      "a value of the context, in YAML or JSON; repeatable",
-      appendPair,
-    )
-    .option(
-      "--request <file>",
-      "YAML or JSON file of a whole RunFunctionRequest, or of one that a server recorded (--record-dir), instead of all these; the module that it names is replaced by the file",
+    );
+  addRequestOptions(command)
+    .addOption(
+      new Option(
+        "--request <file>",
+        "YAML or JSON file of a whole RunFunctionRequest, or of a recorded one; <wasm> replaces the module that it names",
+      ).conflicts(["xr", "config", ...REQUEST_CONTENT_OPTIONS]),
     )
     .option(
       "--manifest <file>",
@@ -94,13 +86,15 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
 }
 
 const HELP = `
+The request is built as for render. Each Secret of --function-credentials becomes the step
+credential of the same name.
+
 What the module logs goes to the standard error. Its machine code is kept in
 $XDG_CACHE_HOME/function-wasm, so that the next run begins at once.
 
 Exit code: 0 it ran, 1 it ended the pipeline, or is refused, 2 anything else.`;
 
-interface Options extends RequestOptions {
-  readonly requiredResources?: readonly string[];
+interface Options extends RunRequestOptions {
   readonly manifest?: ManifestOption;
   readonly watch?: true;
   readonly output: "text" | "json";
@@ -142,6 +136,10 @@ async function runCommand(
           : textReport(response),
       );
       if (fatal !== null) say(shown(fatal));
+      if (fatal?.includes("declare it on the pipeline step"))
+        say(
+          "pass a Secret with the credential's name in --function-credentials",
+        );
     };
     try {
       const local = runtime.createFunction({
@@ -163,16 +161,11 @@ async function run(
   local: RunFunction,
   say: Say,
 ): Promise<RunFunctionResponse> {
-  const request = await readRequest(options, say);
-  request.input = {
-    ...request.input,
-    ...{ apiVersion: "wasm.fn.crossplane.io/v1", kind: "Input" },
-    module,
-  };
+  const { request, pool } = await readRequest(module, options, say);
   return await callUntilStable(
     (next) => callFunction(local, toBinary(RunFunctionRequestSchema, next)),
     request,
-    await readPool(options.requiredResources ?? [], say),
+    pool,
   );
 }
 
@@ -202,12 +195,15 @@ async function findFiles(
 }
 
 function filesOf(wasmFile: string, options: Options): readonly string[] {
-  const { config, observed, request, xr } = options;
-  const {
-    manifest = join(dirname(wasmFile), MANIFEST_NAME),
-    requiredResources = [],
-  } = options;
-  return [wasmFile, xr, config, observed, request, ...requiredResources]
+  const { manifest = join(dirname(wasmFile), MANIFEST_NAME) } = options;
+  return [
+    ...[wasmFile, options.xr, options.xrd, options.config, options.request],
+    ...[options.observed, options.observedResources, options.requiredSchemas],
+    ...[options.requiredResources, options.extraResources],
+    options.functionCredentials,
+    options.contextFiles?.map(([, file]) => file),
+  ]
+    .flat()
     .concat(manifest === false ? [] : manifest)
     .filter((file) => file !== undefined)
     .filter((file) => !isInline(file));

@@ -19,6 +19,7 @@ import {
   stepFor,
   stepObject,
 } from "./step/module-step.js";
+import { isName, NAME_RULE } from "../render/identity.js";
 import { stepText } from "./step/step-text.js";
 
 /** Adds `module step`, which writes the step of a Composition that runs a published module. */
@@ -29,6 +30,12 @@ export function addStepCommand(group: Command, host: ModuleHost): void {
       "print a Composition's step for a published module: pinned by digest, with its credentials, config and Cedar rules; the module is not pulled",
     )
     .argument("<reference>", "registry/repository with a tag or a digest")
+    .option(
+      "--function-name <name>",
+      "the name of the Function in your cluster",
+      readFunctionName,
+      "function-wasm",
+    )
     .option(
       "--response-cache <duration>",
       "reuse the module's response to a repeated request for up to this long, such as 1h",
@@ -53,7 +60,13 @@ Exit code: 0 it is printed, 1 the module or its manifest is refused, 2 anything 
 
 interface Options {
   readonly output: "text" | "json";
+  readonly functionName: string;
   readonly responseCache?: string;
+}
+
+function readFunctionName(text: string): string {
+  if (isName(text)) return text;
+  throw new InvalidArgumentError(`expected ${NAME_RULE}`);
 }
 
 function readMaxAge(text: string): string {
@@ -67,7 +80,7 @@ function readMaxAge(text: string): string {
 
 async function step(
   refText: string,
-  { output, responseCache }: Options,
+  { functionName, output, responseCache }: Options,
   command: Command,
   host: ModuleHost,
   say: Say,
@@ -82,7 +95,7 @@ async function step(
     );
     if (found.manifest !== null)
       requireRuntime(found.manifest, `OCI ${ref.text}`);
-    const made = stepFor(ref, found, responseCache);
+    const made = stepFor(ref, found, functionName, responseCache);
     process.stdout.write(
       output === "json"
         ? jsonLine({ ...jsonOf(made), configSchema: found.configSchema })

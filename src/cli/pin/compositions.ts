@@ -13,6 +13,7 @@ import {
   type ReadText,
 } from "./named-modules.js";
 import {
+  readStdin,
   readTextFile,
   realPathOf,
   replaceTexts,
@@ -39,11 +40,13 @@ export interface CompositionFile {
 
 /**
  * Reads files, and the YAML files in directories, as `validate` does.
+ * @param stdin what the location `-` stands for
  * @throws nothing that is about one of the files
  */
 export async function readCompositions(
   locations: readonly string[],
   parsers: Parsers,
+  stdin?: () => AsyncIterable<Uint8Array>,
 ): Promise<Compositions> {
   const problems: FileError[] = [];
   const attempt = async <T>(work: () => T[] | Promise<T[]>): Promise<T[]> => {
@@ -58,20 +61,24 @@ export async function readCompositions(
   const passedOver = createPassedOver();
   const read: { file: TextFile; content: ReadText }[] = [];
   const seen = new Set<string>();
-  for (const location of locations)
-    for (const name of await attempt(() => yamlFilesBelow(location))) {
+  for (const location of locations) {
+    const stream = location === "-" ? stdin?.() : undefined;
+    for (const name of stream
+      ? [location]
+      : await attempt(() => yamlFilesBelow(location))) {
       const path = await realPathOf(name);
       // A file that is named twice has one text.
       if (seen.has(path)) continue;
       seen.add(path);
       read.push(
         ...(await attempt(async () => {
-          const file = await readTextFile(name);
-          const content = readCompositionText(name, file.text, passedOver);
+          const file = await (stream ? readStdin(stream) : readTextFile(name));
+          const content = readCompositionText(file.name, file.text, passedOver);
           return [{ file, content }];
         })),
       );
     }
+  }
   const choice = chooseByInput(read.flatMap(({ content }) => content.holders));
   const found: (Found & CompositionFile)[] = [];
   for (const { content, file } of read)
@@ -93,6 +100,7 @@ export async function readCompositions(
  * Writes digests into the files, and changes nothing else in them.
  * @param digestOf null = the module stays as it is
  * @param flag what messages call the files
+ * @param inRef whether a module without a digest gets it in `ref` rather than `expectedDigest`
  * @throws FileError file-unreadable, file-invalid; then no file is changed
  */
 export async function writeDigests(
@@ -100,11 +108,12 @@ export async function writeDigests(
   digestOf: (module: NamedModule) => Digest | null,
   parsers: Parsers,
   flag: string,
+  inRef = false,
 ): Promise<void> {
   const changes = files
     .map(({ file, modules }) => {
       const wanted = modules.map((module) => digestOf(module));
-      const text = withDigests(file, modules, wanted, choice, parsers);
+      const text = withDigests(file, modules, wanted, choice, parsers, inRef);
       return { file, text };
     })
     .filter(({ file, text }) => text !== file.text);
@@ -121,12 +130,13 @@ export function withDigests(
   digests: readonly (Digest | null)[],
   choice: StepChoice,
   parsers: Parsers,
+  inRef = false,
 ): string {
   const byObject = new Map(
     modules.map(({ oci }, i) => [oci, digests[i] ?? null]),
   );
   const edits = [...byObject].flatMap(([oci, digest]) =>
-    digest === null ? [] : digestEdits(text, oci, digest),
+    digest === null ? [] : digestEdits(text, oci, digest, inRef),
   );
   const result = applyEdits(text, edits);
   // Aliases and merge keys can have a change reach further than its place, or not as far.

@@ -14,16 +14,26 @@ export interface Edit {
  * The changes with which the `oci` object of a module expects a digest: in `expectedDigest`, in `ref` where
  * that has a digest, or as a new field beside it. None where the fields come from a merge key: whoever reads
  * the result sees that.
+ * @param appendToRef whether `ref` gets the digest where neither field has one
  */
 export function digestEdits(
   text: string,
   oci: WrittenObject,
   digest: Digest,
+  appendToRef = false,
 ): readonly Edit[] {
   const ref = fieldOf(oci, "ref");
   if (ref === null) return [];
   const inRef = digestIn(text, ref.source, digest);
   const expected = fieldOf(oci, "expectedDigest");
+  const isUnpinned =
+    inRef.length === 0 &&
+    (expected === null || digestIn(text, expected.source, digest).length === 0);
+  if (appendToRef && isUnpinned) {
+    const { end, start } = ref.source;
+    const at = start + text.slice(start, end).replace(/["'\s]+$/u, "").length;
+    return [{ start: at, end: at, text: `@${digest}` }];
+  }
   if (expected !== null) return [...inRef, ...newValue(text, expected, digest)];
   if (inRef.length > 0) return inRef;
   const isFlow = oci.map.flow === true;

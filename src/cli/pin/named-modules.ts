@@ -27,7 +27,10 @@ export interface NamedModule {
   readonly ref: OciReference;
   /** The digests that it has, as they are written: in `ref`, in `expectedDigest`. */
   readonly digests: readonly string[];
+  readonly hasExpectedDigest: boolean;
   readonly oci: WrittenObject;
+  /** Null for an Input by itself. */
+  readonly position: Subject["step"];
 }
 
 /** How people are told which step is meant. */
@@ -89,7 +92,12 @@ export function findModules(
       if (reason !== null || written === undefined)
         others.push({ place, reason: reason ?? "it names no module" });
       else
-        modules.push({ ...readOci(oci, place, parsers), place, oci: written });
+        modules.push({
+          ...readOci(oci, place, parsers),
+          place,
+          oci: written,
+          position: subject.step,
+        });
     }
   return { modules, others };
 }
@@ -122,7 +130,7 @@ function readOci(
   { ref: text, expectedDigest }: JsonObject,
   place: Place,
   parsers: Pick<SourceParsers, "parseReference">,
-): Pick<NamedModule, "digests" | "ref"> {
+): Pick<NamedModule, "digests" | "hasExpectedDigest" | "ref"> {
   const refuse = (problem: string) =>
     new FileError("file-invalid", `${placeText(place)}: ${problem}`);
   if (typeof text !== "string" || text === "")
@@ -138,11 +146,16 @@ function readOci(
       `module.oci.ref ${quoted(ref.text, 1000)} has neither tag nor digest: write a tag behind it`,
     );
   const digests = [ref.digest, textOrNull(expectedDigest)];
-  return { ref, digests: digests.filter((digest) => digest !== null) };
+  return {
+    ref,
+    digests: digests.filter((digest) => digest !== null),
+    hasExpectedDigest: digests[1] !== null,
+  };
 }
 
 function textOrNull(value: JsonValue | undefined): string | null {
-  const isNothing = value === undefined || value === null || value === "";
+  const isNothing =
+    (value ?? "") === "" || (typeof value === "string" && value.trim() === "");
   if (isNothing) return null;
   return typeof value === "string" ? value : JSON.stringify(value);
 }

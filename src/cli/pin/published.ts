@@ -11,6 +11,11 @@ import {
   writeDigests,
 } from "./compositions.js";
 import { type NamedModule, placeText } from "./named-modules.js";
+import {
+  conflictText,
+  findPatchedModules,
+  isConflict,
+} from "./overlay-conflicts.js";
 import { requireReplaceable } from "./text-file.js";
 
 type Parsers = Pick<SourceParsers, "parseReference">;
@@ -33,6 +38,14 @@ export async function requireNaming(
     modules.some((module) => names(module, ref)),
   );
   if (files.length === 0) throw namesNothing(found, ref);
+  const conflict = (await findPatchedModules(found, locations)).find(
+    (one) => names(one.module, ref) && isConflict(one, false),
+  );
+  if (conflict !== undefined)
+    throw new FileError(
+      "file-invalid",
+      `${FLAG}: ${conflictText(conflict, "<digest>")}; nothing was published`,
+    );
   await requireReplaceable(
     files.map(({ file }) => file),
     FLAG,

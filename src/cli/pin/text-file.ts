@@ -22,6 +22,8 @@ export interface TextFile {
   readonly path: string;
   readonly bytes: Buffer;
   readonly text: string;
+  /** Then it cannot be written. */
+  readonly isStdin: boolean;
 }
 
 /** @throws FileError file-unreadable, file-invalid */
@@ -29,7 +31,16 @@ export async function readTextFile(name: string): Promise<TextFile> {
   const bytes = await readBytes(name);
   // Of a file that is too long enough was read for this to say so.
   const text = await readStreamText(chunksOf(bytes), name);
-  return { name, path: await realPathOf(name), bytes, text };
+  return { name, path: await realPathOf(name), bytes, text, isStdin: false };
+}
+
+/** @throws FileError file-unreadable, file-invalid */
+export async function readStdin(
+  stdin: AsyncIterable<Uint8Array>,
+): Promise<TextFile> {
+  const name = "<stdin>";
+  const text = await readStreamText(stdin, name);
+  return { name, path: "-", bytes: Buffer.from(text), text, isStdin: true };
 }
 
 /** The path without links, where there is one: a pipe has none. */

@@ -7,7 +7,7 @@ import { objectOrEmpty, textOrEmpty, without } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { isJsonObject } from "../../util/json.js";
 import { isName, NAME_RULE, uidOf } from "./identity.js";
-import { RESOURCE_NAME_ANNOTATION } from "./inputs.js";
+import { RESOURCE_NAME_ANNOTATION } from "./observed.js";
 
 const CLAIM_LABELS = [
   "crossplane.io/claim-namespace",

@@ -157,7 +157,7 @@ export function readOperation(
 }
 
 /** The steps of an object whose `mode` and `pipeline` are in this field. */
-function readSteps(spec: Field): Step[] {
+export function readSteps(spec: Field): Step[] {
   const mode = member(spec, "mode");
   const pipeline = member(spec, "pipeline");
   const resources = member(spec, "resources");

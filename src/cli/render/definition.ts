@@ -1,5 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
+import { pathBelow } from "../../function/recording/index.js";
 import { FileError } from "../files/error.js";
 import {
   list,
@@ -8,6 +9,7 @@ import {
   optionalText,
   path,
   text,
+  without,
 } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { isJsonObject } from "../../util/json.js";
@@ -54,6 +56,51 @@ interface Schema {
   readonly properties?: JsonValue;
   readonly additionalProperties?: JsonValue;
   readonly items?: JsonValue;
+  readonly "x-kubernetes-preserve-unknown-fields"?: JsonValue;
+  readonly "x-kubernetes-embedded-resource"?: JsonValue;
+}
+
+/**
+ * The paths of the status fields that the XRD does not declare. Crossplane keeps only the `properties`
+ * of an XRD's status, so `x-kubernetes-preserve-unknown-fields` has no effect at the top.
+ */
+export function undeclaredStatus(
+  status: JsonObject,
+  xr: KubernetesObject,
+  definition: KubernetesObject,
+): string[] {
+  const { status: schema } = objectOrEmpty(schemaOf(xr, definition).properties);
+  const own = isLegacyDefinition(definition)
+    ? ["conditions", "connectionDetails", "claimConditionTypes"]
+    : ["conditions"];
+  return undeclared(
+    own.reduce(without, status),
+    objectOrEmpty(schema),
+    "status",
+  );
+}
+
+function undeclared(value: JsonValue, schema: Schema, at: string): string[] {
+  if (Array.isArray(value)) {
+    const items = schemaOrNone(schema.items);
+    if (items === null) return [];
+    return value.flatMap((item) => undeclared(item, items, `${at}[]`));
+  }
+  if (!isJsonObject(value)) return [];
+  const properties = objectOrEmpty(schema.properties);
+  const isOpen =
+    schema["x-kubernetes-preserve-unknown-fields"] === true ||
+    schema.additionalProperties === true;
+  const isEmbedded = schema["x-kubernetes-embedded-resource"] === true;
+  return Object.entries(value).flatMap(([name, member]) => {
+    if (isEmbedded && ["apiVersion", "kind", "metadata"].includes(name))
+      return [];
+    const inner = Object.hasOwn(properties, name)
+      ? objectOrEmpty(properties[name])
+      : schemaOrNone(schema.additionalProperties);
+    if (inner !== null) return undeclared(member, inner, pathBelow(at, name));
+    return isOpen ? [] : [pathBelow(at, name)];
+  });
 }
 
 function schemaOf(xr: KubernetesObject, definition: KubernetesObject): Schema {

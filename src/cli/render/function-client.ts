@@ -6,7 +6,7 @@ import {
   RunFunctionResponseSchema,
 } from "../../gen/run_function_pb.js";
 import { RenderError } from "./error.js";
-import type { FunctionTargets } from "./functions.js";
+import { functionModuleHint } from "./functions.js";
 import { fromBinary } from "../../util/protobuf-decode.js";
 
 /** Calls the functions of a pipeline. */
@@ -29,12 +29,13 @@ const MAX_RESPONSE_BYTES = 4 * 1024 * 1024;
 
 /**
  * A client for functions that already run, over plain gRPC: v1, and v1beta1 where they do not implement v1.
- * @param deadline when all calls together must have ended
+ * @param targets gRPC targets by function name
+ * @param deadline returns when a call that starts now must have ended
  * @param timeoutText what the caller was told about it, for messages
  */
 export function createFunctionClient(
-  targets: FunctionTargets,
-  deadline: Date,
+  targets: ReadonlyMap<string, string>,
+  deadline: () => Date,
   timeoutText: string,
 ): FunctionClient {
   const clients = new Map<string, Client>();
@@ -55,10 +56,10 @@ export function createFunctionClient(
   return {
     async call(functionName, request) {
       const target = targets.get(functionName) ?? "";
-      const outcome = await callEither(clientFor(target), request, deadline);
+      const outcome = await callEither(clientFor(target), request, deadline());
       const called = `the function ${quoted(functionName)} at ${escaped(target.replace(/^dns:\/\/\//, ""))}`;
       if (outcome.kind === "error") {
-        throw failure(called, outcome, timeoutText);
+        throw failure(functionName, called, outcome, timeoutText);
       }
       try {
         return fromBinary(RunFunctionResponseSchema, outcome.response);
@@ -123,6 +124,7 @@ function callOne(
 }
 
 function failure(
+  functionName: string,
   called: string,
   { code, details }: { code: status; details: string },
   timeoutText: string,
@@ -130,7 +132,7 @@ function failure(
   const reason = escaped(details.replace(EMPTY_NOTE, ""), 400);
   if (code === status.UNAVAILABLE) {
     return failed(
-      `cannot reach ${called}: is it running with --insecure? (${reason})`,
+      `cannot reach ${called}: is it running with --insecure? (${reason}); or ${functionModuleHint(functionName)}`,
     );
   }
   if (code === status.DEADLINE_EXCEEDED) {

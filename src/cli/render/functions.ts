@@ -1,55 +1,175 @@
-import { quoted } from "../../common/errors.js";
+/** Decides where each function of a pipeline runs. */
+import { guestfnHint } from "../../admission/index.js";
+import { listed, quoted } from "../../common/errors.js";
+import type { Say } from "../common/exit-code.js";
+import type { Pair } from "../common/options.js";
 import { FileError } from "../files/error.js";
 import { optionalText, path } from "../files/fields.js";
 import { type KubernetesObject, namesOf } from "../files/kubernetes-object.js";
 import { packageName } from "../files/package-name.js";
+import { isOurs } from "../files/steps.js";
+import type { Step } from "./composition.js";
 
 const RUNTIME = "render.crossplane.io/runtime";
 const TARGET = "render.crossplane.io/runtime-development-target";
 const DEFAULT_TARGET = "localhost:9443";
 
-/** Where each function of a pipeline listens, as a gRPC target. */
-export type FunctionTargets = ReadonlyMap<string, string>;
+export type Route =
+  /** This function, in this process. */
+  | { readonly kind: "local" }
+  /** Another function's converted module, by its name in `--function-module`. */
+  | { readonly kind: "module"; readonly name: string }
+  /** A running server, as a gRPC target. */
+  | { readonly kind: "remote"; readonly target: string }
+  | { readonly kind: "unavailable"; readonly reason: string };
+
+export interface FunctionsFile {
+  /** It may be a directory. */
+  readonly location: string;
+  readonly manifests: readonly KubernetesObject[];
+}
+
+export interface RouteOptions {
+  readonly functions: FunctionsFile | null;
+  /** Where every function without a module listens. */
+  readonly target?: string | undefined;
+  readonly functionModule?: readonly Pair[] | undefined;
+}
 
 /**
- * Finds the functions that a pipeline names, by name or package, among those of the functions file.
- * @param location what messages call that file, which may be a directory
- * @param override a `host:port` that stands for every one of them; `null` = what their annotations say
+ * @param annotations override those of every Function
+ * @throws FileError file-invalid when an object is not a Function
+ */
+export function functionsFile(
+  objects: readonly KubernetesObject[],
+  location: string,
+  annotations: readonly Pair[] = [],
+): FunctionsFile {
+  const manifests = objects.map((object) => {
+    const { apiVersion, kind, root } = object;
+    if (
+      kind !== "Function" ||
+      !/^pkg\.crossplane\.io\/v1(beta1)?$/.test(apiVersion)
+    )
+      throw new FileError(
+        "file-invalid",
+        `${root.where}: expected a pkg.crossplane.io/v1 Function, got ${apiVersion} ${kind}`,
+      );
+    return {
+      ...object,
+      annotations: new Map([...object.annotations, ...annotations]),
+    };
+  });
+  return { location, manifests };
+}
+
+/**
+ * The route of each function that the steps call.
  * @throws FileError file-invalid
  */
-export function readFunctions(
-  manifests: readonly KubernetesObject[],
-  location: string,
-  names: readonly string[],
-  override: string | null,
-): FunctionTargets {
-  for (const { apiVersion, kind, root } of manifests) {
-    const isFunction =
-      kind === "Function" &&
-      /^pkg\.crossplane\.io\/v1(beta1)?$/.test(apiVersion);
-    if (isFunction) continue;
-    throw new FileError(
-      "file-invalid",
-      `${root.where}: expected a pkg.crossplane.io/v1 Function, got ${apiVersion} ${kind}`,
+export function findRoutes(
+  steps: readonly Step[],
+  options: RouteOptions,
+  say: Say,
+): ReadonlyMap<string, Route> {
+  const routes = new Map<string, Route>();
+  for (const { functionName: name } of steps) {
+    const own = steps.filter((step) => step.functionName === name);
+    if (!routes.has(name)) routes.set(name, routeOf(name, own, options, say));
+  }
+  return routes;
+}
+
+/** @throws FileError file-invalid when a `--function-module` would have no effect */
+export function checkFunctionModules(
+  steps: readonly Step[],
+  modules: readonly Pair[] = [],
+): void {
+  const refuse = (problem: string) =>
+    new FileError("file-invalid", `--function-module: ${problem}`);
+  for (const [index, [name]] of modules.entries()) {
+    const own = steps.filter((step) => names(name, step.functionName));
+    if (modules.findIndex(([other]) => other === name) < index)
+      throw refuse(`${quoted(name)} is given twice`);
+    if (own.length === 0)
+      throw refuse(
+        `no step calls the function ${quoted(name)}, expected ${listed(steps.map((step) => quoted(step.functionName)))}`,
+      );
+    if (own.some(hasOurInput))
+      throw refuse(
+        `${quoted(name)} is function-wasm, whose steps name their modules in their Input; expected another function`,
+      );
+  }
+}
+
+/** How to run a function without a server, for error messages. */
+export function functionModuleHint(name: string): string {
+  return `run its converted module with --function-module ${quoted(`${name}=<file or OCI reference>`, 1_000)}`;
+}
+
+function routeOf(
+  name: string,
+  steps: readonly Step[],
+  { functions, functionModule = [], target }: RouteOptions,
+  say: Say,
+): Route {
+  const module = functionModule.find(([given]) => names(given, name));
+  if (module !== undefined) return { kind: "module", name: module[0] };
+  const isLocal = steps.some(hasOurInput);
+  const unavailable = (problem: string): Route => {
+    const hints = steps.map(({ input }) => guestfnHint(input ?? {}));
+    const hint = hints.find((one) => one !== null);
+    return {
+      kind: "unavailable",
+      reason: `${problem}; ${hint ?? `or ${functionModuleHint(name)}`}`,
+    };
+  };
+  if (functions === null) {
+    if (target !== undefined) return { kind: "remote", target };
+    if (isLocal) return { kind: "local" };
+    return unavailable(
+      `the pipeline names the function ${quoted(name)}, which is not function-wasm: say where it runs, in a Functions file or with --target`,
     );
   }
-  return new Map(
-    names.map((name) => {
-      const found = findFunctions(manifests, name);
-      const [manifest] = found;
-      if (manifest === undefined || found.length > 1) {
-        const others =
-          found.length > 0 || manifests.length === 0
-            ? ""
-            : `, but ${namesOf(manifests)}`;
-        throw new FileError(
-          "file-invalid",
-          `the pipeline names the function ${quoted(name)}, and ${quoted(location, 4096)} holds ${found.length === 0 ? "none" : "more than one"} of that ${name.includes("/") ? "package" : "name"}${others}`,
-        );
-      }
-      return [name, override ?? annotatedTarget(manifest)];
-    }),
+  const found = findFunctions(functions.manifests, name);
+  const [manifest] = found;
+  if (manifest === undefined || found.length > 1) {
+    const problem = lookupProblem(name, found, functions);
+    if (found.length > 1 || target !== undefined)
+      throw new FileError("file-invalid", problem);
+    if (!isLocal) return unavailable(`${problem}: add it`);
+    say(`${problem}; its steps run in this process`);
+    return { kind: "local" };
+  }
+  if (target !== undefined) return { kind: "remote", target };
+  const runtime = manifest.annotations.get(RUNTIME) ?? "Docker";
+  if (runtime === "Development")
+    return { kind: "remote", target: annotatedTarget(manifest) };
+  if (isLocal && runtime === "Docker") return { kind: "local" };
+  return unavailable(
+    `${manifest.root.where}: the function ${quoted(manifest.name)} has the render runtime ${quoted(runtime)}, but render starts no containers: start the function and set the annotation ${RUNTIME} to Development, or use --target`,
   );
+}
+
+function hasOurInput({ input }: Step): boolean {
+  return isOurs(input ?? undefined);
+}
+
+/** A step that names a package is matched in any version. */
+function names(given: string, functionName: string): boolean {
+  return given === functionName || given === packageName(functionName);
+}
+
+function lookupProblem(
+  name: string,
+  found: readonly KubernetesObject[],
+  { location, manifests }: FunctionsFile,
+): string {
+  const others =
+    found.length > 0 || manifests.length === 0
+      ? ""
+      : `, but ${namesOf(manifests)}`;
+  return `the pipeline names the function ${quoted(name)}, and ${quoted(location, 4096)} holds ${found.length === 0 ? "none" : "more than one"} of that ${name.includes("/") ? "package" : "name"}${others}`;
 }
 
 function findFunctions(
@@ -86,13 +206,6 @@ function annotatedTarget({
   annotations,
   root,
 }: KubernetesObject): string {
-  const runtime = annotations.get(RUNTIME) ?? "Docker";
-  if (runtime !== "Development") {
-    throw new FileError(
-      "file-invalid",
-      `${root.where}: the function ${quoted(name)} has the render runtime ${quoted(runtime)}, but only functions that already run can be rendered with: set the annotation ${RUNTIME} to Development, or use --target`,
-    );
-  }
   const text = annotations.get(TARGET) ?? DEFAULT_TARGET;
   const target = parseTarget(text);
   if (target === null) {

@@ -3,31 +3,65 @@ import type { Command } from "commander";
 import { callFunction } from "../../runtime/call.js";
 import type { RuntimeHost } from "../../runtime/create.js";
 import { readSettings } from "../../runtime/settings.js";
+import type { Say } from "../common/exit-code.js";
 import { sayingSo } from "../common/guest-log.js";
 import { openRunRuntime } from "../common/open-runtime.js";
+import type { Pair } from "../common/options.js";
+import type { Step } from "./composition.js";
 import type { FunctionClient } from "./function-client.js";
+import {
+  convertStep,
+  findFunctionModules,
+  moduleOf,
+} from "./function-modules.js";
+import type { Route } from "./functions.js";
 
-/**
- * A client for this very function, which then runs in this process, whatever the pipeline calls it.
- * @throws as createRuntime
- */
+/** Runs this function, and the modules of `--function-module`, in this process. */
+export interface LocalClient extends FunctionClient {
+  /** The step as this client must get it. */
+  convert(step: Step): Step;
+}
+
+/** @throws as createRuntime and findFunctionModules */
 export async function openLocalClient(
+  routes: ReadonlyMap<string, Route>,
+  functionModules: readonly Pair[],
   command: Command,
   host: RuntimeHost,
-): Promise<FunctionClient> {
-  const say = (line: string): void => {
-    process.stderr.write(`render: ${line}\n`);
-  };
-  const runtime = await openRunRuntime(
-    readSettings(command, host.env),
-    host,
-    say,
-  );
+  say: Say,
+): Promise<LocalClient> {
+  const given = readSettings(command, host.env);
+  // A file is admitted as a Path module, which needs a directory.
+  const settings =
+    functionModules.length > 0
+      ? { ...given, moduleDir: given.moduleDir ?? process.cwd() }
+      : given;
+  const runtime = await openRunRuntime(settings, host, say);
   try {
+    const modules = await findFunctionModules(
+      functionModules,
+      settings,
+      runtime,
+    );
+    for (const { remarks } of modules.values())
+      remarks.forEach((line) => say(line));
     const run = runtime.createFunction();
     return {
-      call: (_functionName, request) =>
-        sayingSo(say, callFunction(run, request)),
+      convert: (step) =>
+        convertStep(step, moduleOf(routes.get(step.functionName), modules)),
+      call(functionName, request) {
+        const module = moduleOf(routes.get(functionName), modules);
+        const loader = module && {
+          resolve: () => Promise.resolve(module.found),
+        };
+        return sayingSo(
+          say,
+          callFunction(
+            loader ? runtime.createFunction({ loader }) : run,
+            request,
+          ),
+        );
+      },
       close: () => runtime.close(),
     };
   } catch (thrown) {

@@ -2,12 +2,13 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import { quoted } from "../../common/errors.js";
 import { objectOrEmpty, without } from "../files/fields.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { findPipeline } from "../files/pipeline.js";
 import { asWritten } from "../files/rounded.js";
 import { RenderError } from "./error.js";
+import type { RenderInputs } from "./inputs.js";
 import type { PipelineOutcome } from "./pipeline.js";
 import { compare } from "./requirements.js";
+import { warnAboutResources } from "./warnings.js";
 
 /**
  * The Operation with what its steps put out, and the resources that Crossplane would apply, in order
@@ -16,13 +17,20 @@ import { compare } from "./requirements.js";
  * @throws RenderError desired-invalid
  */
 export function operationResources(
-  operation: KubernetesObject,
+  { xr: operation, pool }: RenderInputs,
   { desired, outputs }: PipelineOutcome,
   full: boolean,
 ): JsonObject[] {
   const applied = Object.keys(desired.resources)
     .toSorted(compare)
-    .map((name) => appliedResource(name, desired.resources[name]?.resource));
+    .map((name) => ({
+      name,
+      ...appliedResource(name, desired.resources[name]?.resource),
+    }));
+  warnAboutResources(
+    new Map(applied.map((one) => [one.name, one.resource])),
+    pool.say,
+  );
   const { apiVersion, name, object, root } = operation;
   const status: JsonObject = {
     appliedResourceRefs: applied.map(({ reference }) => reference),

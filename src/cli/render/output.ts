@@ -1,22 +1,22 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { quoted } from "../../common/errors.js";
 import { Severity } from "../../gen/run_function_pb.js";
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import { composedResource } from "./composed-resource.js";
 import { compositeResource } from "./composite-resource.js";
 import { RenderError } from "./error.js";
-import { RENDER_API, type RenderInputs } from "./inputs.js";
+import type { RenderInputs } from "./inputs.js";
+import { RENDER_API } from "./observed.js";
 import { operationResources } from "./operation.js";
 import type { PipelineOutcome, StepResult } from "./pipeline.js";
 import { compare } from "./requirements.js";
+import { warnAboutComposite, warnAboutResources } from "./warnings.js";
 import { writeYaml } from "../files/write-yaml.js";
 
 /** What to print besides the composite and composed resources. */
 export interface OutputOptions {
-  readonly includeFunctionResults: boolean;
-  readonly includeFullXr: boolean;
-  readonly includeContext: boolean;
+  readonly includeFunctionResults?: true;
+  readonly includeFullXr?: true;
+  readonly includeContext?: true;
 }
 
 /**
@@ -31,7 +31,7 @@ export function formatOutput(
 ): string {
   const { context } = outcome;
   const resources = inputs.isOperation
-    ? operationResources(inputs.xr, outcome, options.includeFullXr)
+    ? operationResources(inputs, outcome, options.includeFullXr ?? false)
     : compositeResources(inputs, outcome, options);
   const contexts =
     options.includeContext && context !== undefined
@@ -51,36 +51,30 @@ function compositeResources(
 ): JsonObject[] {
   const { xr, observed } = inputs;
   const { resources } = outcome.desired;
-  const composed = Object.keys(resources)
-    .toSorted(compare)
-    .map((name) => {
-      const desired = resources[name]?.resource;
-      sayWhatIsChanged(name, objectOrEmpty(desired?.["metadata"]), inputs);
-      return composedResource(name, desired, xr, observed.get(name));
-    });
+  const composed = new Map(
+    Object.keys(resources)
+      .toSorted(compare)
+      .map((name) => [
+        name,
+        composedResource(
+          name,
+          resources[name]?.resource,
+          xr,
+          observed.get(name),
+        ),
+      ]),
+  );
+  warnAboutComposite(outcome.desired, inputs);
+  warnAboutResources(composed, inputs.pool.say);
   return [
-    compositeResource(inputs, outcome, composed, options.includeFullXr),
-    ...composed,
+    compositeResource(
+      inputs,
+      outcome,
+      [...composed.values()],
+      options.includeFullXr ?? false,
+    ),
+    ...composed.values(),
   ];
-}
-
-/** Says what a module wants in vain. */
-function sayWhatIsChanged(
-  name: string,
-  { managedFields, namespace }: JsonObject,
-  { xr, pool }: RenderInputs,
-): void {
-  if (managedFields !== undefined) {
-    pool.say(
-      `the composed resource ${quoted(name)} has metadata.managedFields, with which a cluster refuses it: a module must not copy them from what it observes`,
-    );
-  }
-  const wanted = textOrEmpty(namespace);
-  if (xr.namespace !== "" && wanted !== "" && wanted !== xr.namespace) {
-    pool.say(
-      `the composed resource ${quoted(name)} is desired in the namespace ${quoted(wanted)}, and comes into that of the composite resource, ${quoted(xr.namespace)}`,
-    );
-  }
 }
 
 /** The YAML stream of what functions said, when it was asked for. */

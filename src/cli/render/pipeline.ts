@@ -14,6 +14,7 @@ import {
   type State,
   StateSchema,
 } from "../../gen/run_function_pb.js";
+import type { KubernetesObject } from "../files/kubernetes-object.js";
 import type { Step } from "./composition.js";
 import { RenderError } from "./error.js";
 import type { FunctionClient } from "./function-client.js";
@@ -24,6 +25,7 @@ import {
   sayRounded,
   schemaFor,
 } from "./requirements.js";
+import { connectionSecretOf, type SecretData, secretData } from "./secrets.js";
 import { observedXr } from "./stored-xr.js";
 
 /** What a pipeline came to. */
@@ -68,9 +70,7 @@ export async function runPipeline(
   inputs: RenderInputs,
   client: FunctionClient,
 ): Promise<PipelineOutcome> {
-  const { xr, composition, pool } = inputs;
-  for (const object of new Set([xr, composition, ...inputs.observed.values()]))
-    sayRounded(object, pool.say);
+  const { pool } = inputs;
   const observed = observedState(inputs);
   const results: StepResult[] = [];
   const conditions: Condition[] = [];
@@ -105,13 +105,39 @@ export async function runPipeline(
   };
 }
 
+/** The request of a step that no other precedes. */
+export function firstRequest(
+  inputs: RenderInputs,
+  step: Step,
+): RunFunctionRequest {
+  const observed = observedState(inputs);
+  const desired = create(StateSchema);
+  return stepRequest(inputs, step, {
+    observed,
+    desired,
+    context: inputs.context,
+  });
+}
+
 function observedState(inputs: RenderInputs): State | undefined {
-  const { observed, isOperation } = inputs;
+  const { composition, isOperation, observed, pool, secrets, xr } = inputs;
+  for (const object of [xr, composition, ...observed.values()])
+    if (object !== null) sayRounded(object, pool.say);
   if (isOperation) return undefined;
+  const detailsOf = (object: KubernetesObject): SecretData => {
+    const secret = secrets.get(connectionSecretOf(object) ?? "");
+    return secret === undefined ? {} : secretData(secret);
+  };
   return create(StateSchema, {
-    composite: { resource: observedXr(inputs) },
+    composite: {
+      resource: observedXr(inputs),
+      connectionDetails: inputs.isLegacy ? detailsOf(xr) : {},
+    },
     resources: Object.fromEntries(
-      [...observed].map(([name, { object }]) => [name, { resource: object }]),
+      [...observed].map(([name, one]) => [
+        name,
+        { resource: one.object, connectionDetails: detailsOf(one) },
+      ]),
     ),
   });
 }

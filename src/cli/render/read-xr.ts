@@ -1,56 +1,56 @@
-import { escaped, quoted } from "../../common/errors.js";
+import { escaped } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
-import { member, optionalText, path, text } from "../files/fields.js";
+import { member, objectOrEmpty, optionalText, path } from "../files/fields.js";
 import {
   type KubernetesObject,
   namesOf,
   onlyOne,
-  readObject,
   readObjects,
 } from "../files/kubernetes-object.js";
 import { claimRefusal, isClaimOf } from "./claim.js";
 import { isLegacyDefinition, withDefaults } from "./definition.js";
-import { isName, NAME_RULE } from "./identity.js";
 
-/** Where a composite resource is; null = there is none. */
-export interface XrLocations {
-  /** Of an Operation, where there is no Composition. */
-  readonly xr: string;
-  /** Which of the objects in that file: `name` or `namespace/name`. */
-  readonly xrName: string | null;
-  /** What defines the composite resource. */
-  readonly definition: string | null;
-}
-
-/** What is rendered, and whether Crossplane's own fields are among the others of its spec, as in Crossplane 1. */
-interface FoundXr {
+/** A composite resource as a cluster stores it; or an Operation. */
+export interface FoundXr {
   readonly xr: KubernetesObject;
+  /** Whether Crossplane's own fields are among the others of its spec, as in Crossplane 1. */
   readonly isLegacy: boolean;
 }
 
 /**
- * Reads the composite resource, with the defaults of its definition; or the Operation.
+ * Reads one composite resource, or an Operation.
+ * @param xrName which of the objects in the file: `name` or `namespace/name`
  * @param compositions what it may be for
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readXr(
-  { xr: location, xrName, definition }: XrLocations,
-  compositions: readonly KubernetesObject[],
+  location: string,
+  xrName: string | undefined,
+  definition: KubernetesObject | null,
+  compositions: readonly KubernetesObject[] = [],
 ): Promise<FoundXr> {
   const objects = await readObjects(location);
-  const xr = chooseXr(objects, location, xrName, compositions);
-  const name = path(xr.root, "metadata", "name");
-  if (!isName(text(name))) {
-    throw new FileError(
-      "file-invalid",
-      `${name.where}: expected ${NAME_RULE}, got ${quoted(xr.name)}`,
-    );
-  }
-  if (definition === null) return { xr, isLegacy: false };
-  const defining = await readObject(definition);
+  const xr = chooseXr(objects, location, xrName ?? null, compositions);
+  return withDefinition(xr, definition);
+}
+
+/**
+ * Applies the XRD's defaults. Without an XRD, a legacy XR is recognized by its `spec.compositionRef`.
+ * @throws FileError file-invalid for the definition of something else
+ */
+export function withDefinition(
+  xr: KubernetesObject,
+  definition: KubernetesObject | null,
+): FoundXr {
+  if (definition !== null)
+    return {
+      xr: withDefaults(xr, definition),
+      isLegacy: isLegacyDefinition(definition),
+    };
+  const { compositionRef, crossplane } = objectOrEmpty(xr.object["spec"]);
   return {
-    xr: withDefaults(xr, defining),
-    isLegacy: isLegacyDefinition(defining),
+    xr,
+    isLegacy: compositionRef !== undefined && crossplane === undefined,
   };
 }
 
@@ -82,7 +82,7 @@ function chooseXr(
   if (found.length > 1) {
     throw new FileError(
       "file-invalid",
-      `${escaped(location, 4096)}: expected one object to render, got ${found.length} (${namesOf(found)}): choose one with --xr-name`,
+      `${escaped(location, 4096)}: expected one composite resource, got ${found.length} (${namesOf(found)}): choose one with --xr-name`,
     );
   }
   const xr = onlyOne(found, location);
@@ -91,7 +91,11 @@ function chooseXr(
   throw claimRefusal(xr, claimed.kind);
 }
 
-function isNamed(object: KubernetesObject, name: string | null): boolean {
+/** @param name `name` or `namespace/name`; null matches all */
+export function isNamed(
+  object: KubernetesObject,
+  name: string | null,
+): boolean {
   return (
     name === null ||
     name === object.name ||

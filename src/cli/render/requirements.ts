@@ -18,7 +18,6 @@ import { RenderError } from "./error.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { asWritten } from "../files/rounded.js";
 import type { Say } from "../common/exit-code.js";
-import { createLogOnce } from "../../util/log-once.js";
 import type { FindSchema, SchemaSelector } from "./schemas.js";
 
 /** Calls a function once. */
@@ -37,14 +36,6 @@ export interface Pool {
   readonly keepsGiven?: boolean;
   /** Is told what is odd about what a function requires. */
   readonly say: Say;
-}
-
-/** Says each line once: every call of a function may be a reason for it. */
-export function sayOnce(say: Say): Say {
-  const logOnce = createLogOnce();
-  return (line) => {
-    if (logOnce.shouldLog(line)) say(line);
-  };
 }
 
 /**

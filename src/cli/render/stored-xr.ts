@@ -15,10 +15,22 @@ import type { RenderInputs } from "./inputs.js";
 
 const PAUSED_ANNOTATION = "crossplane.io/paused";
 
+type XrInputs = Pick<
+  RenderInputs,
+  "composition" | "isLegacy" | "observed" | "xr"
+>;
+
+/** Why Crossplane runs no pipeline for a composite resource; null = it does. */
+export function idleState(xr: JsonObject): "paused" | "deleting" | null {
+  const { annotations, deletionTimestamp } = objectOrEmpty(xr["metadata"]);
+  if (objectOrEmpty(annotations)[PAUSED_ANNOTATION] === "true") return "paused";
+  return (deletionTimestamp ?? null) === null ? null : "deleting";
+}
+
 /** The composite resource as functions see it, with what a cluster and Crossplane have added by then. */
-export function observedXr(inputs: RenderInputs): JsonObject {
+export function observedXr(inputs: XrInputs): JsonObject {
   const { xr, composition, isLegacy } = inputs;
-  const { metadata, spec, ...stored } = storedXr(inputs);
+  const { metadata, ...stored } = storedXr(inputs);
   const { labels, ...others } = objectOrEmpty(metadata);
   return {
     ...stored,
@@ -26,8 +38,10 @@ export function observedXr(inputs: RenderInputs): JsonObject {
       ...others,
       labels: { [COMPOSITE_LABEL]: xr.name, ...objectOrEmpty(labels) },
     },
-    spec: withOwnFields(spec, isLegacy, {
-      compositionRef: { name: composition.name },
+    ...(composition !== null && {
+      spec: withOwnFields(stored["spec"], isLegacy, {
+        compositionRef: { name: composition.name },
+      }),
     }),
   };
 }
@@ -42,6 +56,8 @@ export interface IdleXr {
 /** What comes of a composite resource that is being deleted, or paused; null = Crossplane runs its pipeline. */
 export function idleXr(inputs: RenderInputs): IdleXr | null {
   const { xr } = inputs;
+  const state = idleState(xr.object);
+  if (state === null) return null;
   const written = { ...xr, object: asWritten(xr) };
   const stored = storedXr({ ...inputs, xr: written });
   const metadata = objectOrEmpty(stored["metadata"]);
@@ -59,16 +75,13 @@ export function idleXr(inputs: RenderInputs): IdleXr | null {
     },
     reason: `${xr.kind} ${xr.name} ${reason}`,
   });
-  if (xr.annotations.get(PAUSED_ANNOTATION) === "true") {
+  if (state === "paused") {
     const message =
       "Reconciliation (including deletion) is paused via the pause annotation";
     return left(`is paused by its annotation ${PAUSED_ANNOTATION}`, [
       condition("Synced", "False", "ReconcilePaused", message),
     ]);
   }
-  const { deletionTimestamp } = metadata;
-  if (deletionTimestamp === undefined || deletionTimestamp === null)
-    return null;
   return left("is being deleted, as its metadata.deletionTimestamp says", [
     condition("Ready", "False", "Deleting"),
     RECONCILED,
@@ -90,7 +103,7 @@ export function withOwnFields(
 }
 
 /** The composite resource as a cluster has it when Crossplane turns to it. */
-function storedXr({ xr, isLegacy, observed }: RenderInputs): JsonObject {
+function storedXr({ xr, isLegacy, observed }: XrInputs): JsonObject {
   const { object } = xr;
   const metadata = objectOrEmpty(object["metadata"]);
   const status = objectOrEmpty(object["status"]);

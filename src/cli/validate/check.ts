@@ -72,6 +72,12 @@ export async function checkSubject(
     grants: null,
     warnings: [],
   };
+  const lacked = leftOutOfSettings(subject.recorded?.leftOut ?? []);
+  if (lacked.length > 0)
+    findings.warnings.push({
+      code: "left-out",
+      message: `checked without ${pathsText(lacked)}, which was left out of the recording`,
+    });
   try {
     await admit(subject, findings, parts);
     const audited = parts.takeAudited();
@@ -85,12 +91,6 @@ export async function checkSubject(
   } catch (thrown) {
     // They belong to this step, not the next one.
     parts.takeAudited();
-    const lacked = leftOutOfSettings(subject.recorded?.leftOut ?? []);
-    if (lacked.length > 0)
-      findings.warnings.push({
-        code: "left-out",
-        message: `checked without ${pathsText(lacked)}, which was left out of the recording`,
-      });
     return { subject, mistakes: mistakesFrom(thrown), ...findings };
   }
 }

@@ -1,4 +1,10 @@
 import { listed, quoted } from "../../common/errors.js";
+import {
+  byXrAndModule,
+  currentOf,
+  gapText,
+  isGap,
+} from "../files/current-requests.js";
 import { FileError } from "../files/error.js";
 import { packageName } from "../files/package-name.js";
 import type { Recordings } from "../files/recorded-requests.js";
@@ -98,8 +104,15 @@ export async function judgeFiles(
       }
     }
   };
-  const { requests = [], unreadable = [] } = options.recordings ?? {};
-  for (const { reason, where } of unreadable) {
+  const {
+    requests = [],
+    gaps = [],
+    unreadable = [],
+  } = options.recordings ?? {};
+  const unrecorded = currentOf([...requests, ...gaps], byXrAndModule)
+    .filter(isGap)
+    .map((gap) => ({ where: gap.name, reason: gapText(gap) }));
+  for (const { reason, where } of [...unreadable, ...unrecorded]) {
     fail(
       new FileError("file-invalid", `--requests: ${where}: ${reason}`),
       report,

@@ -1,3 +1,5 @@
+import { isDeepStrictEqual } from "node:util";
+
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import {
@@ -7,19 +9,17 @@ import {
 } from "../../admission/index.js";
 import { objectOrEmpty, textOrEmpty, without } from "../files/fields.js";
 import {
-  firstOfEach,
-  isOfModule,
-  type Recording,
-} from "../files/recorded-requests.js";
+  byNameAndAge,
+  byXrAndModule,
+  currentOf,
+} from "../files/current-requests.js";
+import { isOfModule, type Recording } from "../files/recorded-requests.js";
 import type { PipelineStep, Subject } from "../files/steps.js";
 import { isJsonObject } from "../../util/json.js";
 
-/** The recorded requests with the Inputs that they had: the newest of each composite resource for each module. */
+/** The recorded requests with the Inputs that they had: the newest of each composite resource for each step. */
 export function recordedSubjects(requests: readonly Recording[]): Subject[] {
-  return firstOfEach(
-    requests,
-    ({ module, name }) => `${name} ${module.location}`,
-  ).map((recorded) => {
+  return currentOf(requests, byXrAndModule).map((recorded) => {
     const had = inputOf(recorded);
     // The server has put there what `configFrom` names.
     const input = had["configFrom"] ? without(had, "config") : had;
@@ -34,7 +34,7 @@ export function recordedSubjects(requests: readonly Recording[]): Subject[] {
 
 /**
  * An Input of a file, once for each composite resource that it is for. A request does not say which step it
- * came from: the one that ran the same module is taken where there is one.
+ * came from: the one with the same module, and then the same config, is preferred.
  */
 export function withRequests(
   subject: Subject,
@@ -47,10 +47,15 @@ export function withRequests(
   const own = fitting.filter((one) => ranModuleOf(input ?? {}, one));
   // An Input by itself has nothing but its module to say whom it is for.
   const others = step === null && own.length > 0 ? [] : fitting;
-  return firstOfEach([...own, ...others]).map((recorded) => ({
-    ...subject,
-    recorded,
-  }));
+  const exact = currentOf(own).filter((one) =>
+    isDeepStrictEqual(inputOf(one)["config"], input?.["config"]),
+  );
+  const first = new Map<string, Recording>();
+  for (const one of [...exact, ...own, ...others])
+    if (!first.has(one.name)) first.set(one.name, one);
+  return [...first.values()]
+    .sort(byNameAndAge)
+    .map((recorded) => ({ ...subject, recorded }));
 }
 
 /** The observed composite resource of a recorded request. */

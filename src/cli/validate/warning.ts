@@ -1,7 +1,8 @@
-import type {
-  AdmittedInput,
-  Exposure,
-  InputCeilings,
+import {
+  type AdmittedInput,
+  type Exposure,
+  guestfnConfigWarning,
+  type InputCeilings,
 } from "../../admission/index.js";
 import { quoted } from "../../common/errors.js";
 import { withheldNames } from "../../function/index.js";
@@ -21,6 +22,7 @@ export interface Warning {
 /** `docs/validate.md` lists them. */
 export type WarningCode =
   | "config-format"
+  | "config-from"
   | "config-unknown"
   | "credential-undeclared"
   | "credential-withheld"
@@ -57,6 +59,8 @@ export function inputWarnings(
       `apiVersion ${apiVersion} is deprecated: write wasm.fn.crossplane.io/v1`,
     );
   }
+  const misread = guestfnConfigWarning(input?.["config"]);
+  if (misread !== null) warn("config-from", misread, ["config", "from"]);
   const type = module.kind === "static" ? module.source.type : module.type;
   if (type === "Path" && step !== null) {
     warn(

@@ -3,6 +3,7 @@ import { Registry } from "prom-client";
 import { FIELD_OF_TYPE } from "../../common/describe-source.js";
 import {
   type Metrics,
+  RECORD_OUTCOMES,
   SNAPSHOT_MISSES,
   UNCACHEABLE_REASONS,
 } from "../../common/ports.js";
@@ -292,9 +293,8 @@ function addOwnMetrics(
       ],
       (reason) => refusedClients({ reason }),
     ),
-    requestRecorded: seriesOf(
-      ["written", "dropped", "refused", "error"],
-      (outcome) => recorded({ outcome }),
+    requestRecorded: seriesOf(RECORD_OUTCOMES, (outcome) =>
+      recorded({ outcome }),
     ),
   };
 }

@@ -5,6 +5,7 @@ import type { Digest, ModuleSource, Parsed } from "../../common/ports.js";
 import { isJsonObject } from "../../util/json.js";
 
 const KIND = "RecordedRequest";
+const GAP_KIND = "UnrecordedRequest";
 const VERSION = 1;
 
 /** What stands in place of a value that was left out; the second one where base64 is expected. */
@@ -21,20 +22,75 @@ export function pathBelow(path: string, name: string | number): string {
   return path === "" ? name : `${path}.${name}`;
 }
 
-/** A request that a server ran a module with, without its secrets: one file of `--record-dir`. */
-export interface RecordedRequest {
-  readonly kind: typeof KIND;
-  readonly version: typeof VERSION;
+/** Which request a recording or a gap stands for. */
+export interface RequestHeader {
   /** In UTC, as `Date.toISOString` has it. */
   readonly time: string;
   /** Kind, namespace and name of the composite resource; null for an Operation, which has none. */
   readonly resource: string | null;
+  /** `metadata.generation` of the composite resource, if it has one. Older servers omit it. */
+  readonly generation?: number;
+  /** Tells the steps of one pipeline apart; a request has no step name. Older servers omit it. */
+  readonly step?: string;
   readonly module: RecordedModule;
+}
+
+/** A request that a server ran a module with, without its secrets: one file of `--record-dir`. */
+export interface RecordedRequest extends RequestHeader {
+  readonly kind: typeof KIND;
+  readonly version: typeof VERSION;
   readonly outcome: RecordedOutcome;
   /** Paths into `request` whose values were left out. */
   readonly leftOut: readonly string[];
   /** A RunFunctionRequest in protojson. */
   readonly request: JsonObject;
+}
+
+/** A request that ran a module and is not in `--record-dir`: one line of a server's gap file. */
+export interface RecordingGap extends Omit<RequestHeader, "module"> {
+  readonly kind: typeof GAP_KIND;
+  readonly version: typeof VERSION;
+  /** Null = unknown, so it concerns every module. */
+  readonly module: RecordedModule | null;
+  readonly reason: GapReason;
+}
+
+/** `unlisted` stands for more gaps than a gap file lists. */
+export type GapReason = (typeof GAP_REASONS)[number];
+
+const GAP_REASONS = [
+  "pending",
+  "dropped",
+  "evicted",
+  "refused",
+  "error",
+  "unlisted",
+] as const;
+
+/** The name of a gap file. An empty one means that the disk had no room for its content. */
+export const GAP_FILE = /^gaps-[0-9a-f]{16}\.jsonl$/u;
+
+/** Crossplane reconciles each XR at least hourly, so one without a request for this long is gone. */
+export const GAP_LIFETIME_MS = 2 * 60 * 60 * 1_000;
+
+export function gapOf(
+  header: Omit<RecordingGap, "kind" | "version" | "reason">,
+  reason: GapReason,
+): RecordingGap {
+  return { kind: GAP_KIND, version: VERSION, ...header, reason };
+}
+
+/** Only the header of a recorded request. */
+export function headerOf(recorded: RequestHeader): RequestHeader {
+  const { time, resource, generation, step, module } = recorded;
+  const { location, type, digest, artifact } = module;
+  return {
+    time,
+    resource,
+    ...(generation !== undefined && { generation }),
+    ...(step !== undefined && { step }),
+    module: { location, type, digest, artifact },
+  };
 }
 
 /** The module that a recorded request ran. */
@@ -59,14 +115,12 @@ const DIGEST = /^sha256:[0-9a-f]{64}$/u;
 export function recordedText(
   recorded: Omit<RecordedRequest, "kind" | "version">,
 ): string {
-  const { time, resource, module, outcome, leftOut, request } = recorded;
-  const { location, type, digest, artifact } = module;
+  const { outcome, leftOut, request } = recorded;
   const value: RecordedRequest = {
-    ...{ kind: KIND, version: VERSION, time, resource },
-    module: { location, type, digest, artifact },
+    ...{ kind: KIND, version: VERSION, ...headerOf(recorded) },
     ...{ outcome, leftOut, request },
   };
-  return `${JSON.stringify(value, null, 2)}\n`;
+  return `${JSON.stringify(value)}\n`;
 }
 
 /** Whether a value says that it is a recorded request, of whatever version. */
@@ -82,15 +136,52 @@ export function parseRecordedRequest(
   value: JsonValue | undefined,
 ): Parsed<RecordedRequest> {
   if (!isJsonObject(value)) return wrong("", "a recorded request", value);
-  const { kind, version, time, resource, module, outcome, leftOut, request } =
-    value;
+  const { kind, module, outcome, leftOut, request } = value;
   if (kind !== KIND) return wrong("kind", KIND, kind);
+  const mistake = headerMistake(value) ?? moduleMistake(module);
+  if (mistake !== null) return mistake;
+  if (!isOneOf(OUTCOMES, outcome))
+    return wrong("outcome", OUTCOMES.join(", "), outcome);
+  if (!Array.isArray(leftOut) || !leftOut.every((at) => typeof at === "string"))
+    return wrong("leftOut", "a list of texts", leftOut);
+  if (!isJsonObject(request)) return wrong("request", "an object", request);
+  return { kind: "ok", value: value as unknown as RecordedRequest };
+}
+
+/** As {@link parseRecordedRequest}, for a line that may also be a gap. */
+export function parseRecordingLine(
+  value: JsonValue | undefined,
+): Parsed<RecordedRequest | RecordingGap> {
+  if (!isJsonObject(value) || value["kind"] !== GAP_KIND)
+    return parseRecordedRequest(value);
+  const { module, reason } = value;
+  const mistake =
+    headerMistake(value) ?? (module === null ? null : moduleMistake(module));
+  if (mistake !== null) return mistake;
+  if (!isOneOf(GAP_REASONS, reason))
+    return wrong("reason", GAP_REASONS.join(", "), reason);
+  return { kind: "ok", value: value as unknown as RecordingGap };
+}
+
+interface Mistake {
+  readonly kind: "error";
+  readonly message: string;
+}
+
+function headerMistake(header: JsonObject): Mistake | null {
+  const { version, time, resource, generation = 0, step = "" } = header;
   if (version !== VERSION)
     return wrong("version", "1, which is all that this version reads", version);
   if (typeof time !== "string" || Number.isNaN(Date.parse(time)))
     return wrong("time", "a time such as 2026-12-24T10:11:12.345Z", time);
   if (resource !== null && typeof resource !== "string")
     return wrong("resource", "text or null", resource);
+  if (typeof generation !== "number")
+    return wrong("generation", "a number", generation);
+  return typeof step === "string" ? null : wrong("step", "text", step);
+}
+
+function moduleMistake(module: JsonValue | undefined): Mistake | null {
   if (!isJsonObject(module)) return wrong("module", "an object", module);
   const { type, location, digest, artifact = null } = module;
   if (!isOneOf(TYPES, type))
@@ -101,12 +192,7 @@ export function parseRecordedRequest(
     return wrong("module.digest", "sha256: and 64 hex digits", digest);
   if (artifact !== null && !isDigest(artifact))
     return wrong("module.artifact", "a digest or null", artifact);
-  if (!isOneOf(OUTCOMES, outcome))
-    return wrong("outcome", OUTCOMES.join(", "), outcome);
-  if (!Array.isArray(leftOut) || !leftOut.every((at) => typeof at === "string"))
-    return wrong("leftOut", "a list of texts", leftOut);
-  if (!isJsonObject(request)) return wrong("request", "an object", request);
-  return { kind: "ok", value: value as unknown as RecordedRequest };
+  return null;
 }
 
 function isOneOf(
@@ -124,7 +210,7 @@ function wrong(
   field: string,
   expected: string,
   got: JsonValue | undefined,
-): { kind: "error"; message: string } {
+): Mistake {
   const at = field === "" ? "" : `${field}: `;
   return {
     kind: "error",

@@ -27,8 +27,8 @@ const maxPathChars = 1024 * 1024;
  */
 export function leaveOutSecrets(request: JsonObject): string[] {
   const secrets = createSecretTexts();
-  forEachSecret(request, (value, shape) => {
-    secrets.add(value, shape === "base64");
+  forEachSecret(request, (secret) => {
+    if (secret.kind !== "public") secrets.add(secret);
   });
   const places = new Set<Place>();
   clean(request, REQUEST, null, { secrets, places });
@@ -92,7 +92,7 @@ function clean(
 }
 
 function standInFor(shape: SecretShape): string {
-  return shape === "base64" ? LEFT_OUT_BASE64 : LEFT_OUT;
+  return shape === "base64" || shape === "details" ? LEFT_OUT_BASE64 : LEFT_OUT;
 }
 
 /** Whether the names in it are those of fields, which stay. */

@@ -5,33 +5,56 @@ import {
   existsSync,
   lstatSync,
   readdirSync,
+  readFileSync,
   rmSync,
+  utimesSync,
 } from "node:fs";
 import path from "node:path";
 
+import type { JsonValue } from "@bufbuild/protobuf";
+
 import { makePrivateDirs } from "../../util/private-dirs.js";
 import { isLeftover, writeFileAtomicSync } from "../../util/atomic-file.js";
+import {
+  GAP_FILE,
+  GAP_LIFETIME_MS,
+  headerOf,
+  parseRecordedRequest,
+  type RequestHeader,
+} from "./format.js";
 
 /** The files of recorded requests in a directory that other processes may write to, too. */
 export interface RecordStore {
   /**
-   * Writes the file of a module and a composite resource, whole or not at all; the oldest ones make room for
-   * it. Throws what the operating system says.
-   * @param nowMs unix time
+   * Writes a request atomically. It replaces the earlier request of its step, and those of its composite
+   * resource's earlier generations. Throws system errors.
+   * @param onEvicted is told each request that was deleted to make room, the oldest first
    */
-  write(module: string, resource: string, content: string, nowMs: number): void;
+  write(
+    header: RequestHeader,
+    content: string,
+    onEvicted: (evicted: RequestHeader) => void,
+  ): void;
 }
 
 export interface RecordStoreOptions {
   /** Absolute. */
   readonly dir: string;
-  /** Files of one module. */
+  /** Composite resources of one module. */
   readonly maxPerModule: number;
   /** What all files may take of the disk. */
   readonly maxBytes: number;
 }
 
-const RECORD_NAME = /^[0-9a-f]{16}-[0-9a-f]{32}\.json$/u;
+interface StoredFile {
+  readonly bytes: number;
+  /** Of the request. It is also the file's modification time. */
+  readonly timeMs: number;
+}
+
+/** Hashes of the module and the composite resource; then, except from older servers, of the generation and step. */
+const RECORD_NAME =
+  /^(?<owner>[0-9a-f]{16}-[0-9a-f]{32})(?:-[0-9a-f]{8}-[0-9a-f]{8})?\.json$/u;
 /** How late it is seen what others wrote and removed. */
 const LOOK_EVERY_MS = 30_000;
 const BLOCK_BYTES = 4_096;
@@ -39,8 +62,9 @@ const BLOCK_BYTES = 4_096;
 /** A store that has not looked at its directory yet. */
 export function createRecordStore(options: RecordStoreOptions): RecordStore {
   const { dir, maxPerModule, maxBytes } = options;
-  /** What each takes of the disk, the oldest first. */
-  let files = new Map<string, number>();
+  /** The files of each owner, which is a module and a composite resource. The least recently written is first. */
+  const owners = new Map<string, Map<string, StoredFile>>();
+  let totalBytes = 0;
   let lookedAtMs = -Infinity;
 
   function look(nowMs: number): void {
@@ -49,53 +73,87 @@ export function createRecordStore(options: RecordStoreOptions): RecordStore {
       const stats = lstatSync(path.join(dir, name), { throwIfNoEntry: false });
       return stats?.isFile() === true ? [{ name, stats }] : [];
     });
-    for (const { name, stats } of found)
-      if (isLeftover(name, stats.mtimeMs, nowMs)) remove(name);
-    files = new Map(
-      found
-        .filter(({ name }) => RECORD_NAME.test(name))
-        .sort((a, b) => a.stats.mtimeMs - b.stats.mtimeMs)
-        .map(({ name, stats }) => [name, onDisk(stats.size)]),
-    );
+    owners.clear();
+    totalBytes = 0;
+    found.sort((a, b) => a.stats.mtimeMs - b.stats.mtimeMs);
+    for (const { name, stats } of found) {
+      const timeMs = Math.round(stats.mtimeMs);
+      const owner = RECORD_NAME.exec(name)?.groups?.["owner"];
+      const isExpired = GAP_FILE.test(name) && nowMs - timeMs > GAP_LIFETIME_MS;
+      if (owner !== undefined)
+        add(owner, name, { bytes: onDisk(stats.size), timeMs });
+      else if (isExpired || isLeftover(name, timeMs, nowMs))
+        rmSync(path.join(dir, name), { force: true });
+    }
     lookedAtMs = nowMs;
   }
 
-  function remove(name: string): void {
-    rmSync(path.join(dir, name), { force: true });
-    files.delete(name);
+  function add(owner: string, name: string, file: StoredFile): void {
+    const files = owners.get(owner) ?? new Map<string, StoredFile>();
+    totalBytes += file.bytes - (files.get(name)?.bytes ?? 0);
+    owners.delete(owner);
+    owners.set(owner, files.set(name, file));
   }
 
-  /** Removes files until one more of a module is within the bounds. */
-  function makeRoom(module: string, bytes: number): void {
-    const isOfModule = (name: string) => name.startsWith(module);
-    let ofModule = [...files.keys()].filter(isOfModule).length + 1;
-    let allBytes = [...files.values()].reduce((sum, one) => sum + one, bytes);
-    for (const [name, size] of files) {
-      if (allBytes <= maxBytes && ofModule <= maxPerModule) return;
-      if (allBytes <= maxBytes && !isOfModule(name)) continue;
-      remove(name);
-      allBytes -= size;
-      if (isOfModule(name)) ofModule -= 1;
+  function remove(owner: string, name: string): void {
+    rmSync(path.join(dir, name), { force: true });
+    const files = owners.get(owner);
+    totalBytes -= files?.get(name)?.bytes ?? 0;
+    files?.delete(name);
+    if (files?.size === 0) owners.delete(owner);
+  }
+
+  /** Evicts the oldest owners until the store is within its limits. */
+  function evict(
+    module: string,
+    keep: string,
+    onEvicted: (evicted: RequestHeader) => void,
+  ): void {
+    let ofModule = 0;
+    for (const owner of owners.keys())
+      if (owner.startsWith(module)) ofModule += 1;
+    for (const [owner, files] of owners) {
+      const isOfModule = owner.startsWith(module);
+      const isTooLarge = totalBytes > maxBytes;
+      if (!isTooLarge && ofModule <= maxPerModule) return;
+      if (!isTooLarge && !isOfModule) continue;
+      for (const name of files.keys()) {
+        if (name === keep) continue;
+        const header = readHeader(path.join(dir, name));
+        remove(owner, name);
+        if (header !== null) onEvicted(header);
+      }
+      if (isOfModule) ofModule -= 1;
     }
   }
 
   return {
-    write(module, resource, content, nowMs) {
-      if (nowMs - lookedAtMs > LOOK_EVERY_MS || !existsSync(dir)) look(nowMs);
-      const moduleHash = hashOf(module, 16);
-      // Who writes a composite resource chooses its name, and what is in it.
-      const name = `${moduleHash}-${hashOf(resource, 32)}.json`;
-      const bytes = onDisk(Buffer.byteLength(content));
-      files.delete(name);
-      makeRoom(moduleHash, bytes);
+    write(header, content, onEvicted) {
+      const { generation, module, resource, step = "", time } = header;
+      const timeMs = Date.parse(time);
+      if (timeMs - lookedAtMs > LOOK_EVERY_MS || !existsSync(dir)) look(timeMs);
+      // Hashed, because tenants choose the names.
+      const moduleHash = hashOf(`${module.type} ${module.location}`, 16);
+      const owner = `${moduleHash}-${hashOf(resource ?? "", 32)}`;
+      const prefix = `${owner}-${hashOf(String(generation ?? module.digest), 8)}`;
+      const name = `${prefix}-${hashOf(step, 8)}.json`;
+      const others = [...(owners.get(owner) ?? [])].filter(
+        ([other]) => !other.startsWith(prefix),
+      );
+      // It waited while a later generation was written.
+      if (others.some(([, file]) => file.timeMs > timeMs)) return;
       try {
-        writeFileAtomicSync(path.join(dir, name), content, { fsync: "none" });
+        for (const [other] of others) remove(owner, other);
+        add(owner, name, { bytes: onDisk(Buffer.byteLength(content)), timeMs });
+        evict(moduleHash, name, onEvicted);
+        const file = path.join(dir, name);
+        writeFileAtomicSync(file, content, { fsync: "none" });
+        utimesSync(file, new Date(timeMs), new Date(timeMs));
       } catch (error) {
         // The directory may be another one when it works again.
         lookedAtMs = -Infinity;
         throw error;
       }
-      files.set(name, bytes);
     },
   };
 }
@@ -104,6 +162,17 @@ export function createRecordStore(options: RecordStoreOptions): RecordStore {
 export function openRecordDir(dir: string): void {
   makePrivateDirs(dir);
   accessSync(dir, constants.W_OK | constants.X_OK);
+}
+
+/** Null = the file is gone or damaged. */
+function readHeader(file: string): RequestHeader | null {
+  try {
+    const value = JSON.parse(readFileSync(file, "utf8")) as JsonValue;
+    const parsed = parseRecordedRequest(value);
+    return parsed.kind === "ok" ? headerOf(parsed.value) : null;
+  } catch {
+    return null;
+  }
 }
 
 function hashOf(text: string, digits: number): string {

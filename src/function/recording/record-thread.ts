@@ -2,12 +2,13 @@ import { Worker } from "node:worker_threads";
 
 import { errorText } from "../../common/errors.js";
 import type { Clock } from "../../common/ports.js";
-import type { RecordedRequest } from "./format.js";
+import type { RecordedOutcome, RequestHeader } from "./format.js";
 import type { RecordStoreOptions } from "./record-store.js";
 
 /** A request that is to be written, and what is said of it. */
 export interface RecordJob {
-  readonly about: Pick<RecordedRequest, "module" | "outcome" | "time">;
+  readonly header: RequestHeader;
+  readonly outcome: RecordedOutcome;
   /** With all its secrets. */
   readonly bytes: Uint8Array<ArrayBuffer>;
 }
@@ -17,6 +18,8 @@ export interface RecordReply {
   readonly result: RecordResult;
   /** How long it took. */
   readonly busyMs: number;
+  /** The requests that were deleted to make room. */
+  readonly evicted: readonly RequestHeader[];
 }
 
 /** What came of it. */
@@ -75,7 +78,11 @@ export function createRecordThread(
       return await new Promise((resolve) => {
         const giveUp = (result: RecordResult): void => {
           end();
-          resolve({ result, busyMs: clock.monotonicMs() - startedMs });
+          resolve({
+            result,
+            busyMs: clock.monotonicMs() - startedMs,
+            evicted: [],
+          });
         };
         const timer = setTimeout(() => {
           const reason = `it takes longer than ${maxJobMs / 1_000} s`;

@@ -4,60 +4,46 @@
  */
 import { parentPort, workerData } from "node:worker_threads";
 
-import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
-
 import { errnoOf, errorText } from "../../common/errors.js";
-import { recordedText } from "./format.js";
-import { logXrOf } from "../request.js";
+import { recordedText, type RequestHeader } from "./format.js";
 import { leaveOutSecrets } from "./left-out.js";
 import { createRecordStore, type RecordStoreOptions } from "./record-store.js";
 import type { RecordJob, RecordReply, RecordResult } from "./record-thread.js";
 import { requestJson } from "./request-json.js";
 
+const options = workerData as RecordStoreOptions;
 /** What `module run --request` reads. */
-const maxContentBytes = 16 * 1024 * 1024;
+const maxContentBytes = Math.min(16 * 1024 * 1024, options.maxBytes);
 
-const store = createRecordStore(workerData as RecordStoreOptions);
+const store = createRecordStore(options);
 
 parentPort?.on("message", (job: RecordJob) => {
   const before = performance.eventLoopUtilization();
-  const result = record(job);
+  const evicted: RequestHeader[] = [];
+  const result = record(job, evicted);
   const { active: busyMs } = performance.eventLoopUtilization(before);
-  const reply: RecordReply = { result, busyMs };
+  const reply: RecordReply = { result, busyMs, evicted };
   parentPort?.postMessage(reply);
 });
 
-function record({ about, bytes }: RecordJob): RecordResult {
-  let resource: string | null;
+function record(
+  { header, outcome, bytes }: RecordJob,
+  evicted: RequestHeader[],
+): RecordResult {
   let content: string;
   try {
     const request = requestJson(bytes);
-    resource = resourceOf(request);
     const leftOut = leaveOutSecrets(request);
-    content = recordedText({ ...about, resource, leftOut, request });
+    content = recordedText({ ...header, outcome, leftOut, request });
     if (Buffer.byteLength(content) > maxContentBytes)
       throw new Error(`it has more than ${maxContentBytes} bytes as JSON`);
   } catch (thrown) {
     return { kind: "refused", reason: errorText(thrown) };
   }
-  const { location, type } = about.module;
-  const nowMs = Date.parse(about.time);
   try {
-    store.write(`${type} ${location}`, resource ?? "", content, nowMs);
+    store.write(header, content, (one) => evicted.push(one));
     return { kind: "written" };
   } catch (thrown) {
     return { kind: "error", reason: errnoOf(thrown) };
   }
-}
-
-function resourceOf(request: JsonObject): string | null {
-  const composite = ["observed", "composite", "resource"];
-  const text = (...path: string[]): string => {
-    let value: JsonValue | undefined = request;
-    for (const name of [...composite, ...path])
-      value = (value as JsonObject | null | undefined)?.[name];
-    return typeof value === "string" ? value : "";
-  };
-  const namespace = text("metadata", "namespace");
-  return logXrOf(text("kind"), namespace, text("metadata", "name")) ?? null;
 }

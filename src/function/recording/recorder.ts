@@ -1,3 +1,5 @@
+import { LRUCache } from "lru-cache";
+
 import { locationOf } from "../../common/describe-source.js";
 import { errnoOf, errorText, quoted } from "../../common/errors.js";
 import type {
@@ -7,14 +9,30 @@ import type {
   Metrics,
   ModuleSource,
 } from "../../common/ports.js";
-import type { RecordedOutcome } from "./format.js";
+import type { Engine } from "../../engine/index.js";
 import { FunctionError } from "../error.js";
-import { openRecordDir } from "./record-store.js";
+import type { AdmittedStep } from "../input-cache.js";
+import type { ScannedRequest } from "../request.js";
+import { CpuBudget } from "./cpu-budget.js";
 import {
-  createRecordThread,
-  type RecordJob,
-  type RecordResult,
-} from "./record-thread.js";
+  type GapReason,
+  GAP_LIFETIME_MS,
+  type RecordedOutcome,
+  type RequestHeader,
+} from "./format.js";
+import { createGapFile } from "./gap-file.js";
+import {
+  type Pending,
+  PendingRequests,
+  type Priority,
+} from "./pending-requests.js";
+import { openRecordDir, type RecordStoreOptions } from "./record-store.js";
+import { createRecordThread, type RecordResult } from "./record-thread.js";
+import {
+  hashInput,
+  identify,
+  type RequestIdentity,
+} from "./request-identity.js";
 
 /** A request that ran a module. */
 export interface RanRequest {
@@ -23,92 +41,150 @@ export interface RanRequest {
   /** Of the OCI manifest; null for other sources. */
   readonly imageDigest: Digest | null;
   readonly outcome: RecordedOutcome;
-  readonly sizeBytes: number;
+  readonly step: AdmittedStep;
+  readonly request: ScannedRequest;
   /** The request with its config where the module finds it, and with all its secrets. Called later, if at all. */
   readonly bytes: () => Uint8Array;
 }
 
-/** Keeps requests for those who want to know what another module would make of them. */
+/** Keeps the newest request of each XR and step on disk, for `module compare`. */
 export interface Recorder {
-  /** Takes the request if there is time and memory for one more. Never throws. */
+  /** Queues the request, or notes a gap if there is no memory for it. Never throws. */
   record(request: RanRequest): void;
   close(): Promise<void>;
 }
 
-export interface RecorderOptions {
-  /** Absolute. */
-  readonly dir: string;
-  /** Composite resources of one module. */
-  readonly maxPerModule: number;
+export interface RecorderParts {
+  readonly engine: Pick<Engine, "hashRequest">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
 }
 
-const mebibyte = 1024 * 1024;
-const maxDirBytes = 100 * mebibyte;
-const maxWaiting = 250;
-const maxWaitingBytes = 16 * mebibyte;
+interface Queued {
+  readonly ran: RanRequest;
+  readonly identity: RequestIdentity;
+  readonly atMs: number;
+}
+
+const PRIORITIES = ["urgent", "refresh"] as const;
 /** A small request keeps a piece of memory that it shared with others. */
 const minRequestBytes = 8 * 1024;
-
-/** Of one core, in the long run. */
-const share = 0.01;
-/** What may be worked off at once after a quiet time. */
-const maxCreditMs = 250;
-/** Half a minute of others' recordings are enough for one request of megabytes. */
-const maxDebtMs = 300;
+/** Crossplane repeats a call at once with the resources that it required, and that one should be written. */
+const debounceMs = 1_000;
 const retryAfterMs = 10_000;
+const maxKnownSteps = 20_000;
 
 /**
- * Has requests written to a directory, one at a time and beside the event loop.
+ * Writes requests to a directory, one at a time and off the event loop. A request is urgent when its XR
+ * and step have no file, or one of another generation, module version or outcome. Urgent requests may use
+ * a core for a minute, which covers a rollout. The steady state has only refreshes, which get 1% of a core.
  * @throws FunctionError start-refused when the directory cannot be made, or is not to be written to
  */
 export function createRecorder(
-  { dir, maxPerModule }: RecorderOptions,
-  clock: Clock,
-  logger: Logger,
-  metrics: Metrics,
+  options: RecordStoreOptions,
+  { engine, clock, logger, metrics }: RecorderParts,
 ): Recorder {
+  const { dir } = options;
   requireRecordDir(dir);
-  const thread = createRecordThread(
-    { dir, maxPerModule, maxBytes: maxDirBytes },
-    clock,
-  );
-  const waiting: WaitingRequest[] = [];
-  let waitingBytes = 0;
+  const thread = createRecordThread(options, clock);
+  const gaps = createGapFile(dir, clock);
+  const pending = new PendingRequests<Queued>(options.maxBytes / 2);
+  const budgets = {
+    urgent: new CpuBudget(0.05, 60_000, clock),
+    refresh: new CpuBudget(0.01, 1_000, clock),
+  };
+  /** What was last given to the thread for each key. */
+  const versions = new LRUCache<string, Version>({ max: maxKnownSteps });
+  const countSkipped = (): void => metrics.requestRecorded("skipped");
+  const logError = (err: unknown): void =>
+    logger.error({ err }, "internal error");
+  let timer: NodeJS.Timeout | undefined;
   let isBusy = false;
-  let creditMs = maxCreditMs;
-  let creditedAtMs = clock.monotonicMs();
+  let isClosed = false;
   /** null = the disk took the last one. */
   let retryAtMs: number | null = null;
 
-  /** Has the next one written as soon as there is time for it. */
-  function advance(): void {
-    if (isBusy || waiting.length === 0) return;
-    isBusy = true;
-    const nowMs = clock.monotonicMs();
-    const earnedMs = (nowMs - creditedAtMs) * share;
-    creditMs = Math.min(maxCreditMs, creditMs + earnedMs);
-    creditedAtMs = nowMs;
-    const next = (): void => {
-      writeNext().catch((err: unknown) => {
-        logger.error({ err }, "internal error");
-      });
-    };
-    setTimeout(next, Math.max(0, -creditMs / share)).unref();
+  function enqueue(queued: Queued): void {
+    if (isClosed) return;
+    const { identity, ran } = queued;
+    const key = keyOf(identity, locationOf(ran.source));
+    const priority = isSame(versions.get(key), queued) ? "refresh" : "urgent";
+    const bytes = Math.max(ran.request.bytes.length, minRequestBytes);
+    const result = pending.put(
+      priority,
+      { key, queuedAtMs: clock.monotonicMs(), value: queued, bytes },
+      countSkipped,
+    );
+    const isFull = result === "full";
+    if (isFull)
+      metrics.requestRecorded(priority === "urgent" ? "dropped" : "skipped");
+    // A gap that is still open gets the new time, so that it does not expire.
+    let reason: GapReason | undefined = gaps.get(key)?.reason;
+    if (priority === "urgent")
+      reason = isFull ? "dropped" : retryAtMs === null ? "pending" : "error";
+    if (reason !== undefined)
+      gaps.set(key, { header: headerFor(queued), reason });
+    if (result === "queued") advance();
   }
 
-  async function writeNext(): Promise<void> {
-    const next = waiting.shift();
+  /** Starts the next write, or sets the timer for it. */
+  function advance(): void {
+    if (isBusy || isClosed) return;
+    clearTimeout(timer);
+    const nowMs = clock.monotonicMs();
+    let soonestMs = Infinity;
+    for (const priority of PRIORITIES) {
+      const next = pending.first(priority);
+      if (next === undefined) continue;
+      const waitMs = Math.max(
+        next.queuedAtMs + debounceMs - nowMs,
+        (retryAtMs ?? nowMs) - nowMs,
+        budgets[priority].waitMs(),
+      );
+      if (waitMs <= 0) {
+        write(priority, next).catch(logError);
+        return;
+      }
+      soonestMs = Math.min(soonestMs, waitMs);
+    }
+    if (soonestMs < Infinity) timer = setTimeout(advance, soonestMs).unref();
+  }
+
+  async function write(
+    priority: Priority,
+    { key, value }: Pending<Queued>,
+  ): Promise<void> {
+    isBusy = true;
     try {
-      if (next === undefined) return;
-      waitingBytes -= heldBytes(next.request);
-      const { busyMs, result } = await thread.write(jobOf(next));
-      creditMs = Math.max(creditMs - busyMs, -maxDebtMs);
-      metrics.requestRecorded(result.kind);
-      follow(result);
+      pending.delete(priority, key);
+      const header = headerFor(value);
+      const { digest, outcome } = value.ran;
+      versions.set(key, { digest, outcome, generation: header.generation });
+      // A copy of its own, which is transferred to the thread.
+      const bytes = new Uint8Array(value.ran.bytes());
+      const reply = await thread.write({ header, outcome, bytes });
+      const { kind } = reply.result;
+      budgets[priority].spend(reply.busyMs);
+      metrics.requestRecorded(kind);
+      if (kind === "error") versions.delete(key);
+      if (kind !== "written") gaps.set(key, { header, reason: kind });
+      else if (gaps.get(key)?.header.generation === header.generation)
+        gaps.delete(key);
+      for (const evicted of reply.evicted) noteEviction(evicted);
+      follow(reply.result);
     } finally {
       isBusy = false;
       advance();
     }
+  }
+
+  function noteEviction(header: RequestHeader): void {
+    if (clock.nowMs() - Date.parse(header.time) > GAP_LIFETIME_MS) return;
+    metrics.requestRecorded("evicted");
+    const key = keyOf(header, header.module.location);
+    if (gaps.get(key) === undefined)
+      gaps.set(key, { header, reason: "evicted" });
   }
 
   function follow(result: RecordResult): void {
@@ -123,8 +199,6 @@ export function createRecorder(
       return;
     }
     retryAtMs = clock.monotonicMs() + retryAfterMs;
-    waiting.length = 0;
-    waitingBytes = 0;
     const { reason } = result;
     if (hadWorked)
       logger.warn(
@@ -133,51 +207,57 @@ export function createRecorder(
       );
   }
 
-  function hasRoomFor(bytes: number): boolean {
-    if (retryAtMs !== null && clock.monotonicMs() < retryAtMs) return false;
-    return (
-      waiting.length < maxWaiting && waitingBytes + bytes <= maxWaitingBytes
-    );
-  }
-
   return {
-    record(request) {
-      const bytes = heldBytes(request);
-      if (!hasRoomFor(bytes)) {
-        metrics.requestRecorded("dropped");
-        return;
-      }
-      waiting.push({ request, atMs: clock.nowMs() });
-      waitingBytes += bytes;
-      advance();
+    record(ran) {
+      const atMs = clock.nowMs();
+      hashInput(ran.step, ran.request, engine)
+        .then((inputHash) =>
+          enqueue({ ran, atMs, identity: identify(ran.request, inputHash) }),
+        )
+        .catch((thrown: unknown) => {
+          if (thrown instanceof FunctionError)
+            metrics.requestRecorded("refused");
+          else logError(thrown);
+        });
     },
     async close() {
-      waiting.length = 0;
+      isClosed = true;
+      clearTimeout(timer);
       await thread.close();
+      await gaps.close();
     },
   };
 }
 
-interface WaitingRequest {
-  readonly request: RanRequest;
-  readonly atMs: number;
+/** A request whose version differs from that of its file is urgent. */
+interface Version {
+  readonly digest: Digest;
+  readonly outcome: RecordedOutcome;
+  readonly generation: number | undefined;
 }
 
-function heldBytes({ sizeBytes }: RanRequest): number {
-  return Math.max(sizeBytes, minRequestBytes);
+function isSame(version: Version | undefined, queued: Queued): boolean {
+  return (
+    version?.digest === queued.ran.digest &&
+    version.outcome === queued.ran.outcome &&
+    version.generation === queued.identity.generation
+  );
 }
 
-function jobOf({ atMs, request }: WaitingRequest): RecordJob {
-  const { digest, imageDigest, outcome, source } = request;
+function keyOf(
+  { resource, step = "" }: Pick<RequestHeader, "resource" | "step">,
+  location: string,
+): string {
+  return `${step}\n${resource ?? ""}\n${location}`;
+}
+
+function headerFor({ atMs, identity, ran }: Queued): RequestHeader {
+  const { digest, imageDigest, source } = ran;
   const location = locationOf(source);
   return {
-    about: {
-      time: new Date(atMs).toISOString(),
-      module: { type: source.type, location, digest, artifact: imageDigest },
-      outcome,
-    },
-    // A copy of its own, which goes to the thread as it is.
-    bytes: new Uint8Array(request.bytes()),
+    time: new Date(atMs).toISOString(),
+    ...identity,
+    module: { location, type: source.type, digest, artifact: imageDigest },
   };
 }
 

@@ -2,13 +2,16 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { LAST_APPLIED } from "./format.js";
+import { isPublicDetail } from "./public-details.js";
 
 /** What a part of a request is, and so what is secret in it. */
 export type Shape =
   /** All of it is secret, and its texts are base64 or not. */
   | "base64"
   | "text"
-  /** The same, and the text is an object: a Secret in it may have had other values. */
+  /** Connection details by key, in base64. */
+  | "details"
+  /** Secret text that is an object: a Secret in it may have had other values. */
   | "applied"
   /** Whatever somebody wrote, objects of Kubernetes among it. */
   | "json"
@@ -20,9 +23,21 @@ export type Shape =
   | { readonly [field: string]: Shape };
 
 /** The shapes whose whole value is secret. */
-export type SecretShape = "applied" | "base64" | "text";
+export type SecretShape = "applied" | "base64" | "details" | "text";
 
-const RESOURCE = { resource: "object", connectionDetails: "base64" } as const;
+/** A value in a secret field. */
+export interface SecretValue {
+  readonly value: string;
+  readonly isBase64: boolean;
+  /** `applied`: the annotation that repeats an object. `public`: see {@link isPublicDetail}. */
+  readonly kind: "applied" | "public" | "secret";
+}
+
+/** The type of the Secrets that Crossplane and functions write connection details to. */
+const CONNECTION_SECRET_TYPE = "connection.crossplane.io/v1alpha1";
+const SECRET_IN_JSON = /"kind"\s*:\s*"Secret/u;
+
+const RESOURCE = { resource: "object", connectionDetails: "details" } as const;
 const STATE = { composite: RESOURCE, resources: { "*": RESOURCE } };
 const RESOURCES = { "*": { items: { "*": RESOURCE } } };
 /** The shape of a whole request. */
@@ -55,22 +70,45 @@ export function isSecretKind(kind: JsonValue | undefined): boolean {
  */
 export function forEachSecret(
   request: JsonObject,
-  visit: (value: string, shape: SecretShape) => void,
+  visit: (secret: SecretValue) => void,
 ): void {
-  const walk = (value: JsonValue, shape: Shape): void => {
+  const walk = (value: JsonValue, shape: Shape, key: string): void => {
     if (value === null) return;
     if (typeof value === "object") {
       const shapeOf = shapesIn(value, shape);
       for (const [name, member] of Object.entries(value)) {
         const inner = shapeOf(name);
-        if (inner !== null) walk(member, inner);
+        if (inner !== null) walk(member, inner, name);
       }
-    } else if (isSecret(shape)) {
-      visit(String(value), shape);
-      if (shape === "applied") walk(parsed(String(value)), "json");
+      return;
     }
+    const text = String(value);
+    if (isSecret(shape)) visit(secretValue(text, shape, key));
+    if (shape === "applied" || (shape === "json" && mayBeSecretJson(text)))
+      walk(parsed(text), "json", "");
   };
-  walk(request, REQUEST);
+  walk(request, REQUEST, "");
+}
+
+function secretValue(
+  value: string,
+  shape: SecretShape,
+  key: string,
+): SecretValue {
+  if (shape === "applied") return { value, isBase64: false, kind: "applied" };
+  const isPublic =
+    shape === "details" &&
+    isPublicDetail(key, Buffer.from(value, "base64").toString());
+  return {
+    value,
+    isBase64: shape !== "text",
+    kind: isPublic ? "public" : "secret",
+  };
+}
+
+/** Whether a text field may hold a whole Secret as JSON. */
+function mayBeSecretJson(text: string): boolean {
+  return text.length <= maxAnnotationChars && SECRET_IN_JSON.test(text);
 }
 
 /** Says what each member is; null = there is no secret in it. */
@@ -92,7 +130,10 @@ export function shapesIn(
       return null;
     if (name === LAST_APPLIED) return "applied";
     if (!holdsSecrets) return "json";
-    if (name === "data") return "base64";
+    if (name === "data")
+      return (value as JsonObject)["type"] === CONNECTION_SECRET_TYPE
+        ? "details"
+        : "base64";
     if (name === "stringData") return "text";
     return name === "items" ? "secrets" : "json";
   };
@@ -100,7 +141,12 @@ export function shapesIn(
 
 /** Whether the whole value is secret. */
 export function isSecret(shape: Shape): shape is SecretShape {
-  return shape === "applied" || shape === "base64" || shape === "text";
+  return (
+    shape === "applied" ||
+    shape === "base64" ||
+    shape === "details" ||
+    shape === "text"
+  );
 }
 
 /** null where the text is no JSON. */

@@ -1,26 +1,17 @@
-import { isUtf8 } from "node:buffer";
-
 import { LEFT_OUT, LEFT_OUT_BASE64 } from "./format.js";
+import { normalize, sourceRanges } from "./normalized-text.js";
+import type { SecretValue } from "./secret-fields.js";
+import { type Form, formsOf, minSecretChars } from "./secret-forms.js";
 
-/** The values of secrets, and what a text is without them. */
+/** Finds copies of secrets in texts. */
 export interface SecretTexts {
+  /** @throws Error when there are too many */
+  add(secret: SecretValue): void;
   /**
-   * Adds a value; one of less than eight characters is too common to be looked for.
-   * @param isBase64 whether it stands for other bytes, which are looked for, too
-   */
-  add(value: string, isBase64: boolean): void;
-  /**
-   * The text with `(left out)` in place of each value that stands in it: as it is, as in JSON or a URL, or
-   * in base64, even as a part of something longer.
+   * The text with `(left out)` in place of each {@link formsOf form} of a secret.
    * @throws Error when there is too much to compare
    */
   without(text: string): string;
-}
-
-/** One way to write a value. */
-interface Form {
-  readonly text: string;
-  readonly isBase64: boolean;
 }
 
 /** A part of a text that is to go. */
@@ -30,19 +21,14 @@ interface Span {
   isBase64: boolean;
 }
 
-/** Also in several lines. */
-const BASE64 = /^[\w+/\s-]*={0,2}\s*$/u;
-/** By its head a form is found; none is shorter. */
-const headChars = 8;
-/** No URL has a longer part. */
-const maxUrlChars = 4_096;
-const maxForms = 100_000;
+/** Forms are indexed by their first characters. */
+const headChars = minSecretChars;
 const maxFormChars = 32 * 1024 * 1024;
 /** Characters that are compared: what takes longer than a moment is given up. */
 const maxComparisons = 20_000_000;
 
-/** There are none yet. */
-export function createSecretTexts(): SecretTexts {
+/** @param maxForms an ordinary secret has about ten */
+export function createSecretTexts(maxForms = 100_000): SecretTexts {
   const known = new Set<string>();
   const formsByHead = new Map<string, Form[]>();
   /** By {@link slotOf}: whether a form begins so. Nearly all of a text is passed over by it. */
@@ -50,7 +36,7 @@ export function createSecretTexts(): SecretTexts {
   let formChars = 0;
   let comparisons = 0;
 
-  function addForm(text: string, isBase64: boolean): void {
+  function addForm({ text, isBase64 }: Form): void {
     if (text.length < headChars || known.has(text)) return;
     known.add(text);
     formChars += text.length;
@@ -61,19 +47,6 @@ export function createSecretTexts(): SecretTexts {
     forms.push({ text, isBase64 });
     formsByHead.set(head, forms);
     heads[slotOf(text, 0)] = 1;
-  }
-
-  function addText(text: string): void {
-    if (text.length < headChars) return;
-    const json = JSON.stringify(text).slice(1, -1);
-    // Go escapes these, too.
-    const goJson = json.replace(
-      /[&<>]/gu,
-      (character) => `\\u00${character.charCodeAt(0).toString(16)}`,
-    );
-    for (const form of [text, json, goJson]) addForm(form, false);
-    if (text.length <= maxUrlChars) addForm(encodeURIComponent(text), false);
-    for (const form of base64Forms(Buffer.from(text))) addForm(form, true);
   }
 
   function standsAt(form: string, text: string, at: number): boolean {
@@ -97,28 +70,40 @@ export function createSecretTexts(): SecretTexts {
       const forms = formsByHead.get(text.slice(at, at + headChars)) ?? [];
       for (const form of forms) {
         if (!standsAt(form.text, text, at)) continue;
-        addSpan(spans, text, at, form);
+        const end = at + form.text.length;
+        addSpan(spans, { start: at, end, isBase64: form.isBase64 });
       }
     }
     return spans;
   }
 
+  /** In the text as it is, and in its normalized form. */
+  function allSpansIn(text: string): Span[] {
+    if (known.size === 0 || text.length < headChars) return [];
+    const spans = spansIn(text);
+    const normalized = normalize(text);
+    const others = normalized === text ? [] : spansIn(normalized);
+    if (others.length > 0) {
+      const rangeOf = sourceRanges(text);
+      for (const { start, end, isBase64 } of others)
+        spans.push({
+          start: rangeOf(start).start,
+          end: rangeOf(end - 1).end,
+          isBase64,
+        });
+      spans.sort((a, b) => a.start - b.start);
+    }
+    return widenBase64(spans, text);
+  }
+
   return {
-    add(value, isBase64) {
-      if (!isBase64 || !BASE64.test(value)) {
-        addText(value.trim());
-        return;
-      }
-      addForm(value.trim(), true);
-      const bytes = Buffer.from(value, "base64");
-      if (isUtf8(bytes)) addText(bytes.toString().trim());
-      else if (bytes.length >= headChars)
-        for (const form of base64Forms(bytes)) addForm(form, true);
+    add(secret) {
+      for (const form of formsOf(secret)) addForm(form);
     },
     without(text) {
       let rest = "";
       let copied = 0;
-      for (const { start, end, isBase64 } of spansIn(text)) {
+      for (const { start, end, isBase64 } of allSpansIn(text)) {
         rest += text.slice(copied, start);
         rest += isBase64 ? LEFT_OUT_BASE64 : LEFT_OUT;
         copied = end;
@@ -128,20 +113,24 @@ export function createSecretTexts(): SecretTexts {
   };
 }
 
-function addSpan(
-  spans: Span[],
-  text: string,
-  at: number,
-  { text: form, isBase64 }: Form,
-): void {
-  const last = spans.at(-1);
-  let start = at;
-  let end = at + form.length;
-  // The characters around it have bits of the value, and mean nothing without it.
-  if (isBase64) {
-    while (start > (last?.end ?? 0) && isBase64At(text, start - 1)) start -= 1;
-    while (isBase64At(text, end) || text.charAt(end) === "=") end += 1;
+/** The neighbouring base64 characters hold bits of the secret, and mean nothing without it. */
+function widenBase64(spans: readonly Span[], text: string): Span[] {
+  const widened: Span[] = [];
+  for (const span of spans) {
+    const previousEnd = widened.at(-1)?.end ?? 0;
+    let { start, end } = span;
+    if (span.isBase64 && end > previousEnd) {
+      while (start > previousEnd && isBase64At(text, start - 1)) start -= 1;
+      while (isBase64At(text, end) || text.charAt(end) === "=") end += 1;
+    }
+    addSpan(widened, { ...span, start, end });
   }
+  return widened;
+}
+
+/** @param spans sorted, and none starts after the new one */
+function addSpan(spans: Span[], { start, end, isBase64 }: Span): void {
+  const last = spans.at(-1);
   if (last === undefined || start >= last.end) {
     spans.push({ start, end, isBase64 });
     return;
@@ -163,19 +152,4 @@ function slotOf(text: string, at: number): number {
       text.charCodeAt(at + 7) * 131) &
     0xffff
   );
-}
-
-/**
- * The characters that stand for the bytes alone, whatever is before and after them: a text for each place at
- * which they can begin in a group of three, in either alphabet.
- */
-function base64Forms(bytes: Buffer): string[] {
-  return [0, 1, 2].flatMap((offset) => {
-    const padded = Buffer.concat([Buffer.alloc(offset), bytes]);
-    const first = Math.ceil((offset * 8) / 6);
-    const end = Math.floor((padded.length * 8) / 6);
-    return (["base64", "base64url"] as const).map((alphabet) =>
-      padded.toString(alphabet).slice(first, end),
-    );
-  });
 }

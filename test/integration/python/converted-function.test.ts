@@ -126,7 +126,7 @@ describe.skipIf(missingPythonTools())(
       const targets = new Map([["native", native.address]]);
       const client = createFunctionClient(
         targets,
-        new Date(Date.now() + HOUR_MS),
+        () => new Date(Date.now() + HOUR_MS),
         "1h",
       );
       try {

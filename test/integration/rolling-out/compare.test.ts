@@ -174,6 +174,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
         spec: { engine: "(left out)" },
         leftOut: ["observed.composite.resource.spec.engine"],
       },
+      args: "--allow-redacted",
       code: 0,
       want: [
         "the same",

@@ -132,6 +132,8 @@ export interface Recorded {
   readonly request?: object;
   readonly module?: string;
   readonly time?: string;
+  readonly step?: string;
+  readonly generation?: number;
   readonly outcome?: string;
   readonly leftOut?: readonly string[];
 }

@@ -1,4 +1,5 @@
 import { readdirSync } from "node:fs";
+import { extname } from "node:path";
 
 import { create, toBinary } from "@bufbuild/protobuf";
 import { Client, credentials } from "@grpc/grpc-js";
@@ -33,7 +34,7 @@ const XRS = [
 const KUBECTL = `#!/bin/sh
 case $1 in
   exec) shift 7; exec function-wasm "$1" "$2" "pod$3" ;;
-  get) cat pod/xrs.yaml ;;
+  get) if [ "$2" = pods ]; then echo pod/one; else cat pod/xrs.yaml; fi ;;
   logs) cat pod/log ;;
 esac
 `;
@@ -98,21 +99,20 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
         });
       for (const one of XRS) expect(await reconcile(one)).toBeNull();
       await expect
-        .poll(
-          () => readdirSync(recordDir).filter((name) => name.endsWith(".json")),
-          { timeout: 60_000 },
-        )
-        .toHaveLength(XRS.length);
+        .poll(() => readdirSync(recordDir).map((name) => extname(name)), {
+          timeout: 60_000,
+        })
+        .toEqual(XRS.map(() => ".json"));
 
       const page = textOf("docs/rolling-out.md")
         .replaceAll("ghcr.io", registry.authority)
-        .replaceAll("<pod>", "pod")
         .replaceAll("\\\n", "");
       const codes: unknown[] = [];
       let output = "";
       for (const [, language, text = ""] of page.matchAll(
         /```(\w+)\n(.*?)```/gsu,
       )) {
+        if (language === "yaml") continue;
         if (language !== "sh") {
           expect(output).toMatch(patternOf(text));
           continue;
@@ -132,8 +132,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
         }
       }
 
-      expect(codes).toEqual([0, 1, 1, 0, 1, 0, 1, 0, 1, 0, 0, 0, 0, 0]);
-      expect(output).toContain("acme/buckets:v2@sha256:");
+      expect(codes).toEqual([0, 0, 1, 1, 1, 0, 1, 0, 0, 0, 0, 0, 1, 0, 0, 0]);
     }, 600_000);
   },
 );

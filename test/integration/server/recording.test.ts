@@ -289,12 +289,8 @@ describe("integration/server/recording", () => {
     ).toMatchObject({ level: "warn", dir: recordDir, reason: "EACCES" });
     rmSync(recordDir);
 
-    await expect
-      .poll(async () => {
-        await call(client, "b");
-        return readdirSync(recordDir, { withFileTypes: true }).length;
-      }, PATIENCE)
-      .toBe(1);
+    await call(client, "b");
+    await expect.poll(names, PATIENCE).toEqual(["XApp/team-a/b"]);
     await server.logged("requests are recorded again");
   });
 
@@ -328,7 +324,9 @@ describe("integration/server/recording", () => {
       await expect.poll(() => log, PATIENCE).toContain('"reason":"ENOSPC"');
       await call(client, "a");
 
-      expect(readdirSync(`/proc/${child.pid}/root${disk}`)).toEqual([]);
+      await expect
+        .poll(() => readdirSync(`/proc/${child.pid}/root${disk}`))
+        .toEqual([expect.stringMatching(/^gaps-/u)]);
     },
   );
 

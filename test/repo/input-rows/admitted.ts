@@ -115,6 +115,10 @@ const NULLS: readonly InputRow[] = [
     fields: ociModule({ expectedDigest: null, credentials: null }),
   },
   {
+    name: "a blank expectedDigest",
+    fields: ociModule({ expectedDigest: " " }),
+  },
+  {
     name: "null for every optional field of an HTTP module",
     fields: httpModule({ manifestURL: null, manifestDigest: null }),
   },

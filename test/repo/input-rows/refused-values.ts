@@ -120,8 +120,10 @@ const OCI: readonly RefusedRow[] = [
     (ref) => ociModule({ ref, expectedDigest: DIGEST }),
   ),
   ...rowsOf("module.oci.ref", NOT_TEXTS, (ref) => ociModule({ ref })),
-  ...rowsOf("module.oci.expectedDigest", NOT_DIGESTS, (expectedDigest) =>
-    taggedModule({ expectedDigest }),
+  ...rowsOf(
+    "module.oci.expectedDigest",
+    NOT_DIGESTS.filter((text) => text !== ""),
+    (expectedDigest) => taggedModule({ expectedDigest }),
   ),
   ...rowsOf(
     "module.oci.credentials",

@@ -883,10 +883,18 @@ describe("admission/input", () => {
         want: "module.http.manifestDigest is set but module.http.manifestURL is not",
       },
       {
-        name: "a blank expectedDigest, which was to be a fence",
-        object: input({ module: oci({ expectedDigest: "" }) }),
-        code: "input-invalid",
-        want: "module.oci.expectedDigest is empty",
+        name: "a blank expectedDigest beside a bare tag",
+        object: input({
+          module: oci({ ref: "a.example/b:v1", expectedDigest: "" }),
+        }),
+        code: "source-refused",
+        want: 'module.oci.ref is refused: "a.example/b:v1" has a tag and no digest, which needs the runtime\'s --allow-unpinned-tags: set module.oci.expectedDigest, or pin it as registry/repository[:tag]@sha256:<64 hex digits>',
+      },
+      {
+        name: "guestfn's Input",
+        object: input({ apiVersion: "guestfn.crossplane.io/v1" }),
+        code: "input-version",
+        want: `apiVersion: expected wasm.fn.crossplane.io/v1 or wasm.fn.crossplane.io/v1beta1, got "guestfn.crossplane.io/v1"; to migrate guestfn's Input, write apiVersion: wasm.fn.crossplane.io/v1, and configFrom: <path> in place of config: {from: <path>}`,
       },
       {
         name: "a manifestURL in the clear",

@@ -85,11 +85,11 @@ describe("cli/render files", () => {
     it.each([
       {
         flags: [],
-        want: "expected one object to render, got 3 (XThing team-a/thing, XThing team-a/other, XThing team-b/thing): choose one with --xr-name\n",
+        want: "expected one composite resource, got 3 (XThing team-a/thing, XThing team-a/other, XThing team-b/thing): choose one with --xr-name\n",
       },
       {
         flags: ["--xr-name=thing"],
-        want: "expected one object to render, got 2 (XThing team-a/thing, XThing team-b/thing): choose one with --xr-name\n",
+        want: "expected one composite resource, got 2 (XThing team-a/thing, XThing team-b/thing): choose one with --xr-name\n",
       },
       {
         flags: ["--xr-name=none"],

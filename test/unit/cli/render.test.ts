@@ -451,7 +451,7 @@ stringData: {pass: hunter2}
 
     expect(code).toBe(2);
     expect(stderr).toMatch(
-      /^render: the pipeline names the function "function-auto-ready", .* --target\n$/u,
+      /^render: the pipeline names the function "function-auto-ready", .* --target; or .* --function-module "function-auto-ready=<file or OCI reference>"\n$/u,
     );
   });
 
@@ -711,7 +711,9 @@ spec: {package: "${reference}"}
       expect(stderr).toContain(
         'the pipeline names the function "example.org/a/fn@sha256:00", and ',
       );
-      expect(stderr).toContain("holds none of that package, but Function fn\n");
+      expect(stderr).toContain(
+        "holds none of that package, but Function fn: add it",
+      );
     });
   });
 
@@ -1496,7 +1498,7 @@ metadata:
         name: "two documents where one is meant",
         file: "xr.yaml",
         content: `${xrYaml}---${xrYaml}`,
-        want: "xr.yaml: expected one object to render, got 2 (XThing team-a/thing, XThing team-a/thing): choose one with --xr-name",
+        want: "xr.yaml: expected one composite resource, got 2 (XThing team-a/thing, XThing team-a/thing): choose one with --xr-name",
       },
       {
         name: "an empty file",
@@ -1648,7 +1650,7 @@ metadata:
         name: "a function to run in Docker",
         file: "functions.yaml",
         content: functionsYaml.replace("Development", "Docker"),
-        want: 'functions.yaml, line 2: the function "fn" has the render runtime "Docker", but only functions that already run can be rendered with: set the annotation render.crossplane.io/runtime to Development, or use --target',
+        want: 'functions.yaml, line 2: the function "fn" has the render runtime "Docker", but render starts no containers: start the function and set the annotation render.crossplane.io/runtime to Development, or use --target; or run its converted module with --function-module "fn=<file or OCI reference>"',
       },
       {
         name: "a target that is none",
@@ -1730,7 +1732,9 @@ metadata:
       const { code, stderr } = await run("-e", join(rig.dir, "missing.yaml"));
 
       expect(code).toBe(2);
-      expect(stderr).toMatch(/^render: cannot read ".*missing\.yaml": ENOENT/);
+      expect(stderr).toMatch(
+        /^render: --required-resources: cannot read ".*missing\.yaml": ENOENT/,
+      );
     });
 
     it("names files by the paths that it was given", async () => {
@@ -1762,7 +1766,7 @@ metadata:
         "render: /dev/null: expected one YAML document, got 0\n",
         expect.stringContaining(`render: ${broken}, line 2: `),
         `render: ${others}, line 1: apiVersion: expected text, got nothing\n`,
-        `render: the pipeline names the function "fn", and "${functions}" holds none of that name, but Function other\n`,
+        `render: the pipeline names the function "fn", and "${functions}" holds none of that name, but Function other: add it; or run its converted module with --function-module "fn=<file or OCI reference>"\n`,
       ]);
     });
 
@@ -1790,7 +1794,7 @@ metadata:
 
     restore();
     expect(written.stdout).toMatch(
-      /\nExit code: 0 it is rendered, 1 the pipeline failed, [^.]*, 2 a file or flag cannot be used, [^.]*\.\n$/,
+      /\nExit code: 0 rendered, 1 the pipeline failed [^.]*, 2 a file or flag is\sinvalid, [^.]*\.\n$/,
     );
   });
 
@@ -1806,7 +1810,7 @@ metadata:
       expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
       expect(stderr).toMatch(
         new RegExp(
-          `^render: cannot run pipeline step "step-1": cannot reach the function "fn" at 127\\.0\\.0\\.1:${port}: is it running with --insecure\\? \\(.*ECONNREFUSED 127\\.0\\.0\\.1:${port}\\)\n$`,
+          `^render: cannot run pipeline step "step-1": cannot reach the function "fn" at 127\\.0\\.0\\.1:${port}: is it running with --insecure\\? \\(.*ECONNREFUSED 127\\.0\\.0\\.1:${port}\\); or .* --function-module "fn=<file or OCI reference>"\n$`,
         ),
       );
     });

@@ -776,7 +776,7 @@ describe("cli/serve loader", () => {
     const servers = createServers();
     onTestFinished(() => servers.close());
     const port = await servers.http((_, response) => {
-      response.writeHead(403, { "content-length": 0 }).end();
+      response.end("{}");
     });
     const reference = `127.0.0.1:${port}/a/b@sha256:${"a".repeat(64)}`;
     const host = startable();

@@ -1049,7 +1049,7 @@ f.yaml: Composition/things pipeline[0] step-0: OK (OCI named by spec.module of t
       {
         name: "is two",
         content: "{apiVersion: a, kind: b}\n---\n{apiVersion: a, kind: b}",
-        want: /^validate: --xr: \S*xr\.yaml: expected one YAML document, got 2/,
+        want: /^validate: --xr: \S*xr\.yaml: expected one composite resource, got 2 .* --xr-name/,
       },
       {
         name: "is no object",

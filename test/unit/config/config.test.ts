@@ -73,6 +73,7 @@ describe("config", () => {
       trustCacheDir: false,
       recordDir: null,
       recordMax: 500,
+      recordMaxBytes: 256 * 1024 * 1024,
       responseCacheBytes: 64 * 1024 * 1024,
     });
     expect(engineWorkers).toBeGreaterThanOrEqual(1);
@@ -402,6 +403,12 @@ describe("config", () => {
       want: "/cache/a",
     },
     { flag: "record-max", text: "50", key: "recordMax", want: 50 },
+    {
+      flag: "record-max-size",
+      text: "2",
+      key: "recordMaxBytes",
+      want: 2 * 1024 * 1024,
+    },
     {
       flag: "response-cache-size",
       text: "0",

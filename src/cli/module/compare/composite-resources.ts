@@ -1,64 +1,62 @@
-import { basename } from "node:path";
-
-import { create, type JsonObject, toJson } from "@bufbuild/protobuf";
-
-import { AdmissionError, compositeFromJson } from "../../../admission/index.js";
 import { locationOf } from "../../../common/describe-source.js";
 import { escaped, listed, quoted } from "../../../common/errors.js";
-import { logXrOf } from "../../../function/index.js";
-import {
-  RunFunctionRequestSchema,
-  RunFunctionResponseSchema,
-} from "../../../gen/run_function_pb.js";
-import type { ModuleSource } from "../../../common/ports.js";
 import { pathBelow } from "../../../function/recording/index.js";
+import type { Pair } from "../../common/options.js";
 import { FileError } from "../../files/error.js";
-import {
-  list,
-  member,
-  objectOrEmpty,
-  optionalText,
-  path,
-} from "../../files/fields.js";
+import { list, path } from "../../files/fields.js";
 import {
   type KubernetesObject,
   namesOf,
   readObjects,
 } from "../../files/kubernetes-object.js";
 import { namingFlag } from "../../files/naming-flag.js";
-import { packageName } from "../../files/package-name.js";
 import { onlyOf } from "../../files/recorded-requests.js";
-import { yamlFilesBelow } from "../../files/text.js";
-import type { Pair } from "../../common/options.js";
+import { isOurs } from "../../files/steps.js";
 import {
   chooseComposition,
   fits,
   readPipeline,
+  readSteps,
   type Step,
 } from "../../render/composition.js";
-import { uidOf } from "../../render/identity.js";
 import {
-  byResourceName,
-  readContext,
-  type RenderInputs,
-} from "../../render/inputs.js";
-import { runPipeline } from "../../render/pipeline.js";
-import { compare } from "../../render/requirements.js";
-import { replay } from "../../../runtime/replay.js";
-import { isOurs } from "../../files/steps.js";
-import { readPool } from "../run/request.js";
+  convertStep,
+  type FunctionModules,
+  moduleOf,
+} from "../../render/function-modules.js";
+import {
+  checkFunctionModules,
+  findRoutes,
+  type FunctionsFile,
+  functionsFile,
+} from "../../render/functions.js";
+import { inputsOf } from "../../render/inputs.js";
+import { type FoundXr, isNamed, withDefinition } from "../../render/read-xr.js";
+import type { RequestFiles } from "../../render/request-files.js";
+import { lastRequest } from "./earlier-steps.js";
+import { findStep, isMeant, sourceOf } from "./find-step.js";
 import type { Bench } from "./rounds.js";
-import type { Sample, SampleChoice, Samples } from "./samples.js";
-import type { Version } from "./versions.js";
-import { fromBinary } from "../../../util/protobuf-decode.js";
+import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
+import { type Unaffected, whyUnaffected } from "./unaffected.js";
+import { groupByXr, type NamedXr, readXrs } from "./xr-files.js";
 
 /** The options that describe requests where none is recorded. */
-export interface XrOptions extends SampleChoice {
+export interface CompositionOptions extends SampleChoice {
   readonly xrs: readonly string[];
+  readonly xrName?: string;
   readonly composition: string;
-  readonly step?: string;
-  readonly observed?: string;
-  readonly context?: readonly Pair[];
+  readonly functions?: string;
+  readonly functionModule?: readonly Pair[];
+}
+
+/** What is the same for all composite resources. */
+interface Shared {
+  readonly options: CompositionOptions;
+  readonly files: RequestFiles;
+  readonly functions: FunctionsFile | null;
+  readonly modules: FunctionModules;
+  readonly bench: Bench;
+  readonly note: (line: string) => void;
 }
 
 /**
@@ -66,28 +64,36 @@ export interface XrOptions extends SampleChoice {
  * @throws FileError file-unreadable, file-invalid also when there is none
  */
 export async function compositionSamples(
-  options: XrOptions,
+  options: CompositionOptions,
+  files: RequestFiles,
+  modules: FunctionModules,
   bench: Bench,
 ): Promise<Samples> {
   const compositions = await namingFlag("--composition", () =>
     readCompositions(options.composition),
   );
-  const xrs = await namingFlag("--xrs", () => readXrs(options.xrs));
-  const owned = await namingFlag("--observed", () =>
-    readByOwner(options.observed),
-  );
-  const context = await readContext({
-    contextFiles: [],
-    contextValues: options.context ?? [],
-  });
+  if (options.functionModule !== undefined)
+    checkFunctionModules(compositions.flatMap(stepsOf), options.functionModule);
   const remarks = new Set<string>();
-  const pool = bench.pool ?? (await readPool([], (line) => remarks.add(line)));
-  const atUnixMs = bench.parts.clock.nowMs();
+  const note = (line: string): void => void remarks.add(line);
+  const functions = await readFunctions(options.functions);
+  const shared = { options, files, functions, modules, bench, note };
+  const all = await namingFlag("--xrs", () => readXrs(options.xrs));
+  const composed = await namingFlag("--observed", () =>
+    Promise.resolve(
+      groupByXr(
+        files.observed,
+        all.map(({ xr }) => xr),
+        note,
+      ),
+    ),
+  );
   const samples: Sample[] = [];
-  const unusable: { name: string; reason: string }[] = [];
+  const unusable: Unusable[] = [];
+  const unaffected: Unaffected[] = [];
   const ofOthers: string[] = [];
   const withoutStep: string[] = [];
-  for (const { name, xr } of onlyOf(xrs, options.only ?? [])) {
+  for (const { name, xr } of selected(all, options)) {
     if (!compositions.some((one) => fits(one, xr))) {
       ofOthers.push(name);
       continue;
@@ -97,59 +103,20 @@ export async function compositionSamples(
       options.composition,
       xr,
     );
-    const pipeline = readPipeline(composition, xr);
-    const step = await findStep(pipeline, xr, options, bench);
-    if (step === undefined) {
-      withoutStep.push(name);
-      continue;
-    }
-    if (options.step === undefined && options.module === undefined) {
-      const source = await sourceOf(step, xr, bench).catch(() => null);
-      const versions = Object.values(bench.versions);
-      if (source && !versions.some((one) => isMeant(source, one, undefined)))
-        remarks.add(
-          `${escaped(locationOf(source), 1_000)} of the step ${quoted(step.name)} was taken for the old module`,
-        );
-    }
-    const earlier = pipeline.slice(0, pipeline.indexOf(step));
-    for (const other of earlier.filter((one) => !runsModule(one)))
-      remarks.add(
-        `the step ${quoted(other.name)} is another function's and was not run: what it adds is in no request here, and in those of a recording`,
-      );
-    if (bench.pool === null && step.requiredResources.size > 0)
-      remarks.add(
-        `the step ${quoted(step.name)} requires resources, and got none: give them with --required-resources`,
-      );
-    const made = await lastRequest(
-      {
-        ...{
-          xr,
-          composition,
-          context,
-          pool,
-          isOperation: false,
-          targets: null,
-        },
-        isLegacy: path(xr.root, "spec", "compositionRef").value !== undefined,
-        steps: [
-          ...earlier.filter(runsModule),
-          { ...step, functionName: COMPARED },
-        ],
-        observed: byResourceName(owned.get(uidOf(xr)) ?? []),
-        credentialData: new Map(step.credentials.map((one) => [one, {}])),
-      },
-      atUnixMs,
-      bench,
+    const found = withDefinition(xr, files.definition);
+    const made = await sampleOf(
+      name,
+      found,
+      composition,
+      composed.get(xr) ?? [],
+      shared,
     );
-    const leftOut = step.credentials.map((one) =>
-      pathBelow("credentials", one.name),
-    );
-    if (typeof made === "string") unusable.push({ name, reason: made });
+    if (made === null) withoutStep.push(name);
+    else if (made.kind === "sample") samples.push(made.sample);
     else
-      samples.push({
-        ...{ name, atUnixMs, leftOut, outcome: null },
-        where: xr.root.where,
-        request: made,
+      (made.kind === "unusable" ? unusable : unaffected).push({
+        name,
+        reason: made.reason,
       });
   }
   const passedOver = [
@@ -162,12 +129,127 @@ export async function compositionSamples(
       `no step is known to run ${escaped(options.module ?? bench.versions.old.name, 1_000)} for them (--step and --module choose)`,
     ),
   ];
-  if (samples.length + unusable.length > 0)
-    return { samples, unusable, remarks: [...remarks, ...passedOver] };
+  if (samples.length + unusable.length + unaffected.length > 0)
+    return {
+      samples,
+      unusable,
+      unaffected,
+      remarks: [...remarks, ...passedOver],
+    };
   throw new FileError(
     "file-invalid",
     `--xrs: ${["expected composite resources to compare, got none", ...passedOver].join("; ")}`,
   );
+}
+
+type Made =
+  | { readonly kind: "sample"; readonly sample: Sample }
+  | { readonly kind: "unaffected" | "unusable"; readonly reason: string };
+
+/** Null = no step runs the old module for this XR. */
+async function sampleOf(
+  name: string,
+  found: FoundXr,
+  composition: KubernetesObject,
+  composed: readonly KubernetesObject[],
+  shared: Shared,
+): Promise<Made | null> {
+  const { bench, files, functions, modules, note, options } = shared;
+  const { xr } = found;
+  const written = readPipeline(composition, xr);
+  const routes = new Map(findRoutes(written, { ...options, functions }, note));
+  // Whatever the Functions file says, our own steps are replayed here.
+  for (const { functionName, input } of written)
+    if (isOurs(input ?? undefined)) routes.set(functionName, { kind: "local" });
+  const convertedOf = (one: Step) =>
+    moduleOf(routes.get(one.functionName), modules);
+  const pipeline = written.map((one) => convertStep(one, convertedOf(one)));
+  const step = await findStep(pipeline, convertedOf, xr, options, bench);
+  if (step === undefined) return null;
+  const input = step.input ?? {};
+  const reason = isExplicit(options)
+    ? null
+    : whyUnaffected(xr.object, input, composition);
+  if (reason !== null) return { kind: "unaffected", reason };
+  if (convertedOf(step) === undefined) await noteOtherModule(step, xr, shared);
+
+  const index = pipeline.indexOf(step);
+  for (const later of pipeline.slice(index + 1).filter(convertedOf))
+    note(
+      `the step ${quoted(later.name)} comes after the compared one, and was not run`,
+    );
+  const canRun = (one: Step) =>
+    routes.get(one.functionName)?.kind !== "unavailable";
+  const earlier = pipeline.slice(0, index);
+  const steps = [...earlier.filter(canRun), step];
+  const missing = [
+    ...earlier
+      .filter((one) => !canRun(one))
+      .map(
+        (one) =>
+          `the step ${quoted(one.name)} is another function's and was not run: give --function-module or --functions, or use a recording`,
+      ),
+    ...steps
+      .filter((one) => bench.pool === null && one.requiredResources.size > 0)
+      .map(
+        (one) =>
+          `the step ${quoted(one.name)} requires resources, and got none: give them with --required-resources`,
+      ),
+  ];
+  missing.forEach(note);
+
+  const inputs = inputsOf(found, { composition, steps }, files, composed);
+  const unknown = step.credentials.filter(
+    (one) => !inputs.credentialData.has(one),
+  );
+  const credentialData = new Map([
+    ...inputs.credentialData,
+    ...unknown.map((one) => [one, {}] as const),
+  ]);
+  const atUnixMs = bench.parts.clock.nowMs();
+  const request = await lastRequest(
+    { ...inputs, credentialData },
+    { routes, modules, atUnixMs },
+    bench.parts,
+  );
+  if (typeof request === "string") return { kind: "unusable", reason: request };
+  const leftOut = unknown.map((one) => pathBelow("credentials", one.name));
+  const { where } = xr.root;
+  return {
+    kind: "sample",
+    sample: { name, where, request, atUnixMs, leftOut, missing, outcome: null },
+  };
+}
+
+/** An XR that is asked for by name is compared even if the rollout does not reach it. */
+function isExplicit({ only, xrName }: CompositionOptions): boolean {
+  return only !== undefined || xrName !== undefined;
+}
+
+function selected(
+  all: readonly NamedXr[],
+  { only = [], xrName }: CompositionOptions,
+): readonly NamedXr[] {
+  const named = all.filter(({ xr }) => isNamed(xr, xrName ?? null));
+  if (xrName === undefined || named.length > 0) return onlyOf(named, only);
+  throw new FileError(
+    "file-invalid",
+    `--xr-name: nothing in --xrs is named ${escaped(xrName)}: it has ${namesOf(all.map(({ xr }) => xr))}`,
+  );
+}
+
+async function noteOtherModule(
+  step: Step,
+  xr: KubernetesObject,
+  { bench, note, options }: Shared,
+): Promise<void> {
+  if (options.step !== undefined || options.module !== undefined) return;
+  const source = await sourceOf(step.input ?? {}, xr, bench).catch(() => null);
+  const versions = Object.values(bench.versions);
+  if (source && !versions.some((one) => isMeant(source, one, undefined)))
+    note(
+      `${escaped(locationOf(source), 1_000)} of the step ${quoted(step.name)} was taken for the old module`,
+    );
 }
 
 function passing(names: readonly string[], why: string): string[] {
@@ -186,156 +268,17 @@ async function readCompositions(location: string): Promise<KubernetesObject[]> {
   );
 }
 
-/** In order of name; of two with one name the later counts. */
-async function readXrs(locations: readonly string[]) {
-  const found = new Map<string, { name: string; xr: KubernetesObject }>();
-  for (const location of locations)
-    for (const file of await yamlFilesBelow(location))
-      for (const xr of await readObjects(file)) {
-        const name = logXrOf(xr.kind, xr.namespace, xr.name) ?? "";
-        found.set(`${xr.apiVersion} ${name}`, { name, xr });
-      }
-  return [...found.values()].sort((a, b) => compare(a.name, b.name));
+/** None for a Composition without a pipeline. */
+function stepsOf({ root }: KubernetesObject): Step[] {
+  const spec = path(root, "spec");
+  return list(path(spec, "pipeline")).length === 0 ? [] : readSteps(spec);
 }
 
-/** Composed resources by the UID of the composite resource that controls them. */
-async function readByOwner(
+async function readFunctions(
   location: string | undefined,
-): Promise<ReadonlyMap<string, KubernetesObject[]>> {
-  const owned = new Map<string, KubernetesObject[]>();
-  if (location === undefined) return owned;
-  for (const object of await readObjects(location)) {
-    const owner = list(path(object.root, "metadata", "ownerReferences")).find(
-      (one) => member(one, "controller").value === true,
-    );
-    if (owner === undefined) continue;
-    const uid = optionalText(member(owner, "uid"));
-    owned.set(uid, [...(owned.get(uid) ?? []), object]);
-  }
-  if (owned.size > 0) return owned;
-  throw new FileError(
-    "file-invalid",
-    `${escaped(location, 4096)}: expected composed resources whose metadata.ownerReferences say whose they are, as kubectl get prints them, got none`,
+): Promise<FunctionsFile | null> {
+  if (location === undefined) return null;
+  return await namingFlag("--functions", async () =>
+    functionsFile(await readObjects(location), location),
   );
-}
-
-function runsModule({ input }: Step): boolean {
-  return isOurs(input ?? undefined);
-}
-
-/** The step that runs the old module for a composite resource; undefined = none does. */
-async function findStep(
-  pipeline: readonly Step[],
-  xr: KubernetesObject,
-  { module, step: name }: XrOptions,
-  bench: Bench,
-): Promise<Step | undefined> {
-  const { old } = bench.versions;
-  const namesOfSteps = (steps: readonly Step[]) =>
-    listed(steps.map((step) => quoted(step.name)));
-  const ours = pipeline.filter(runsModule);
-  const candidates = ours.filter((step) => step.name === (name ?? step.name));
-  if (candidates.length === 0 && ours.length > 0)
-    throw new FileError(
-      "file-invalid",
-      `--step: expected ${namesOfSteps(ours)}, got ${quoted(name ?? "")}`,
-    );
-  const isOnlyOne = candidates.length === 1 && module === undefined;
-  const found: Step[] = [];
-  for (const step of candidates) {
-    // The Composition may name the new module already, in another place.
-    if (isOnlyOne && !objectOrEmpty(step.input?.["module"])["from"])
-      return step;
-    const source = await sourceOf(step, xr, bench);
-    if (source === null) continue;
-    // Nothing says in which registry a file is.
-    const isUnknown = isOnlyOne && old.ref === null && source.type === "OCI";
-    if (isUnknown || isMeant(source, old, module)) found.push(step);
-  }
-  if (found.length < 2) return found[0];
-  throw new FileError(
-    "file-invalid",
-    `--composition: expected one step that runs ${old.name}, got ${namesOfSteps(found)}: choose one with --step`,
-  );
-}
-
-function isMeant(
-  source: ModuleSource,
-  old: Version,
-  module: string | undefined,
-): boolean {
-  if (module !== undefined)
-    return [module, packageName(module)].includes(locationOf(source));
-  switch (source.type) {
-    case "OCI":
-      return source.ref.location === old.ref?.location;
-    case "HTTP":
-      return source.digest === old.found.module.digest;
-    case "Path":
-      return basename(source.path) === basename(old.name);
-  }
-}
-
-/** Null = the step runs no module for it. */
-async function sourceOf(
-  { input }: Step,
-  { object }: KubernetesObject,
-  { parts: { admission, logger } }: Bench,
-): Promise<ModuleSource | null> {
-  const admitted = admission.readInput(input ?? {});
-  if (admitted.module.kind === "static") return admitted.module.source;
-  try {
-    const chosen = await admission.chooseSource(
-      admitted,
-      compositeFromJson(object),
-      logger,
-    );
-    return chosen.kind === "empty" ? null : chosen.source;
-  } catch (thrown) {
-    if (thrown instanceof AdmissionError && REFUSED_CHOICES.has(thrown.code))
-      return null;
-    throw thrown;
-  }
-}
-
-const REFUSED_CHOICES = new Set([
-  "from-invalid",
-  "from-unset",
-  "pull-refused",
-  "source-refused",
-  "spend-refused",
-]);
-
-/** What the function of the compared step is called here; no other has that name. */
-const COMPARED = "";
-
-/** Runs the steps before the last one, and returns that one's request in protojson, or why it has none. */
-async function lastRequest(
-  inputs: RenderInputs,
-  atUnixMs: number,
-  { parts }: Bench,
-): Promise<JsonObject | string> {
-  let request: JsonObject = {};
-  const { failure } = await runPipeline(inputs, {
-    async call(functionName, bytes) {
-      if (functionName === COMPARED) {
-        request = objectOrEmpty(
-          toJson(
-            RunFunctionRequestSchema,
-            fromBinary(RunFunctionRequestSchema, bytes),
-          ),
-        );
-        return create(RunFunctionResponseSchema);
-      }
-      const { calls, response } = await replay(
-        bytes,
-        { atUnixMs, seed: 0 },
-        parts,
-      );
-      if (calls.length > 0) throw new Error(`it calls ${listed(calls)}`);
-      return response;
-    },
-    close: () => Promise.resolve(),
-  });
-  return failure?.message ?? request;
 }

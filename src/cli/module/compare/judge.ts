@@ -22,8 +22,7 @@ import {
 import { SIDES } from "./versions.js";
 
 /** What the new module means for one composite resource. */
-export interface Finding {
-  readonly name: string;
+export interface Finding extends Pick<Sample, "name" | "step"> {
   /** `fails`: the new one ends the pipeline, and the old one did not; `recovers`: the other way round. */
   readonly verdict: "same" | "changed" | "fails" | "recovers" | "unknown";
   /** The fatal result of the one that fails, or why it could not be told. */
@@ -45,6 +44,23 @@ export function notCompared(name: string, reason: string): Finding {
     differences: [],
     remarks: [],
   };
+}
+
+/** "The same" proves nothing about a request that lacks what the modules may read. */
+export function unlessInconclusive(
+  finding: Finding,
+  { leftOut, missing }: Sample,
+  allowRedacted: boolean,
+): Finding {
+  if (finding.verdict !== "same") return finding;
+  const redacted = allowRedacted ? [] : leftOutOfSettings(leftOut);
+  const reason =
+    redacted.length > 0
+      ? `${pathsText(redacted)} was redacted; accept that with --allow-redacted`
+      : missing[0];
+  return reason === undefined
+    ? finding
+    : notCompared(finding.name, `no change was found, but ${reason}`);
 }
 
 /** The random numbers of the rounds that a new difference has to last through: Go has few orders for a small map. */

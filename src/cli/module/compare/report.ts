@@ -6,12 +6,14 @@ import type { ExitCode } from "../../common/exit-code.js";
 import { shown } from "../../common/guest-log.js";
 import { type Difference, holderOf } from "./differences.js";
 import type { Finding } from "./judge.js";
+import type { Unaffected } from "./unaffected.js";
 import type { Both, Version } from "./versions.js";
 
 /** All that a comparison came to. */
 interface Comparison {
   readonly versions: Both<Version>;
   readonly findings: readonly Finding[];
+  readonly unaffected?: readonly Unaffected[];
   readonly remarks: readonly string[];
   /** Whether people are shown every difference, and long values whole. */
   readonly isInFull: boolean;
@@ -24,11 +26,11 @@ export const REPORTS = {
   markdown: markdownReport,
 };
 
-/** 1 as soon as one thing is known to change; 0 only when all is known. */
+/** 1 as soon as one thing is known to change; 0 only when something was compared and all is known. */
 export function exitCodeOf(findings: readonly Finding[]): ExitCode {
   const { same, total, unknown } = countOf(findings);
   if (same + unknown < total) return 1;
-  return unknown > 0 ? 2 : 0;
+  return unknown > 0 || total === 0 ? 2 : 0;
 }
 
 const MAX_DIFFERENCES = 20;
@@ -38,33 +40,47 @@ const MAX_COLUMN_CHARS = 60;
 /** GitHub takes a comment of 65,536 characters. */
 const MAX_COMMENT_CHARS = 60_000;
 const HIDDEN = "(secret)";
+const NOT_REACHED = "not reached by the rollout";
 
 type Row = readonly [left: string, right: string];
 
-function textReport({ findings, isInFull, remarks }: Comparison): string {
+function textReport(comparison: Comparison): string {
+  const { findings, isInFull, remarks, unaffected = [] } = comparison;
   const rows = findings.flatMap((finding): Row[] => [
-    [finding.name, verdictText(finding)],
+    [labelOf(finding), verdictText(finding)],
     ...detailsOf(finding, isInFull).map(([left, right]): Row => [
       `  ${left}`,
       right,
     ]),
   ]);
-  const width = rows.reduce(
+  const unreached = unaffected.map(({ name, reason }): Row => [
+    `  ${name}`,
+    reason,
+  ]);
+  const width = [...rows, ...unreached].reduce(
     (most, [{ length }]) =>
       length > MAX_COLUMN_CHARS ? most : Math.max(most, length),
     0,
   );
+  const lineOf = ([left, right]: Row) => `${left.padEnd(width)}    ${right}`;
   return [
-    ...rows.map(([left, right]) => `${left.padEnd(width)}    ${right}`),
+    ...rows.map(lineOf),
+    ...(unreached.length === 0 ? [] : [`${NOT_REACHED}:`]),
+    ...unreached.map(lineOf),
     ...remarks.map((remark) => `note: ${remark}`),
-    summaryOf(findings),
+    summaryOf(comparison),
   ]
     .map((line) => `${shown(line)}\n`)
     .join("");
 }
 
 /** `docs/rolling-out.md` promises its fields. */
-function jsonReport({ findings, remarks, versions }: Comparison): string {
+function jsonReport({
+  findings,
+  remarks,
+  unaffected = [],
+  versions,
+}: Comparison): string {
   const about = ({ found, name }: Version) => ({
     name,
     digest: found.module.digest,
@@ -75,23 +91,25 @@ function jsonReport({ findings, remarks, versions }: Comparison): string {
     summary: countOf(findings),
     notes: remarks,
     requests: findings.map(
-      ({ differences, name, reason, remarks: notes, verdict }) => ({
-        ...{ resource: name, verdict, reason, notes },
+      ({ differences, name, reason, remarks: notes, step, verdict }) => ({
+        ...{ resource: name, step, verdict, reason, notes },
         differences: differences.map(withoutSecrets),
       }),
     ),
+    ...(unaffected.length > 0 && {
+      unaffected: unaffected.map(({ name, reason }) => ({
+        resource: name,
+        reason,
+      })),
+    }),
   });
 }
 
 /** What a reviewer must see comes first. */
 const URGENCY = ["fails", "unknown", "changed", "recovers", "same"];
 
-function markdownReport({
-  findings,
-  isInFull,
-  remarks,
-  versions,
-}: Comparison): string {
+function markdownReport(comparison: Comparison): string {
+  const { findings, isInFull, remarks, unaffected = [], versions } = comparison;
   const told = findings
     .filter(
       (one) =>
@@ -102,14 +120,17 @@ function markdownReport({
     ...remarks.map((remark) => `- note: ${code(remark)}\n`),
     ...told.map((finding) =>
       [
-        `- **${code(finding.name)}** ${verdictText(finding, code)}\n`,
+        `- **${code(labelOf(finding))}** ${verdictText(finding, code)}\n`,
         ...detailsOf(finding, isInFull).map(
           ([left, right]) => `  - ${code(left)} ${code(right)}\n`,
         ),
       ].join(""),
     ),
+    ...unaffected.map(
+      ({ name, reason }) => `- ${NOT_REACHED}: ${code(name)} ${code(reason)}\n`,
+    ),
   ];
-  let text = `### ${summaryOf(findings)}\n\n${code(versions.old.name)} → ${code(versions.new.name)}\n${items.length > 0 ? "\n" : ""}`;
+  let text = `### ${summaryOf(comparison)}\n\n${code(versions.old.name)} → ${code(versions.new.name)}\n${items.length > 0 ? "\n" : ""}`;
   for (const [at, item] of items.entries()) {
     if (text.length + item.length > MAX_COMMENT_CHARS)
       return `${text}- and ${items.length - at} more: \`--output text\` has all\n`;
@@ -142,7 +163,11 @@ function countOf(findings: readonly Finding[]) {
   return count;
 }
 
-function summaryOf(findings: readonly Finding[]): string {
+function labelOf({ name, step }: Finding): string {
+  return step === undefined ? name : `${name} (step ${printable(step, 40)})`;
+}
+
+function summaryOf({ findings, unaffected = [] }: Comparison): string {
   const { changed, fails, recovers, same, total, unknown } = countOf(findings);
   const some = (count: number, one: string, many = one) =>
     count === 0 ? [] : [`${count} ${count === 1 ? one : many}`];
@@ -158,6 +183,7 @@ function summaryOf(findings: readonly Finding[]): string {
     ...some(fails, "fails that ran before", "fail that ran before"),
     ...some(recovers, "runs that failed before", "run that failed before"),
     ...some(unknown, "could not be compared"),
+    ...some(unaffected.length, NOT_REACHED),
   ].join(", ");
 }
 

@@ -1,28 +1,7 @@
-import { createHash } from "node:crypto";
-import { dirname, join } from "node:path";
-
-import {
-  AdmissionError,
-  compositeFromJson,
-  type JsonObject,
-  type ModuleManifest,
-  requirementsOf,
-} from "../../../admission/index.js";
-import { ConfigError } from "../../../config/config.js";
-import { escaped } from "../../../common/errors.js";
-import { findModuleFile, type ResolvedModule } from "../../../loader/index.js";
-import type {
-  ModuleManifestBytes,
-  OciReference,
-  SignatureDemand,
-} from "../../../common/ports.js";
+import { requirementsOf } from "../../../admission/index.js";
 import { createRequestScope } from "../../../common/request-scope.js";
-import { readFileText } from "../../files/text.js";
 import type { Runtime } from "../../../runtime/create.js";
-import { warningText } from "../../common/error-text.js";
-import type { Settings } from "../../../runtime/settings.js";
-import { exists, MANIFEST_NAME } from "../shared/manifest-file.js";
-import { isFile, readSubject } from "../../common/references.js";
+import type { FoundModule } from "../../common/find-module.js";
 
 export const SIDES = ["old", "new"] as const;
 
@@ -33,130 +12,9 @@ export type Side = (typeof SIDES)[number];
 export type Both<T> = Readonly<Record<Side, T>>;
 
 /** One of the modules that are compared. */
-export interface Version {
-  /** As the command line names it, fit for a message. */
-  readonly name: string;
-  /** Null = it is a file. */
-  readonly ref: OciReference | null;
-  readonly found: ResolvedModule;
-  /** The `module` field that requests are admitted with. */
-  readonly source: JsonObject;
-  readonly manifest: ModuleManifest | null;
-  /** That its tag's digest may be stale, or its signature was not verified. */
-  readonly remarks: readonly string[];
-}
+export type Version = FoundModule;
 
 const scope = createRequestScope({ deadlineAtMs: Infinity });
-
-/**
- * Finds the module that an argument names, and its manifest, once for all requests.
- * @throws ConfigError, FileError, LoaderError; AdmissionError manifest-invalid
- */
-export async function findVersion(
-  side: Side,
-  text: string,
-  manifestFile: string | undefined,
-  settings: Settings,
-  runtime: Runtime,
-): Promise<Version> {
-  const { admission, loader } = runtime;
-  const ref = (await isFile(text)) ? null : readSubject(text, settings);
-  if (ref !== null && manifestFile !== undefined)
-    throw new ConfigError(
-      "flag-invalid",
-      `--${side}-manifest is for a file: an artifact has its own manifest`,
-    );
-  if (ref === null && settings.signedManifests === "enforce")
-    throw new ConfigError(
-      "flag-invalid",
-      `--signed-manifests=enforce: expected <${side}> to be a reference, got the file ${escaped(text, 1_000)}`,
-    );
-  const { remarks, signature, source } =
-    ref === null ? UNCHECKED : await admitReference(ref, settings, runtime);
-  const found = await (ref === null
-    ? findFile(text, manifestFile, settings)
-    : loader().resolve(
-        { type: "OCI", ref, expectedDigest: null, credentials: null },
-        { credentialOf: () => null, redirectFence: null, signature },
-        scope,
-      ));
-  const delivered = await found.readModuleManifest(scope);
-  return {
-    name: ref?.text ?? escaped(text, 1_000),
-    ref,
-    source,
-    remarks:
-      found.warning === null
-        ? remarks
-        : [...remarks, warningText(found.warning)],
-    found: {
-      ...found,
-      warning: null,
-      readModuleManifest: () => Promise.resolve(delivered),
-    },
-    manifest:
-      delivered &&
-      admission.readModuleManifest(delivered, found.module.description),
-  };
-}
-
-type Admitted = Pick<Version, "remarks" | "source"> & {
-  readonly signature: SignatureDemand | null;
-};
-
-/** A placeholder source that needs no signature. It is never resolved. */
-const UNCHECKED: Admitted = {
-  source: { type: "Path", path: "module.wasm" },
-  signature: null,
-  remarks: [],
-};
-
-/** Admits a reference as the server would. A required signature without a key is only reported. */
-async function admitReference(
-  ref: OciReference,
-  { signedManifests }: Settings,
-  { admission, logger }: Runtime,
-): Promise<Admitted> {
-  const source = { type: "OCI", oci: { ref: ref.text } };
-  const input = admission.readInput({
-    apiVersion: "wasm.fn.crossplane.io/v1",
-    kind: "Input",
-    module: source,
-  });
-  try {
-    const noXr = compositeFromJson(undefined);
-    const chosen = await admission.chooseSource(input, noXr, logger);
-    const signature = chosen.kind === "module" ? chosen.signature : null;
-    return { source, signature, remarks: [] };
-  } catch (thrown) {
-    const lacksKey =
-      thrown instanceof AdmissionError &&
-      thrown.code === "signature-unverifiable";
-    if (!lacksKey || signedManifests === "enforce") throw thrown;
-    const remark = `the signature of ${ref.text} was not verified: the operator policy requires one; set --cosign-key or --cosign-trusted-root`;
-    return { ...UNCHECKED, remarks: [remark] };
-  }
-}
-
-async function findFile(
-  wasmFile: string,
-  manifestFile: string | undefined,
-  { maxModuleBytes }: Settings,
-): Promise<ResolvedModule> {
-  const file = await findModuleFile(wasmFile, maxModuleBytes, scope);
-  const beside = join(dirname(wasmFile), MANIFEST_NAME);
-  return {
-    module: { ...file, locate: () => Promise.resolve(file) },
-    imageDigest: null,
-    warning: null,
-    async readModuleManifest(): Promise<ModuleManifestBytes | null> {
-      if (manifestFile === undefined && !(await exists(beside))) return null;
-      const bytes = Buffer.from(await readFileText(manifestFile ?? beside));
-      const hex = createHash("sha256").update(bytes).digest("hex");
-      return { form: "file", bytes, digest: `sha256:${hex}` };
-    },
-  };
-}
 
 /**
  * Brings both into memory, with their snapshots.

@@ -2,12 +2,13 @@ import { type JsonObject, toJson } from "@bufbuild/protobuf";
 
 import {
   RequirementsSchema,
+  type Resource,
   type RunFunctionResponse,
   Severity,
 } from "../../../gen/run_function_pb.js";
 import { jsonLine } from "../../common/json-line.js";
 import { objectOrEmpty } from "../../files/fields.js";
-import { RENDER_API, RESOURCE_NAME_ANNOTATION } from "../../render/inputs.js";
+import { RENDER_API, RESOURCE_NAME_ANNOTATION } from "../../render/observed.js";
 import { severityName } from "../../render/output.js";
 import { writeYaml } from "../../files/write-yaml.js";
 import type { LoggedLine } from "../../common/guest-log.js";
@@ -22,14 +23,20 @@ export function fatalMessage({ results }: RunFunctionResponse): string | null {
 export function textReport(response: RunFunctionResponse): string {
   const { results, resources, composite, requirements, context } =
     partsOf(response);
+  const details = connectionDetailKeys(response);
   const documents: JsonObject[] = [
     ...results.map((result) => ({
       ...{ apiVersion: RENDER_API, kind: "Result", ...result },
     })),
-    ...(composite === null ? [] : [composite]),
+    ...(composite === null || Object.keys(composite).length === 0
+      ? []
+      : [composite]),
     ...Object.entries(resources).map(([name, resource]) =>
       named(name, resource),
     ),
+    ...(details === null
+      ? []
+      : [{ apiVersion: RENDER_API, kind: "ConnectionDetails", ...details }]),
     ...(requirements === null
       ? []
       : [{ apiVersion: RENDER_API, kind: "Requirements", ...requirements }]),
@@ -47,6 +54,7 @@ export function jsonReport(
 ): string {
   return jsonLine({
     ...{ fatal: fatalMessage(response), ...partsOf(response) },
+    connectionDetails: connectionDetailKeys(response) ?? undefined,
     log: log.map(({ fields, level, message }) => ({
       ...{ level, message, fields: { ...fields } as JsonObject },
     })),
@@ -72,6 +80,20 @@ function partsOf(response: RunFunctionResponse) {
         : (toJson(RequirementsSchema, requirements) as JsonObject),
     context: context ?? null,
   };
+}
+
+/** The keys of the desired connection details, never their values; null = there are none. */
+function connectionDetailKeys({
+  desired,
+}: RunFunctionResponse): JsonObject | null {
+  const keysOf = (one?: Resource) =>
+    Object.keys(one?.connectionDetails ?? {}).sort();
+  const composite = keysOf(desired?.composite);
+  const resources = Object.entries(desired?.resources ?? {})
+    .map(([name, one]): [string, string[]] => [name, keysOf(one)])
+    .filter(([, keys]) => keys.length > 0);
+  if (composite.length + resources.length === 0) return null;
+  return { composite, resources: Object.fromEntries(resources) };
 }
 
 /** With its name in the pipeline, as `render` shows it. */

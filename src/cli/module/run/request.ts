@@ -1,9 +1,9 @@
 import { create, type JsonObject, type JsonValue } from "@bufbuild/protobuf";
 
-import { escaped } from "../../../common/errors.js";
+import { escaped, quoted } from "../../../common/errors.js";
 import {
+  CredentialsSchema,
   type RunFunctionRequest,
-  RunFunctionRequestSchema,
 } from "../../../gen/run_function_pb.js";
 import {
   isRecordedRequest,
@@ -14,80 +14,102 @@ import { FileError } from "../../files/error.js";
 import {
   type KubernetesObject,
   parseManifest,
-  readObject,
-  readObjects,
 } from "../../files/kubernetes-object.js";
 import { namingFlag } from "../../files/naming-flag.js";
 import { requestOf } from "../../files/recorded-requests.js";
 import { readFileText } from "../../files/text.js";
 import { readYaml } from "../../files/yaml.js";
-import type { Pair } from "../../common/options.js";
-import { readContext, readObserved } from "../../render/inputs.js";
-import { type Pool, sayOnce } from "../../render/requirements.js";
+import type { Step } from "../../render/composition.js";
+import { inputsOf } from "../../render/inputs.js";
+import { firstRequest } from "../../render/pipeline.js";
+import { readXr, withDefinition } from "../../render/read-xr.js";
+import {
+  readRequestFiles,
+  type RequestFiles,
+} from "../../render/request-files.js";
+import type { RequestOptions } from "../../render/request-options.js";
+import type { Pool } from "../../render/requirements.js";
+import { secretData } from "../../render/secrets.js";
+import { idleXr } from "../../render/stored-xr.js";
 import type { Say } from "../../common/exit-code.js";
 import { isJsonObject } from "../../../util/json.js";
 
 /** The options that say what a module is asked. */
-export interface RequestOptions {
+export interface RunRequestOptions extends RequestOptions {
   readonly xr?: string;
   readonly config?: string;
-  readonly observed?: string;
-  readonly context?: readonly Pair[];
-  /** Of a whole request, recorded or not, instead of all these. */
+  /** Of a whole request, recorded or not. */
   readonly request?: string;
 }
 
 /**
- * The request that the options describe; its input names no module yet.
- * @param say told what a recorded one lacks
+ * The request that the options describe, and what the module may require in addition.
+ * @param module the Input's `module` field
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readRequest(
-  options: RequestOptions,
+  module: JsonObject,
+  options: RunRequestOptions,
   say: Say,
-): Promise<RunFunctionRequest> {
-  const { request } = options;
-  return await (request === undefined ? made(options) : recorded(request, say));
-}
-
-/**
- * What a module may ask for: the objects of `--required-resources`, and what its request has already.
- * @throws FileError file-unreadable, file-invalid
- */
-export async function readPool(
-  paths: readonly string[],
-  say: Say,
-): Promise<Pool> {
-  const found = await namingFlag("--required-resources", () =>
-    Promise.all(paths.map(readObjects)),
-  );
-  return {
-    resources: found.flat(),
-    findSchema: () => null,
-    keepsGiven: true,
-    say: sayOnce(say),
+): Promise<{ request: RunFunctionRequest; pool: Pool }> {
+  const files = await readRequestFiles(options, say);
+  const input = {
+    apiVersion: "wasm.fn.crossplane.io/v1",
+    kind: "Input",
+    module,
   };
+  const request = await (options.request === undefined
+    ? made(input, options, files)
+    : recorded(options.request, say));
+  request.input = { ...request.input, ...input };
+  addCredentials(request, files.credentials);
+  return { request, pool: { ...files.pool, keepsGiven: true } };
 }
 
-async function made(options: RequestOptions): Promise<RunFunctionRequest> {
-  const { xr: xrFile } = options;
+/** As `render` builds it for a pipeline of one step. */
+async function made(
+  input: JsonObject,
+  { config: configText, xr: file, xrName }: RunRequestOptions,
+  files: RequestFiles,
+): Promise<RunFunctionRequest> {
+  const { definition, pool } = files;
+  if (file === undefined && (xrName !== undefined || definition !== null))
+    throw new FileError("file-invalid", "--xr-name and --xrd need --xr");
   const xr =
-    xrFile === undefined
-      ? someXr()
-      : await namingFlag("--xr", () => readObject(xrFile));
-  const observed = await readObserved(options.observed ?? null, xr);
-  const { context: contextValues = [] } = options;
-  const context = await readContext({ contextFiles: [], contextValues });
-  const config = await readConfig(options.config);
-  return create(RunFunctionRequestSchema, {
-    observed: {
-      composite: { resource: xr.object },
-      resources: Object.fromEntries(
-        [...observed].map(([name, { object }]) => [name, { resource: object }]),
-      ),
-    },
-    ...{ desired: {}, context, input: config === null ? {} : { config } },
-  });
+    file === undefined
+      ? withDefinition(someXr(), null)
+      : await namingFlag("--xr", () => readXr(file, xrName, definition));
+  const config = await readConfig(configText);
+  const step: Step = {
+    ...{ name: "run", functionName: "", credentials: [] },
+    input: { ...input, ...(config !== null && { config }) },
+    requiredResources: new Map(),
+    requiredSchemas: new Map(),
+  };
+  const inputs = inputsOf(xr, { composition: null, steps: [step] }, files);
+  const idle = idleXr(inputs);
+  if (idle !== null)
+    pool.say(`${idle.reason}: Crossplane would not run the module for it`);
+  return firstRequest(inputs, step);
+}
+
+/** There is no step to name the credentials, so each has the name of its Secret. */
+function addCredentials(
+  request: RunFunctionRequest,
+  secrets: readonly KubernetesObject[],
+): void {
+  const names = new Set<string>();
+  for (const secret of secrets) {
+    if (names.has(secret.name))
+      throw new FileError(
+        "file-invalid",
+        `--function-credentials: ${secret.root.where}: two Secrets are named ${quoted(secret.name)}, expected one for each credential`,
+      );
+    names.add(secret.name);
+    request.credentials[secret.name] = create(CredentialsSchema, {
+      source: { case: "credentialData", value: { data: secretData(secret) } },
+    });
+  }
 }
 
 function someXr(): KubernetesObject {

@@ -14,6 +14,7 @@ import {
 /** A step of a Composition that runs a published module, and what goes with it. */
 export interface ModuleStep {
   readonly name: string;
+  readonly functionName: string;
   /** The module's reference, with its digest. */
   readonly ref: string;
   /** What the module may have and do in this step. */
@@ -46,6 +47,7 @@ export interface StepCredential {
 export function stepFor(
   ref: OciReference,
   { artifact, configSchema, manifest }: ArtifactOfModule,
+  functionName: string,
   cacheMaxAge: string | null = null,
 ): ModuleStep {
   const granted = manifest === null ? [] : grantRules(manifest);
@@ -58,6 +60,7 @@ export function stepFor(
       .map(({ key }) => key);
   return {
     name: ref.location.split("/").at(-1) ?? "",
+    functionName,
     ref: pinnedText(ref, artifact.digest),
     compositionPolicy: compositionPolicyFor(manifest),
     // A rule about what modules write would hold all others to it, too.
@@ -77,8 +80,7 @@ export function stepObject(step: ModuleStep) {
     step;
   return {
     step: name,
-    // As it is called where it was installed as documented.
-    functionRef: { name: "function-wasm" },
+    functionRef: { name: step.functionName },
     input: {
       apiVersion: "wasm.fn.crossplane.io/v1",
       kind: "Input",

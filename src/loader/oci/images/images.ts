@@ -27,7 +27,11 @@ import type { Descriptor } from "./descriptor.js";
 import type { Image, Layer } from "./image.js";
 import { chooseLayers } from "./layer.js";
 import { type ImageManifest, readReferred } from "./image-manifest.js";
-import { explainMissing, type Owner } from "./missing-manifest.js";
+import {
+  explainMissing,
+  type Owner,
+  refuseModuleAsManifest,
+} from "./missing-manifest.js";
 import { partInImage } from "./named-part.js";
 import type { PackedModules } from "./packed-modules.js";
 import { partsDigest } from "./parts-digest.js";
@@ -216,6 +220,7 @@ export function createImages(parts: ImagesParts): Images {
     if (held === null) {
       const fresh = identified(await deliver(digest, puller, scope), puller.at);
       if (fresh.digest !== digest) throw otherManifest(fresh, digest);
+      refuseModuleAsManifest(fresh.bytes, digest);
       return await keep(fresh, puller);
     }
     const { claimedDigest } = await registry.check(

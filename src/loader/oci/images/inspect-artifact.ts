@@ -16,7 +16,7 @@ import {
   readImageManifest,
   readReferred,
 } from "./image-manifest.js";
-import { explainMissing } from "./missing-manifest.js";
+import { explainMissing, refuseModuleAsManifest } from "./missing-manifest.js";
 import type { Puller, Registry } from "../registry.js";
 import { moduleInLayer } from "../archives/tar-layer.js";
 
@@ -146,8 +146,10 @@ async function fetchIdentified(
           );
     });
   const fresh = identified(delivered, puller.at);
-  if (pinned.kind === "error" || pinned.value === fresh.digest) return fresh;
-  throw otherManifest(fresh, pinned.value);
+  if (pinned.kind === "error") return fresh;
+  if (pinned.value !== fresh.digest) throw otherManifest(fresh, pinned.value);
+  refuseModuleAsManifest(fresh.bytes, fresh.digest);
+  return fresh;
 }
 
 /** The layer of an image that has its module in it. */

@@ -10,10 +10,13 @@ export interface Owner {
   readonly part: NamedPart;
 }
 
+/** An error status, as opposed to a connection that failed. */
+const HTTP_STATUS = /: HTTP \d{3}\b/u;
+
 /**
- * What a GET of a manifest by its digest was refused with, and where there is none what is at hand of
- * that digest: people pin a layer's, and a registry says only that it has no such manifest. Asks by
- * HEAD alone, which nobody counts as a pull. Never rejects.
+ * Adds what the digest is to the error of a manifest GET. People pin a layer's digest, and registries
+ * respond to that with 404, 400 or 500, or with the layer itself. Uses only HEAD requests, which do not
+ * count as pulls. Never rejects.
  * @param owner what is known to have the digest in it; null = nothing
  */
 export async function explainMissing(
@@ -24,8 +27,10 @@ export async function explainMissing(
   puller: Puller,
   scope: RequestScope,
 ): Promise<unknown> {
-  if (!(thrown instanceof LoaderError) || thrown.code !== "module-not-found")
+  if (!(thrown instanceof LoaderError)) return thrown;
+  if (thrown.code !== "answer-too-large" && !HTTP_STATUS.test(thrown.message))
     return thrown;
+  const isNotFound = thrown.code === "module-not-found";
   const told = (...words: readonly string[]) =>
     words.length === 0
       ? thrown
@@ -39,14 +44,10 @@ export async function explainMissing(
   const tag = puller.at.digest === digest ? puller.at.tag : null;
   const [blob, tagged] = await Promise.all([
     claimed("blobs", digest),
-    tag === null ? null : claimed("manifests", tag),
+    tag === null || !isNotFound ? null : claimed("manifests", tag),
   ]);
   const error = told(
-    ...(blob === digest
-      ? [
-          `${digest} is there as a layer or a config: pin the digest of the manifest that names it`,
-        ]
-      : []),
+    ...(blob === digest ? [blobHint(digest)] : []),
     ...(tagged === null
       ? []
       : [`the tag ${tag ?? ""} leads to ${escaped(tagged)}`]),
@@ -58,4 +59,17 @@ export async function explainMissing(
     error,
     `${digest} is the digest of ${name} in the ${whole} ${owner.digest}: pin that one's`,
   );
+}
+
+/** @throws LoaderError artifact-invalid when a registry has sent a module in place of a manifest */
+export function refuseModuleAsManifest(
+  bytes: Uint8Array,
+  digest: Digest,
+): void {
+  if (Buffer.from(bytes.subarray(0, 4)).toString("latin1") === "\0asm")
+    throw refuse("artifact-invalid", blobHint(digest));
+}
+
+function blobHint(digest: Digest): string {
+  return `${digest} is there as a layer or a config: pin the digest of the manifest that names it`;
 }

@@ -193,6 +193,25 @@ compositionPolicy: |
     );
   });
 
+  it.each([200, 400, 403, 405, 429, 500])(
+    "says so when a reference is pinned to a layer and the registry returns %i",
+    async (status) => {
+      const { layerDigest } = registry.addModule("a/b", { wasm: WASM });
+      registry.intercept(({ path }) =>
+        path.includes("/manifests/") ? { status, body: WASM } : "pass",
+      );
+      const ref = `${registry.authority}/a/b@${layerDigest}`;
+
+      for (const { stderr } of [
+        await inspect([ref]),
+        await runModule(["pull", ref, "--cache-dir", await dirOf()]),
+      ])
+        expect(stderr).toContain(
+          `${layerDigest} is there as a layer or a config`,
+        );
+    },
+  );
+
   it("tells programs what a reference leads to", async () => {
     const { manifestDigest, layerDigest } = registry.addModule("a/b", {
       wasm: WASM,

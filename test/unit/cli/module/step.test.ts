@@ -62,6 +62,16 @@ ${pipeline}`,
   return { code, stderr, verdict: jsonLines(stdout)[0] };
 }
 
+describe("cli/module/step --function-name", () => {
+  it("names the Function in the step", async () => {
+    const { stdout } = await step(null, "--function-name=acme-function-wasm");
+
+    expect(parse(stdout)[0].functionRef).toEqual({
+      name: "acme-function-wasm",
+    });
+  });
+});
+
 describe("cli/module/step --response-cache", () => {
   it("writes a responseCache that validate admits", async () => {
     const text = await step(null, "--response-cache", "1h");

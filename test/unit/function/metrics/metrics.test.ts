@@ -47,7 +47,15 @@ const list: Readonly<Record<string, Listed>> = {
     by("outcome", "published", "compiled", "refused"),
   ),
   function_wasm_recorded_requests_total: counter(
-    by("outcome", "written", "dropped", "refused", "error"),
+    by(
+      "outcome",
+      "written",
+      "skipped",
+      "dropped",
+      "evicted",
+      "refused",
+      "error",
+    ),
   ),
   function_wasm_module_loads_total: counter(by("abi", "1", "2")),
   function_wasm_module_fetch_duration_seconds: histogram(

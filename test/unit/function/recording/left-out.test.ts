@@ -232,7 +232,7 @@ describe("function/recording/left-out", () => {
         resources: {
           db: {
             resource: { ...type, spec: { engine: "postgres" } },
-            connectionDetails: { username: base64("postgres") },
+            connectionDetails: { password: base64("postgres") },
           },
         },
       },

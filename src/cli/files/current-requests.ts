@@ -1,0 +1,93 @@
+/** Finds what is current among the recorded requests and gaps of several pods. */
+import { printable } from "../../common/errors.js";
+import type {
+  GapReason,
+  RecordingGap,
+} from "../../function/recording/index.js";
+
+/** A recorded request or a gap. */
+export interface Entry extends Omit<RecordingGap, "kind" | "reason"> {
+  readonly kind: "RecordedRequest" | "UnrecordedRequest";
+  /** What reports call it. */
+  readonly name: string;
+}
+
+export type Gap = RecordingGap & Entry;
+
+const GAP_TEXTS: Readonly<Record<GapReason, string>> = {
+  pending: "the server had not written it yet; fetch the recording again",
+  dropped:
+    "the server's queue was full; wait for the next reconcile, or raise --record-max-size",
+  evicted: "the server evicted it; raise --record-max or --record-max-size",
+  refused: "it is too large, or has too many secrets to redact",
+  error: "the server could not write to --record-dir",
+  unlisted: "the server has more gaps than it lists",
+};
+
+export function gapText({ reason }: RecordingGap): string {
+  return `not recorded: ${GAP_TEXTS[reason]}`;
+}
+
+export function nameOf(
+  entry: Pick<RecordingGap, "module" | "resource"> & { reason?: GapReason },
+): string {
+  const isUnnamed = entry.module === null || entry.reason === "unlisted";
+  return printable(
+    entry.resource ?? (isUnnamed ? "(other requests)" : "Operation"),
+    500,
+  );
+}
+
+/** By name, and then the newest first. */
+export function byNameAndAge(a: Entry, b: Entry): number {
+  if (a.name !== b.name) return a.name < b.name ? -1 : 1;
+  return Date.parse(b.time) - Date.parse(a.time);
+}
+
+/**
+ * One entry for each step of each composite resource's newest generation, in order of name and step. It
+ * is a gap only where no pod recorded that step with the same generation and module version.
+ * @param groupOf within a group, only the newest generation counts
+ */
+export function currentOf<T extends Entry>(
+  entries: readonly T[],
+  groupOf: (entry: T) => string = ({ name }) => name,
+): T[] {
+  const newest = new Map<string, T>();
+  const current = new Map<string, T>();
+  for (const entry of entries.toSorted(byNameAndAge)) {
+    const group = groupOf(entry);
+    const first = newest.get(group) ?? entry;
+    newest.set(group, first);
+    if (!isSameGeneration(entry, first)) continue;
+    const key = JSON.stringify([group, entry.step]);
+    const known = current.get(key);
+    const fillsGap =
+      known?.kind === "UnrecordedRequest" &&
+      entry.kind === "RecordedRequest" &&
+      entry.module?.digest === known.module?.digest;
+    if (known === undefined || fillsGap) current.set(key, entry);
+  }
+  const sortKey = ({ name, step = "" }: T): string => `${name}\0${step}`;
+  return [...current.values()].sort((a, b) =>
+    sortKey(a) < sortKey(b) ? -1 : 1,
+  );
+}
+
+/** For {@link currentOf}, where the entries are of several modules. */
+export function byXrAndModule({ module, name }: Entry): string {
+  return JSON.stringify([name, module?.location]);
+}
+
+/** Without a generation, a new module version stands for a new one. */
+function isSameGeneration(a: Entry, b: Entry): boolean {
+  return (
+    a.generation === b.generation &&
+    (a.step === undefined) === (b.step === undefined) &&
+    (a.generation !== undefined || a.module?.digest === b.module?.digest)
+  );
+}
+
+export function isGap(entry: Entry): entry is Gap {
+  return entry.kind === "UnrecordedRequest";
+}

@@ -1,0 +1,72 @@
+import { create, type JsonObject, toJson } from "@bufbuild/protobuf";
+
+import { listed } from "../../../common/errors.js";
+import {
+  RunFunctionRequestSchema,
+  RunFunctionResponseSchema,
+} from "../../../gen/run_function_pb.js";
+import type { Runtime } from "../../../runtime/create.js";
+import { replay } from "../../../runtime/replay.js";
+import { fromBinary } from "../../../util/protobuf-decode.js";
+import { objectOrEmpty } from "../../files/fields.js";
+import type { FunctionClient } from "../../render/function-client.js";
+import {
+  type FunctionModules,
+  moduleOf,
+} from "../../render/function-modules.js";
+import type { Route } from "../../render/functions.js";
+import type { RenderInputs } from "../../render/inputs.js";
+import { runPipeline } from "../../render/pipeline.js";
+import { createRoutedClient } from "../../render/routed-client.js";
+
+interface Routing {
+  readonly routes: ReadonlyMap<string, Route>;
+  readonly modules: FunctionModules;
+  readonly atUnixMs: number;
+}
+
+/** The function name of the last step here; no real one is empty. */
+const COMPARED = "";
+const REMOTE_TIMEOUT = { ms: 60_000, text: "1m" };
+
+/** Runs the steps before the last one, and returns that one's request in protojson, or why it has none. */
+export async function lastRequest(
+  inputs: RenderInputs,
+  { atUnixMs, modules, routes }: Routing,
+  runtime: Runtime,
+): Promise<JsonObject | string> {
+  let request: JsonObject = {};
+  const local: FunctionClient = {
+    async call(functionName, bytes) {
+      if (functionName === COMPARED) {
+        const message = fromBinary(RunFunctionRequestSchema, bytes);
+        request = objectOrEmpty(toJson(RunFunctionRequestSchema, message));
+        return create(RunFunctionResponseSchema);
+      }
+      const module = moduleOf(routes.get(functionName), modules);
+      const { calls, response } = await replay(
+        bytes,
+        { atUnixMs, seed: 0, ...(module && { module }) },
+        runtime,
+      );
+      if (calls.length > 0) throw new Error(`it calls ${listed(calls)}`);
+      return response;
+    },
+    close: () => Promise.resolve(),
+  };
+  const steps = inputs.steps.map((step, index, all) =>
+    index === all.length - 1 ? { ...step, functionName: COMPARED } : step,
+  );
+  const client = createRoutedClient(
+    routes,
+    local,
+    REMOTE_TIMEOUT,
+    runtime.clock,
+  );
+  try {
+    const { failure } = await runPipeline({ ...inputs, steps }, client);
+    return failure?.message ?? request;
+  } finally {
+    await client.close();
+  }
+}

@@ -1,0 +1,114 @@
+import { basename } from "node:path";
+
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import { AdmissionError, compositeFromJson } from "../../../admission/index.js";
+import { locationOf } from "../../../common/describe-source.js";
+import { listed, quoted } from "../../../common/errors.js";
+import type { ModuleSource } from "../../../common/ports.js";
+import { FileError } from "../../files/error.js";
+import { objectOrEmpty } from "../../files/fields.js";
+import type { KubernetesObject } from "../../files/kubernetes-object.js";
+import { packageName } from "../../files/package-name.js";
+import { isOurs } from "../../files/steps.js";
+import type { Step } from "../../render/composition.js";
+import type { Bench } from "./rounds.js";
+import type { SampleChoice } from "./samples.js";
+import type { Version } from "./versions.js";
+
+/** The step that runs the old module for a composite resource; undefined = none does. */
+export async function findStep(
+  pipeline: readonly Step[],
+  convertedOf: (step: Step) => Version | undefined,
+  xr: KubernetesObject,
+  { module, step: name }: SampleChoice,
+  bench: Bench,
+): Promise<Step | undefined> {
+  const { old } = bench.versions;
+  const namesOfSteps = (steps: readonly Step[]) =>
+    listed(steps.map((step) => quoted(step.name)));
+  const digests = Object.values(bench.versions).map(
+    ({ found }) => found.module.digest,
+  );
+  const ours = pipeline.filter((step) => {
+    const converted = convertedOf(step);
+    if (converted === undefined) return isOurs(step.input ?? undefined);
+    return (
+      step.name === name || digests.includes(converted.found.module.digest)
+    );
+  });
+  const candidates = ours.filter((step) => step.name === (name ?? step.name));
+  if (candidates.length === 0 && ours.length > 0)
+    throw new FileError(
+      "file-invalid",
+      `--step: expected ${namesOfSteps(ours)}, got ${quoted(name ?? "")}`,
+    );
+  const isOnlyOne = candidates.length === 1 && module === undefined;
+  const found: Step[] = [];
+  for (const step of candidates) {
+    // The Composition may name the new module already, in another place.
+    if (isOnlyOne && !objectOrEmpty(step.input?.["module"])["from"])
+      return step;
+    if (convertedOf(step) !== undefined) {
+      found.push(step);
+      continue;
+    }
+    const source = await sourceOf(step.input ?? {}, xr, bench);
+    if (source === null) continue;
+    // Nothing says in which registry a file is.
+    const isUnknown = isOnlyOne && old.ref === null && source.type === "OCI";
+    if (isUnknown || isMeant(source, old, module)) found.push(step);
+  }
+  if (found.length < 2) return found[0];
+  throw new FileError(
+    "file-invalid",
+    `--composition: expected one step that runs ${old.name}, got ${namesOfSteps(found)}: choose one with --step`,
+  );
+}
+
+export function isMeant(
+  source: ModuleSource,
+  old: Version,
+  module: string | undefined,
+): boolean {
+  if (module !== undefined)
+    return [module, packageName(module)].includes(locationOf(source));
+  switch (source.type) {
+    case "OCI":
+      return source.ref.location === old.ref?.location;
+    case "HTTP":
+      return source.digest === old.found.module.digest;
+    case "Path":
+      return basename(source.path) === basename(old.name);
+  }
+}
+
+/** Null = the step runs no module for it. */
+export async function sourceOf(
+  input: JsonObject,
+  { object }: KubernetesObject,
+  { parts: { admission, logger } }: Bench,
+): Promise<ModuleSource | null> {
+  const admitted = admission.readInput(input);
+  if (admitted.module.kind === "static") return admitted.module.source;
+  try {
+    const chosen = await admission.chooseSource(
+      admitted,
+      compositeFromJson(object),
+      logger,
+    );
+    return chosen.kind === "empty" ? null : chosen.source;
+  } catch (thrown) {
+    if (thrown instanceof AdmissionError && REFUSED_CHOICES.has(thrown.code))
+      return null;
+    throw thrown;
+  }
+}
+
+const REFUSED_CHOICES = new Set([
+  "from-invalid",
+  "from-unset",
+  "pull-refused",
+  "source-refused",
+  "spend-refused",
+]);

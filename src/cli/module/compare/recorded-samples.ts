@@ -1,0 +1,227 @@
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import { locationOf } from "../../../common/describe-source.js";
+import { escaped, listed } from "../../../common/errors.js";
+import {
+  currentOf,
+  type Gap,
+  gapText,
+  isGap,
+} from "../../files/current-requests.js";
+import { FileError } from "../../files/error.js";
+import { objectOrEmpty, textOrEmpty, without } from "../../files/fields.js";
+import { namingFlag } from "../../files/naming-flag.js";
+import {
+  isOfModule,
+  ofModule,
+  ofStep,
+  onlyOf,
+  readRecordings,
+  type Recording,
+  type Recordings,
+} from "../../files/recorded-requests.js";
+import { sourceOf } from "./find-step.js";
+import type { Bench } from "./rounds.js";
+import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
+import {
+  crossplaneFields,
+  type Unaffected,
+  whyUnaffected,
+} from "./unaffected.js";
+import type { Version } from "./versions.js";
+import { type NamedXr, readXrs } from "./xr-files.js";
+
+export interface RecordingOptions extends SampleChoice {
+  readonly requests: readonly string[];
+  readonly liveXrs?: readonly string[];
+}
+
+type Entry = Recording | Gap;
+
+/**
+ * The newest recorded request of each composite resource and step that ran the old module.
+ * @throws FileError file-unreadable, file-invalid also when there is none
+ */
+export async function recordedSamples(
+  options: RecordingOptions,
+  bench: Bench,
+): Promise<Samples> {
+  const { liveXrs = [], only = [] } = options;
+  const recordings = await namingFlag("--requests", () =>
+    readRecordings(options.requests),
+  );
+  const live = await namingFlag("--live-xrs", () => readLiveXrs(liveXrs));
+  const chosen = choose(recordings, bench.versions.old, options.module);
+  const stepCounts = new Map<string, number>();
+  for (const { name } of chosen)
+    stepCounts.set(name, (stepCounts.get(name) ?? 0) + 1);
+
+  const isAll = only.length === 0;
+  const samples: Sample[] = [];
+  const unusable: Unusable[] = [];
+  const unaffected = new Map<string, Unaffected>();
+  for (const entry of ofStep(onlyOf(chosen, only), options.step)) {
+    const { name } = entry;
+    const step = stepCounts.get(name) === 1 ? undefined : entry.step;
+    const reason = isAll ? whyNotReached(entry, live) : null;
+    const generation = generationOf(live.get(name));
+    if (reason !== null) unaffected.set(name, { name, reason });
+    else if (isGap(entry))
+      unusable.push({ name, step, reason: gapText(entry) });
+    else if (generation > (entry.generation ?? Infinity))
+      unusable.push({
+        ...{ name, step },
+        reason: `recorded at generation ${entry.generation ?? 0}, and the XR is at ${generation}; fetch the recording again`,
+      });
+    else
+      samples.push({
+        ...entry,
+        step,
+        missing: [],
+        atUnixMs: Date.parse(entry.time),
+      });
+  }
+  if (!isAll) return { samples, unusable, unaffected: [], remarks: [] };
+
+  for (const { name, reason } of await unrecorded(
+    live,
+    chosen,
+    recordings,
+    bench,
+  ))
+    if (reason === null)
+      unusable.push({
+        name,
+        reason:
+          "not recorded: no pod has a current request; wait for a reconcile, and fetch the recording of every pod",
+      });
+    else unaffected.set(name, { name, reason });
+  for (const { reason, where } of recordings.unreadable)
+    unusable.push({ name: where, reason });
+  return {
+    samples,
+    unusable,
+    unaffected: [...unaffected.values()],
+    remarks: ofOtherVersions(recordings.requests, chosen),
+  };
+}
+
+function choose(
+  { gaps, requests }: Recordings,
+  old: Version,
+  module: string | undefined,
+): Entry[] {
+  if (module !== undefined)
+    return currentOf([
+      ...ofModule(requests, module),
+      ...gaps.filter((one) => isOfModule(one, module)),
+    ]);
+  const { digest } = old.found.module;
+  const ranOld = (one: Entry) =>
+    one.module === null || one.module.digest === digest;
+  const chosen = currentOf([...requests, ...gaps].filter(ranOld));
+  if (chosen.length > 0) return chosen;
+  const modules = requests.map(
+    ({ module: ran }) => `${escaped(ran.location, 1_000)} (${ran.digest})`,
+  );
+  throw new FileError(
+    "file-invalid",
+    `--requests: no recorded request ran ${old.name} (${digest}), they ran ${listed(modules, 50)}: give one of these as <old>, or choose its requests with --module <location>`,
+  );
+}
+
+async function readLiveXrs(
+  locations: readonly string[],
+): Promise<ReadonlyMap<string, NamedXr>> {
+  const xrs = await readXrs(locations);
+  if (xrs.length === 0 && locations.length > 0)
+    throw new FileError(
+      "file-invalid",
+      "expected composite resources, got none",
+    );
+  return new Map(xrs.map((one) => [one.name, one]));
+}
+
+/** A paused or deleted XR sends no more requests, so only `--live-xrs` shows that. */
+function whyNotReached(
+  entry: Entry,
+  live: ReadonlyMap<string, NamedXr>,
+): string | null {
+  const request = isGap(entry) ? {} : entry.request;
+  const current = live.get(entry.name)?.xr.object;
+  const kindPrefix = entry.name.slice(0, entry.name.indexOf("/") + 1);
+  if (current === undefined && kindPrefix !== "")
+    for (const name of live.keys())
+      if (name.startsWith(kindPrefix))
+        return "no longer exists: it is not in --live-xrs";
+  // Without its Input, it is unknown whether a revision holds the module back.
+  const input = isGap(entry)
+    ? { module: { from: "unknown" } }
+    : objectOrEmpty(request["input"]);
+  return whyUnaffected(current ?? xrOf(request), input, null);
+}
+
+/**
+ * The live XRs that use a Composition of the chosen requests, and have no current request at all.
+ * @returns each with the reason why the rollout does not reach it, or null
+ */
+async function unrecorded(
+  live: ReadonlyMap<string, NamedXr>,
+  chosen: readonly Entry[],
+  { gaps, requests }: Recordings,
+  bench: Bench,
+): Promise<{ name: string; reason: string | null }[]> {
+  const examples = new Map<string, Recording>();
+  for (const one of chosen)
+    if (!isGap(one)) examples.set(compositionOf(xrOf(one.request)), one);
+  const known = new Set(chosen.map(({ name }) => name));
+  for (const { generation = Infinity, name } of [...requests, ...gaps])
+    if (generation >= generationOf(live.get(name))) known.add(name);
+  const found: { name: string; reason: string | null }[] = [];
+  for (const { name, xr } of live.values()) {
+    const example = examples.get(compositionOf(xr.object));
+    if (example === undefined || known.has(name)) continue;
+    const input = without(objectOrEmpty(example.request["input"]), "config");
+    if (objectOrEmpty(input["module"])["from"]) {
+      const source = await sourceOf(input, xr, bench);
+      if (source === null || locationOf(source) !== example.module.location)
+        continue;
+    }
+    found.push({ name, reason: whyUnaffected(xr.object, input, null) });
+  }
+  return found;
+}
+
+function xrOf(request: JsonObject): JsonObject {
+  const { composite } = objectOrEmpty(request["observed"]);
+  return objectOrEmpty(objectOrEmpty(composite)["resource"]);
+}
+
+function compositionOf(xr: JsonObject): string {
+  const { name } = objectOrEmpty(crossplaneFields(xr)["compositionRef"]);
+  return `${textOrEmpty(xr["kind"])} ${textOrEmpty(name)}`;
+}
+
+function generationOf(live: NamedXr | undefined): number {
+  const { generation } = objectOrEmpty(live?.xr.object["metadata"]);
+  return typeof generation === "number" ? generation : 0;
+}
+
+/** Whoever reads "all the same" must know who was not asked. */
+function ofOtherVersions(
+  all: readonly Recording[],
+  chosen: readonly Entry[],
+): string[] {
+  const names = new Set(chosen.map(({ name }) => name));
+  const locations = new Set(chosen.map(({ module }) => module?.location));
+  const others = all
+    .filter(
+      ({ module, name }) => locations.has(module.location) && !names.has(name),
+    )
+    .map(({ name }) => name);
+  return others.length === 0
+    ? []
+    : [
+        `passed over, for they ran another version of the module (--module takes them, too): ${listed(others, 3)}`,
+      ];
+}

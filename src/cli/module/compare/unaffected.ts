@@ -1,0 +1,66 @@
+/** Which composite resources a changed Composition does not reach. */
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import { printable } from "../../../common/errors.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import type { KubernetesObject } from "../../files/kubernetes-object.js";
+import { idleState } from "../../render/stored-xr.js";
+
+/** A composite resource that is listed, but not compared. */
+export interface Unaffected {
+  readonly name: string;
+  readonly reason: string;
+}
+
+/**
+ * Follows Crossplane's `APIRevisionFetcher`. Null = the rollout reaches the XR.
+ * @param input of the step that runs the module
+ * @param composition if known; its revision gets its labels
+ */
+export function whyUnaffected(
+  xr: JsonObject,
+  input: JsonObject,
+  composition: KubernetesObject | null,
+): string | null {
+  const state = idleState(xr);
+  if (state !== null) return state === "paused" ? "paused" : "being deleted";
+  if (!isChosenByRevision(input)) return null;
+  const fields = crossplaneFields(xr);
+  const revision = textOrEmpty(
+    objectOrEmpty(fields["compositionRevisionRef"])["name"],
+  );
+  if (fields["compositionUpdatePolicy"] === "Manual")
+    return revision === ""
+      ? null
+      : `stays on revision ${printable(revision, 300)} (compositionUpdatePolicy: Manual)`;
+  if (composition === null) return null;
+  const labels = new Map([
+    ...composition.labels,
+    ["crossplane.io/composition-name", composition.name],
+  ]);
+  const { matchLabels } = objectOrEmpty(fields["compositionRevisionSelector"]);
+  const unmatched = Object.entries(objectOrEmpty(matchLabels)).find(
+    ([name, value]) => labels.get(name) !== value,
+  );
+  return unmatched === undefined
+    ? null
+    : `selects revisions with ${printable(`${unmatched[0]}=${textOrEmpty(unmatched[1])}`, 400)}, a label that the Composition lacks`;
+}
+
+/** `spec.crossplane`, or the spec itself of a legacy XR. */
+export function crossplaneFields(xr: JsonObject): JsonObject {
+  const spec = objectOrEmpty(xr["spec"]);
+  return objectOrEmpty(spec["crossplane"] ?? spec);
+}
+
+/** With `module.from` or an unpinned tag, the module changes without a new revision. */
+function isChosenByRevision(input: JsonObject): boolean {
+  const { from, oci } = objectOrEmpty(input["module"]);
+  if (from) return false;
+  const { ref, expectedDigest } = objectOrEmpty(oci);
+  return (
+    ref === undefined ||
+    textOrEmpty(ref).includes("@") ||
+    textOrEmpty(expectedDigest).trim() !== ""
+  );
+}

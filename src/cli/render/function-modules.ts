@@ -1,0 +1,56 @@
+/** `--function-module`: another function's steps, run with its converted module. */
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import { ConfigError } from "../../config/config.js";
+import { quoted } from "../../common/errors.js";
+import type { Runtime } from "../../runtime/create.js";
+import type { Settings } from "../../runtime/settings.js";
+import { failureText } from "../common/error-text.js";
+import { findModule, type FoundModule } from "../common/find-module.js";
+import type { Pair } from "../common/options.js";
+import type { Step } from "./composition.js";
+import type { Route } from "./functions.js";
+
+/** By the name in `--function-module`. */
+export type FunctionModules = ReadonlyMap<string, FoundModule>;
+
+/** @throws ConfigError flag-invalid */
+export async function findFunctionModules(
+  given: readonly Pair[],
+  settings: Settings,
+  runtime: Runtime,
+): Promise<FunctionModules> {
+  const modules = new Map<string, FoundModule>();
+  for (const [name, text] of given) {
+    try {
+      const subject = { text, label: "the module" };
+      modules.set(name, await findModule(subject, settings, runtime));
+    } catch (cause) {
+      throw new ConfigError(
+        "flag-invalid",
+        `--function-module ${quoted(name)}: ${failureText(cause)}`,
+        { cause },
+      );
+    }
+  }
+  return modules;
+}
+
+export function moduleOf(
+  route: Route | undefined,
+  modules: FunctionModules,
+): FoundModule | undefined {
+  return route?.kind === "module" ? modules.get(route.name) : undefined;
+}
+
+/** The step after its migration: its `input` becomes the `config` of our Input. */
+export function convertStep(step: Step, module: FoundModule | undefined): Step {
+  if (module === undefined) return step;
+  const input = {
+    apiVersion: "wasm.fn.crossplane.io/v1",
+    kind: "Input",
+    module: module.source as JsonObject,
+    ...(step.input !== null && { config: step.input }),
+  };
+  return { ...step, input };
+}

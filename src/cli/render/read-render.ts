@@ -1,0 +1,125 @@
+/** Reads the arguments of `render`. */
+import { guestfnConfigWarning } from "../../admission/index.js";
+import { escaped, quoted } from "../../common/errors.js";
+import type { Say } from "../common/exit-code.js";
+import { FileError } from "../files/error.js";
+import { path, text } from "../files/fields.js";
+import {
+  type KubernetesObject,
+  readObject,
+  readObjects,
+} from "../files/kubernetes-object.js";
+import { findPipeline } from "../files/pipeline.js";
+import { isOurs } from "../files/steps.js";
+import {
+  chooseComposition,
+  readOperation,
+  readPipeline,
+} from "./composition.js";
+import { type FunctionsFile, functionsFile } from "./functions.js";
+import { isName, NAME_RULE } from "./identity.js";
+import { inputsOf, type RenderInputs } from "./inputs.js";
+import { readXr } from "./read-xr.js";
+import { readRequestFiles } from "./request-files.js";
+import type { RequestOptions } from "./request-options.js";
+import { requireCredentials } from "./secrets.js";
+
+/** The files on the command line: XR, Composition and Functions; or Operation and Functions. */
+export type RenderArguments = readonly [
+  first: string,
+  second: string | undefined,
+  third: string | undefined,
+];
+
+export interface RenderFileOptions extends RequestOptions {
+  readonly watchedResource?: string;
+  readonly functionAnnotations?: readonly (readonly [string, string])[];
+}
+
+/**
+ * @param say receives warnings, also later while the pipeline runs
+ * @throws FileError file-unreadable, file-invalid
+ */
+export async function readRender(
+  [first, second, third]: RenderArguments,
+  options: RenderFileOptions,
+  say: Say,
+): Promise<{ inputs: RenderInputs; functions: FunctionsFile | null }> {
+  // It may be a pipe, which can be read once.
+  const objects = second === undefined ? [] : await readObjects(second);
+  const files = await readRequestFiles(options, say);
+  const found = await readXr(
+    first,
+    options.xrName,
+    files.definition,
+    objects.filter(({ kind }) => kind === "Composition"),
+  );
+  const { xr } = found;
+  requireName(xr);
+  const pipeline = third === undefined ? findPipeline(xr.root, xr) : null;
+  const isOperation = pipeline?.isOperation ?? false;
+  const watched = await readWatched(options, isOperation);
+
+  let inputs: RenderInputs;
+  if (pipeline?.isOperation) {
+    const steps = readOperation(pipeline, watched);
+    const resources = [...files.pool.resources, ...(watched ? [watched] : [])];
+    inputs = {
+      ...inputsOf(found, { composition: null, steps }, files),
+      isOperation,
+      pool: { ...files.pool, resources },
+    };
+  } else if (second === undefined) {
+    throw new FileError(
+      "file-invalid",
+      `missing argument 'composition': ${escaped(first, 4096)} has a ${escaped(xr.kind)}, and only an Operation needs no Composition`,
+    );
+  } else {
+    const composition = chooseComposition(objects, second, xr);
+    const steps = readPipeline(composition, xr);
+    inputs = inputsOf(found, { composition, steps }, files);
+  }
+  requireCredentials(inputs.steps, inputs.credentialData);
+  for (const { input, name } of inputs.steps) {
+    const warning = guestfnConfigWarning(input?.["config"]);
+    if (warning !== null && isOurs(input))
+      say(`warning: step ${quoted(name)}: ${warning}`);
+  }
+
+  const location = isOperation ? second : third;
+  if (location === undefined) return { inputs, functions: null };
+  const manifests = isOperation ? objects : await readObjects(location);
+  const { functionAnnotations } = options;
+  return {
+    inputs,
+    functions: functionsFile(manifests, location, functionAnnotations),
+  };
+}
+
+function requireName(xr: KubernetesObject): void {
+  const name = path(xr.root, "metadata", "name");
+  if (isName(text(name))) return;
+  throw new FileError(
+    "file-invalid",
+    `${name.where}: expected ${NAME_RULE}, got ${quoted(xr.name)}`,
+  );
+}
+
+/** What a WatchOperation watches; an Operation has no observed resources, and a Composition watches none. */
+async function readWatched(
+  { observed, observedResources, watchedResource }: RenderFileOptions,
+  isOperation: boolean,
+): Promise<KubernetesObject | null> {
+  const [stray, flag, subject] = isOperation
+    ? [observedResources ?? observed, "--observed-resources", "an Operation"]
+    : [watchedResource, "--watched-resource", "a composite resource"];
+  if (stray !== undefined) {
+    throw new FileError(
+      "file-invalid",
+      `${flag} is of no use to ${subject}: leave it out`,
+    );
+  }
+  return watchedResource === undefined
+    ? null
+    : await readObject(watchedResource);
+}

@@ -1,0 +1,87 @@
+/** The options that describe a request. `render`, `module run` and `module compare` all take them. */
+import { type Command, Option } from "commander";
+
+import { append, appendPair, type Pair } from "../common/options.js";
+
+export interface XrOptions {
+  readonly xrName?: string;
+  readonly xrd?: string;
+}
+
+export interface RequestOptions extends XrOptions {
+  readonly observedResources?: readonly string[];
+  readonly observed?: readonly string[];
+  readonly requiredResources?: readonly string[];
+  readonly extraResources?: readonly string[];
+  readonly requiredSchemas?: string;
+  readonly contextValues?: readonly Pair[];
+  readonly context?: readonly Pair[];
+  readonly contextFiles?: readonly Pair[];
+  readonly functionCredentials?: readonly string[];
+}
+
+/** The options that have no effect on a request that is already complete. */
+export const REQUEST_CONTENT_OPTIONS = [
+  "xrName",
+  "xrd",
+  "observedResources",
+  "observed",
+  "contextValues",
+  "context",
+  "contextFiles",
+] as const satisfies readonly (keyof RequestOptions)[];
+
+export function addXrOptions(command: Command): Command {
+  return command
+    .option(
+      "--xr-name <name>",
+      "select one XR from a file with several: name or namespace/name",
+    )
+    .option(
+      "--xrd <file>",
+      "YAML file of the CompositeResourceDefinition; the XR gets its defaults",
+    );
+}
+
+export function addRequestOptions(command: Command): Command {
+  return addXrOptions(command)
+    .option(
+      "-o, --observed-resources <path>",
+      "YAML file or directory of existing composed resources and their connection Secrets; repeatable",
+      append,
+    )
+    .option("--observed <path>", "alias of --observed-resources", append)
+    .option(
+      "-e, --required-resources <path>",
+      "YAML file or directory of resources that functions may require; repeatable",
+      append,
+    )
+    .option("--extra-resources <path>", "alias of --required-resources", append)
+    .option(
+      "-s, --required-schemas <path>",
+      "directory of OpenAPI documents with schemas that functions may require, from kubectl get --raw /openapi/v3/<group-version>",
+    )
+    .option(
+      "--context-values <key=value>",
+      "a context value, in YAML or JSON; repeatable",
+      appendPair,
+    )
+    .option("--context <key=value>", "alias of --context-values", appendPair)
+    .option(
+      "--context-files <key=file>",
+      "a context value from a file; repeatable",
+      appendPair,
+    )
+    .option(
+      "--function-credentials <path>",
+      "YAML file or directory of the Secrets for step credentials; repeatable",
+      append,
+    );
+}
+
+export function functionModuleOption(): Option {
+  return new Option(
+    "--function-module <name=module>",
+    "run another function's steps with its converted module, a file or an OCI reference; repeatable",
+  ).argParser(appendPair);
+}

@@ -1,0 +1,46 @@
+import type { Clock } from "../../common/ports.js";
+import {
+  createFunctionClient,
+  type FunctionClient,
+} from "./function-client.js";
+import type { Route } from "./functions.js";
+
+export interface Timeout {
+  readonly ms: number;
+  readonly text: string;
+}
+
+/**
+ * Calls running servers for remote routes, and `local` for the rest. Closing it closes `local`.
+ * @param timeout for all remote calls together; compiling and running modules does not count
+ */
+export function createRoutedClient(
+  routes: ReadonlyMap<string, Route>,
+  local: FunctionClient | null,
+  timeout: Timeout,
+  clock: Clock,
+): FunctionClient {
+  const targets = new Map<string, string>();
+  for (const [name, route] of routes)
+    if (route.kind === "remote") targets.set(name, route.target);
+  let leftMs = timeout.ms;
+  const remote = createFunctionClient(
+    targets,
+    () => new Date(clock.nowMs() + leftMs),
+    timeout.text,
+  );
+  return {
+    async call(functionName, request) {
+      if (local !== null && !targets.has(functionName))
+        return await local.call(functionName, request);
+      const startedMs = clock.monotonicMs();
+      const response = await remote.call(functionName, request);
+      leftMs -= clock.monotonicMs() - startedMs;
+      return response;
+    },
+    async close() {
+      await remote.close();
+      await local?.close();
+    },
+  };
+}

@@ -1,0 +1,109 @@
+/** Step credentials and connection details, from Secrets in files. */
+import { quoted } from "../../common/errors.js";
+import { FileError } from "../files/error.js";
+import {
+  member,
+  objectOrEmpty,
+  optionalText,
+  textOrEmpty,
+  texts,
+} from "../files/fields.js";
+import type { KubernetesObject } from "../files/kubernetes-object.js";
+import type { Step, StepCredential } from "./composition.js";
+
+/** What a Secret holds. */
+export type SecretData = Readonly<Record<string, Uint8Array>>;
+
+/** @throws FileError file-invalid when one is not a Secret */
+export function requireSecrets(
+  objects: readonly KubernetesObject[],
+): readonly KubernetesObject[] {
+  const other = objects.find((object) => !isSecret(object));
+  if (other === undefined) return objects;
+  throw new FileError(
+    "file-invalid",
+    `${other.root.where}: expected a v1 Secret, got ${other.apiVersion} ${other.kind}`,
+  );
+}
+
+export function isSecret({ apiVersion, kind }: KubernetesObject): boolean {
+  return apiVersion === "v1" && kind === "Secret";
+}
+
+/**
+ * The data of the steps' credentials, except those whose Secret is missing.
+ * @throws FileError file-invalid
+ */
+export function findCredentials(
+  steps: readonly Step[],
+  secrets: readonly KubernetesObject[],
+): Map<StepCredential, SecretData> {
+  const found = new Map<StepCredential, SecretData>();
+  for (const credential of steps.flatMap((step) => step.credentials)) {
+    const secret = secrets.find(
+      ({ name, namespace }) =>
+        name === credential.secretName &&
+        namespace === credential.secretNamespace,
+    );
+    if (secret !== undefined) found.set(credential, secretData(secret));
+  }
+  return found;
+}
+
+/** @throws FileError file-invalid when a credential that is not optional has no data */
+export function requireCredentials(
+  steps: readonly Step[],
+  found: ReadonlyMap<StepCredential, SecretData>,
+): void {
+  for (const { credentials, name } of steps) {
+    const missing = credentials.find(
+      (one) => !one.isOptional && !found.has(one),
+    );
+    if (missing === undefined) continue;
+    throw new FileError(
+      "file-invalid",
+      `the step ${quoted(name)} needs the Secret ${quoted(`${missing.secretNamespace}/${missing.secretName}`)}, which is not in the files of --function-credentials`,
+    );
+  }
+}
+
+/** `namespace/name` of the Secret from which Crossplane reads an object's connection details. */
+export function connectionSecretOf({
+  namespace,
+  object,
+}: KubernetesObject): string | null {
+  const spec = objectOrEmpty(object["spec"]);
+  const reference = objectOrEmpty(spec["writeConnectionSecretToRef"]);
+  const name = textOrEmpty(reference["name"]);
+  if (name === "") return null;
+  return `${namespace || textOrEmpty(reference["namespace"])}/${name}`;
+}
+
+/** The Secrets among objects, by `namespace/name`. */
+export function secretsByName(
+  objects: readonly KubernetesObject[],
+): ReadonlyMap<string, KubernetesObject> {
+  return new Map(
+    objects
+      .filter(isSecret)
+      .map((secret) => [`${secret.namespace}/${secret.name}`, secret]),
+  );
+}
+
+/** `stringData` goes before `data`, as in a cluster. Values never appear in messages. */
+export function secretData({ root }: KubernetesObject): SecretData {
+  const data = member(root, "data");
+  const entries = [...texts(data).keys()].map((key): [string, Uint8Array] => {
+    const field = member(data, key);
+    const base64 = optionalText(field).replace(/[\r\n]/g, "");
+    const bytes = Buffer.from(base64, "base64");
+    if (bytes.toString("base64") !== base64) {
+      throw new FileError("file-invalid", `${field.where}: expected base64`);
+    }
+    return [key, bytes];
+  });
+  const plain = [...texts(member(root, "stringData"))].map(
+    ([key, value]): [string, Uint8Array] => [key, Buffer.from(value)],
+  );
+  return Object.fromEntries([...entries, ...plain]);
+}

@@ -1,0 +1,102 @@
+import { randomBytes } from "node:crypto";
+import { rm, writeFile } from "node:fs/promises";
+import path from "node:path";
+
+import { LRUCache } from "lru-cache";
+
+import type { Clock } from "../../common/ports.js";
+import { writeFileAtomic } from "../../util/atomic-file.js";
+import {
+  GAP_LIFETIME_MS,
+  gapOf,
+  type GapReason,
+  type RecordingGap,
+  type RequestHeader,
+} from "./format.js";
+
+/**
+ * Lists the requests that this process ran and has not recorded, so that a reader knows whether the
+ * recording is complete. The file exists only while there are such requests.
+ */
+export interface GapFile {
+  get(key: string): Gap | undefined;
+  set(key: string, gap: Gap): void;
+  delete(key: string): void;
+  /** Writes the file a last time. Never rejects. */
+  close(): Promise<void>;
+}
+
+export interface Gap {
+  readonly header: RequestHeader;
+  readonly reason: GapReason;
+}
+
+const maxGaps = 20_000;
+/** Bounds the cost of a write. One `unlisted` line per module stands for the rest. */
+const maxLines = 2_000;
+const writeIntervalMs = 1_000;
+
+export function createGapFile(dir: string, clock: Clock): GapFile {
+  const file = path.join(dir, `gaps-${randomBytes(8).toString("hex")}.jsonl`);
+  const gaps = new LRUCache<string, Gap>({ max: maxGaps });
+  let timer: NodeJS.Timeout | undefined;
+  let lastWrite = Promise.resolve();
+  let writtenAtMs = -Infinity;
+
+  function lines(): RecordingGap[] {
+    const listed: RecordingGap[] = [];
+    const unlisted = new Map<string, RecordingGap>();
+    const oldestMs = clock.nowMs() - GAP_LIFETIME_MS;
+    for (const [key, { header, reason }] of [...gaps.entries()]) {
+      const { module, time } = header;
+      if (Date.parse(time) < oldestMs) gaps.delete(key);
+      else if (listed.length < maxLines) listed.push(gapOf(header, reason));
+      else if (!unlisted.has(module.digest))
+        unlisted.set(
+          module.digest,
+          gapOf({ time, resource: null, module }, "unlisted"),
+        );
+    }
+    return [...listed, ...unlisted.values()];
+  }
+
+  async function write(): Promise<void> {
+    timer = undefined;
+    writtenAtMs = clock.monotonicMs();
+    const text = lines()
+      .map((line) => `${JSON.stringify(line)}\n`)
+      .join("");
+    try {
+      if (text === "") await rm(file, { force: true });
+      else await writeFileAtomic(file, text, { fsync: "none" });
+    } catch {
+      // A full disk still takes an empty file. The recorder logs what is wrong with the directory.
+      await writeFile(file, "", { mode: 0o600 }).catch(() => undefined);
+      changed();
+    }
+  }
+
+  function changed(): void {
+    timer ??= setTimeout(
+      () => (lastWrite = lastWrite.then(write)),
+      Math.max(0, writtenAtMs + writeIntervalMs - clock.monotonicMs()),
+    ).unref();
+  }
+
+  return {
+    get: (key) => gaps.peek(key),
+    set(key, gap) {
+      gaps.set(key, gap);
+      changed();
+    },
+    delete(key) {
+      if (gaps.delete(key)) changed();
+    },
+    async close() {
+      if (timer !== undefined) lastWrite = lastWrite.then(write);
+      clearTimeout(timer);
+      await lastWrite;
+      clearTimeout(timer);
+    },
+  };
+}

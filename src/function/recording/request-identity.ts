@@ -1,0 +1,128 @@
+/** Says which XR and step a request is for. It runs on the event loop, so it decodes almost nothing. */
+import { hash } from "node:crypto";
+
+import type { Engine } from "../../engine/index.js";
+import { compositePieces } from "../composite.js";
+import { type AdmittedStep, stepId } from "../input-cache.js";
+import { findEntryKey, readMapEntry } from "../protobuf/map-entry.js";
+import { structFieldsNumber } from "../protobuf/struct.js";
+import { contentOf, type ValueContent } from "../protobuf/value-content.js";
+import {
+  bytesField,
+  WireReader,
+  wireType,
+  type WireRange,
+} from "../protobuf/wire.js";
+import { inputNumber, logXrOf, type ScannedRequest } from "../request.js";
+import type { RequestHeader } from "./format.js";
+
+export type RequestIdentity = Pick<RequestHeader, "generation" | "resource"> & {
+  readonly step: string;
+};
+
+const stateResourcesNumber = 2;
+const NO_VALUE: ValueContent = { kind: "null", scalar: { start: 0, end: 0 } };
+const COMPOSITE_FIELDS = ["kind", "metadata"];
+const METADATA_FIELDS = ["namespace", "name", "generation"];
+const inputHashes = new WeakMap<AdmittedStep, Promise<string>>();
+
+/** A short hash of the Input that does not depend on map order. */
+export function hashInput(
+  step: AdmittedStep,
+  { bytes, input }: ScannedRequest,
+  engine: Pick<Engine, "hashRequest">,
+): Promise<string> {
+  const known = inputHashes.get(step);
+  if (known !== undefined) return known;
+  const pieces = input.map(({ start, end }) => bytes.subarray(start, end));
+  const hashed = engine
+    .hashRequest(bytesField(inputNumber, Buffer.concat(pieces)), "")
+    .then((hashes) =>
+      hash("sha256", hashes?.input ?? stepId(step.input)).slice(0, 8),
+    );
+  inputHashes.set(step, hashed);
+  return hashed;
+}
+
+/**
+ * A request has no step name. Steps differ in their Input, or else in how many resources earlier steps
+ * desire. That count is stable only within a generation, since Crossplane lists the resources in the spec.
+ * @throws FunctionError wire-malformed
+ */
+export function identify(
+  request: ScannedRequest,
+  inputHash: string,
+): RequestIdentity {
+  const { buffer, byteOffset, length } = request.bytes;
+  const bytes = Buffer.from(buffer, byteOffset, length);
+  const text = (value = NO_VALUE): string =>
+    value.kind === "string"
+      ? bytes.toString("utf8", value.scalar.start, value.scalar.end)
+      : "";
+  const [kind, metadata] = fieldsOf(
+    bytes,
+    compositePieces(request),
+    COMPOSITE_FIELDS,
+  );
+  const [namespace, name, generation] = fieldsOf(
+    bytes,
+    metadata?.kind === "struct" ? metadata.pieces : [],
+    METADATA_FIELDS,
+  );
+  const resource = logXrOf(text(kind), text(namespace), text(name)) ?? null;
+  const number =
+    generation?.kind === "number"
+      ? bytes.readDoubleLE(generation.scalar.start)
+      : NaN;
+  return Number.isFinite(number)
+    ? {
+        resource,
+        generation: number,
+        step: `${inputHash}-${countDesired(request)}`,
+      }
+    : { resource, step: inputHash };
+}
+
+/** The values of some fields of a Struct, in one pass. */
+function fieldsOf(
+  bytes: Buffer,
+  struct: readonly WireRange[],
+  names: readonly string[],
+): (ValueContent | undefined)[] {
+  const entries: (WireRange | undefined)[] = names.map(() => undefined);
+  const budget = { fields: Infinity };
+  for (const piece of struct) {
+    const reader = new WireReader(bytes, piece);
+    while (reader.next()) {
+      if (reader.fieldNumber !== structFieldsNumber) continue;
+      if (reader.wireType !== wireType.bytes) continue;
+      const entry = reader.value();
+      const key = findEntryKey(bytes, entry, budget);
+      const index = key
+        ? names.findIndex((name) => isAt(bytes, key, name))
+        : -1;
+      if (index >= 0) entries[index] = entry;
+    }
+  }
+  return entries.map(
+    (entry) => entry && contentOf(bytes, readMapEntry(bytes, entry).values),
+  );
+}
+
+/** @param name in ASCII */
+function isAt(bytes: Buffer, { start, end }: WireRange, name: string): boolean {
+  if (end - start !== name.length) return false;
+  for (let at = 0; at < name.length; at += 1)
+    if (bytes[start + at] !== name.charCodeAt(at)) return false;
+  return true;
+}
+
+function countDesired({ bytes, desired }: ScannedRequest): number {
+  let count = 0;
+  for (const piece of desired) {
+    const reader = new WireReader(bytes, piece);
+    while (reader.next())
+      if (reader.fieldNumber === stateResourcesNumber) count += 1;
+  }
+  return count;
+}

@@ -1,0 +1,114 @@
+/** The forms in which a secret may be copied to another field. */
+import { isUtf8 } from "node:buffer";
+
+import { normalize, withoutWhitespace } from "./normalized-text.js";
+import type { SecretValue } from "./secret-fields.js";
+
+/** One way to write a secret, or a part of it. */
+export interface Form {
+  readonly text: string;
+  readonly isBase64: boolean;
+}
+
+/** Shorter values are too common to search for. */
+export const minSecretChars = 8;
+/** Shorter lines are mostly structure, such as `apiVersion: v1` in a kubeconfig. */
+const minLineChars = 24;
+/** No URL has a longer part. */
+const maxUrlChars = 4_096;
+
+/** Also in several lines. */
+const BASE64 = /^[\w+/\s-]*={0,2}\s*$/u;
+const URL_PASSWORD = /^[a-z][\w+.:-]*:\/\/[^/:@]*:(?<password>[^/]*)@/iu;
+
+/** May yield a form twice, and forms below {@link minSecretChars}. */
+export function* formsOf({
+  value,
+  isBase64,
+  kind,
+}: SecretValue): Generator<Form> {
+  // The annotation's parts are the object's ordinary fields.
+  if (kind === "applied") {
+    yield* wholeForms(value.trim());
+  } else if (isBase64 && BASE64.test(value)) {
+    yield { text: value.trim(), isBase64 };
+    const bytes = Buffer.from(value, "base64");
+    if (isUtf8(bytes)) yield* textForms(bytes.toString());
+    else if (bytes.length >= minSecretChars) yield* base64Forms(bytes);
+  } else {
+    yield* textForms(value);
+  }
+}
+
+/** Of the whole text, and of its long lines, JSON leaves and URL password. */
+function* textForms(untrimmed: string): Generator<Form> {
+  const text = untrimmed.trim();
+  if (text.length < minSecretChars) return;
+  yield* wholeForms(text);
+  if (text.includes("\n"))
+    for (const line of text.split("\n").map(withoutWhitespace))
+      if (line.length >= minLineChars && !line.startsWith("-----"))
+        yield { text: line, isBase64: false };
+  for (const leaf of leavesOf(parseContainer(text))) yield* textForms(leaf);
+  const password = URL_PASSWORD.exec(text)?.groups?.["password"];
+  if (password !== undefined) yield* wholeForms(normalize(password));
+}
+
+function* wholeForms(text: string): Generator<Form> {
+  if (text.length < minSecretChars) return;
+  const json = JSON.stringify(text).slice(1, -1);
+  // Go escapes these, too.
+  const goJson = json.replace(
+    /[&<>]/gu,
+    (character) => `\\u00${character.charCodeAt(0).toString(16)}`,
+  );
+  const forms = new Set([text, json, goJson]);
+  if (text.length <= maxUrlChars)
+    forms
+      .add(encodeURIComponent(Buffer.from(text).toString()))
+      .add(text.replaceAll(" ", "+"));
+  for (const form of forms) {
+    yield { text: form, isBase64: false };
+    yield { text: withoutWhitespace(form), isBase64: false };
+  }
+  yield { text: normalize(text), isBase64: false };
+  yield* base64Forms(Buffer.from(text));
+}
+
+/** Null unless the text is a JSON object or array. */
+function parseContainer(text: string): unknown {
+  if (!text.startsWith("{") && !text.startsWith("[")) return null;
+  try {
+    return JSON.parse(text);
+  } catch {
+    return null;
+  }
+}
+
+function leavesOf(json: unknown): string[] {
+  const leaves: string[] = [];
+  const values = [json];
+  for (const value of values) {
+    if (typeof value === "string" || typeof value === "number")
+      leaves.push(String(value));
+    else if (typeof value === "object" && value !== null)
+      for (const member of Object.values(value)) values.push(member);
+  }
+  return leaves;
+}
+
+/**
+ * The characters that depend on these bytes alone, whatever surrounds them: one form for each of the
+ * three alignments, in both alphabets.
+ */
+function base64Forms(bytes: Buffer): Form[] {
+  return [0, 1, 2].flatMap((offset) => {
+    const padded = Buffer.concat([Buffer.alloc(offset), bytes]);
+    const first = Math.ceil((offset * 8) / 6);
+    const end = Math.floor((padded.length * 8) / 6);
+    return (["base64", "base64url"] as const).map((alphabet) => ({
+      text: padded.toString(alphabet).slice(first, end),
+      isBase64: true,
+    }));
+  });
+}

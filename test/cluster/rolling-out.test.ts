@@ -1,0 +1,220 @@
+/** The procedure of docs/rolling-out.md with 300 XRs. The tests run in order and share the XRs. */
+import { spawnSync } from "node:child_process";
+
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { root, textOf } from "../repo/committed-files.js";
+import { codeBlocks } from "./code-blocks.js";
+import { run } from "./command.js";
+import { API_VERSION, define } from "./definitions.js";
+import {
+  create,
+  createNamespace,
+  kubectl,
+  kubectlEnv,
+  list,
+} from "./kubectl.js";
+import { stepOf } from "./modules.js";
+import { inWorkspace } from "./workspace.js";
+
+const NAMESPACE = "function-wasm-test-rollout";
+const PATIENCE = { timeout: 400_000, interval: 3_000 };
+const NAMES = Array.from(
+  { length: 300 },
+  (_, n) => `xr-${String(n).padStart(3, "0")}`,
+);
+/** The new module changes every third XR, so each of these groups has two that it would change. */
+const usesPostgres = (name: string) => NAMES.indexOf(name) % 3 === 0;
+const [PAUSED, MANUAL, DELETED, CANARIES] = [0, 6, 12, 18].map((first) =>
+  NAMES.slice(first, first + 6),
+);
+const REACHED = NAMES.slice(18);
+
+const selecting = (channel: string) => ({
+  compositionRevisionSelector: { matchLabels: { channel } },
+});
+
+function patch(names: string[], fields: object): void {
+  kubectl([
+    "patch",
+    "xbucket",
+    ...names,
+    "-n",
+    NAMESPACE,
+    "--type=merge",
+    "-p",
+    JSON.stringify(fields),
+  ]);
+}
+
+function release(version: "sizes-v1" | "sizes-v2", channel: string): void {
+  const fields = {
+    metadata: { labels: { channel } },
+    spec: { pipeline: [stepOf(version)] },
+  };
+  kubectl([
+    "patch",
+    "composition",
+    "xbucket",
+    "--type=merge",
+    "-p",
+    JSON.stringify(fields),
+  ]);
+}
+
+/** The XRs that Crossplane has finished reconciling with this version of the module. */
+function settledOn(version: "sizes-v1" | "sizes-v2"): string[] {
+  const { ref } = stepOf(version).input.module.oci;
+  const revisions = list("compositionrevisions")
+    .filter(({ spec }) => JSON.stringify(spec).includes(ref))
+    .map(({ metadata }) => metadata.name);
+  return list("xbuckets", "-n", NAMESPACE)
+    .filter(
+      ({ metadata, spec, status }) =>
+        revisions.includes(spec.crossplane.compositionRevisionRef?.name) &&
+        status?.conditions?.some(
+          (one) =>
+            one.type === "Ready" &&
+            one.status === "True" &&
+            one.observedGeneration === metadata.generation,
+        ),
+    )
+    .map(({ metadata }) => metadata.name);
+}
+
+/** The XRs whose ConfigMap is not what the old module composes. */
+function changedInCluster(): string[] {
+  return list("configmaps", "-n", NAMESPACE, "-l", "crossplane.io/composite")
+    .filter(({ data }) => data.size !== "small")
+    .map(({ metadata }) => metadata.labels["crossplane.io/composite"])
+    .sort();
+}
+
+/** Steps 1 and 2 of the page. */
+function fetchAndCompare() {
+  const [fetch] = codeBlocks(textOf("docs/rolling-out.md"), "sh");
+  run("sh", ["-ec", fetch], { cwd: inWorkspace(), env: kubectlEnv() });
+  const { stdout, stderr } = spawnSync(
+    process.execPath,
+    [
+      ...[
+        `${root}/dist/main.js`,
+        "module",
+        "compare",
+        "sizes-v1/sizes.wasm",
+        "sizes-v2/sizes.wasm",
+      ],
+      ...[
+        "--requests",
+        "recorded.jsonl",
+        "--live-xrs",
+        "xrs.yaml",
+        "--output",
+        "json",
+      ],
+    ],
+    {
+      cwd: inWorkspace(),
+      encoding: "utf8",
+      env: { XDG_CACHE_HOME: inWorkspace("cache") },
+    },
+  );
+  if (stdout === "") throw new Error(stderr);
+  return JSON.parse(stdout);
+}
+
+const nameOf = ({ resource }) => resource.split("/").at(-1);
+
+beforeAll(async () => {
+  define("XBucket", "Namespaced", [stepOf("sizes-v1")], { channel: "stable" });
+  createNamespace(NAMESPACE);
+  create(
+    ...NAMES.map((name) => ({
+      ...{
+        apiVersion: API_VERSION,
+        kind: "XBucket",
+        metadata: { name, namespace: NAMESPACE },
+      },
+      spec: {
+        script: { engine: usesPostgres(name) ? "postgres" : "mysql" },
+        crossplane: selecting("stable"),
+      },
+    })),
+  );
+  await expect.poll(() => settledOn("sizes-v1"), PATIENCE).toEqual(NAMES);
+  patch(PAUSED, {
+    metadata: { annotations: { "crossplane.io/paused": "true" } },
+  });
+  patch(MANUAL, {
+    spec: { crossplane: { compositionUpdatePolicy: "Manual" } },
+  });
+  kubectl([
+    "delete",
+    "xbucket",
+    ...DELETED,
+    "-n",
+    NAMESPACE,
+    "--cascade=foreground",
+  ]);
+});
+afterAll(() => {
+  // A paused XR cannot be deleted.
+  patch(PAUSED, { metadata: { annotations: null } });
+  kubectl(["delete", "namespace", NAMESPACE, "--timeout", "8m"]);
+});
+
+describe("a rollout", () => {
+  let predicted: string[];
+
+  it("is predicted from a complete recording", async () => {
+    let report;
+    let attempts = 0;
+    await expect
+      .poll(() => {
+        attempts += 1;
+        return (report = fetchAndCompare()).summary.unknown;
+      }, PATIENCE)
+      .toBe(0);
+    console.log(
+      `rollout: ${JSON.stringify(report.summary)} at attempt ${attempts}`,
+    );
+
+    predicted = report.requests
+      .filter(({ verdict }) => verdict === "changed")
+      .map(nameOf);
+    expect(report.requests.map(nameOf)).toEqual(REACHED);
+    expect(report.unaffected.map(nameOf).sort()).toEqual([
+      ...PAUSED,
+      ...MANUAL,
+      ...DELETED,
+    ]);
+    expect(predicted).toHaveLength(94);
+  });
+
+  it("changes only the predicted canaries at first", async () => {
+    release("sizes-v2", "canary");
+    patch(CANARIES, { spec: { crossplane: selecting("canary") } });
+
+    await expect.poll(() => settledOn("sizes-v2"), PATIENCE).toEqual(CANARIES);
+    expect(changedInCluster()).toEqual(
+      predicted.filter((name) => CANARIES.includes(name)),
+    );
+  });
+
+  it("changes exactly the predicted XRs when it is promoted", async () => {
+    release("sizes-v2", "stable");
+    patch(CANARIES, { spec: { crossplane: selecting("stable") } });
+
+    await expect.poll(() => settledOn("sizes-v2"), PATIENCE).toEqual(REACHED);
+    expect(changedInCluster()).toEqual(predicted);
+  });
+
+  it("is rolled back with the previous Composition", async () => {
+    release("sizes-v1", "stable");
+
+    await expect
+      .poll(() => settledOn("sizes-v1"), PATIENCE)
+      .toEqual(expect.arrayContaining(REACHED));
+    expect(changedInCluster()).toEqual([]);
+  });
+});

@@ -1,0 +1,47 @@
+import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
+
+import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
+import { assembleText } from "./guests.js";
+
+type Response = MessageInitShape<typeof RunFunctionResponseSchema>;
+
+/** An ABI v1 module with a fixed response, and another one for requests that contain the text `when`. */
+export function cannedModule(
+  response: Response,
+  { when = "", then = response }: { when?: string; then?: Response } = {},
+): Promise<Uint8Array> {
+  const [usual, special] = [response, then].map((one) =>
+    toBinary(RunFunctionResponseSchema, create(RunFunctionResponseSchema, one)),
+  );
+  const needle = Buffer.from(when);
+  const data = (address: number, bytes: Uint8Array) =>
+    `(data (i32.const ${address}) "${Buffer.from(bytes).toString("hex").replace(/../gu, "\\$&")}")`;
+  const result = (address: number, bytes: Uint8Array) =>
+    `(i64.const ${(BigInt(address) << 32n) | BigInt(bytes.length)})`;
+  return assembleText(`(module
+    (memory (export "memory") 17)
+    ${data(0, needle)} ${data(1024, usual)} ${data(32768, special)}
+    (func (export "wasmfn_alloc") (param i32) (result i32) (i32.const 65536))
+    (func (export "wasmfn_run") (param $at i32) (param $left i32) (result i64)
+      (local $same i32)
+      (loop $search
+        (local.set $same (i32.const 0))
+        (loop $compare
+          (if (i32.eq (local.get $same) (i32.const ${needle.length}))
+            (then (return ${result(32768, special)})))
+          (if (i32.eq (i32.load8_u (local.get $same))
+                      (i32.load8_u (i32.add (local.get $at) (local.get $same))))
+            (then (local.set $same (i32.add (local.get $same) (i32.const 1))) (br $compare))))
+        (local.set $at (i32.add (local.get $at) (i32.const 1)))
+        (br_if $search (local.tee $left (i32.sub (local.get $left) (i32.const 1)))))
+      ${result(1024, usual)}))`);
+}
+
+/** A response that desires one ConfigMap with this data. */
+export function desiring(
+  data: Record<string, string>,
+  metadata = {},
+): Response {
+  const resource = { apiVersion: "v1", kind: "ConfigMap", metadata, data };
+  return { desired: { resources: { main: { resource, ready: 1 } } } };
+}

@@ -1,0 +1,252 @@
+import type { JsonObject } from "@bufbuild/protobuf";
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+
+import {
+  LEFT_OUT,
+  LEFT_OUT_BASE64,
+} from "../../../../src/function/recording/format.js";
+import { leaveOutSecrets } from "../../../../src/function/recording/left-out.js";
+import { PUBLIC_DETAIL_KEYS } from "../../../../src/function/recording/public-details.js";
+import { textOf } from "../../../repo/committed-files.js";
+
+const base64 = (text: string) => Buffer.from(text).toString("base64");
+const encoded = (values: Record<string, string>) =>
+  Object.fromEntries(
+    Object.entries(values).map(([key, text]) => [key, base64(text)]),
+  );
+const details = (values: Record<string, string>) => ({
+  desired: { composite: { connectionDetails: encoded(values) } },
+});
+
+/** What becomes of `copy` in a request that has these secrets. */
+function redact(copy: string, secrets: JsonObject): unknown {
+  const request = { ...structuredClone(secrets), context: { copy } };
+  leaveOutSecrets(request);
+  return request.context.copy;
+}
+
+describe("connection details that are not secret", () => {
+  const bucket = {
+    id: "team-a-logs",
+    region: "eu-west-1",
+    arn: "arn:aws:s3:::team-a-logs",
+  };
+
+  it("are redacted in place, and their copies stay", () => {
+    const xr = {
+      metadata: { name: "team-a-logs" },
+      spec: { region: "eu-west-1" },
+      status: { arn: bucket.arn },
+    };
+    const composite = {
+      resource: structuredClone(xr),
+      connectionDetails: encoded(bucket),
+    };
+
+    const paths = leaveOutSecrets({ observed: { composite } });
+
+    expect(paths).toEqual(["observed.composite.connectionDetails"]);
+    expect(composite).toEqual({
+      resource: xr,
+      connectionDetails: {
+        id: LEFT_OUT_BASE64,
+        region: LEFT_OUT_BASE64,
+        arn: LEFT_OUT_BASE64,
+      },
+    });
+  });
+
+  it.each([
+    [
+      "username",
+      "postgres",
+      details({ username: "postgres", password: "hunter2-pass" }),
+    ],
+    ["an Azure user", "admin@server", details({ userName: "admin@server" })],
+    [
+      "host and port",
+      "db.example.org:5432",
+      details({ endpoint: "db.example.org:5432" }),
+    ],
+    [
+      "a key of a connection Secret",
+      "eu-west-1",
+      {
+        input: {
+          kind: "Secret",
+          type: "connection.crossplane.io/v1alpha1",
+          data: encoded(bucket),
+        },
+      },
+    ],
+  ])("include %s", (_, copy, secrets) => {
+    expect(redact(copy, secrets)).toBe(copy);
+  });
+
+  const URL = "postgres://app:hunter2-pass@db/app";
+  it.each([
+    [
+      "a step credential",
+      "hunter2-id",
+      {
+        credentials: {
+          a: { credentialData: { data: encoded({ id: "hunter2-id" }) } },
+        },
+      },
+    ],
+    [
+      "an ordinary Secret",
+      "hunter2-id",
+      { input: { kind: "Secret", data: encoded({ id: "hunter2-id" }) } },
+    ],
+    ["a URL with userinfo", URL, details({ endpoint: URL })],
+    ["the password of such a URL", "hunter2-pass", details({ endpoint: URL })],
+    [
+      "a token as userinfo",
+      "https://hunter2@git/a",
+      details({ host: "https://hunter2@git/a" }),
+    ],
+    [
+      "a signed URL",
+      "https://a/?sig=hunter2",
+      details({ endpoint: "https://a/?sig=hunter2" }),
+    ],
+    [
+      "a connection string",
+      "Host=a;Key=hunter2",
+      details({ address: "Host=a;Key=hunter2" }),
+    ],
+    [
+      "a value that is also a password",
+      "hunter2-both",
+      details({ username: "hunter2-both", password: "hunter2-both" }),
+    ],
+    [
+      "an unlisted key",
+      "hunter2-id",
+      details({ "attribute.id": "hunter2-id" }),
+    ],
+  ])("never include %s", (_, copy, secrets) => {
+    expect(redact(copy, secrets)).toBe(LEFT_OUT);
+  });
+
+  it("are all documented", () => {
+    const page = textOf("docs/operating.md");
+
+    expect(
+      [...PUBLIC_DETAIL_KEYS].filter((key) => !page.includes(`\`${key}\``)),
+    ).toEqual([]);
+  });
+});
+
+describe("copies of a secret", () => {
+  const LINES = ["hunter2".repeat(9), "b".repeat(64), "short=="];
+  const PEM = ["-----BEGIN KEY-----", ...LINES, "-----END KEY-----"].join("\n");
+  const indented = `key: |\n${PEM.replace(/^/gmu, "    ")}\nnext: 1`;
+  const JSON_VALUE = JSON.stringify({
+    auths: [{ password: "hunter2-leaf", pin: 123456789 }],
+  });
+
+  it.each([
+    ["indented", PEM, indented, `key: |\n    ${LEFT_OUT}\nnext: 1`],
+    [
+      "indented inside JSON",
+      PEM,
+      JSON.stringify(indented),
+      `"key: |\\n    ${LEFT_OUT}\\nnext: 1"`,
+    ],
+    ["with CRLF", PEM, PEM.replaceAll("\n", "\r\n"), LEFT_OUT],
+    ["as one long line", PEM, `# ${LINES[0]}`, `# ${LEFT_OUT}`],
+    [
+      "from Go's QueryEscape",
+      "hunter2 !()",
+      "a?p=hunter2+%21%28%29&b",
+      `a?p=${LEFT_OUT}&b`,
+    ],
+    [
+      "from Go's UserPassword",
+      "hunter2$#+",
+      "db://app:hunter2$%23+@db",
+      `db://app:${LEFT_OUT}@db`,
+    ],
+    [
+      "with lower-case escapes",
+      "hunter2/ü",
+      "p=hunter2%2f%c3%bc;",
+      `p=${LEFT_OUT};`,
+    ],
+    [
+      "from a JSON value",
+      JSON_VALUE,
+      "password=hunter2-leaf 123456789",
+      `password=${LEFT_OUT} ${LEFT_OUT}`,
+    ],
+    [
+      "from nested JSON",
+      JSON.stringify({ inner: JSON_VALUE }),
+      "hunter2-leaf",
+      LEFT_OUT,
+    ],
+    [
+      "in wrapped base64",
+      "hunter2-of-some-length",
+      `see ${base64("hunter2-of-some-length").replace(/.{16}/u, "$&\n  ")} above`,
+      `see ${LEFT_OUT_BASE64} above`,
+    ],
+  ])("are redacted %s", (_, password, copy, want) => {
+    expect(redact(copy, details({ password }))).toBe(want);
+  });
+
+  it("do not include the structure of a multi-line secret", () => {
+    const kubeconfig = `apiVersion: v1\nkind: Config\n${PEM}`;
+    const template = "apiVersion: v1\nkind: ConfigMap\n-----BEGIN KEY-----";
+
+    expect(redact(template, details({ kubeconfig }))).toBe(template);
+  });
+
+  it("do not include the fields of the last-applied annotation", () => {
+    const annotations = {
+      "kubectl.kubernetes.io/last-applied-configuration":
+        '{"spec":{"region":"eu-central-1"}}',
+    };
+
+    expect(redact("eu-central-1", { input: { annotations } })).toBe(
+      "eu-central-1",
+    );
+  });
+
+  it("include a Secret that is JSON text in another field", () => {
+    const secret = { kind: "Secret", stringData: { a: "hunter2-inside" } };
+
+    expect(redact(JSON.stringify(secret), {})).not.toContain("hunter2");
+  });
+
+  it("are found under any percent-encoding and wrapping, and their surroundings stay", () => {
+    const percent = (text: string) =>
+      Buffer.from(text).toString("hex").replace(/../gu, "%$&");
+    const character = fc.constantFrom(..."aZ09!$&+/:=?@~ü€😀");
+    fc.assert(
+      fc.property(
+        fc.array(
+          fc.tuple(character, fc.boolean(), fc.constantFrom("", " ", "\n  ")),
+          { maxLength: 30 },
+        ),
+        fc.constantFrom("", "a%20b %F0%9F%98%80 \\n", " "),
+        (parts, around) => {
+          const password = `hunter2-${parts.map(([one]) => one).join("")}`;
+          const written = parts.map(
+            ([one, isEncoded, gap]) => gap + (isEncoded ? percent(one) : one),
+          );
+
+          expect(
+            redact(
+              `${around}<hunter2-${written.join("")}>${around}`,
+              details({ password }),
+            ),
+          ).toBe(`${around}<${LEFT_OUT}>${around}`);
+        },
+      ),
+    );
+  });
+});
