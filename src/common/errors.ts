@@ -68,6 +68,7 @@ export function quoted(text: string, maxChars = 120): string {
  */
 export function printable(text: string, maxChars: number): string {
   const head = text.length > maxChars ? `${text.slice(0, maxChars)}…` : text;
+  if (!/[^ -~]/u.test(head)) return head;
   return head.replace(/(?!\t)[\p{C}\p{Zl}\p{Zp}]/gu, (character) => {
     return `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`;
   });

@@ -4,7 +4,7 @@ import { hash } from "node:crypto";
 import type { Engine } from "../../engine/index.js";
 import { compositePieces } from "../composite.js";
 import { type AdmittedStep, stepId } from "../input-cache.js";
-import { findEntryKey, readMapEntry } from "../protobuf/map-entry.js";
+import { entryKeyNumber, entryValueNumber } from "../protobuf/map-entry.js";
 import { structFieldsNumber } from "../protobuf/struct.js";
 import { contentOf, type ValueContent } from "../protobuf/value-content.js";
 import {
@@ -83,38 +83,45 @@ export function identify(
     : { resource, step: inputHash };
 }
 
-/** The values of some fields of a Struct, in one pass. */
+/** The values of some fields of a Struct, in one pass. Of two entries with one key, the last counts. */
 function fieldsOf(
   bytes: Buffer,
   struct: readonly WireRange[],
   names: readonly string[],
 ): (ValueContent | undefined)[] {
-  const entries: (WireRange | undefined)[] = names.map(() => undefined);
-  const budget = { fields: Infinity };
+  const found = names.map((): ValueContent | undefined => undefined);
   for (const piece of struct) {
     const reader = new WireReader(bytes, piece);
     while (reader.next()) {
       if (reader.fieldNumber !== structFieldsNumber) continue;
       if (reader.wireType !== wireType.bytes) continue;
-      const entry = reader.value();
-      const key = findEntryKey(bytes, entry, budget);
-      const index = key
-        ? names.findIndex((name) => isAt(bytes, key, name))
-        : -1;
-      if (index >= 0) entries[index] = entry;
+      const entry = new WireReader(bytes, reader.value());
+      let index = -1;
+      let value: WireRange | undefined;
+      while (entry.next()) {
+        if (entry.wireType !== wireType.bytes) continue;
+        if (entry.fieldNumber === entryValueNumber) value = entry.value();
+        if (entry.fieldNumber === entryKeyNumber)
+          index = indexOf(names, bytes, entry);
+      }
+      if (index >= 0 && value) found[index] = contentOf(bytes, [value]);
     }
   }
-  return entries.map(
-    (entry) => entry && contentOf(bytes, readMapEntry(bytes, entry).values),
-  );
+  return found;
 }
 
-/** @param name in ASCII */
-function isAt(bytes: Buffer, { start, end }: WireRange, name: string): boolean {
-  if (end - start !== name.length) return false;
-  for (let at = 0; at < name.length; at += 1)
-    if (bytes[start + at] !== name.charCodeAt(at)) return false;
-  return true;
+/** Which of the ASCII names is the reader's current value; -1 = none. */
+function indexOf(
+  names: readonly string[],
+  bytes: Buffer,
+  { valueStart, valueEnd }: WireReader,
+): number {
+  return names.findIndex((name) => {
+    if (valueEnd - valueStart !== name.length) return false;
+    for (let at = 0; at < name.length; at += 1)
+      if (bytes[valueStart + at] !== name.charCodeAt(at)) return false;
+    return true;
+  });
 }
 
 function countDesired({ bytes, desired }: ScannedRequest): number {
