@@ -3,7 +3,7 @@
  * test/fixtures/cosign/, for tests, which have no cosign. Needs docker-registry and the built program,
  * and no network:
  *
- *     npx tsx scripts/sign-fixtures.ts
+ *     npx tsx scripts/sign-fixtures.ts [name…]
  *
  * A file is called by how its module was signed; cosign 2 and 3 make different ones. The keys are new
  * on every run, and the private ones are thrown away.
@@ -28,23 +28,32 @@ interface Manifest {
 
 type Sign = (ref: string) => void;
 
+const REFERRER = ["--registry-referrers-mode", "oci-1-1"];
+
 const program = fileURLToPath(new URL("../dist/main.js", import.meta.url));
 const out = fileURLToPath(new URL("../test/fixtures/cosign", import.meta.url));
 const dir = mkdtempSync(join(tmpdir(), "sign-fixtures-"));
+const wanted = process.argv.slice(2);
 const registry = await startDockerRegistry();
 try {
-  const madeBy = /GitVersion:\s+v([\d.]+)/u.exec(run("cosign", "version"))?.[1];
-  if (madeBy === undefined) throw new Error("cosign does not say its version");
+  // Some distributions' builds report "devel".
+  const madeBy =
+    process.env["COSIGN_VERSION"] ??
+    /GitVersion:\s+v([\d.]+)/u.exec(run("cosign", "version"))?.[1];
+  if (madeBy === undefined)
+    throw new Error("cosign does not report its version: set COSIGN_VERSION");
   const keys = makeKeys();
   const module = join(dir, "module.wasm");
   writeFileSync(module, await guest("v1/hello"));
   mkdirSync(out, { recursive: true });
-  const ways = madeBy.startsWith("2.") ? signingsOfV2() : signingsOfV3();
+  const ways = madeBy.startsWith("2.") ? signingsOfV2(madeBy) : signingsOfV3();
   for (const [name, sign] of Object.entries(ways)) {
+    if (wanted.length > 0 && !wanted.includes(name)) continue;
     const tagged = `${registry.authority}/${name}:v1`;
     run(process.execPath, program, "module", "push", module, tagged);
     const subject = await digestOf(name, "v1");
     sign(`${registry.authority}/${name}@${subject}`);
+    if (!name.endsWith("attested")) verify(name, subject);
     const publicKey = keys.get(/p256|p384|rsa/u.exec(name)?.[0] ?? "") ?? "";
     const held = await readRepository(name);
     const signed: SignedRepository = { madeBy, publicKey, subject, ...held };
@@ -76,6 +85,8 @@ function signingsOfV3(): Record<string, Sign> {
     rsa: sign("rsa", bundle),
     "p256-sig-tag": sign("p256", sigTag),
     "p384-sig-tag": sign("p384", sigTag),
+    "p256-annotations": sign("p256", [...bundle, "--annotations", "team=a"]),
+    "p256-referrer": sign("p256", [...sigTag, ...REFERRER]),
     "p256-attested": attest,
     "p256-attested-and-signed"(ref) {
       attest(ref);
@@ -84,14 +95,47 @@ function signingsOfV3(): Record<string, Sign> {
   };
 }
 
-function signingsOfV2(): Record<string, Sign> {
-  const sign = (key: string) => (ref: string) =>
-    cosign("sign", key, ref, ["--tlog-upload=false"]);
+function signingsOfV2(version: string): Record<string, Sign> {
+  const sign =
+    (key: string, ...flags: readonly string[]) =>
+    (ref: string) =>
+      cosign("sign", key, ref, ["--tlog-upload=false", ...flags]);
+  // Up to 2.5, cosign hashes with SHA-256 whatever the key.
+  const p384 = /^2\.[0-5]\./u.test(version) ? "v2-p384-sha256" : "v2-p384";
   return {
     "v2-p256": sign("p256"),
-    "v2-p384": sign("p384"),
+    [p384]: sign("p384"),
     "v2-rsa": sign("rsa"),
+    "v2-p256-referrer": sign("p256", ...REFERRER),
+    "v2-p256-options": sign(
+      ...["p256", "--recursive", "--record-creation-timestamp"],
+      ...["--annotations", "team=a", "--sign-container-identity", "a.test/b"],
+    ),
+    "v2-p256-certificate"(ref) {
+      run(
+        ...["openssl", "req", "-x509", "-key", "p256.pem"],
+        ...["-subj", "/CN=signer", "-out", "signer.crt"],
+      );
+      sign("p256", "--certificate", "signer.crt")(ref);
+    },
+    "v2-p256-payload"(ref) {
+      const Image = { "Docker-manifest-digest": ref.split("@")[1] };
+      const Critical = { Image, Type: "cosign container signature" };
+      writeFileSync(join(dir, "payload.json"), JSON.stringify({ Critical }));
+      sign("p256", "--payload", "payload.json")(ref);
+    },
   };
+}
+
+/** A fixture is only written if cosign itself accepts it. */
+function verify(name: string, digest: string): void {
+  const key = /p256|p384|rsa/u.exec(name)?.[0] ?? "";
+  run(
+    ...["cosign", "verify", "--key", `${key}.pub`, "--allow-http-registry"],
+    "--insecure-ignore-tlog",
+    ...(name.endsWith("referrer") ? ["--experimental-oci11"] : []),
+    `${registry.authority}/${name}@${digest}`,
+  );
 }
 
 function cosign(
@@ -181,6 +225,7 @@ function run(command: string, ...args: readonly string[]): string {
       PATH: process.env["PATH"],
       HOME: dir,
       COSIGN_PASSWORD: "",
+      COSIGN_EXPERIMENTAL: args.includes("oci-1-1") ? "1" : "",
     },
   });
   if (error !== undefined) throw error;

@@ -6,6 +6,9 @@ export type Tool =
   | "clang"
   | "componentize-py"
   | "docker-registry"
+  | "actionlint"
+  | "helm"
+  | "oras"
   | "openssl"
   | "promtool"
   | "python3"
@@ -41,6 +44,9 @@ const PROBES: Readonly<Record<Tool, Probe>> = {
     args: ["--version"],
     missing: "docker-registry is not installed",
   },
+  actionlint: { args: ["-version"], missing: "actionlint is not installed" },
+  helm: { args: ["version"], missing: "helm is not installed" },
+  oras: { args: ["version"], missing: "oras is not installed" },
   openssl: { args: ["version"], missing: "openssl is not installed" },
   promtool: { args: ["--version"], missing: "promtool is not installed" },
   python3: {

@@ -133,6 +133,11 @@ export function createRegistry(
     const sentOnTo =
       response.url.origin === url.origin ? null : escaped(response.url.host);
     if (isYes(response, method)) return { response, usedCredential, sentOnTo };
+    // Elsewhere a 5xx is an outage. Here 501 means that the registry lacks the API.
+    if (response.status === 501 && path.startsWith("referrers/")) {
+      await response.discard();
+      throw refuse("registry-refused", "the registry has no referrers API");
+    }
     throw await refusalAfterRedirects(
       response,
       url,

@@ -10,7 +10,7 @@ import type {
   RequestScope,
 } from "../../common/ports.js";
 import { createRequestScope } from "../../common/request-scope.js";
-import { LoaderError, textWithDetail } from "../error.js";
+import { isRefusal, LoaderError, textWithDetail } from "../error.js";
 import type { Descriptor } from "../oci/images/descriptor.js";
 import {
   isNothingThere,
@@ -157,16 +157,23 @@ export async function listCode(
 ): Promise<readonly ListedCode[]> {
   const artifacts = new Map<Digest, Referrer>();
   for (const list of [listReferrers, listTagged]) {
+    let hasCode = false;
     try {
       for await (const page of list(place, subject))
-        for (const referrer of page)
-          if (referrer.artifactType === CODE_ARTIFACT)
-            artifacts.set(referrer.digest, referrer);
+        for (const referrer of page) {
+          const { artifactType, digest } = referrer;
+          hasCode ||= artifactType === CODE_ARTIFACT;
+          // `skopeo sync` drops artifactType from the index under the tag.
+          if (artifactType === CODE_ARTIFACT || artifactType === null)
+            artifacts.set(digest, referrer);
+        }
     } catch (thrown) {
-      if (!isNothingThere(thrown)) throw thrown;
+      // Harbor 2.7 responds to the referrers API with 401, whatever the credential.
+      const isAbsent = list === listReferrers ? isRefusal : isNothingThere;
+      if (!isAbsent(thrown)) throw thrown;
     }
     // Where the registry has a list, nobody keeps one under the tag.
-    if (artifacts.size > 0) break;
+    if (hasCode) break;
   }
   const fits = ({ annotations }: Referrer) =>
     (annotations.get(COMPATIBILITY) ?? "")

@@ -22,9 +22,10 @@ export interface Trust {
   readonly root: TrustedRoot | null;
 }
 
-/** A public key of --cosign-key, and the hash that it signs. */
+/** A public key of --cosign-key. */
 export interface TrustedKey {
   readonly publicKey: KeyObject;
+  /** Cosign's default for the key, which is tried first. */
   readonly hash: "sha256" | "sha384";
   /** `sha256:` and the hex of its SPKI, for the log. */
   readonly fingerprint: string;
@@ -95,9 +96,12 @@ function examineBundle(text: string, digest: Digest, trust: Trust): Finding {
       `signed statement's predicate type is ${got}, not ${SIGNATURE_PREDICATE}`,
     );
   }
-  const finding = isKeyless(bundle)
-    ? findSigner(bundle, trust)
-    : findKey(signedBytes(envelope), envelope.signature, trust);
+  // A signature by a key may have a certificate too, which `cosign verify --key` ignores.
+  const byKey = findKey(signedBytes(envelope), envelope.signature, trust);
+  const finding =
+    byKey.kind === "useless" && isKeyless(bundle)
+      ? findSigner(bundle, trust)
+      : byKey;
   if (finding.kind === "useless" || namesSubject(statement, digest))
     return finding;
   return useless(OTHER_DIGEST);
@@ -110,22 +114,31 @@ function examinePayload(
   digest: Digest,
   trust: Trust,
 ): Finding {
-  if (isKeyless)
-    return useless(
-      "keyless signature under a .sig tag is not supported: sign again with cosign 3",
-    );
   const signed = Buffer.from(text);
   const payload = objectIn(signed);
   const bytes = fromBase64(signature);
   if (bytes === null || payload === null) return useless(UNREADABLE_SIG_TAG);
   const finding = findKey(signed, bytes, trust);
-  if (finding.kind === "useless") return finding;
-  const critical = objectOf(member(payload, "critical"));
-  const image = critical && objectOf(member(critical, "image"));
-  return image && member(image, "docker-manifest-digest") === digest
+  if (finding.kind === "useless")
+    return isKeyless
+      ? useless(
+          "keyless signature under a .sig tag is not supported: sign again with cosign 3",
+        )
+      : finding;
+  const path = ["critical", "image", "docker-manifest-digest"];
+  return path.reduce(goField, payload) === digest
     ? finding
     : useless(OTHER_DIGEST);
 }
+
+/** Reads a field as cosign does with Go's encoding/json: case-insensitively, and the last one wins. */
+function goField(value: JsonValue, name: string): JsonValue {
+  const entries = Object.entries(objectOf(value) ?? {});
+  return entries.findLast(([key]) => key.toLowerCase() === name)?.[1] ?? null;
+}
+
+/** Cosign up to 2.5 uses SHA-256 for every key. A KMS key has a fixed hash, which may be any of these. */
+const HASHES = ["sha256", "sha384", "sha512"];
 
 /** The one of the trusted keys that signed these bytes. */
 function findKey(
@@ -138,7 +151,9 @@ function findKey(
       "key-based signature cannot be verified: the runtime has no --cosign-key",
     );
   const key = keys.find(({ hash, publicKey }) =>
-    verify(hash, signed, publicKey, signature),
+    [...new Set([hash, ...HASHES])].some((each) =>
+      verify(each, signed, publicKey, signature),
+    ),
   );
   return key === undefined
     ? useless("signature does not verify with the configured keys")

@@ -36,10 +36,15 @@ export type Found =
 const MAX_BUNDLES = 101;
 const MAX_EVIDENCE_BYTES = 256 * 1024;
 const AT_ONCE = 8;
+/** Cosign appends the new signature to those of the .sig tag, so the last ones are read. */
+const MAX_PAYLOADS_PER_REFERRER = 8;
 
 const BUNDLE = "application/vnd.dev.sigstore.bundle.v0.3+json";
 /** What some registries call whatever has no configuration, bundles too. */
 const EMPTY = "application/vnd.oci.empty.v1+json";
+/** With `--registry-referrers-mode oci-1-1`, the layers of a .sig tag are in a referrer of this type. */
+const COSIGN_SIGNATURE = "application/vnd.dev.cosign.artifact.sig.v1+json";
+const SIMPLE_SIGNING = "application/vnd.dev.cosign.simplesigning.v1+json";
 
 /**
  * Everything in a repository that may show that a digest is signed, the likeliest first: the bundles
@@ -64,7 +69,7 @@ export async function* findEvidence(
       .sort((a, b) => rankOf(a) - rankOf(b));
     const looked = news.slice(0, MAX_BUNDLES - seen.size);
     for (const referrer of looked) seen.add(referrer.digest);
-    yield* inTurn(looked, (referrer) => bundlesIn(place, referrer));
+    yield* inTurn(looked, (referrer) => signaturesIn(place, referrer));
     if (looked.length < news.length)
       yield useless(`more refers to it than the ${MAX_BUNDLES} looked at`);
   }
@@ -86,12 +91,13 @@ async function* inTurn<T>(
 /** When a referrer is looked at, the likeliest signature first; what a list says decides nothing else. */
 function rankOf({ annotations, artifactType }: Referrer): number {
   const predicate = annotations.get("dev.sigstore.bundle.predicateType");
-  if (predicate === SIGNATURE_PREDICATE) return 0;
+  if (predicate === SIGNATURE_PREDICATE || artifactType === COSIGN_SIGNATURE)
+    return 0;
   if (predicate !== undefined) return 2;
   return [BUNDLE, EMPTY, null].includes(artifactType) ? 1 : 3;
 }
 
-async function bundlesIn(
+async function signaturesIn(
   place: Place,
   { digest }: Referrer,
 ): Promise<readonly Found[]> {
@@ -100,7 +106,17 @@ async function bundlesIn(
     if (manifest === null) return [useless(UNREADABLE)];
     // There is one; whoever puts more there has no need to have them read.
     const layer = manifest.layers.find(({ mediaType }) => mediaType === BUNDLE);
-    if (layer === undefined) return [];
+    if (layer === undefined) {
+      const payloads = manifest.layers
+        .filter(({ mediaType }) => mediaType === SIMPLE_SIGNING)
+        .slice(-MAX_PAYLOADS_PER_REFERRER)
+        .map((payload) =>
+          attempt(UNREADABLE, () =>
+            payloadIn(place, payload, "a signature that refers to the module"),
+          ),
+        );
+      return (await Promise.all(payloads)).flat();
+    }
     const text = await readLayer(place, layer);
     const where = "a bundle that refers to the module";
     return [{ kind: "evidence", where, evidence: { kind: "bundle", text } }];
@@ -120,13 +136,14 @@ async function* underSigTag(
     return [];
   });
   yield* inTurn(layers.slice(0, MAX_BUNDLES), (layer) =>
-    attempt(UNREADABLE_SIG_TAG, () => payloadIn(place, layer)),
+    attempt(UNREADABLE_SIG_TAG, () => payloadIn(place, layer, "the .sig tag")),
   );
 }
 
 async function payloadIn(
   place: Place,
   layer: Descriptor,
+  where: string,
 ): Promise<readonly Found[]> {
   const { annotations } = layer;
   const signature = annotations.get("dev.cosignproject.cosign/signature");
@@ -137,7 +154,7 @@ async function payloadIn(
     signature,
     isKeyless: annotations.has("dev.sigstore.cosign/certificate"),
   };
-  return [{ kind: "evidence", where: "the .sig tag", evidence }];
+  return [{ kind: "evidence", where, evidence }];
 }
 
 /** @throws LoaderError also when its bytes are others */

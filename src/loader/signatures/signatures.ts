@@ -12,10 +12,13 @@ import type {
   RequestScope,
   SignatureDemand,
 } from "../../common/ports.js";
-import { LoaderError, refuse } from "../error.js";
+import { isUnreachable, LoaderError, refuse } from "../error.js";
 import { createFlights, FAILURE_HOLDS_MS } from "../single-flight.js";
 import type { Puller, Registry } from "../oci/registry.js";
-import type { SignatureStore } from "../store/signature-store.js";
+import type {
+  SignatureStore,
+  SignedSubject,
+} from "../store/signature-store.js";
 import { type Evidence, examine, type Trust } from "./evidence.js";
 import { findEvidence } from "./referrers.js";
 
@@ -23,7 +26,7 @@ import { findEvidence } from "./referrers.js";
 export interface Signatures {
   /**
    * Returns when a signature of the digest is good enough for the demand: from memory; else one that was
-   * kept on disk; else one from a repository.
+   * kept on disk; else one from a repository. A signature counts only for the demand's repository.
    * @param places repositories that may have it, in the order in which they are asked
    * @throws LoaderError signature-missing, signature-invalid, signature-unchecked, its reason alone
    */
@@ -55,11 +58,15 @@ const BUDGET_MS = 10_000;
 const MAX_ACCEPTED = 10_000;
 const MAX_REASONS = 5;
 const DAY_MS = 86_400_000;
+/** How long a record without a repository counts before the registry is tried again. */
+const OUTAGE_RETRY_MS = 300_000;
 
 export function createSignatures(parts: SignaturesParts): Signatures {
   const { clock, logger, registry, store, trust } = parts;
-  /** When what was accepted was last said to be in use, by digest, demand and trust. */
+  /** When what was accepted was last said to be in use, by repository, digest, demand and trust. */
   const accepted = new LRUCache<string, number>({ max: MAX_ACCEPTED });
+  /** When a record without a repository was accepted during an outage, by the same key. */
+  const acceptedInOutage = new LRUCache<string, number>({ max: MAX_ACCEPTED });
   const flights = createFlights<undefined>(
     { budgetMs: BUDGET_MS, failureHoldsMs: FAILURE_HOLDS_MS },
     clock,
@@ -90,13 +97,14 @@ export function createSignatures(parts: SignaturesParts): Signatures {
 
   async function keptIsGood(
     one: Case,
+    subject: SignedSubject,
     { logFields }: RequestScope,
   ): Promise<boolean> {
-    for (const evidence of await store.read(one.digest)) {
+    for (const evidence of (await store.read(subject)) ?? []) {
       const judged = await judge(evidence, one);
       if ("reason" in judged) continue;
       sayWhose(judged.signer, "the cache directory", one, logFields);
-      await store.touch(one.digest);
+      await store.touch(subject);
       return true;
     }
     return false;
@@ -111,7 +119,7 @@ export function createSignatures(parts: SignaturesParts): Signatures {
     const { digest } = one;
     const reasons = new Set<string>();
     let unanswered: LoaderError | null = null;
-    if (await keptIsGood(one, scope)) return undefined;
+    if (await keptIsGood(one, subjectOf(one), scope)) return undefined;
     for await (const found of findEvidence(
       { registry, puller, scope },
       digest,
@@ -127,10 +135,29 @@ export function createSignatures(parts: SignaturesParts): Signatures {
         continue;
       }
       sayWhose(judged.signer, found.where, one, scope.logFields);
-      await store.keep(digest, found.evidence);
+      await store.keep(subjectOf(one), found.evidence);
       return undefined;
     }
     throw refusalFor(reasons, unanswered);
+  }
+
+  /**
+   * Falls back to a record of an earlier release, which names no repository. It counts only during
+   * an outage, and only until the repository has responded once. The caller still has to prove that
+   * the repository delivered the module.
+   */
+  async function legacyIsGood(
+    one: Case,
+    refusal: LoaderError,
+    scope: RequestScope,
+  ): Promise<boolean> {
+    const legacy = { location: null, digest: one.digest };
+    if ((await store.read(subjectOf(one))) !== null) return false;
+    if (isUnreachable(refusal.cause)) return keptIsGood(one, legacy, scope);
+    const hasResponded = refusal.code !== "signature-unchecked";
+    if (hasResponded && (await store.read(legacy)) !== null)
+      await store.keep(subjectOf(one), null);
+    return false;
   }
 
   function sayWhose(
@@ -148,15 +175,18 @@ export function createSignatures(parts: SignaturesParts): Signatures {
   return {
     async check(digest, places, demand, scope) {
       const trusted = trust.current();
-      const key = `${digest} ${trusted.key} ${demand.key}`;
+      const one = { demand, digest, trusted };
+      const key = `${demand.location} ${digest} ${trusted.key} ${demand.key}`;
       const usedAtMs = accepted.get(key);
       const nowMs = clock.monotonicMs();
       if (usedAtMs !== undefined) {
         if (nowMs - usedAtMs < DAY_MS) return;
         accepted.set(key, nowMs);
-        await store.touch(digest);
+        await store.touch(subjectOf(one));
         return;
       }
+      if (nowMs - (acceptedInOutage.get(key) ?? -Infinity) < OUTAGE_RETRY_MS)
+        return;
       const refusals: LoaderError[] = [];
       for (const place of places) {
         const puller = await place();
@@ -164,7 +194,7 @@ export function createSignatures(parts: SignaturesParts): Signatures {
         try {
           await flights.share(
             `${key} ${at.location} ${identity}`,
-            (own) => find({ demand, digest, trusted }, puller, own),
+            (own) => find(one, puller, own),
             scope,
           );
           accepted.set(key, nowMs);
@@ -174,9 +204,15 @@ export function createSignatures(parts: SignaturesParts): Signatures {
           refusals.push(thrown);
         }
       }
-      throw worstOf(refusals);
+      const refusal = worstOf(refusals);
+      if (!(await legacyIsGood(one, refusal, scope))) throw refusal;
+      acceptedInOutage.set(key, nowMs);
     },
   };
+}
+
+function subjectOf({ demand, digest }: Case): SignedSubject {
+  return { location: demand.location, digest };
 }
 
 function refusalFor(
@@ -192,7 +228,7 @@ function refusalFor(
   if (reasons.size === 0)
     return refuse(
       "signature-missing",
-      "it carries no cosign signature (neither a Sigstore bundle among its referrers nor a .sig tag): sign it with `cosign sign`",
+      "it carries no cosign signature (neither a Sigstore bundle among its referrers nor a .sig tag): sign it with `cosign sign`, or if it is a copy, copy it again with its signatures (`oras cp -r`)",
     );
   return refuse(
     "signature-invalid",

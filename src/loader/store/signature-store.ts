@@ -3,6 +3,7 @@ import path from "node:path";
 
 import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
+import { digestOf } from "../chunks.js";
 import type { Evidence } from "../signatures/evidence.js";
 import { writeFileAtomic } from "../../util/atomic-file.js";
 import { createLogOnce } from "../../util/log-once.js";
@@ -12,21 +13,30 @@ import { readRecord } from "./record-file.js";
 import { tidyStore } from "./tidy-store.js";
 
 /**
- * Signatures that were good once, by the digest that they are for. Lying here makes none good: each
- * is its own proof, and is verified again.
+ * What a record is for: a digest in a repository. Earlier releases keyed records by digest alone;
+ * `location: null` names such a record.
  */
+export interface SignedSubject {
+  readonly location: string | null;
+  readonly digest: Digest;
+}
+
+/** Signatures that verified once. A record proves nothing: each signature is verified again. */
 export interface SignatureStore {
-  /** The one kept last first. Never rejects: what cannot be read is as if it were not there. */
-  read(digest: Digest): Promise<readonly Evidence[]>;
-  /** Never rejects. */
-  keep(digest: Digest, evidence: Evidence): Promise<void>;
-  /** Says that a digest is in use, so that its signatures stay. Never rejects. */
-  touch(digest: Digest): Promise<void>;
+  /** Newest first; null if there is no readable record. Never rejects. */
+  read(subject: SignedSubject): Promise<readonly Evidence[] | null>;
+  /** Adds a signature, or with null only creates the record. Never rejects. */
+  keep(subject: SignedSubject, evidence: Evidence | null): Promise<void>;
+  /** Marks a record as in use, so that it is not removed. Never rejects. */
+  touch(subject: SignedSubject): Promise<void>;
 }
 
 /** One file of these may have the bundles of several signers, as different policies want them. */
 const MAX_KEPT = 8;
 const MAX_BYTES = 4 * 1024 * 1024;
+/** Per process. A tenant can copy one signed module to any number of repositories. */
+const MAX_WRITTEN_BYTES = 128 * 1024 * 1024;
+const DISK_BLOCK_BYTES = 4096;
 const RECORD_NAME = /^[0-9a-f]{64}\.json$/u;
 
 /**
@@ -43,10 +53,28 @@ export function createSignatureStore(
   tidyStore(directory, RECORD_NAME, clock.nowMs(), logger);
   const inTurn = createKeyedQueue();
   const logOnce = createLogOnce();
-  const nameOf = (digest: Digest) => `${digest.slice("sha256:".length)}.json`;
+  let writtenBytes = 0;
 
-  async function read(digest: Digest): Promise<readonly Evidence[]> {
-    const filePath = path.join(directory, nameOf(digest));
+  function pathOf({ digest, location }: SignedSubject): string {
+    const key =
+      location === null
+        ? digest
+        : digestOf(Buffer.from(`${location}@${digest}`));
+    return path.join(directory, `${key.slice("sha256:".length)}.json`);
+  }
+
+  function warn(reason: string): void {
+    if (!logOnce.shouldLog()) return;
+    logger.warn(
+      { directory, reason },
+      "cannot keep the signatures of modules: after a restart their registry must answer",
+    );
+  }
+
+  async function read(
+    subject: SignedSubject,
+  ): Promise<readonly Evidence[] | null> {
+    const filePath = pathOf(subject);
     try {
       const { fields } = await readRecord(filePath, MAX_BYTES);
       const kept = fields.get("signatures");
@@ -57,34 +85,30 @@ export function createSignatureStore(
           { path: filePath, reason: errorText(error) },
           "cannot use the signatures that were kept of a module",
         );
-      return [];
+      return null;
     }
   }
 
   return {
     read,
-    keep: (digest, evidence) =>
-      inTurn(digest, async () => {
+    keep: (subject, evidence) =>
+      inTurn(pathOf(subject), async () => {
         const added = JSON.stringify(evidence);
-        const others = (await read(digest)).filter(
+        const others = ((await read(subject)) ?? []).filter(
           (other) => JSON.stringify(other) !== added,
         );
-        const signatures = [evidence, ...others].slice(0, MAX_KEPT);
+        const signatures = [evidence ?? [], others].flat().slice(0, MAX_KEPT);
         const content = JSON.stringify({ signatures });
-        try {
-          await writeFileAtomic(path.join(directory, nameOf(digest)), content);
-        } catch (error) {
-          if (!logOnce.shouldLog()) return;
-          logger.warn(
-            { directory, reason: errnoOf(error) },
-            "cannot keep the signatures of modules: after a restart their registry must answer",
-          );
-        }
+        writtenBytes += Math.max(content.length, DISK_BLOCK_BYTES);
+        if (writtenBytes > MAX_WRITTEN_BYTES)
+          return warn("this process has written 128 MiB of signatures");
+        await writeFileAtomic(pathOf(subject), content).catch(
+          (error: unknown) => warn(errnoOf(error)),
+        );
       }),
-    async touch(digest) {
+    async touch(subject) {
       const nowS = clock.nowMs() / 1000;
-      const filePath = path.join(directory, nameOf(digest));
-      await lutimes(filePath, nowS, nowS).catch(() => null);
+      await lutimes(pathOf(subject), nowS, nowS).catch(() => null);
     },
   };
 }

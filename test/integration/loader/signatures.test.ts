@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -22,7 +22,7 @@ import {
   publishSigned,
   signedRepositories,
 } from "../../support/signed-repository.js";
-import { usePrograms } from "./program.js";
+import { type Program, usePrograms } from "./program.js";
 
 const PROGRAM = fileURLToPath(
   new URL("../../../dist/main.js", import.meta.url),
@@ -71,7 +71,6 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
     const program = await programs.start(["--cosign-key", keyFile(...keys)]);
     const names = [...signed.keys()].filter((name) => name !== "p256-attested");
 
-    // First: they are all of one module, and what is kept of it counts wherever it lies.
     const attested = await program.call(moduleOf("p256-attested"));
     const answers = await Promise.all(
       names.map((name) => program.call(moduleOf(name))),
@@ -94,7 +93,7 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
     const called = `FATAL: cannot resolve module: module OCI ${module.oci.ref}: `;
 
     expect((await program.call({ module })).messages).toEqual([
-      `${called}it carries no cosign signature (neither a Sigstore bundle among its referrers nor a .sig tag): sign it with \`cosign sign\``,
+      `${called}it carries no cosign signature (neither a Sigstore bundle among its referrers nor a .sig tag): sign it with \`cosign sign\`, or if it is a copy, copy it again with its signatures (\`oras cp -r\`)`,
     ]);
     expect((await program.call(moduleOf("p256"))).messages).toEqual([
       expect.stringContaining(
@@ -156,6 +155,35 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
       "it carries no cosign signature",
     );
     expect((await program.call(moduleOf("p256"))).messages).toEqual([ANSWER]);
+  });
+
+  it("uses a record keyed by digest in an outage only for a repository that delivered the module", async () => {
+    const own = await startDockerRegistry();
+    onTestFinished(() => own.stop());
+    const repository = signed.get("p256");
+    if (repository === undefined) throw new Error("it was not signed");
+    await publishSigned(own.authority, "delivered", repository);
+    const flags = ["--cosign-key", keyFile(repository.publicKey)];
+    const call = async (program: Program, name: string) => {
+      const ref = `${own.authority}/${name}@${repository.subject}`;
+      return (await program.call({ module: { type: "OCI", oci: { ref } } }))
+        .messages;
+    };
+    const before = await programs.start(flags);
+    expect(await call(before, "delivered")).toEqual([ANSWER]);
+    await before.stop();
+    const records = join(programs.dir(), "cache/signatures");
+    const [record = ""] = readdirSync(records);
+    const legacy = `${repository.subject.slice("sha256:".length)}.json`;
+    renameSync(join(records, record), join(records, legacy));
+    await own.stop({ keepFiles: true });
+
+    const after = await programs.start(flags);
+
+    expect(await call(after, "delivered")).toEqual([ANSWER]);
+    expect(await call(after, "other")).toEqual([
+      expect.stringMatching(/^FATAL/u),
+    ]);
   });
 
   it("tells authors the same before they deploy", async () => {

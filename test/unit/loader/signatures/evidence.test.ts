@@ -1,3 +1,5 @@
+import { sign } from "node:crypto";
+
 import { describe, expect, it } from "vitest";
 
 import {
@@ -91,7 +93,33 @@ describe("loader/signatures/evidence", () => {
     );
   });
 
+  it("accepts a signature by a trusted key that also has a certificate", () => {
+    const verificationMaterial = { certificate: { rawBytes: "AAAA" } };
+    const text = JSON.stringify({
+      verificationMaterial,
+      dsseEnvelope: envelope,
+    });
+
+    expect(examine({ kind: "bundle", text }, ours, trust).kind).toBe("by-key");
+    expect(examine({ ...payload, isKeyless: true }, ours, trust).kind).toBe(
+      "by-key",
+    );
+  });
+
+  it("accepts SHA-512, which some KMS keys use", () => {
+    const signature = sign(
+      "sha512",
+      Buffer.from(payload.text),
+      rsa.privateKey,
+    ).toString("base64");
+
+    expect(examine({ ...payload, signature }, ours, trustIn(rsa)).kind).toBe(
+      "by-key",
+    );
+  });
+
   it("says what a keyless signature lacks", () => {
+    const trust = trustIn(strangers);
     const material = { certificate: { rawBytes: "AAAA" } };
     const bundle = JSON.stringify({
       verificationMaterial: material,
