@@ -286,6 +286,14 @@ export interface EgressRequest {
   readonly followRedirects?: boolean;
   /** The module's own time limit. The runtime's limit applies as well. */
   readonly timeoutMs?: number | undefined;
+  readonly timeouts?: PhaseTimeouts;
+}
+
+/** The `request-options` of wasi:http. Each applies to the request and to each redirect. */
+export interface PhaseTimeouts {
+  readonly connectMs?: number;
+  readonly firstByteMs?: number;
+  readonly betweenBytesMs?: number;
 }
 
 /**
@@ -314,6 +322,8 @@ export interface RequestFailure {
   readonly summary: string;
   /** Whether the request failed while the runtime followed a redirect. */
   readonly afterRedirect: boolean;
+  /** Set if one of the module's {@link PhaseTimeouts} expired; selects the wasi:http error code. */
+  readonly timeout?: "connect" | "read";
 }
 
 /** One run's way to servers: its requests share budgets. */

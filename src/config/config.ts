@@ -3,10 +3,14 @@ import { availableParallelism, totalmem } from "node:os";
 import { type Command, Option } from "commander";
 
 import { quoted, WasmFunctionError } from "../common/errors.js";
+import type { Proxy } from "../util/proxies.js";
 import type { RegistryCa } from "../loader/reference/index.js";
 import {
   parseAddress,
+  parseAliases,
   parseBoolean,
+  parseCoordinate,
+  parseProxyUrl,
   parseCas,
   parseDurationMs,
   parseHostPairs,
@@ -19,7 +23,6 @@ import {
   parsePageAddress,
   parsePath,
   parseSize,
-  parseText,
   parseTimeoutMs,
   parseWholeNumber,
   type FlagParser,
@@ -109,6 +112,11 @@ export interface Config {
   readonly egressRatePerMinute: number;
   /** 0 = as many as in a minute. */
   readonly egressRateBurst: number;
+  /** Contains a secret. */
+  readonly egressProxy: Proxy | null;
+  readonly egressProxyDns: boolean;
+  /** Absolute. */
+  readonly egressCaFile: string | null;
   readonly snapshots: boolean;
   readonly engineWorkers: number;
   readonly enableMemoryCache: boolean;
@@ -285,11 +293,13 @@ export function configFrom(command: Command, env: Environment): Config {
     cosignTrustedRoot: optional("cosign-trusted-root", parsePath),
     compiledCodePublicKey: optional("compiled-code-public-key", parsePath),
     signedManifests: optional("signed-manifests", parseMode),
-    hostCoordinate: optional("host-coordinate", parseText),
+    hostCoordinate: optional("host-coordinate", parseCoordinate),
     signedManifestKeys: optional("signed-manifest-keys", parsePath),
     signedManifestDir: optional("signed-manifest-dir", parsePath),
     signedManifestStateDir: optional("signed-manifest-state-dir", parsePath),
-    reservedAliases: Object.freeze(optional("reserved-alias", parseList) ?? []),
+    reservedAliases: Object.freeze(
+      optional("reserved-alias", parseAliases) ?? [],
+    ),
     moduleTimeoutMs: timeout.ms,
     moduleTimeoutText: timeout.text,
     moduleMemoryBytes: memory.bytes,
@@ -303,6 +313,9 @@ export function configFrom(command: Command, env: Environment): Config {
       parseWholeNumber(0),
     ),
     egressRateBurst: required("egress-rate-limit-burst", parseWholeNumber(0)),
+    egressProxy: optional("egress-proxy", parseProxyUrl),
+    egressProxyDns: required("egress-proxy-dns", parseBoolean),
+    egressCaFile: optional("egress-ca", parsePath),
     maxConcurrentRuns: required("max-concurrent-runs", parseWholeNumber(0)),
     maxTotalRunMemoryBytes: required("max-total-run-memory", unboundedOrSize)
       .bytes,
@@ -376,7 +389,9 @@ function readFlag<T>(
   if (text === null) return null;
   const result = parse(text);
   if (result.kind === "ok") return result.value;
-  throw refusal(`--${name}${originOf(name, command)}`, result.expected, text);
+  // Everything before the last "@" of a URL may be a password.
+  const shown = flag.unit === "url" ? text.replace(/^.*@/su, "***@") : text;
+  throw refusal(`--${name}${originOf(name, command)}`, result.expected, shown);
 }
 
 function findFlag(name: FlagName): Flag | undefined {

@@ -30,6 +30,7 @@ const SIZE = "max-module-size";
 const COMPILE = [SIZE, "module-memory-limit", "module-stack-limit"] as const;
 const LIMITS = [...COMPILE, "module-timeout"] as const;
 const CACHE = ["cache-dir", "artifact-key-file", "trust-cache-dir"] as const;
+const EGRESS = ["egress-proxy", "egress-proxy-dns", "egress-ca"] as const;
 const PULL = [...REGISTRY, ...MIRROR] as const;
 
 /** Every flag that affects whether `serve` admits an Input or its module. */
@@ -47,14 +48,17 @@ export const commandFlags = {
   validate: LIKE_SERVER,
   "module explain": LIKE_SERVER,
   render: {
-    names: [...PULL, ...SOURCES, POLICY, ...LIMITS],
+    names: [...PULL, ...SOURCES, POLICY, ...LIMITS, ...EGRESS],
     commandLineOnly: SIGNATURES,
   },
   "module compare": {
     names: [...PULL, "module-dir", POLICY, ...LIMITS],
     commandLineOnly: SIGNATURES,
   },
-  "module run": { names: [POLICY, ...LIMITS], commandLineOnly: SIGNATURES },
+  "module run": {
+    names: [POLICY, ...LIMITS, ...EGRESS],
+    commandLineOnly: SIGNATURES,
+  },
   "module pull": { names: [...PULL, SIZE, "cache-dir"] },
   pin: { names: REGISTRY, commandLineOnly: MIRROR },
   "module step": { names: [...REGISTRY, SIZE], commandLineOnly: MIRROR },

@@ -1,6 +1,8 @@
 import { resolve } from "node:path";
 
 import { parseGoDuration } from "../util/duration.js";
+import { nameSyntax, segmentSyntax } from "../util/manifest-names.js";
+import { parseProxy, type Proxy } from "../util/proxies.js";
 import { parseQuantity } from "../util/quantity.js";
 import {
   parseInsecureHosts,
@@ -28,11 +30,28 @@ export interface Size {
 export const parsePath: FlagParser<string> = (text) =>
   text === "" || text.includes("\0") ? expected("a path") : ok(resolve(text));
 
-/** One line of text. */
-export const parseText: FlagParser<string> = (text) =>
-  text.trim() === "" || /\p{Cc}/u.test(text)
-    ? expected("one line of text")
-    : ok(text);
+/** `--host-coordinate`: a value that no manifest can contain would refuse every manifest. */
+export const parseCoordinate: FlagParser<string> = (text) =>
+  nameSyntax.pattern.test(text) ? ok(text) : expected(nameSyntax.expected);
+
+/** `--reserved-alias`: a value that no manifest can contain would reserve nothing. */
+export const parseAliases: FlagParser<readonly string[]> = (text) => {
+  const list = parseList(text);
+  if (list.kind === "error") return list;
+  if (list.value.every((alias) => segmentSyntax.pattern.test(alias)))
+    return list;
+  return expected(`comma-separated aliases of ${segmentSyntax.expected}`);
+};
+
+/** A proxy URL. Unlike in HTTPS_PROXY, the scheme is required and a path is an error. */
+export const parseProxyUrl: FlagParser<Proxy> = (text) => {
+  const proxy = /^https?:\/\/[^\s/?#\\]+\/?$/iu.test(text)
+    ? parseProxy(text)
+    : null;
+  return proxy === null
+    ? expected("http[s]://[user:password@]host[:port], percent-encoded")
+    : ok(proxy);
+};
 
 /** What is done with what the signed module manifests say. */
 export type SignedManifestsMode = "audit" | "enforce" | "off";

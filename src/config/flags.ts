@@ -15,7 +15,8 @@ export interface Flag {
   readonly onceHelp?: string;
   /** May be given more than once; its values are joined by commas. */
   readonly repeatable?: true;
-  readonly group: "Cache" | "Limits" | "Modules" | "Policy" | "Server";
+  readonly group:
+    "Cache" | "Egress" | "Limits" | "Modules" | "Policy" | "Server";
 }
 
 /** Every flag of `serve`. A flag wins over its environment variable, that over the default. */
@@ -69,6 +70,9 @@ export const flags = [
   { name: "incremental-compile", env: "INCREMENTAL_COMPILE", default: "on", unit: "on|off", group: "Limits", help: "reuse compiled code across versions of a large module from the same repository" },
   { name: "snapshots", env: "SNAPSHOTS", default: "on", unit: "on|off", group: "Limits", help: "begin runs of Go modules from a snapshot of the started module" },
   { name: "engine-workers", env: "ENGINE_WORKERS", default: null, unit: "n", group: "Limits", help: "threads that run modules; unset is one less than there are cores" },
+  { name: "egress-proxy", env: "EGRESS_PROXY", default: null, unit: "url", group: "Egress", help: "proxy for the HTTP requests of modules, as http[s]://[user:password@]host:port; hosts in NO_PROXY bypass it" },
+  { name: "egress-proxy-dns", env: "EGRESS_PROXY_DNS", default: "false", unit: null, group: "Egress", help: "let the proxy resolve hostnames that do not resolve locally; their addresses are not checked" },
+  { name: "egress-ca", env: "EGRESS_CA", default: null, unit: "file", group: "Egress", help: "additional CA certificates in PEM for the HTTPS requests of modules and for --egress-proxy" },
   { name: "enable-memory-cache", env: "ENABLE_MEMORY_CACHE", default: "true", unit: null, group: "Cache", help: "keep a compiled module in memory for ten minutes after it ran; with --no-enable-memory-cache it is dropped when nothing runs it, and loaded from --cache-dir again" },
   { name: "max-cached-modules", env: "MAX_CACHED_MODULES", default: "0", unit: "n", group: "Cache", help: "compiled modules kept in memory; 0 is unbounded" },
   { name: "cache-dir", env: "CACHE_DIR", default: "/tmp/function-wasm-cache", unit: "dir", group: "Cache", help: "directory where modules, manifests and compiled modules are cached" },

@@ -20,6 +20,8 @@ const GLOBAL_IPV6 = ipaddr.IPv6.parseCIDR("2000::/3");
 const COMPATIBLE_IPV6 = ipaddr.IPv6.parseCIDR("::/96");
 /** What an IPv6-only network reaches IPv4 servers by. */
 const NAT64 = ipaddr.IPv6.parseCIDR("64:ff9b::/96");
+/** Azure's WireServer: a public address that serves a VM's configuration and certificates. */
+const AZURE_PLATFORM = "168.63.129.16";
 
 /**
  * An address is open when it is one of the whole Internet, or a rule permits it, and no rule forbids
@@ -64,13 +66,15 @@ function isIn(address: Address, { range: [network, bits] }: Prefix): boolean {
 
 function isOpenByDefault(address: Address): boolean {
   const range = address.range();
-  if (address instanceof ipaddr.IPv4) return range === "unicast";
+  if (address instanceof ipaddr.IPv4)
+    return range === "unicast" && address.toString() !== AZURE_PLATFORM;
   // These two are as open as the IPv4 address inside.
   if (range === "ipv4Mapped" || address.match(NAT64)) return true;
   return range === "unicast" && address.match(GLOBAL_IPV6);
 }
 
 function rangeOf(address: Address): string {
+  if (address.toString() === AZURE_PLATFORM) return "azurePlatform";
   const range = address.range();
   return range === "unicast" ? "unassigned" : range;
 }

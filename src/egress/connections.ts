@@ -4,6 +4,7 @@ import { type buildConnector, Client } from "undici";
 
 import type { Digest } from "../common/ports.js";
 import type { AddressJudge } from "./addresses.js";
+import { createContinueFilter } from "./continue-filter.js";
 import type { Dialled } from "./dial.js";
 import { MAX_HEADER_BYTES } from "./headers.js";
 
@@ -19,6 +20,8 @@ export interface Connection {
   readonly client: Client;
   readonly owner: Owner;
   readonly dialled: Dialled;
+  /** Call before each request. */
+  expectResponse(): void;
   /** Whether part of a request is still buffered, because the server responded without reading it. */
   isWriting(): boolean;
   close(): void;
@@ -53,10 +56,16 @@ export function createConnections(): Connections {
         keepAliveTimeout: MAX_UNUSED_MS,
         keepAliveMaxTimeout: MAX_UNUSED_MS,
       });
+      let filter = createContinueFilter();
+      // In paused mode, `read` emits each chunk before it returns the chunk to undici.
+      socket.pause().on("data", (chunk: Buffer) => filter(chunk));
       const connection: Connection = {
         client,
         owner,
         dialled,
+        expectResponse() {
+          filter = createContinueFilter();
+        },
         isWriting: () => socket.writableLength > 0,
         close() {
           unused.delete(connection);

@@ -1,10 +1,18 @@
 import type { Socket } from "node:net";
 import { connect as connectTls, type SecureContext } from "node:tls";
 
+import { errnoOf } from "../common/errors.js";
+import type { Proxy } from "../util/proxies.js";
 import type { AddressJudge } from "./addresses.js";
-import { EgressFailure, failureOf, refused } from "./failure.js";
+import {
+  EgressFailure,
+  failureOf,
+  type FailureText,
+  refused,
+} from "./failure.js";
 import type { FindAddresses } from "./names.js";
-import { aboutHost, type Target } from "./target.js";
+import { type EgressProxy, openTunnel } from "./proxy.js";
+import { aboutHost, parseTarget, type Target } from "./target.js";
 
 /** Begins to connect to an address. */
 export type OpenSocket = (address: string, port: number) => Socket;
@@ -15,86 +23,156 @@ export interface Dialler {
   readonly openSocket: OpenSocket;
   /** Whom https trusts. */
   readonly secureContext: () => SecureContext;
+  readonly proxy: EgressProxy | null;
 }
 
 /** For the operator: where a request went, or was not let go. */
 export interface Dialled {
-  readonly address: string;
+  /** With a proxy, the first address that was checked; null if the name did not resolve locally. */
+  readonly address: string | null;
   readonly decidedBy: string | null;
+  readonly proxy: Proxy | null;
 }
 
 /** How long one address is tried alone, before the next one is tried beside it. */
 const HEAD_START_MS = 300;
 
 /**
- * Connects to a server, at an address that was judged: nothing looks the name up again. When one
+ * Connects to a server, at an address that was judged: only a proxy looks the name up again. When one
  * address of a name may not be dialled, none is: whoever answers like that wants something.
  * @param signal ends the attempt
  * @param onDialled is told of the address that was refused, or connected to
  * @throws EgressFailure
  */
 export async function dial(
-  { findAddresses, openSocket, secureContext }: Dialler,
+  dialler: Dialler,
   judge: AddressJudge,
   target: Target,
   signal: AbortSignal,
   onDialled: (dialled: Dialled) => void,
 ): Promise<{ readonly dialled: Dialled; readonly socket: Socket }> {
-  const addresses = target.isAddress
-    ? [target.host]
-    : await addressesOf(target, findAddresses);
+  const proxy =
+    dialler.proxy?.isBypassed(target.url) === false ? dialler.proxy : null;
+  const name: Describe = (format) => aboutHost(target, format);
+  const addresses = await addressesOf(dialler, target, name).catch(
+    (thrown: unknown) => {
+      if (proxy?.resolvesNames === true && isUnresolvable(thrown)) return [];
+      throw thrown;
+    },
+  );
   signal.throwIfAborted();
   for (const address of addresses) {
     const { decidedBy, isOpen } = judge(address);
     if (isOpen) continue;
-    onDialled({ address, decidedBy });
+    onDialled({ address, decidedBy, proxy: null });
     throw refused(
-      aboutHost(
-        target,
+      name(
         (host) =>
           `${host} is not one that modules may reach: its address is closed to them`,
       ),
     );
   }
-  const { address, socket } = await firstToConnect(
-    addresses,
-    (address) => openSocket(address, target.port),
-    signal,
-  ).catch((thrown: unknown) => {
+  const report = (address: string | null): Dialled => {
+    const decidedBy = address === null ? null : judge(address).decidedBy;
+    const dialled = { address, decidedBy, proxy: proxy?.server ?? null };
+    onDialled(dialled);
+    return dialled;
+  };
+  let dialled: Dialled;
+  let socket: Socket;
+  if (proxy === null) {
+    const opened = await connect(dialler, addresses, target, name, signal);
+    dialled = report(opened.address);
+    socket = opened.socket;
+  } else {
+    dialled = report(addresses[0] ?? null);
+    socket = await connectToProxy(dialler, proxy.server, signal);
+  }
+  if (target.scheme === "http") return { dialled, socket };
+  const secure = await closingOnFailure(socket, signal, async () => {
+    if (proxy !== null) await openTunnel(socket, proxy.server, target);
+    return secured(socket, target, name, dialler.secureContext());
+  });
+  return { dialled, socket: secure };
+}
+
+/** Builds a failure's text from a phrase for the peer. */
+type Describe = (format: (peer: string) => string) => FailureText;
+
+/** The operator chose the proxy, so its address is not checked. Modules never see its name. */
+async function connectToProxy(
+  dialler: Dialler,
+  { url }: Proxy,
+  signal: AbortSignal,
+): Promise<Socket> {
+  const peer = parseTarget(url.href);
+  const name: Describe = (format) => format("the egress proxy");
+  const addresses = await addressesOf(dialler, peer, name);
+  signal.throwIfAborted();
+  const { socket } = await connect(dialler, addresses, peer, name, signal);
+  if (peer.scheme === "http") return socket;
+  return closingOnFailure(socket, signal, () =>
+    secured(socket, peer, name, dialler.secureContext()),
+  );
+}
+
+function connect(
+  { openSocket }: Dialler,
+  addresses: readonly string[],
+  { port }: Target,
+  name: Describe,
+  signal: AbortSignal,
+): ReturnType<typeof firstToConnect> {
+  const open = (address: string): Socket => openSocket(address, port);
+  return firstToConnect(addresses, open, signal).catch((thrown: unknown) => {
     throw failureOf(
       thrown,
-      aboutHost(target, (host) => `${host} could not be reached`),
+      name((peer) => `${peer} could not be reached`),
     );
   });
-  const dialled = { address, decidedBy: judge(address).decidedBy };
-  onDialled(dialled);
-  if (target.scheme === "http") return { dialled, socket };
+}
+
+async function closingOnFailure(
+  socket: Socket,
+  signal: AbortSignal,
+  handshake: () => Promise<Socket>,
+): Promise<Socket> {
   const close = (): void => void socket.destroy();
   signal.addEventListener("abort", close);
   try {
-    const secure = await secured(socket, target, secureContext());
-    return { dialled, socket: secure };
+    return await handshake();
+  } catch (thrown) {
+    close();
+    throw thrown;
   } finally {
     signal.removeEventListener("abort", close);
   }
 }
 
+/** Only the resolver's own errors count: a module can cause a timeout in the lookup queue. */
+function isUnresolvable(thrown: unknown): boolean {
+  const code = errnoOf(thrown instanceof EgressFailure ? thrown.cause : null);
+  return ["ENOTFOUND", "EAI_AGAIN", "EAI_FAIL"].includes(code);
+}
+
 async function addressesOf(
+  { findAddresses }: Dialler,
   target: Target,
-  findAddresses: FindAddresses,
+  name: Describe,
 ): Promise<readonly string[]> {
+  if (target.isAddress) return [target.host];
   try {
     const addresses = await findAddresses(target.host);
     if (addresses.length > 0) return addresses;
   } catch (thrown) {
     throw failureOf(
       thrown,
-      aboutHost(target, (host) => `${host} was not found`),
+      name((peer) => `${peer} was not found`),
     );
   }
   throw new EgressFailure(
     "error",
-    aboutHost(target, (host) => `${host} has no address`),
+    name((peer) => `${peer} has no address`),
   );
 }
 
@@ -150,6 +228,7 @@ function firstToConnect(
 function secured(
   socket: Socket,
   target: Target,
+  name: Describe,
   secureContext: SecureContext,
 ): Promise<Socket> {
   return new Promise((resolve, reject) => {
@@ -168,7 +247,7 @@ function secured(
       reject(
         failureOf(
           error,
-          aboutHost(target, (host) => `TLS with ${host} failed`),
+          name((peer) => `TLS with ${peer} failed`),
         ),
       );
     });

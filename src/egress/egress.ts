@@ -6,6 +6,7 @@ import { type AddressJudge, createAddressJudge } from "./addresses.js";
 import { createConnections } from "./connections.js";
 import type { OpenSocket } from "./dial.js";
 import { createNames, type FindAddresses } from "./names.js";
+import type { EgressProxy } from "./proxy.js";
 import { createRateLimit } from "./rate-limit.js";
 import { type EgressRun, openRun, type Shared } from "./run.js";
 import { createCalls } from "./time.js";
@@ -19,10 +20,12 @@ export interface EgressOptions {
   readonly rateBurst: number;
   /** The system's by default. */
   readonly findAddresses?: FindAddresses;
-  /** The system's by default. Gets addresses that were judged, and no others. */
+  /** The system's by default. Gets only addresses that were judged, and those of the proxy. */
   readonly openSocket?: OpenSocket;
   /** Whom https trusts; by default whom Node trusts. */
   readonly secureContext?: SecureContext;
+  /** By default, requests connect directly. */
+  readonly proxy?: EgressProxy;
   /** How long a request may take with its redirects, 10 s by default. */
   readonly maxCallMs?: number;
 }
@@ -52,6 +55,7 @@ export function createEgress(options: EgressOptions): Egress {
         options.openSocket ?? ((host, port) => connect({ host, port })),
       // Takes milliseconds, which those who never need it need not wait for.
       secureContext: () => (secureContext ??= createSecureContext()),
+      proxy: options.proxy ?? null,
     },
     takeToken: createRateLimit(ratePerMinute, rateBurst, clock),
   };

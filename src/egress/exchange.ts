@@ -1,20 +1,25 @@
 import type { Dispatcher } from "undici";
 
 import { errnoOf } from "../common/errors.js";
+import type { PhaseTimeouts } from "../common/ports.js";
+import type { Proxy } from "../util/proxies.js";
 import type { Connection } from "./connections.js";
 import {
   type EgressFailure,
   failureOf,
   overBudget,
   refused,
+  timedOut,
 } from "./failure.js";
 import {
   boundHeaders,
   type Headers,
   headersToSend,
   MAX_HEADER_BYTES,
+  withoutHeaders,
   withoutHopByHop,
 } from "./headers.js";
+import { proxyRefusal } from "./proxy.js";
 import type { Hop } from "./redirect.js";
 import type { ResponseBody } from "./response-body.js";
 import { aboutHost } from "./target.js";
@@ -42,22 +47,28 @@ export async function exchange(
   body: ResponseBody,
   signal: AbortSignal,
 ): Promise<ServerAnswer> {
-  const { url } = hop.target;
+  const { origin, pathname, search } = hop.target.url;
+  // An https request travels in a tunnel, which the proxy cannot read.
+  const proxy = hop.target.scheme === "http" ? connection.dialled.proxy : null;
   const close = (): void => connection.close();
   signal.addEventListener("abort", close);
   try {
     signal.throwIfAborted();
-    return await new Promise<ServerAnswer>((resolve, reject) => {
+    connection.expectResponse();
+    const answer = await new Promise<ServerAnswer>((resolve, reject) => {
       connection.client.dispatch(
         {
           method: hop.method,
-          path: `${url.pathname}${url.search}`,
-          headers: headersToSend(hop.headers).flat(),
+          path: `${proxy === null ? "" : origin}${pathname}${search}`,
+          headers: forProxy(headersToSend(hop.headers), proxy).flat(),
           body: hop.body.length === 0 ? null : hop.body,
         },
-        collect(body, resolve, reject),
+        collect(body, hop.timeouts ?? {}, resolve, reject),
       );
     });
+    if (proxy !== null && answer.status === 407)
+      throw proxyRefusal(answer.status, hop.target);
+    return answer;
   } catch (thrown) {
     close();
     throw explain(thrown, hop);
@@ -66,14 +77,35 @@ export async function exchange(
   }
 }
 
+/** Only the operator's credentials go to the proxy. */
+function forProxy(headers: Headers, proxy: Proxy | null): Headers {
+  if (proxy === null) return headers;
+  const others = withoutHeaders(headers, ["proxy-authorization"]);
+  if (proxy.authorization === null) return others;
+  return [...others, ["proxy-authorization", proxy.authorization]];
+}
+
 function collect(
   body: ResponseBody,
+  { betweenBytesMs, firstByteMs }: PhaseTimeouts,
   resolve: (answer: ServerAnswer) => void,
   reject: (error: Error) => void,
 ): Dispatcher.DispatchHandler {
   let interimAnswers = 0;
   let status = 0;
   let headers: Headers = [];
+  const startTimer = (
+    ms: number | undefined,
+    phase: "between-bytes" | "first-byte",
+  ): NodeJS.Timeout | undefined =>
+    ms === undefined
+      ? undefined
+      : setTimeout(() => reject(timedOut(phase)), ms);
+  let timer = startTimer(firstByteMs, "first-byte");
+  const complete = (): void => {
+    clearTimeout(timer);
+    resolve({ status, headers, body: body.bytes });
+  };
   body.clear();
   return {
     onRequestStart: () => undefined,
@@ -84,14 +116,24 @@ function collect(
           throw overBudget("the answer has too many interim answers before it");
         return;
       }
-      status = statusCode;
+      clearTimeout(timer);
+      timer = startTimer(betweenBytesMs, "between-bytes");
       const all = pairsOf(controller.rawHeaders as Buffer[]);
       boundHeaders(all, "the answer");
+      status = statusCode;
       headers = withoutHopByHop(all);
     },
-    onResponseData: (_, chunk) => body.append(chunk),
-    onResponseEnd: () => resolve({ status, headers, body: body.bytes }),
-    onResponseError: (_, error) => reject(error),
+    onResponseData(_, chunk) {
+      timer?.refresh();
+      body.append(chunk);
+    },
+    onResponseEnd: complete,
+    onResponseError(_, error) {
+      clearTimeout(timer);
+      // These end with their headers, but undici expects the body that Content-Length describes.
+      if (status === 204 || status === 304) complete();
+      else reject(error);
+    },
   };
 }
 

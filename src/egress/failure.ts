@@ -1,5 +1,8 @@
 import { errnoOf } from "../common/errors.js";
-import type { EgressOutcome } from "../common/ports.js";
+import type { EgressOutcome, RequestFailure } from "../common/ports.js";
+
+const UNTRUSTED_CA =
+  /^(?:DEPTH_ZERO_|SELF_SIGNED_|UNABLE_TO_|CERT_UNTRUSTED$|CERT_SIGNATURE_FAILURE$)/u;
 
 /** A string must not quote the request or a redirect. A message that does needs a summary that does not. */
 export type FailureText =
@@ -10,6 +13,7 @@ export class EgressFailure extends Error {
   readonly outcome: Exclude<EgressOutcome, "ok">;
   /** The message without any text that the module or a server chose. */
   readonly summary: string;
+  timeout: RequestFailure["timeout"];
 
   constructor(
     outcome: Exclude<EgressOutcome, "ok">,
@@ -25,12 +29,13 @@ export class EgressFailure extends Error {
 
 /** A failure while following a redirect. */
 export class RedirectFailure extends EgressFailure {
-  constructor({ cause, message, outcome, summary }: EgressFailure) {
+  constructor({ cause, message, outcome, summary, timeout }: EgressFailure) {
     super(
       outcome,
       { message: `redirected: ${message}`, summary: `redirected: ${summary}` },
       cause,
     );
+    this.timeout = timeout;
   }
 }
 
@@ -40,6 +45,15 @@ export function refused(text: FailureText): EgressFailure {
 
 export function overBudget(message: string): EgressFailure {
   return new EgressFailure("budget", message);
+}
+
+/** One of the module's wasi:http timeouts expired. */
+export function timedOut(
+  phase: "between-bytes" | "connect" | "first-byte",
+): EgressFailure {
+  const failure = overBudget(`the module's ${phase} timeout expired`);
+  failure.timeout = phase === "connect" ? "connect" : "read";
+  return failure;
 }
 
 export function outOfMemory(): EgressFailure {
@@ -53,7 +67,10 @@ export function outOfMemory(): EgressFailure {
 export function failureOf(thrown: unknown, what: FailureText): EgressFailure {
   if (thrown instanceof EgressFailure) return thrown;
   const code = errnoOf(thrown);
-  const how = code === "unknown error" ? "" : ` (${code})`;
+  const hint = UNTRUSTED_CA.test(code)
+    ? ": the certificate's CA is not trusted; the operator can add it with --egress-ca"
+    : "";
+  const how = code === "unknown error" ? "" : ` (${code})${hint}`;
   const { message, summary } = expand(what);
   return new EgressFailure(
     "error",

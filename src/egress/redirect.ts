@@ -1,3 +1,4 @@
+import type { PhaseTimeouts } from "../common/ports.js";
 import { refused } from "./failure.js";
 import { type Headers, withoutHeaders } from "./headers.js";
 import { parseTarget, type Target } from "./target.js";
@@ -8,6 +9,7 @@ export interface Hop {
   readonly method: string;
   readonly headers: Headers;
   readonly body: Uint8Array;
+  readonly timeouts?: PhaseTimeouts | undefined;
 }
 
 const REDIRECTS = [301, 302, 303, 307, 308];
@@ -32,7 +34,7 @@ export function nextHop(
     ([name]) => name.toLowerCase() === "location",
   )?.[1];
   if (!REDIRECTS.includes(answer.status) || location === undefined) return null;
-  const target = parseTarget(location, hop.target.url);
+  const target = parseTarget(percentEncodeBytes(location), hop.target.url);
   if (hop.target.scheme === "https" && target.scheme === "http")
     throw refused("it leads from https to http");
   const next =
@@ -40,6 +42,14 @@ export function nextHop(
       ? { ...hop, target }
       : { ...hop, target, headers: withoutHeaders(hop.headers, CREDENTIALS) };
   return becomesGet(hop.method, answer.status) ? asGet(next) : next;
+}
+
+/** A header value has one character per byte. The URL parser would encode each as UTF-8 again. */
+function percentEncodeBytes(value: string): string {
+  return value.replace(
+    /[\u0080-\u00ff]/gu,
+    (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
 }
 
 function becomesGet(method: string, status: number): boolean {

@@ -29,7 +29,7 @@ import { type Hop, nextHop } from "./redirect.js";
 import { MAX_BODY_BYTES, ResponseBody } from "./response-body.js";
 import { admitByRules } from "./rules.js";
 import { parseTarget, type Target } from "./target.js";
-import type { Calls } from "./time.js";
+import { type Calls, withConnectTimeout } from "./time.js";
 
 /** What one run may ask for, and in whose name. */
 export interface EgressRun {
@@ -84,7 +84,7 @@ export function openRun(
 
   /** Checks the request budget and the rules before it reads the body. */
   async function admit(
-    { body, headers, url }: EgressRequest,
+    { body, headers, timeouts, url }: EgressRequest,
     trace: Trace,
     charge: ChargeMemory,
   ): Promise<Hop> {
@@ -95,7 +95,7 @@ export function openRun(
     boundHeaders(headers, "the request");
     admitByRules(rules, method, target);
     if (!charge(REQUEST_OVERHEAD_BYTES)) throw outOfMemory();
-    return { target, method, headers, body: await readBody(body) };
+    return { target, method, headers, timeouts, body: await readBody(body) };
   }
 
   async function send(
@@ -112,12 +112,10 @@ export function openRun(
     const onDialled = (dialled: Dialled): void => {
       trace.dialled = dialled;
     };
-    const { dialled, socket } = await dial(
-      dialler,
-      judge,
-      hop.target,
+    const { dialled, socket } = await withConnectTimeout(
+      hop.timeouts?.connectMs,
       signal,
-      onDialled,
+      (signal) => dial(dialler, judge, hop.target, signal, onDialled),
     );
     return await sendOver(
       connections.add(socket, owner, dialled),
@@ -223,7 +221,7 @@ export function openRun(
       } catch (thrown) {
         body.release();
         const failure = failureOf(thrown, "the request failed");
-        const { message, outcome, summary } = failure;
+        const { message, outcome, summary, timeout } = failure;
         metrics.egressEnded(outcome);
         log({ outcome, reason: message });
         return {
@@ -231,6 +229,7 @@ export function openRun(
           error: `sandbox.egress: ${message}`,
           summary: `sandbox.egress: ${summary}`,
           afterRedirect: failure instanceof RedirectFailure,
+          ...(timeout !== undefined && { timeout }),
         };
       }
     },
@@ -264,7 +263,8 @@ function fieldsOf({ dialled, method, redirectedTo, target }: Trace): LogFields {
       ),
     }),
     ...(dialled !== null && {
-      address: dialled.address,
+      ...(dialled.address !== null && { address: dialled.address }),
+      ...(dialled.proxy !== null && { proxy: dialled.proxy.name }),
       ...(dialled.decidedBy !== null && { addressBy: dialled.decidedBy }),
     }),
   };

@@ -1,6 +1,6 @@
 import { setMaxListeners } from "node:events";
 
-import { EgressFailure, overBudget } from "./failure.js";
+import { EgressFailure, overBudget, timedOut } from "./failure.js";
 
 /** Requests that are under way, each of which ends in time. */
 export interface Calls {
@@ -39,12 +39,7 @@ export function createCalls(maxCallMs: number): Calls {
       const timer = setTimeout(() => {
         over.abort(overBudget(`it took longer than ${limit}`));
       }, limitMs);
-      const aborted = new Promise<never>((_, reject) => {
-        over.signal.addEventListener("abort", () => {
-          reject(over.signal.reason as EgressFailure);
-        });
-      });
-      const result = Promise.race([work(over.signal), aborted]);
+      const result = Promise.race([work(over.signal), rejection(over.signal)]);
       underWay.set(over, result);
       try {
         return await result;
@@ -60,6 +55,31 @@ export function createCalls(maxCallMs: number): Calls {
       await Promise.allSettled(underWay.values());
     },
   };
+}
+
+/** Runs `connect` within the module's connect timeout, which includes DNS, a proxy and TLS. */
+export async function withConnectTimeout<T>(
+  timeoutMs: number | undefined,
+  signal: AbortSignal,
+  connect: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  if (timeoutMs === undefined) return connect(signal);
+  const expired = new AbortController();
+  const timer = setTimeout(() => expired.abort(timedOut("connect")), timeoutMs);
+  const either = AbortSignal.any([signal, expired.signal]);
+  try {
+    return await Promise.race([rejection(expired.signal), connect(either)]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+function rejection(signal: AbortSignal): Promise<never> {
+  return new Promise((_, reject) => {
+    signal.addEventListener("abort", () => {
+      reject(signal.reason as EgressFailure);
+    });
+  });
 }
 
 function runIsOver(): EgressFailure {

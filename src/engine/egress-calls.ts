@@ -42,14 +42,7 @@ export function createEgressCalls(
   async function answer(
     { native, egress, over, bodyReaders }: OpenRun,
     number: number,
-    {
-      method,
-      url,
-      headers,
-      hasBody,
-      followRedirects,
-      timeoutMs,
-    }: NativeRequest,
+    { hasBody, ...head }: NativeRequest,
   ): Promise<void> {
     const readBody = () =>
       new Promise<Uint8Array | null>((resolve) => {
@@ -57,14 +50,7 @@ export function createEgressCalls(
         bodyReaders.set(number, resolve);
         native.requestBody(number);
       });
-    const request = {
-      method,
-      url,
-      headers,
-      body: hasBody ? readBody : NO_BYTES,
-      followRedirects,
-      timeoutMs,
-    };
+    const request = { ...head, body: hasBody ? readBody : NO_BYTES };
     const given = await egress
       .ask(request, over.signal, (bytes) => native.charge(number, bytes))
       .catch((thrown: unknown) => {

@@ -12,6 +12,7 @@ import type {
   EnvVariable,
   ModuleKind,
   Replay,
+  PhaseTimeouts,
   RequestFailure,
   RequestHashes,
   SnapshotMiss,
@@ -102,6 +103,7 @@ export interface NativeRequest {
   hasBody: boolean;
   followRedirects: boolean;
   timeoutMs?: number;
+  timeouts: PhaseTimeouts;
 }
 
 /** A server's answer to it, or why there is none. */

@@ -16,7 +16,7 @@ import type { Followed } from "../util/watched-file.js";
 import { createProofs } from "./cache/access-checks.js";
 import { createBlobs } from "./cache/blobs.js";
 import { createHttpModules } from "./sources/http.js";
-import { type Proxies, readProxies, type Way } from "./transport/proxies.js";
+import { type Proxies, readProxies, type Way } from "../util/proxies.js";
 import { RESOLVE_BUDGET_MS } from "./limits.js";
 import { createModuleManifestBlobs } from "./cache/module-manifest-blobs.js";
 import { createModuleManifestFiles } from "./sources/path/module-manifest-file.js";

@@ -8,7 +8,7 @@ import type {
   RequestScope,
 } from "../common/ports.js";
 import { answeringWithin } from "./transport/answer-timeout.js";
-import { readProxies } from "./transport/proxies.js";
+import { readProxies } from "../util/proxies.js";
 import { following } from "./transport/redirects.js";
 import { retrying, sleep } from "./transport/retries.js";
 import type { HttpResponse, Send } from "./transport/transport.js";

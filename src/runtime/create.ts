@@ -19,6 +19,7 @@ import type { Profile } from "./profiles.js";
 import {
   engineOptions,
   loaderOptions,
+  egressOptions,
   schemeOptions,
   type Settings,
   type WarmModules,
@@ -90,6 +91,7 @@ export async function createRuntime(
 
   try {
     const scheme = schemeOptions(settings);
+    const egressSettings = egressOptions(settings, env);
     const parsers = createSourceParsers(scheme);
     const warm = warmSources(settings, parsers);
     const { admission, codeKeys, trust, stopWatching } = await openAdmission(
@@ -139,10 +141,9 @@ export async function createRuntime(
           engine: engine(),
           loader: loader(),
           egress: (started.egress ??= host.createEgress({
+            ...egressSettings,
             clock,
             metrics,
-            ratePerMinute: settings.egressRatePerMinute,
-            rateBurst: settings.egressRateBurst,
           })),
           recorder: null,
           ttlNanos: 0n,

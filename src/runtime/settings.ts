@@ -15,6 +15,7 @@ import {
   originOf,
 } from "../config/config.js";
 import { type FlagName } from "../config/flags.js";
+import type { EgressOptions } from "../egress/index.js";
 import type { EngineOptions } from "../engine/index.js";
 import { errorText, quoted } from "../common/errors.js";
 import { maxReceivableBytes } from "../function/index.js";
@@ -26,6 +27,8 @@ import {
   type TrustFiles,
 } from "../loader/index.js";
 import type { ModuleSource, SourceParsers } from "../common/ports.js";
+import { readProxyBypass } from "../util/proxies.js";
+import { trustAdditionalCas } from "../util/trusted-cas.js";
 import { asUtf8 } from "../util/utf8.js";
 
 /** What a command goes by. */
@@ -194,6 +197,38 @@ export function schemeOptions(config: Settings): SchemeOptions {
         readCa(file, `--registry-ca${origin} ${host}`),
       ]),
     ),
+  };
+}
+
+/**
+ * The settings for the HTTP requests of modules.
+ * @throws ConfigError flag-invalid
+ */
+export function egressOptions(
+  config: Settings,
+  env: Environment,
+): Omit<EgressOptions, "clock" | "metrics"> {
+  const { egressCaFile, egressProxy, egressProxyDns, origin } = config;
+  if (egressProxyDns && egressProxy === null)
+    throw new ConfigError(
+      "flag-invalid",
+      `--egress-proxy-dns${origin("egress-proxy-dns")} requires --egress-proxy`,
+    );
+  return {
+    ratePerMinute: config.egressRatePerMinute,
+    rateBurst: config.egressRateBurst,
+    ...(egressProxy !== null && {
+      proxy: {
+        server: egressProxy,
+        isBypassed: readProxyBypass(env),
+        resolvesNames: egressProxyDns,
+      },
+    }),
+    ...(egressCaFile !== null && {
+      secureContext: trustAdditionalCas(
+        readCa(egressCaFile, `--egress-ca${origin("egress-ca")}`),
+      ),
+    }),
   };
 }
 

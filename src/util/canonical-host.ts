@@ -64,3 +64,15 @@ function hostOfUrl(host: string): string | undefined {
   const url = `https://${host}/`;
   return URL.canParse(url) ? new URL(url).hostname : undefined;
 }
+
+/**
+ * Whether a host, as {@link canonicalHost} writes it, is this very machine: the whole name counts, so
+ * that `localhost.example.com` and `127.0.0.1.example.com` are not.
+ */
+export function isLoopbackHost(host: string): boolean {
+  return (
+    host === "localhost" ||
+    host === "[::1]" ||
+    /^127\.[0-9]+\.[0-9]+\.[0-9]+$/u.test(host)
+  );
+}

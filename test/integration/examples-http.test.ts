@@ -294,12 +294,25 @@ describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
       ]);
     });
 
-    it("returns an error for a body that is too large", async () => {
+    it("sends a body of 4 MiB", async () => {
+      const url = `${servers.http}/status/200`;
+
+      await send({ method: "POST", url, zeroBytes: 4 * MiB });
+
+      expect(servers.requests.map(({ body }) => body.length)).toEqual([
+        4 * MiB,
+      ]);
+    });
+
+    it.each([
+      [4 * MiB + 1, "the request is larger than 4194304 bytes"],
+      [5 * MiB, "expected a body of at most 4 MiB"],
+    ])("returns an error for a body of %i bytes", async (zeroBytes, want) => {
       const url = `${servers.http}/echo`;
 
-      const { error } = await send({ method: "POST", url, zeroBytes: 3 * MiB });
+      const { error } = await send({ method: "POST", url, zeroBytes });
 
-      expect(error).toContain("expected a body under 3 MiB");
+      expect(error).toContain(want);
     });
 
     return send;

@@ -30,8 +30,8 @@ func Transport() http.RoundTripper {
 	return hostTransport{}
 }
 
-// maxDocument is the largest request that the host accepts, as JSON. A larger one would end the run.
-const maxDocument = 4 << 20
+// maxDocument is the largest request that the host accepts, as JSON.
+const maxDocument = 6 << 20
 
 // hostRequest and hostResponse are the JSON documents of the host function wasmfn.http.
 type hostRequest struct {
@@ -130,7 +130,7 @@ func encodeRequest(req *http.Request, body []byte) ([]byte, error) {
 	}
 	document, err := json.Marshal(request)
 	if len(document) > maxDocument {
-		return nil, fmt.Errorf("the request exceeds %d bytes as JSON: expected a body under 3 MiB", maxDocument)
+		return nil, fmt.Errorf("the request exceeds %d bytes as JSON: expected a body of at most 4 MiB", maxDocument)
 	}
 	return document, err
 }

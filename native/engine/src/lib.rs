@@ -36,7 +36,7 @@ pub use failure::{Failure, FailureKind, LoadError};
 pub use host::{
     CancelToken, Charge, ChargedBytes, Deadline, EGRESS_ALLOWANCE_BYTES, EgressAnswer,
     EgressFailure, EgressRequest, EgressResult, Headers, Line, MeteredAllocator, Outlet,
-    PendingReply, Replay, Reply, Source,
+    PendingReply, Replay, Reply, Source, Timeout,
 };
 pub use inner::{InnerModule, inner_module};
 pub use module::{CompiledModule, Copied};

@@ -14,12 +14,12 @@ use wasmtime_wasi_http::{
 
 use crate::charge::{Charge, ChargedBytes};
 use crate::deadline::Credit;
-use crate::egress_failures::{EgressFailure, EgressFailures};
+use crate::egress_failures::{EgressFailure, EgressFailures, Timeout};
 use crate::heap::metered;
 use crate::limiter::{HeldMemory, OverBudget};
 
-/// What a request's body may have, and a `wasmfn.http` document.
-pub(crate) const MAX_REQUEST_BYTES: usize = 4 << 20;
+/// The maximum size of a request body.
+const MAX_REQUEST_BYTES: usize = 4 << 20;
 /// Method, URL and headers that are copied for the outlet, which applies stricter limits to each.
 pub(crate) const MAX_HEAD_BYTES: usize = 256 << 10;
 /// Added to the size of each header, as in HTTP/2, so that empty ones count.
@@ -42,6 +42,8 @@ pub struct EgressRequest {
     pub follow_redirects: bool,
     /// The guest's own time limit. The outlet's limit applies as well.
     pub timeout_ms: Option<u32>,
+    /// The guest's `wasi:http` timeouts.
+    pub options: RequestOptions,
 }
 
 /// A server's answer to it.
@@ -110,10 +112,17 @@ impl Egress {
         reply.await
     }
 
-    async fn send(&self, request: http::Request<WasiBody>) -> Result<Response<WasiBody>, Unsent> {
+    async fn send(
+        &self,
+        request: http::Request<WasiBody>,
+        options: RequestOptions,
+    ) -> Result<Response<WasiBody>, Unsent> {
         let (parts, mut body) = request.into_parts();
-        // These have none, and a guest may say so only when it has its answer.
-        let mut is_unread = !matches!(parts.method, Method::GET | Method::HEAD);
+        // A guest may close the empty body of a GET only after the response, so do not wait for it.
+        let length = parts.headers.get(header::CONTENT_LENGTH);
+        let has_body = !matches!(parts.method, Method::GET | Method::HEAD)
+            || length.is_some_and(|length| length != "0");
+        let mut is_unread = has_body;
         // The one place that says whom to ask; a Host header of the guest's own does not.
         let url = parts.uri.to_string();
         let headers = parts
@@ -121,9 +130,22 @@ impl Egress {
             .iter()
             .filter(|(name, _)| **name != header::HOST)
             .map(|(name, value)| (name.as_str(), value.as_bytes()));
-        let request = copy_request(parts.method.as_str(), &url, headers, is_unread);
+        let request = copy_request(parts.method.as_str(), &url, headers, has_body);
         drop((parts, url));
-        let result = match request {
+        let result = match request.map(|request| EgressRequest { options, ..request }) {
+            Ok(request) if !has_body => {
+                let empty = async { Ok::<_, Unsent>(ChargedBytes::new(&self.memory)) };
+                tokio::select! {
+                    biased;
+                    () = first_data(&mut body) => {
+                        is_unread = true;
+                        Err(EgressFailure::new(
+                            "a GET or HEAD request with a body needs a Content-Length header",
+                        ))
+                    }
+                    result = self.ask(request, empty) => result?,
+                }
+            }
             Ok(request) => {
                 let buffer = async {
                     is_unread = false;
@@ -163,7 +185,7 @@ impl WasiHttpHooks for Egress {
     fn send_request(
         &mut self,
         request: http::Request<WasiBody>,
-        _options: Option<RequestOptions>,
+        options: Option<RequestOptions>,
         _fut: Io,
     ) -> Box<dyn Future<Output = Sent> + Send> {
         let egress = self.clone();
@@ -171,12 +193,16 @@ impl WasiHttpHooks for Egress {
         // WASI 0.2 polls this in a task of its own, outside the metered call of the guest.
         Box::new(async move {
             let send = async {
-                match egress.send(request).await {
+                match egress.send(request, options.unwrap_or_default()).await {
                     Ok(response) => Ok((response, Box::new(async { Ok(()) }) as Io)),
                     Err(Unsent::Wasi(error)) => Err(error),
                     Err(Unsent::Host(failure)) => {
                         egress.failures.record(position, &failure);
-                        Err(Error::InternalError(Some(failure.message)))
+                        Err(match failure.timeout {
+                            Some(Timeout::Connect) => Error::ConnectionTimeout,
+                            Some(Timeout::Read) => Error::ConnectionReadTimeout,
+                            None => Error::InternalError(Some(failure.message)),
+                        })
                     }
                 }
             };
@@ -209,6 +235,7 @@ pub(crate) fn copy_request<'a>(
         has_body,
         follow_redirects: true,
         timeout_ms: None,
+        options: RequestOptions::default(),
     })
 }
 
@@ -216,6 +243,16 @@ pub(crate) fn head_too_large() -> EgressFailure {
     EgressFailure::new(&format!(
         "the request's method, URL and headers have more than {MAX_HEAD_BYTES} bytes"
     ))
+}
+
+/// Completes when the guest writes a byte to the body, and never if it writes none.
+async fn first_data(body: &mut WasiBody) {
+    while let Some(Ok(frame)) = body.frame().await {
+        if frame.data_ref().is_some_and(|data| !data.is_empty()) {
+            return;
+        }
+    }
+    std::future::pending().await
 }
 
 async fn read_body(

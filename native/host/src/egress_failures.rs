@@ -15,6 +15,15 @@ pub struct EgressFailure {
     pub summary: String,
     /// Whether the request failed while the host followed a redirect.
     pub after_redirect: bool,
+    pub timeout: Option<Timeout>,
+}
+
+/// Which of the guest's `wasi:http` timeouts expired.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Timeout {
+    Connect,
+    /// The first-byte or between-bytes timeout.
+    Read,
 }
 
 impl EgressFailure {
@@ -26,6 +35,7 @@ impl EgressFailure {
             summary: message.clone(),
             message,
             after_redirect: false,
+            timeout: None,
         }
     }
 

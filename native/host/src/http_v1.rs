@@ -12,14 +12,16 @@ use wasmtime::{Caller, Extern, Result, bail, format_err};
 
 use crate::charge::ChargedBytes;
 use crate::egress::{
-    Egress, EgressResult, MAX_HEAD_BYTES, MAX_REQUEST_BYTES, NOT_GRANTED, copy_request,
-    head_too_large,
+    Egress, EgressResult, MAX_HEAD_BYTES, NOT_GRANTED, copy_request, head_too_large,
 };
 use crate::egress_failures::EgressFailure;
 use crate::heap::unmetered;
 use crate::limiter::HeldMemory;
 use crate::output::printable;
 use crate::state::RunState;
+
+/// Fits the largest body in base64, and the largest method, URL and headers.
+const MAX_DOCUMENT_BYTES: usize = 6 << 20;
 
 /// What Go's `encoding/json` makes of a request: `null` for what is empty.
 #[derive(Deserialize)]
@@ -85,6 +87,11 @@ pub(crate) async fn http(mut caller: Caller<'_, RunState>, ptr: i32, len: i32) -
 }
 
 async fn send(egress: &Egress, document: &[u8]) -> EgressResult {
+    if document.len() > MAX_DOCUMENT_BYTES {
+        return Err(EgressFailure::new(&format!(
+            "the request exceeds {MAX_DOCUMENT_BYTES} bytes as JSON: expected a body of at most 4 MiB"
+        )));
+    }
     let (request, body) = {
         let request: Request = serde_json::from_slice(document).map_err(invalid_json)?;
         let method = request.method.filter(|method| !method.is_empty());
@@ -167,9 +174,6 @@ fn canonical(name: &str) -> String {
 }
 
 fn read_document<'a>(caller: &'a mut Caller<'_, RunState>, ptr: u32, len: u32) -> Result<&'a [u8]> {
-    if len as usize > MAX_REQUEST_BYTES {
-        bail!("wasmfn.http: a request of {len} bytes exceeds {MAX_REQUEST_BYTES}");
-    }
     let Some(Extern::Memory(memory)) = caller.get_export("memory") else {
         bail!("wasmfn.http: the module exports no memory");
     };

@@ -29,7 +29,7 @@ pub use charge::{Charge, ChargedBytes};
 pub use clocks::Clocks;
 pub use deadline::{Credit, Deadline, Stop};
 pub use egress::{EgressAnswer, EgressRequest, EgressResult, Headers, Outlet, PendingReply, Reply};
-pub use egress_failures::{EgressFailure, EgressFailures};
+pub use egress_failures::{EgressFailure, EgressFailures, Timeout};
 pub use heap::{MeteredAllocator, unmetered};
 pub use lift::Lift;
 pub use limiter::{EGRESS_ALLOWANCE_BYTES, HeldMemory, MemoryBudget, OverBudget};

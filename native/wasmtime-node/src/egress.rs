@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use engine::{
     Charge, ChargedBytes, EgressAnswer, EgressFailure, EgressRequest, EgressResult, Headers,
-    Outlet, PendingReply, Reply,
+    Outlet, PendingReply, Reply, Timeout,
 };
 use napi::Status;
 use napi::bindgen_prelude::{Buffer, Either, FnArgs, Uint8Array};
@@ -25,6 +26,20 @@ pub struct Request {
     pub has_body: bool,
     pub follow_redirects: bool,
     pub timeout_ms: Option<u32>,
+    pub timeouts: PhaseTimeouts,
+}
+
+/// `PhaseTimeouts` of ports.ts.
+#[napi(object)]
+pub struct PhaseTimeouts {
+    pub connect_ms: Option<i32>,
+    pub first_byte_ms: Option<i32>,
+    pub between_bytes_ms: Option<i32>,
+}
+
+/// Rounds up. A duration that overflows Node's timers is no timeout.
+fn milliseconds(duration: Option<Duration>) -> Option<i32> {
+    i32::try_from(duration?.as_nanos().div_ceil(1_000_000)).ok()
 }
 
 /// `RequestFailure` of ports.ts.
@@ -33,6 +48,8 @@ pub struct RequestFailure {
     pub error: String,
     pub summary: String,
     pub after_redirect: bool,
+    /// Set only on the way from JavaScript.
+    pub timeout: Option<String>,
 }
 
 impl From<EgressFailure> for RequestFailure {
@@ -41,6 +58,7 @@ impl From<EgressFailure> for RequestFailure {
             error: failure.message,
             summary: failure.summary,
             after_redirect: failure.after_redirect,
+            timeout: None,
         }
     }
 }
@@ -93,6 +111,11 @@ impl From<EgressRequest> for Request {
             has_body: request.has_body,
             follow_redirects: request.follow_redirects,
             timeout_ms: request.timeout_ms,
+            timeouts: PhaseTimeouts {
+                connect_ms: milliseconds(request.options.connect_timeout),
+                first_byte_ms: milliseconds(request.options.first_byte_timeout),
+                between_bytes_ms: milliseconds(request.options.between_bytes_timeout),
+            },
         }
     }
 }
@@ -237,6 +260,11 @@ fn result_of(answer: Answer, charge: Charge) -> EgressResult {
             message: failure.error,
             summary: failure.summary,
             after_redirect: failure.after_redirect,
+            timeout: match failure.timeout.as_deref() {
+                Some("connect") => Some(Timeout::Connect),
+                Some("read") => Some(Timeout::Read),
+                _ => None,
+            },
         });
     }
     Ok(EgressAnswer {

@@ -80,6 +80,7 @@ export async function openPresence(
   const logOnce = createLogOnce();
   let declared: ReadonlyMap<string, readonly SignedManifest[]> = new Map();
   let changesBefore = 0;
+  let hasStarted = false;
 
   async function look(): Promise<void> {
     const { isNew, pinned } = await keys.look();
@@ -105,7 +106,9 @@ export async function openPresence(
       logOnce.forget("inbox");
     } catch (thrown) {
       const reason = errorText(thrown);
-      if (!options.writes)
+      // With nothing applied yet, this is a wrong path, and a server would refuse every module.
+      const isMisconfigured = !hasStarted && [...applied.all()].length === 0;
+      if (!options.writes || isMisconfigured)
         throw new Error(`--signed-manifest-dir: ${reason}`, { cause: thrown });
       // Absence is never removal.
       if (logOnce.shouldLog("inbox", reason)) {
@@ -122,6 +125,7 @@ export async function openPresence(
       changesBefore = applied.changes();
     }
     onStates(countStates(bindings, deliveries?.refused() ?? 0));
+    hasStarted = true;
   }
 
   function declaredBy(bindings: readonly AppliedBinding[]) {

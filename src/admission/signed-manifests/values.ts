@@ -1,12 +1,10 @@
 import { quoted } from "../../common/errors.js";
+import { nameSyntax, segmentSyntax } from "../../util/manifest-names.js";
 import { describe, fieldPath } from "../fields.js";
 import { nearestName } from "../nearest.js";
 import { invalid, type PresenceError } from "./error.js";
 import { Digits, type Tree } from "./tree.js";
 
-const segmentText = "[a-z0-9]+(?:[._-][a-z0-9]+)*";
-const segmentPattern = new RegExp(`^${segmentText}$`, "u");
-const namePattern = new RegExp(`^${segmentText}(?:/${segmentText})*$`, "u");
 const opaqueIdPattern = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,254}[A-Za-z0-9]$/u;
 const slugPattern = /^[a-z0-9]+(?:-[a-z0-9]+)*$/u;
 const countPattern = /^(?:0|[1-9][0-9]{0,19})$/u;
@@ -96,17 +94,11 @@ export class Place {
   }
 
   segment(): string {
-    return this.matching(
-      segmentPattern,
-      "lower-case letters and digits, with single '.', '_' or '-' between them",
-    );
+    return this.matching(segmentSyntax.pattern, segmentSyntax.expected);
   }
 
   name(): string {
-    return this.matching(
-      namePattern,
-      "lower-case letters and digits, with single '.', '_', '-' or '/' between them",
-    );
+    return this.matching(nameSyntax.pattern, nameSyntax.expected);
   }
 
   opaqueId(): string {

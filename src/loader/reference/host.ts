@@ -1,4 +1,4 @@
-import { canonicalHost } from "../../util/canonical-host.js";
+import { canonicalHost, isLoopbackHost } from "../../util/canonical-host.js";
 import { quoted } from "../../common/errors.js";
 import type { Parsed } from "../../common/ports.js";
 
@@ -20,18 +20,6 @@ export function parseHost(text: string): Parsed<string> {
         "is an IPv6 address with an IPv4 address inside, write the IPv4 address",
       );
   }
-}
-
-/**
- * Whether a host, as {@link parseHost} writes it, is this very machine: the whole name counts, so
- * that `localhost.example.com` and `127.0.0.1.example.com` are not.
- */
-export function isLoopbackHost(host: string): boolean {
-  return (
-    host === "localhost" ||
-    host === "[::1]" ||
-    /^127\.[0-9]+\.[0-9]+\.[0-9]+$/u.test(host)
-  );
 }
 
 /** What messages call the server of a URL: its host, and its port unless that is the default. */

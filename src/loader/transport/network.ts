@@ -1,7 +1,7 @@
 import type { Clock } from "../../common/ports.js";
 import { answeringWithin } from "./answer-timeout.js";
 import { breaking } from "./breaker.js";
-import type { Proxies } from "./proxies.js";
+import type { Proxies } from "../../util/proxies.js";
 import { following } from "./redirects.js";
 import { retrying, sleep } from "./retries.js";
 import type { Send } from "./transport.js";

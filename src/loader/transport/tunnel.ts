@@ -1,6 +1,6 @@
 import { type Agent, type buildConnector, Pool, ProxyAgent } from "undici";
 import { type LoaderError, refuse } from "../error.js";
-import type { Proxy } from "./proxies.js";
+import type { Proxy } from "../../util/proxies.js";
 
 /** How the two ends of a tunnel are spoken to. */
 export interface TunnelOptions {

@@ -1,12 +1,9 @@
 import type { LookupFunction } from "node:net";
 import type { Readable } from "node:stream";
-import {
-  createSecureContext,
-  rootCertificates,
-  type SecureContext,
-} from "node:tls";
+import type { SecureContext } from "node:tls";
 import { Agent, type Dispatcher } from "undici";
 import type { Clock, RequestScope } from "../../common/ports.js";
+import { trustAdditionalCas } from "../../util/trusted-cas.js";
 import { errnoOf } from "../../common/errors.js";
 import {
   isUnreachable,
@@ -19,7 +16,7 @@ import { contentLengthOf } from "./bounded-body.js";
 import { type ExchangeWatch, watchScope } from "./exchange-watch.js";
 import { failureOf } from "./failure.js";
 import { createNames, type Names } from "./lookup.js";
-import { type Proxies, type Proxy, unusableText } from "./proxies.js";
+import { type Proxies, type Proxy, unusableText } from "../../util/proxies.js";
 import { bodyToSend } from "./request-body.js";
 import type { HttpRequest, HttpResponse, Transport } from "./transport.js";
 import { createTunnel, refusalByProxy } from "./tunnel.js";
@@ -71,7 +68,7 @@ export function createTransport(
   const contexts = new Map(
     [...options.registryCas].map(([host, pem]) => [
       host,
-      createSecureContext({ ca: [...rootCertificates, pem] }),
+      trustAdditionalCas(pem),
     ]),
   );
   const direct = createRoute(null);

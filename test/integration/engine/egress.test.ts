@@ -158,6 +158,59 @@ describe("integration/engine/egress", () => {
     expect(asked).toEqual([]);
   });
 
+  it("passes wasi:http timeouts on, except one that no timer can hold", async () => {
+    const { asked, egress } = answering(REFUSAL);
+
+    await engine.call("p2/http-options", { egress, request: Buffer.alloc(0) });
+
+    expect(asked.map(({ timeouts }) => timeouts)).toEqual([
+      { connectMs: 1_000, firstByteMs: 2_001 },
+    ]);
+  });
+
+  it.each([
+    { timeout: "connect", code: "00000108" },
+    { timeout: "read", code: "00000109" },
+  ] as const)(
+    "returns the wasi:http error code for a $timeout timeout",
+    async ({ code, timeout }) => {
+      const { egress } = answering({ ...REFUSAL, timeout });
+
+      for (const guest of ["p2/http", "p3/http"])
+        expect(messages(await engine.call(guest, { egress }))).toEqual([code]);
+    },
+  );
+
+  it("sends the body of a GET that has Content-Length", async () => {
+    const bodies: string[] = [];
+    const egress: RunEgress = {
+      async ask({ body }) {
+        const bytes = typeof body === "function" ? await body() : body;
+        bodies.push(Buffer.from(bytes ?? []).toString());
+        return REFUSAL;
+      },
+    };
+
+    await engine.call("p2/http-options", { egress, request: Buffer.alloc(2) });
+
+    expect(bodies).toEqual(["api"]);
+  });
+
+  it("fails a GET with a body but without Content-Length", async () => {
+    const reported: unknown[] = [];
+
+    const response = await engine.call("p2/http-options", {
+      egress: { ask: () => new Promise(() => undefined) },
+      request: Buffer.alloc(1),
+      onEgressFailures: (failures) => reported.push(...failures),
+    });
+
+    expect(messages(response)).toEqual(["00000126"]);
+    expect(reported).toMatchObject([
+      { error: expect.stringContaining("needs a Content-Length header") },
+    ]);
+  });
+
   it("lets others run while 64 wait", async () => {
     let answer = (): void => undefined;
     const answered = new Promise<void>((resolve) => (answer = resolve));

@@ -65,6 +65,9 @@ describe("config", () => {
       snapshots: true,
       enableMemoryCache: true,
       maxCachedModules: 0,
+      egressCaFile: null,
+      egressProxy: null,
+      egressProxyDns: false,
       egressRateBurst: 0,
       egressRatePerMinute: 0,
       cacheDir: "/tmp/function-wasm-cache",
@@ -402,6 +405,17 @@ describe("config", () => {
       key: "recordDir",
       want: "/cache/a",
     },
+    { flag: "egress-ca", text: "/ca", key: "egressCaFile", want: "/ca" },
+    {
+      flag: "egress-proxy",
+      text: "http://me:p%40ss@proxy.example:3128",
+      key: "egressProxy",
+      want: {
+        name: "http://proxy.example:3128",
+        url: new URL("http://proxy.example:3128"),
+        authorization: `Basic ${btoa("me:p@ss")}`,
+      },
+    },
     { flag: "record-max", text: "50", key: "recordMax", want: 50 },
     {
       flag: "record-max-size",
@@ -449,6 +463,7 @@ describe("config", () => {
   const switches = [
     { flag: "insecure", key: "insecure" },
     { flag: "debug", key: "debug" },
+    { flag: "egress-proxy-dns", key: "egressProxyDns" },
     { flag: "fast-first-compile", key: "fastFirstCompile" },
     { flag: "allow-unpinned-tags", key: "allowUnpinnedTags" },
     { flag: "registry-mirror-only", key: "registryMirrorOnly" },
@@ -745,6 +760,7 @@ describe("config", () => {
       "Modules:",
       "Policy:",
       "Limits:",
+      "Egress:",
       "Cache:",
       "Options:",
     ]);

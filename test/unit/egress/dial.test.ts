@@ -71,7 +71,7 @@ describe("egress/dial", () => {
     const answer = await rig.ask({ url: "https://api.example.com/" });
 
     expect(textOf(answer)).toMatch(
-      /failed \([A-Z_]*(?:CERT|VERIFY)[A-Z_]*\)$/u,
+      /failed \([A-Z_]*(?:CERT|VERIFY)[A-Z_]*\): .* --egress-ca$/u,
     );
   });
 

@@ -51,13 +51,20 @@ export interface Rig {
 export interface RigOptions extends Partial<
   Pick<
     EgressOptions,
-    "clock" | "maxCallMs" | "rateBurst" | "ratePerMinute" | "secureContext"
+    | "clock"
+    | "maxCallMs"
+    | "proxy"
+    | "rateBurst"
+    | "ratePerMinute"
+    | "secureContext"
   >
 > {
   /** Where every connection really leads, on 127.0.0.1. */
   readonly port: number;
   /** By name, one answer after the other; one public address by default. */
   readonly names?: Readonly<Record<string, readonly (readonly string[])[]>>;
+  /** By name, the error of its lookup. */
+  readonly lookupErrors?: Readonly<Record<string, Error>>;
   readonly rules?: readonly EgressRule[];
   readonly dial?: Partial<DialRules>;
   /** Addresses at which nobody listens, and those that do not even say so. */
@@ -116,6 +123,8 @@ function createRig(options: RigOptions): Rig {
       const answers = options.names?.[host] ?? [[ADDRESS]];
       const turn = lookedUp.filter((name) => name === host).length;
       lookedUp.push(host);
+      const error = options.lookupErrors?.[host];
+      if (error !== undefined) return Promise.reject(error);
       return Promise.resolve(answers[Math.min(turn, answers.length - 1)] ?? []);
     },
     openSocket(address, port) {

@@ -70,7 +70,7 @@ impl Request {
         self
     }
 
-    /// Sets the body, which must be under 3 MiB.
+    /// Sets the body, which must be at most 4 MiB.
     pub fn body(mut self, body: impl Into<Vec<u8>>) -> Self {
         self.body = body.into();
         self
@@ -167,9 +167,6 @@ mod base64_bytes {
 mod transport {
     use super::{Deserialize, Error, Request, Response};
 
-    /// The largest request that the runtime accepts, as JSON. A larger one would end the run.
-    const MAX_DOCUMENT_BYTES: usize = 4 << 20;
-
     #[link(wasm_import_module = "wasmfn")]
     unsafe extern "C" {
         #[link_name = "http"]
@@ -186,11 +183,6 @@ mod transport {
     pub fn send(request: &Request) -> Result<Response, Error> {
         let document = serde_json::to_vec(request)
             .map_err(|error| Error(format!("cannot encode the request: {error}")))?;
-        if document.len() > MAX_DOCUMENT_BYTES {
-            return Err(Error(format!(
-                "the request exceeds {MAX_DOCUMENT_BYTES} bytes as JSON: expected a body under 3 MiB"
-            )));
-        }
         // SAFETY: the runtime only reads the document. It returns the address and size of a reply
         // that it wrote to a vector of exactly that size, which `wasmfn_alloc` leaked.
         let reply = unsafe {

@@ -1,7 +1,7 @@
 import { isIP } from "node:net";
 import { escaped } from "../../../common/errors.js";
 import type { Parsed } from "../../../common/ports.js";
-import { isLoopbackHost } from "../../reference/host.js";
+import { isLoopbackHost } from "../../../util/canonical-host.js";
 
 /**
  * Registries whose token server is another host, over https on the default port. The others that

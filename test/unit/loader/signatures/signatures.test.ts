@@ -1,4 +1,4 @@
-import { readFileSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import path from "node:path";
 
 import {
@@ -17,7 +17,7 @@ import type { Trust } from "../../../../src/loader/signatures/evidence.js";
 import { openTrustedRoot } from "../../../../src/loader/signatures/keyless.js";
 import { createSignatures } from "../../../../src/loader/signatures/signatures.js";
 import { createSignatureStore } from "../../../../src/loader/store/signature-store.js";
-import { readProxies } from "../../../../src/loader/transport/proxies.js";
+import { readProxies } from "../../../../src/util/proxies.js";
 import type { SignatureDemand } from "../../../../src/common/ports.js";
 import type { Answer } from "../../../support/registry-exchange.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
@@ -60,7 +60,7 @@ const KEPT = { good: "the cache directory" };
 const MISSING = {
   code: "signature-missing",
   message:
-    "it carries no cosign signature (neither a Sigstore bundle among its referrers nor a .sig tag): sign it with `cosign sign`",
+    "it carries no cosign signature (neither a Sigstore bundle among its referrers nor a .sig tag): sign it with `cosign sign`, or if it is a copy, copy it again with its signatures (`oras cp -r`)",
 };
 const OF_STRANGERS = {
   code: "signature-invalid",
@@ -223,7 +223,7 @@ describe("loader/signatures: a module is refused", () => {
     });
   });
 
-  it.each([400, 405])(
+  it.each([400, 405, 501])(
     "as unsigned by a registry that says %i where others have the list",
     async (status) => {
       answer({ status }, "/referrers/");
@@ -476,6 +476,79 @@ describe("loader/signatures: a signature that was kept in the cache directory", 
   });
 });
 
+describe("loader/signatures: a signature counts per repository", () => {
+  const copy = { demand: { location: "registry.example.test/acme/copy" } };
+
+  it("refuses an unsigned copy after the signed original ran, also after a restart", async () => {
+    const signed = await rig.registry();
+    tagSignatures(signed, signedPayload(MODULE, ours));
+    const checks = createChecks();
+
+    expect(await checks.verdict({ places: [signed] })).toEqual(UNDER_SIG_TAG);
+
+    expect(await checks.verdict(copy)).toEqual(MISSING);
+    expect(await createChecks().verdict(copy)).toEqual(MISSING);
+  });
+});
+
+describe("loader/signatures: a record of 464d28f, keyed by digest", () => {
+  const UNCHECKED = { code: "signature-unchecked" };
+  let isDown: boolean;
+
+  beforeEach(() => {
+    isDown = false;
+    registry.intercept(() =>
+      isDown ? { status: 503, headers: { "retry-after": 61 } } : "pass",
+    );
+    mkdirSync(path.dirname(keptFile()), { recursive: true });
+    writeFileSync(keptFile(MODULE), JSON.stringify({ signatures: [good] }));
+  });
+
+  it("counts during an outage, and for five minutes after it", async () => {
+    const checks = createChecks();
+    isDown = true;
+    expect(await checks.verdict()).toEqual(KEPT);
+    isDown = false;
+
+    checks.clock.advance(299_999);
+    expect(await checks.verdict()).toEqual(REMEMBERED);
+    checks.clock.advance(1);
+    expect(await checks.verdict()).toEqual(MISSING);
+  });
+
+  it("is verified against the current keys", async () => {
+    isDown = true;
+
+    expect(await createChecks(trustIn(strangers)).verdict()).toMatchObject(
+      UNCHECKED,
+    );
+  });
+
+  it("does not count when the registry refuses the credential", async () => {
+    answer({ status: 401 });
+
+    expect(await createChecks().verdict()).toMatchObject(UNCHECKED);
+  });
+
+  it("never counts again for a repository that had no signature", async () => {
+    expect(await createChecks().verdict()).toEqual(MISSING);
+    isDown = true;
+
+    expect(await createChecks().verdict()).toMatchObject(UNCHECKED);
+  });
+
+  it("is migrated by the next verification, and left in place for a rollback", async () => {
+    listReferrers(registry, { referrers: [attach(registry, good)] });
+
+    expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
+
+    const [migrated, legacy] = [keptFile(), keptFile(MODULE)].map((file) =>
+      JSON.parse(readFileSync(file, "utf8")),
+    );
+    expect(migrated).toEqual(legacy);
+  });
+});
+
 describe("loader/signatures: a keyless signature", () => {
   it("is good when the demand trusts its signer, whom it names otherwise", async () => {
     const issuer = "https://token.example.test";
@@ -568,8 +641,10 @@ function createChecks(trusted: Trust = trustIn(ours), answerMs = 5_000) {
   };
 }
 
-function keptFile(): string {
-  const hex = MODULE.slice("sha256:".length);
+function keptFile(
+  key = digestOf(`registry.example.test/acme/fn@${MODULE}`),
+): string {
+  const hex = key.slice("sha256:".length);
   return path.join(rig.cacheDir, "signatures", `${hex}.json`);
 }
 

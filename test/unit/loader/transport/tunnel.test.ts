@@ -9,7 +9,7 @@ import {
   it,
 } from "vitest";
 import { following } from "../../../../src/loader/transport/redirects.js";
-import { readProxies } from "../../../../src/loader/transport/proxies.js";
+import { readProxies } from "../../../../src/util/proxies.js";
 import type { Transport } from "../../../../src/loader/transport/transport.js";
 import { createTransport } from "../../../../src/loader/transport/undici-transport.js";
 import {

@@ -1,6 +1,6 @@
 import { BlockList, isIP } from "node:net";
 import { domainToASCII } from "node:url";
-import { isLoopbackHost } from "../reference/host.js";
+import { isLoopbackHost } from "./canonical-host.js";
 
 /** A proxy that tunnels to servers. */
 export interface Proxy {
@@ -40,22 +40,42 @@ export function readProxies(
   const forHttps = wayNamedBy("HTTPS_PROXY", env);
   const forHttp = wayNamedBy("HTTP_PROXY", env);
   const noProxy = valueOf("NO_PROXY", env).text;
-  const exceptions = noProxy.split(",").map(parseException);
+  const isBypassed = readProxyBypass(env);
   return {
     forHttps,
     forHttp,
     noProxy,
     wayTo(url) {
-      const host = url.hostname.replace(/^\[|\]$/gu, "");
-      const port = url.port || (url.protocol === "http:" ? "80" : "443");
-      return isLoopbackHost(url.hostname) ||
-        exceptions.some((matches) => matches(host, port))
-        ? DIRECT
-        : url.protocol === "http:"
-          ? forHttp
-          : forHttps;
+      if (isBypassed(url)) return DIRECT;
+      return url.protocol === "http:" ? forHttp : forHttps;
     },
   };
+}
+
+/** Returns a test for URLs that bypass a proxy: loopback literals, and those that NO_PROXY matches. */
+export function readProxyBypass(
+  env: Readonly<Record<string, string | undefined>>,
+): (url: URL) => boolean {
+  const { text } = valueOf("NO_PROXY", env);
+  const exceptions = text.split(",").map(parseException);
+  return (url) => {
+    const host = url.hostname.replace(/^\[|\]$/gu, "");
+    const port = url.port || (url.protocol === "http:" ? "80" : "443");
+    return (
+      isLoopbackHost(url.hostname) ||
+      exceptions.some((matches) => matches(host, port))
+    );
+  };
+}
+
+/** Parses `[http[s]://][user:password@]host[:port]`; null if it is invalid. */
+export function parseProxy(text: string): Proxy | null {
+  const href = SCHEME.test(text) ? text : `http://${text}`;
+  const url = URL.canParse(href) ? new URL(href) : null;
+  if (url?.protocol !== "http:" && url?.protocol !== "https:") return null;
+  const authorization = authorizationOf(url);
+  if (authorization === undefined) return null;
+  return { name: url.origin, url: new URL(url.origin), authorization };
 }
 
 /** Its value may have a password. */
@@ -69,14 +89,10 @@ function wayNamedBy(
 ): Way {
   const { text, variable } = valueOf(name, env);
   if (text === "") return DIRECT;
-  const href = SCHEME.test(text) ? text : `http://${text}`;
-  const url = URL.canParse(href) ? new URL(href) : null;
-  const isUsable = url?.protocol === "http:" || url?.protocol === "https:";
-  if (url === null || !isUsable) return { kind: "unusable", variable };
-  const authorization = authorizationOf(url);
-  if (authorization === undefined) return { kind: "unusable", variable };
-  const proxy = { name: url.origin, url: new URL(url.origin), authorization };
-  return { kind: "proxy", proxy };
+  const proxy = parseProxy(text);
+  return proxy === null
+    ? { kind: "unusable", variable }
+    : { kind: "proxy", proxy };
 }
 
 /** `undefined` when the user info cannot be decoded. */

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { readProxies } from "../../../../src/loader/transport/proxies.js";
+import { readProxies } from "../../../src/util/proxies.js";
 
 const HTTPS_PROXY = "http://proxy.test:3128";
 
-describe("loader/transport/proxies", () => {
+describe("util/proxies", () => {
   it.each([
     { noProxy: "", url: "https://example.com/", isProxied: true },
     { noProxy: "", url: "https://localhost/", isProxied: false },

@@ -1,0 +1,89 @@
+import { readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:https";
+import { join } from "node:path";
+
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { root } from "../repo/committed-files.js";
+import {
+  type ConnectProxy,
+  startConnectProxy,
+} from "../support/connect-proxy.js";
+import { assembleText } from "../support/guests.js";
+import { moduleRun } from "../support/module-run.js";
+import { missingTool } from "../support/tools.js";
+import { createCertificateAuthorities } from "../unit/loader/transport/certificates.js";
+import { createServers } from "../unit/loader/transport/servers.js";
+import { usePrograms } from "./loader/program.js";
+
+/** TEST-NET-1, which is never routed. As long as `api.example.com/`, which it replaces in the guest. */
+const TARGET = "192.0.2.1/flags/";
+const POLICY = `
+permit (principal, action == Action::"grantEgress", resource);
+permit (principal, action == Action::"dialAddress", resource);
+`;
+
+describe.skipIf(missingTool("openssl"))("integration/egress-flags", () => {
+  const programs = usePrograms("suite", ["hunter2"]);
+  const servers = createServers();
+  const at = (name: string) => join(programs.dir(), name);
+  let proxy: ConnectProxy;
+  let flags: string[];
+
+  beforeAll(async () => {
+    const authorities = createCertificateAuthorities();
+    writeFileSync(at("ca.pem"), authorities.authority("corporate"));
+    const leaf = authorities.leaf({
+      authority: "corporate",
+      altNames: "IP:192.0.2.1",
+    });
+    authorities.remove();
+    const port = await servers.add(
+      createServer(leaf, (_, response) => response.writeHead(202).end()),
+    );
+    proxy = await startConnectProxy(() => ({ port }));
+    const source = readFileSync(join(root, "test/guests/v1/http.wat"), "utf8");
+    writeFileSync(
+      at("http.wasm"),
+      await assembleText(source.replace("api.example.com/", TARGET)),
+    );
+    writeFileSync(
+      at("wasmfn.yaml"),
+      "abi: 1\nrequires: {egress: {http: [{host: 192.0.2.1, methods: [GET]}]}}\n",
+    );
+    writeFileSync(at("policy.cedar"), POLICY);
+    flags = [
+      ...["--sandbox-policy-file", at("policy.cedar")],
+      ...["--egress-proxy", `http://me:hunter2@${proxy.authority}`],
+    ];
+  });
+  afterAll(() => Promise.all([proxy.stop(), servers.close()]));
+
+  it("serve sends a module's request through --egress-proxy and trusts --egress-ca", async () => {
+    const program = await programs.start([
+      ...flags,
+      "--egress-ca",
+      at("ca.pem"),
+      "--module-dir",
+      programs.dir(),
+    ]);
+
+    const { messages } = await program.call({
+      module: { type: "Path", path: "http.wasm", manifestPath: "wasmfn.yaml" },
+    });
+
+    expect(messages).toEqual([expect.stringContaining('"status":202')]);
+    expect(proxy.targets.at(-1)).toBe("192.0.2.1:443");
+    expect(proxy.logins.at(-1)).toBe("me:hunter2");
+  });
+
+  it("module run takes the same flags, and a certificate error names --egress-ca", async () => {
+    const args = [at("http.wasm"), "--manifest", at("wasmfn.yaml"), ...flags];
+
+    const untrusted = await moduleRun(args, {});
+    const trusted = await moduleRun(args, { EGRESS_CA: at("ca.pem") });
+
+    expect(untrusted.stdout + untrusted.stderr).toContain("--egress-ca");
+    expect(trusted.stdout + trusted.stderr).toContain(":202");
+  });
+});
