@@ -1,19 +1,25 @@
 # The image that runs the program: docker build --tag function-wasm .
 # Without Docker, node scripts/build-image.mjs makes one like it. All stages have one Debian, so that what
 # the first one links is there in the last. A release pins them by digest: --build-arg RUNTIME_IMAGE=…@sha256:…
-ARG RUST_IMAGE=docker.io/library/rust:1.95-slim-bookworm
-ARG NODE_IMAGE=docker.io/library/node:24-bookworm-slim
-ARG RUNTIME_IMAGE=gcr.io/distroless/nodejs24-debian12
+ARG RUST_IMAGE=docker.io/library/rust:1.95-slim-trixie
+ARG NODE_IMAGE=docker.io/library/node:24-trixie-slim
+ARG RUNTIME_IMAGE=gcr.io/distroless/nodejs24-debian13
 
 FROM ${RUST_IMAGE} AS native
 ENV CARGO_TARGET_DIR=/target
 WORKDIR /src
+# Embeds the list of crates in the binaries, so that scanners find wasmtime.
+RUN cargo install --locked cargo-auditable@0.7.1
 COPY native native
 # As scripts/lib/native.mjs does it: one invocation for the whole workspace.
-RUN cargo build --release --locked --workspace --manifest-path native/Cargo.toml
+RUN cargo auditable build --release --locked --workspace --manifest-path native/Cargo.toml
 WORKDIR /out
 RUN cp /target/release/libwasmtime_node.so wasmtime-node.node \
   && cp /target/release/wasmtime-compile wasmtime-compile
+# The licence texts of the crates. Those of the npm packages are in node_modules.
+RUN cd "$CARGO_HOME"/registry/src/* \
+  && find . -mindepth 2 -maxdepth 2 -type f \( -iname 'licen[cs]e*' -o -iname 'notice*' \) \
+    -exec tail --verbose --lines=+1 {} + > /out/THIRD-PARTY-LICENSES
 
 FROM ${NODE_IMAGE} AS build
 WORKDIR /src

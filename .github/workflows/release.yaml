@@ -30,7 +30,7 @@ jobs:
       - run: node scripts/release-notes.mjs --tag "$GITHUB_REF_NAME"
       - id: base
         run: |
-          base=gcr.io/distroless/nodejs24-debian12
+          base=gcr.io/distroless/nodejs24-debian13
           digest=$(skopeo inspect --no-tags --format '{{.Digest}}' "docker://$base")
           echo "image=$base@$digest" | tee --append "$GITHUB_OUTPUT"
 
@@ -73,6 +73,8 @@ jobs:
             oldest-system: macOS 11.0
     runs-on: ${{ matrix.system }}
     container: ${{ matrix.container }}
+    env:
+      FUNCTION_WASM_AUDITABLE: "1"
     permissions:
       contents: read
     steps:
@@ -87,6 +89,7 @@ jobs:
           curl --proto '=https' --tlsv1.2 --fail --silent --show-error https://sh.rustup.rs |
             sh -s -- -y --profile minimal --default-toolchain 1.95.0
           echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
+      - run: cargo install --locked cargo-auditable@0.7.1
       - run: npm ci && npm run build
       - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with:
@@ -120,7 +123,9 @@ jobs:
     runs-on: ubuntu-24.04
     permissions:
       contents: write # the release
-      packages: write # the Crossplane package
+      packages: write # the Crossplane package and the chart
+      id-token: write # keyless signing
+      attestations: write # provenance
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
@@ -137,16 +142,48 @@ jobs:
           node scripts/build-xpkg.mjs --image amd64.tar --image arm64.tar \
             --output function-wasm.xpkg --oci-layout function-wasm-oci
           node scripts/check-xpkg.mjs function-wasm-amd64.xpkg function-wasm-arm64.xpkg function-wasm-oci
-      - name: push it
+      - uses: azure/setup-helm@dda3372f752e03dde6b3237bc9431cdc2f7a02a2 # v5.0.0
+      - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
+      - uses: anchore/sbom-action/download-syft@e22c389904149dbc22b58101806040fa8d37a610 # v0.24.0
+      - name: push the package and the chart
+        id: push
         run: |
-          printenv TOKEN | skopeo login --username "$GITHUB_ACTOR" --password-stdin ghcr.io
-          skopeo copy --all --digestfile digest \
-            oci:function-wasm-oci "docker://ghcr.io/${GITHUB_REPOSITORY,,}:$GITHUB_REF_NAME"
+          printenv TOKEN | docker login --username "$GITHUB_ACTOR" --password-stdin ghcr.io
+          package=ghcr.io/${GITHUB_REPOSITORY,,}
+          chart=$package/charts/function-wasm
+          skopeo copy --all --digestfile digest oci:function-wasm-oci "docker://$package:$GITHUB_REF_NAME"
+          node scripts/build-chart.mjs --package "$package:$GITHUB_REF_NAME@$(cat digest)" --output chart
+          helm push chart/function-wasm-*.tgz "oci://$package/charts" 2>&1 | tee pushed
+          {
+            echo "package=$package"
+            echo "package-digest=$(cat digest)"
+            echo "chart=$chart"
+            sed --quiet 's/^Digest: /chart-digest=/p' pushed
+          } >> "$GITHUB_OUTPUT"
         env:
           TOKEN: ${{ github.token }}
+      - run: scripts/sign-release "$PACKAGE" "$CHART"
+        env:
+          PACKAGE: ${{ steps.push.outputs.package }}@${{ steps.push.outputs.package-digest }}
+          CHART: ${{ steps.push.outputs.chart }}@${{ steps.push.outputs.chart-digest }}
+      - uses: actions/attest-build-provenance@977bb373ede98d70efdf65b84cb5f73e068dcc2a # v3.0.0
+        with:
+          subject-name: ${{ steps.push.outputs.package }}
+          subject-digest: ${{ steps.push.outputs.package-digest }}
+          push-to-registry: true
+      - uses: actions/attest-build-provenance@977bb373ede98d70efdf65b84cb5f73e068dcc2a # v3.0.0
+        with:
+          subject-name: ${{ steps.push.outputs.chart }}
+          subject-digest: ${{ steps.push.outputs.chart-digest }}
+          push-to-registry: true
+      - uses: actions/attest-build-provenance@977bb373ede98d70efdf65b84cb5f73e068dcc2a # v3.0.0
+        with:
+          subject-path: |
+            function-wasm-*.tgz
+            function-wasm-*.xpkg
       - name: make the release
         run: |
-          files=(function-wasm-*.tgz function-wasm-*.xpkg)
+          files=(function-wasm-*.tgz function-wasm-*.xpkg function-wasm-*.spdx.json)
           node scripts/release-notes.mjs --tag "$GITHUB_REF_NAME" \
             --package "ghcr.io/${GITHUB_REPOSITORY,,}:$GITHUB_REF_NAME@$(cat digest)" "${files[@]}" > notes.md
           gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes.md "${files[@]}"

@@ -1,12 +1,13 @@
-# For the Prometheus operator: scrape every pod of the function. Crossplane names the port.
+# Generated from charts/function-wasm by `npm run examples`. See docs/install.md.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: function-wasm
-  namespace: crossplane-system
+  name: "function-wasm"
+  namespace: "crossplane-system"
 spec:
   selector:
     matchLabels:
-      pkg.crossplane.io/function: function-wasm
+      pkg.crossplane.io/function: "function-wasm"
   podMetricsEndpoints:
+    # Crossplane names the port.
     - port: metrics

@@ -77,7 +77,17 @@ function nativeStamp(machine) {
   const { RUSTFLAGS = "" } = machine.env;
   const sources = hashFiles(path.join(machine.root, "native"));
   const parts = [machine.platform, machine.arch, RUSTFLAGS, sources];
-  return sha256(JSON.stringify(parts));
+  return sha256(JSON.stringify([...parts, ...cargoWrapper(machine)]));
+}
+
+/**
+ * A release embeds the list of crates in the binaries with cargo-auditable, for scanners and SBOMs.
+ *
+ * @param {import("./setup.mjs").Machine} machine
+ * @returns {string[]} what goes between `cargo` and `build`
+ */
+function cargoWrapper({ env }) {
+  return env["FUNCTION_WASM_AUDITABLE"] === "1" ? ["auditable"] : [];
 }
 
 /**
@@ -120,6 +130,7 @@ async function cargoBuild(machine) {
     machine,
     [
       "cargo",
+      ...cargoWrapper(machine),
       "build",
       "--release",
       "--locked",

@@ -1,34 +1,98 @@
-/** Builds the package and installs it as docs/install.md describes. */
+/** Builds the package, and installs, upgrades and uninstalls its Helm chart under Pod Security `restricted`. */
 import { readFileSync } from "node:fs";
-
-import { parse } from "yaml";
+import { setTimeout as delay } from "node:timers/promises";
 
 import { textOf } from "../repo/committed-files.js";
 import { run } from "./command.js";
-import { create, waitFor } from "./kubectl.js";
+import { kubectl, kubectlEnv, list, waitFor } from "./kubectl.js";
 import type { Options } from "./options.js";
 import { inWorkspace } from "./workspace.js";
 
-export function installFunction(options: Options): void {
-  const config = parse(
-    textOf("examples/package/deployment-runtime-config.yaml"),
-  );
-  const deployment = config.spec.deploymentTemplate.spec;
-  const [{ args }] = deployment.template.spec.containers;
-  args.push("--record-dir=/cache/recorded");
-  if (options.insecureHost !== undefined)
-    args.push(`--insecure-registry=${options.insecureHost}`);
-  const policy = {
-    apiVersion: "v1",
-    kind: "ConfigMap",
-    metadata: { name: "function-wasm-policy", namespace: "crossplane-system" },
-    data: { "policy.cedar": textOf("examples/package/policy.cedar") },
-  };
-  const fn = parse(textOf("examples/package/function.yaml"));
-  fn.spec.package = options.packageRef ?? publishPackage(options);
+const NAMESPACE = ["--namespace", "crossplane-system"];
+const RELEASE = "function-wasm-cluster-test";
+const ENFORCE = "pod-security.kubernetes.io/enforce";
+const FUNCTION = {
+  apiVersion: "pkg.crossplane.io/v1",
+  kind: "Function",
+  metadata: { name: "function-wasm" },
+};
 
-  create(policy, config, fn);
-  waitFor("Healthy", fn);
+/** Enforces `restricted` in Crossplane's namespace. The result restores the previous level. */
+export function restrictPods(): () => void {
+  const namespace = ["namespace", "crossplane-system"];
+  const { metadata } = JSON.parse(kubectl(["get", ...namespace, "-o", "json"]));
+  const before = metadata.labels[ENFORCE];
+  const label = (text: string) =>
+    void kubectl(["label", "--overwrite", ...namespace, text]);
+  label(`${ENFORCE}=restricted`);
+  return () =>
+    label(before === undefined ? `${ENFORCE}-` : `${ENFORCE}=${before}`);
+}
+
+/** Installs with the chart's defaults, then upgrades to the values that the tests need. */
+export async function installFunction(options: Options): Promise<void> {
+  const { insecureHost } = options;
+  const chart = [RELEASE, "charts/function-wasm", "--values", "-"];
+  const base = { package: options.packageRef ?? publishPackage(options) };
+  helm(["install", ...chart], base);
+  waitFor("Healthy", FUNCTION);
+
+  helm(["upgrade", ...chart], {
+    ...base,
+    args:
+      insecureHost === undefined ? [] : [`--insecure-registry=${insecureHost}`],
+    policy: textOf("examples/package/policy.cedar"),
+    recording: { enabled: true },
+    serviceAccount: { annotations: { "example.org/role": "test" } },
+    podDisruptionBudget: { enabled: true },
+    // The registry may use any port.
+    networkPolicy: { enabled: true, egress: [{}] },
+  });
+  await until("two upgraded pods are ready", () => {
+    const pods = functionPods().map((pod) => JSON.stringify(pod));
+    return (
+      pods.length === 2 && pods.every((pod) => pod.includes("--record-dir"))
+    );
+  });
+  kubectl([
+    "wait",
+    ...NAMESPACE,
+    "--for=condition=Ready",
+    "--timeout=5m",
+    "pods",
+    SELECTOR,
+  ]);
+  waitFor("Healthy", FUNCTION);
+}
+
+/** Uninstalls the tests' release, if it exists, and waits until Crossplane has removed its pods. */
+export async function uninstallFunction(): Promise<void> {
+  if (!helm(["list", "--short"]).split("\n").includes(RELEASE)) return;
+  helm(["uninstall", RELEASE, "--wait"]);
+  await until(
+    "the function's pods are deleted",
+    () => functionPods().length === 0,
+  );
+}
+
+const SELECTOR = "--selector=pkg.crossplane.io/function=function-wasm";
+
+function functionPods() {
+  return list("pods", ...NAMESPACE, SELECTOR);
+}
+
+function helm(args: readonly string[], values?: object): string {
+  return run("helm", [...args, ...NAMESPACE], {
+    env: kubectlEnv(),
+    input: JSON.stringify(values) ?? "",
+  });
+}
+
+async function until(what: string, isDone: () => boolean): Promise<void> {
+  for (let seconds = 0; !isDone(); seconds += 1) {
+    if (seconds === 300) throw new Error(`timed out waiting until ${what}`);
+    await delay(1_000);
+  }
 }
 
 function publishPackage({ registry, insecureHost }: Options): string {

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { root } from "../repo/committed-files.js";
-import { installFunction } from "./install.js";
+import { installFunction, restrictPods, uninstallFunction } from "./install.js";
 import { cleanUp, kubectl, useKubeconfig } from "./kubectl.js";
 import { publishModules } from "./modules.js";
 import { type Options, parseOptions } from "./options.js";
@@ -35,9 +35,11 @@ async function testCluster(options: Options): Promise<number> {
   if (!kubectl(["api-versions"]).includes("apiextensions.crossplane.io/v2\n"))
     throw new Error("the cluster does not have Crossplane 2 installed");
   cleanUp();
+  await uninstallFunction();
+  const restorePodSecurity = restrictPods();
   try {
-    log("installing the package");
-    installFunction(options);
+    log("installing and upgrading the chart");
+    await installFunction(options);
     log("publishing the modules");
     await publishModules(options);
     const vitest = join(root, "node_modules/vitest/vitest.mjs");
@@ -49,7 +51,9 @@ async function testCluster(options: Options): Promise<number> {
     return status ?? 1;
   } finally {
     log("cleaning up");
+    restorePodSecurity();
     cleanUp();
+    await uninstallFunction();
   }
 }
 

@@ -1,13 +1,11 @@
 import { Command } from "commander";
 import { describe, expect, it } from "vitest";
-import { parse } from "yaml";
 
 import { addModuleCommand } from "../../src/cli/module.js";
 import { createEngine } from "../../src/engine/index.js";
 import { committedFiles, textOf } from "./committed-files.js";
 
 const DOC = textOf("docs/compiled-code.md");
-const EXAMPLE = textOf("examples/package/deployment-runtime-config.yaml");
 
 /** The options of `module <name>`. */
 function optionsOf(name: string): string[] {
@@ -59,34 +57,4 @@ describe("docs/compiled-code.md", () => {
     expect(reasons.length).toBeGreaterThan(3);
     expect(reasons.filter((reason) => !said.includes(reason))).toEqual([]);
   });
-
-  it("leads to lines of the example that name a file in its volume", () => {
-    const config = EXAMPLE.replace(/^( *)# (- .*compiled-code)/gm, "$1$2")
-      // The lines below the volume's name.
-      .replace("#   configMap: { name: compiled-code }", "  configMap: {}");
-    const { containers, volumes } = (
-      parse(config) as {
-        spec: { deploymentTemplate: { spec: { template: { spec: Pod } } } };
-      }
-    ).spec.deploymentTemplate.spec.template.spec;
-
-    expect(containers[0]?.args).toContain(
-      "--compiled-code-public-key=/compiled-code/ci.pub",
-    );
-    expect(containers[0]?.volumeMounts).toContainEqual({
-      name: "compiled-code",
-      mountPath: "/compiled-code",
-      readOnly: true,
-    });
-    expect(volumes).toContainEqual({ name: "compiled-code", configMap: {} });
-    expect(DOC).toContain("create configmap compiled-code --from-file ci.pub");
-  });
 });
-
-interface Pod {
-  readonly containers: readonly {
-    readonly args: readonly string[];
-    readonly volumeMounts: readonly object[];
-  }[];
-  readonly volumes: readonly object[];
-}

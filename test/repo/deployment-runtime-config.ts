@@ -34,7 +34,9 @@ export const deploymentRuntimeConfigSchema = object(
 function podSpec() {
   return object(
     {
+      initContainers: { type: "array", items: container() },
       containers: { type: "array", items: container() },
+      serviceAccountName: { type: "string" },
       volumes: { type: "array", items: volume() },
       automountServiceAccountToken: { type: "boolean" },
       securityContext: object({
@@ -67,6 +69,7 @@ function container() {
     {
       name: { type: "string" },
       image: { type: "string" },
+      command: { type: "array", items: { type: "string" } },
       args: { type: "array", items: { type: "string" } },
       env: {
         type: "array",
@@ -117,8 +120,10 @@ function volume() {
       }),
       secret: object({
         secretName: { type: "string" },
+        defaultMode: { type: "integer" },
         optional: { type: "boolean" },
       }),
+      persistentVolumeClaim: object({ claimName: { type: "string" } }),
     },
     ["name"],
   );

@@ -52,9 +52,12 @@ interface Rules {
 const dashboard = JSON.parse(
   textOf("docs/observability/grafana-dashboard.json"),
 ) as Dashboard;
-const rules = parse(textOf("docs/observability/prometheus-alerts.yaml"), {
-  uniqueKeys: true,
-}) as Rules;
+const rules = parse(
+  textOf("charts/function-wasm/files/prometheus-alerts.yaml"),
+  {
+    uniqueKeys: true,
+  },
+) as Rules;
 const metricsDoc = textOf("docs/metrics.md");
 
 const charts = dashboard.panels.filter(({ type }) => type !== "row");
@@ -211,7 +214,7 @@ describe("docs/observability/grafana-dashboard.json", () => {
   });
 });
 
-describe("docs/observability/prometheus-alerts.yaml", () => {
+describe("charts/function-wasm/files/prometheus-alerts.yaml", () => {
   it("has alerts, each of its own name", () => {
     const names = alerts.map(({ alert }) => alert);
 

@@ -47,11 +47,11 @@ describe("Dockerfile", () => {
   const stages = readDockerfile(textOf("Dockerfile"));
   const [native, build, runtime] = stages;
 
-  it("builds with Rust 1.95 and Node 24 and runs on Node 24 without a shell, all on Debian 12", () => {
+  it("builds with Rust 1.95 and Node 24 and runs on Node 24 without a shell, all on Debian 13", () => {
     expect(stages.map(({ base, alias }) => ({ base, alias }))).toEqual([
-      { base: "docker.io/library/rust:1.95-slim-bookworm", alias: "native" },
-      { base: "docker.io/library/node:24-bookworm-slim", alias: "build" },
-      { base: "gcr.io/distroless/nodejs24-debian12", alias: null },
+      { base: "docker.io/library/rust:1.95-slim-trixie", alias: "native" },
+      { base: "docker.io/library/node:24-trixie-slim", alias: "build" },
+      { base: "gcr.io/distroless/nodejs24-debian13", alias: null },
     ]);
   });
 
@@ -59,7 +59,9 @@ describe("Dockerfile", () => {
     const text = of(native, "RUN").join(" && ");
 
     expect(of(native, "COPY")).toEqual(["native native"]);
-    expect(text).toContain("cargo build --release --locked --workspace");
+    expect(text).toContain(
+      "cargo auditable build --release --locked --workspace",
+    );
     expect(of(build, "COPY")).toContain("/out build/native");
     for (const name of NATIVE_FILES)
       expect(text.split(" ")).toContain(path.basename(name));

@@ -12,7 +12,10 @@ import { createMetrics } from "../../src/function/metrics/metrics.js";
 import { missingTool } from "../support/tools.js";
 
 const rulesFile = fileURLToPath(
-  new URL("../../docs/observability/prometheus-alerts.yaml", import.meta.url),
+  new URL(
+    "../../charts/function-wasm/files/prometheus-alerts.yaml",
+    import.meta.url,
+  ),
 );
 const dashboardFile = new URL(
   "../../docs/observability/grafana-dashboard.json",

@@ -38,7 +38,7 @@ describe("docs/publishing.md", () => {
       .filter(({ hidden }) => !hidden)
       .map(({ long }) => long ?? "");
 
-    expect(flags).toHaveLength(7);
+    expect(flags).toHaveLength(8);
     expect(flags?.filter((flag) => !DOC.includes(`\`${flag}`))).toEqual([]);
   });
 });

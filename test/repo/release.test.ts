@@ -1,7 +1,12 @@
+import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+
 import { parse } from "yaml";
 import { describe, expect, it } from "vitest";
 
-import { textOf } from "./committed-files.js";
+import { missingTool } from "../support/tools.js";
+import { root, textOf } from "./committed-files.js";
 
 const workflow = parse(textOf(".github/workflows/release.yaml")) as Workflow;
 const jobs = Object.values(workflow.jobs);
@@ -15,14 +20,57 @@ describe("repo/release", () => {
       { contents: "read" },
       { contents: "read" },
       { contents: "read" },
-      { contents: "write", packages: "write" },
+      {
+        attestations: "write",
+        contents: "write",
+        "id-token": "write",
+        packages: "write",
+      },
     ]);
   });
 
-  it("takes actions by their commits, and puts no text of others into scripts", () => {
-    for (const { uses } of steps)
-      if (uses !== undefined) expect(uses).toMatch(/@[0-9a-f]{40}$/);
-    for (const script of scripts) expect(script).not.toContain("${{");
+  it.each(["ci", "cluster", "release"])(
+    "%s.yaml pins actions by commit and interpolates nothing into scripts",
+    (name) => {
+      const one = parse(textOf(`.github/workflows/${name}.yaml`)) as Workflow;
+
+      expect(one.permissions).toEqual({});
+      for (const { run, uses } of Object.values(one.jobs).flatMap(
+        (job) => job.steps,
+      ))
+        if (uses === undefined) expect(run).not.toContain("${{");
+        else expect(uses).toMatch(/@[0-9a-f]{40}$/);
+    },
+  );
+
+  it.skipIf(missingTool("actionlint"))("passes actionlint", () => {
+    const { status, stdout } = spawnSync("actionlint", {
+      cwd: root,
+      encoding: "utf8",
+    });
+
+    expect({ status, stdout }).toEqual({ status: 0, stdout: "" });
+  });
+
+  it("has Dependabot watch directories that exist", () => {
+    const { updates } = parse(textOf(".github/dependabot.yml"));
+    const manifests: Record<string, string> = {
+      npm: "package.json",
+      cargo: "Cargo.toml",
+      gomod: "go.mod",
+      pip: "requirements.txt",
+      "github-actions": ".github/workflows",
+    };
+
+    for (const update of updates)
+      for (const dir of update.directories ?? [update.directory]) {
+        const file = join(
+          root,
+          dir,
+          manifests[update["package-ecosystem"]] ?? "?",
+        );
+        expect(existsSync(file), file).toBe(true);
+      }
   });
 
   it("runs the commands that docs/releasing.md has for people", () => {

@@ -1,11 +1,7 @@
-import { Ajv } from "ajv";
 import { afterAll, describe, expect, it } from "vitest";
-import { parse } from "yaml";
 
-import { flags } from "../../src/config/flags.js";
 import { createTestPolicyEngine } from "../support/policy-engine.js";
 import { committedFiles, textOf } from "./committed-files.js";
-import { deploymentRuntimeConfigSchema } from "./deployment-runtime-config.js";
 
 const DOC = textOf("docs/signatures.md");
 const nobody = { namespace: "", xrKind: "", claimKind: "" };
@@ -55,20 +51,6 @@ describe("docs/signatures.md", () => {
       example.replace(`// ${rule}`, rule),
     );
     expect(scopedActions).toContain("requireSignature");
-  });
-
-  it("has a DeploymentRuntimeConfig that the API server takes, with flags that there are", () => {
-    const [config = ""] = blocksOf("yaml");
-    const ajv = new Ajv({ allowUnionTypes: true });
-
-    ajv.validate(deploymentRuntimeConfigSchema, parse(config));
-
-    expect(ajv.errors).toBeNull();
-    const given = Array.from(config.matchAll(/- --([\w-]+)=/g), (m) => m[1]);
-    expect(given).toEqual(["cosign-key"]);
-    expect(flags.map(({ name }) => name)).toEqual(
-      expect.arrayContaining(given),
-    );
   });
 
   it("quotes reasons that the program has", () => {

@@ -1,7 +1,8 @@
 import { Buffer } from "node:buffer";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import path from "node:path";
 
+import { thirdPartyLicences } from "../third-party-licences.mjs";
 import { filesBelow, NATIVE_FILES, ownFiles } from "../xpkg/app-files.mjs";
 import { layerOf } from "../xpkg/image.mjs";
 import { XpkgError } from "../xpkg/xpkg-error.mjs";
@@ -83,7 +84,7 @@ export function npmPackage(root, extensions) {
       bytes: readFileSync(path.join(extensions, file)),
     })),
     textFile("package.json", `${JSON.stringify(packed, null, 2)}\n`),
-    textFile("THIRD-PARTY-LICENSES", licences(root)),
+    textFile("THIRD-PARTY-LICENSES", thirdPartyLicences(root)),
   ]);
   return {
     file: `${String(manifest["name"])}-${String(manifest["version"])}-${os}-${cpu}.tgz`,
@@ -112,36 +113,6 @@ function systemOf(root) {
     );
   }
   return first;
-}
-
-/**
- * @param {string} root
- * @returns {string} of all packages that the bundle may hold parts of
- */
-function licences(root) {
-  const lock = /** @type {{ packages: Record<string, Locked> }} */ (
-    JSON.parse(readFileSync(path.join(root, "package-lock.json"), "utf8"))
-  );
-  return Object.entries(lock.packages)
-    .filter(([dir, { dev }]) => dir !== "" && dev !== true)
-    .map(([dir, { version, license }]) => {
-      const name = dir.slice(dir.lastIndexOf("node_modules/") + 13);
-      const title = `${name} ${String(version)}: ${String(license)}`;
-      return [title, ...licenceTexts(path.join(root, dir))].join("\n\n");
-    })
-    .join(`\n\n${"-".repeat(80)}\n\n`);
-}
-
-/** @typedef {{ version?: string, license?: string, dev?: boolean }} Locked */
-
-/**
- * @param {string} dir
- * @returns {string[]}
- */
-function licenceTexts(dir) {
-  return (existsSync(dir) ? readdirSync(dir) : [])
-    .filter((name) => /^(licen[cs]e|notice)/i.test(name))
-    .map((name) => readFileSync(path.join(dir, name), "utf8").trim());
 }
 
 /**

@@ -1,6 +1,8 @@
+import { Buffer } from "node:buffer";
 import { lstatSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 
+import { thirdPartyLicences } from "../third-party-licences.mjs";
 import { withProductionPackages } from "./production-packages.mjs";
 import { XpkgError } from "./xpkg-error.mjs";
 
@@ -31,7 +33,12 @@ export function appFiles(root) {
   const packages = withProductionPackages(root, (nodeModules) =>
     filesBelow(nodeModules, `${APP_DIR}/node_modules`),
   );
-  return withDirectories([...files, ...packages]);
+  const licences = {
+    path: `${APP_DIR}/THIRD-PARTY-LICENSES`,
+    mode: 0o644,
+    bytes: Buffer.from(thirdPartyLicences(root)),
+  };
+  return withDirectories([...files, licences, ...packages]);
 }
 
 /**

@@ -58,12 +58,22 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       const packages = await readdir(path.join(tree, "app/node_modules"));
 
       expect((await readdir(path.join(tree, "app"))).sort()).toEqual([
-        ...["LICENSE", "build", "dist", "node_modules"],
+        ...["LICENSE", "THIRD-PARTY-LICENSES", "build", "dist", "node_modules"],
         ...["package", "package.json", "proto", "wit"],
       ]);
       expect(packages).toEqual(expect.arrayContaining(["pino", "yaml"]));
       for (const name of ["typescript", "vitest", "esbuild", ".bin"])
         expect(packages).not.toContain(name);
+    });
+
+    it("includes the licence texts of npm packages and Rust crates", async () => {
+      const text = await readFile(
+        path.join(tree, "app/THIRD-PARTY-LICENSES"),
+        "utf8",
+      );
+
+      expect(text).toMatch(/^pino [\d.]+: MIT\n\nThe MIT License/mu);
+      expect(text).toMatch(/^wasmtime [\d.]+ \(Rust\): .*\n\nApache License/mu);
     });
 
     it("has nothing that others than root can change, and all that they can read", async () => {

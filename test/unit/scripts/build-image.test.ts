@@ -73,6 +73,7 @@ describe("scripts/build-image", () => {
     expect(files.map(({ path: name, mode }) => [name, mode])).toEqual([
       ["app", 0o755],
       ["app/LICENSE", 0o644],
+      ["app/THIRD-PARTY-LICENSES", 0o644],
       ["app/build", 0o755],
       ["app/build/native", 0o755],
       ["app/build/native/wasmtime-compile", 0o755],

@@ -1,0 +1,31 @@
+version: 2
+updates:
+  - package-ecosystem: npm
+    directories: [/, /examples/typescript]
+    schedule: { interval: weekly }
+    groups:
+      npm: { update-types: [minor, patch] }
+  - package-ecosystem: cargo
+    directories: [/native, /examples/rust]
+    schedule: { interval: weekly }
+    groups:
+      # These must have the same version.
+      wasmtime: { patterns: ["wasmtime*", wiggle] }
+      cargo: { update-types: [minor, patch] }
+    ignore:
+      # Stay on the LTS line. See native/Cargo.toml.
+      - dependency-name: "wasmtime*"
+        update-types: ["version-update:semver-major"]
+      - dependency-name: wiggle
+        update-types: ["version-update:semver-major"]
+  - package-ecosystem: gomod
+    directory: /examples/go
+    schedule: { interval: weekly }
+  - package-ecosystem: pip
+    directory: /examples/python
+    schedule: { interval: weekly }
+  - package-ecosystem: github-actions
+    directory: /
+    schedule: { interval: weekly }
+    groups:
+      actions: { patterns: ["*"] }

@@ -1,0 +1,62 @@
+# Runs the cluster tests on kind. See CONTRIBUTING.md.
+name: cluster
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+
+permissions: {}
+
+concurrency:
+  group: cluster-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+        with:
+          node-version: 20
+      - uses: azure/setup-helm@dda3372f752e03dde6b3237bc9431cdc2f7a02a2 # v5.0.0
+      - run: rustup default 1.95.0 && npm ci
+      # The runner, the nodes and the pods all reach this registry at the runner's private address.
+      # Crossplane allows plain HTTP for private addresses.
+      - name: start a registry
+        run: |
+          registry=$(hostname --all-ip-addresses | cut --delimiter ' ' --fields 1):5000
+          docker run --detach --publish "$registry:5000" registry:3
+          echo "REGISTRY=$registry" >> "$GITHUB_ENV"
+          mkdir -p "certs.d/$registry"
+          echo "[host.\"http://$registry\"]" > "certs.d/$registry/hosts.toml"
+          cat > kind.yaml <<EOF
+          kind: Cluster
+          apiVersion: kind.x-k8s.io/v1alpha4
+          containerdConfigPatches:
+            - |
+              [plugins."io.containerd.grpc.v1.cri".registry]
+                config_path = "/etc/containerd/certs.d"
+          nodes:
+            - role: control-plane
+              extraMounts:
+                - { hostPath: $PWD/certs.d, containerPath: /etc/containerd/certs.d }
+          EOF
+      - uses: helm/kind-action@ef37e7f390d99f746eb8b610417061a60e82a6cc # v1.14.0
+        with:
+          config: kind.yaml
+      - name: install Crossplane
+        run: |
+          helm install crossplane crossplane --repo https://charts.crossplane.io/stable --version 2.3.4 \
+            --namespace crossplane-system --create-namespace --wait
+      - run: npm run test:cluster -- --kubeconfig "$HOME/.kube/config" --registry "$REGISTRY" --insecure-registry

@@ -1,0 +1,114 @@
+# Install this chart into Crossplane's namespace. See docs/install.md.
+
+# The name of the Function, which Compositions use in functionRef.
+name: function-wasm
+
+# The Function package, preferably with a digest. Required; a released chart sets it.
+package: ""
+# Names of Secrets for pulling the package.
+packagePullSecrets: []
+# The image of the init container; default: the package. Set it if an ImageConfig rewrites the
+# package, because Crossplane does not rewrite init containers.
+initImage: ""
+
+# The operator policy in Cedar. The default grants modules nothing beyond the sandbox.
+policy: |
+  // No grants.
+
+# More flags for `serve`; see docs/flags.md. They override the chart's flags.
+args: []
+# Files to mount in /config, such as a CA bundle for --egress-ca. A change restarts the pods.
+files: {}
+
+replicas: 2
+# The memory of all concurrent runs, in MB. Keep it well below resources.limits.memory.
+maxTotalRunMemory: 1024
+resources:
+  requests:
+    cpu: 500m
+    memory: 1Gi
+  limits:
+    memory: 2Gi
+
+cache:
+  # In MB. Keep it below sizeLimit, or the claim's capacity.
+  maxSize: 1536
+  # The size of the emptyDir. Kubernetes evicts a pod that exceeds it.
+  sizeLimit: 2Gi
+  # A cache that outlives the pod:
+  #   existingClaim: function-wasm-cache  # ReadWriteMany for more than one replica
+  #   artifactKeySecret: function-wasm-artifact-key  # 32 or more random bytes in artifact.key
+  persistence: {}
+
+# Cosign signatures; see docs/signatures.md. Set at least one of the first two:
+#   publicKeys: <PEM>
+#   trustedRoot: <trusted_root.json>
+#   requireForAll: true  # false leaves it to the policy's requireSignature rules
+signatures: {}
+
+# Precompiled code; see docs/compiled-code.md.
+#   publicKeys: <PEM>
+compiledCode: {}
+
+# Signed module manifests; see docs/signed-module-manifests.md.
+#   mode: audit  # or enforce
+#   hostCoordinate: example-org/prod
+#   keys: <the keys file>
+#   existingConfigMap: signed-manifests  # holds the manifests
+#   existingClaim: signed-manifest-state  # ReadWriteMany for more than one replica
+#   reservedAliases: []
+signedManifests: {}
+
+# Records requests for `module compare`; see docs/rolling-out.md.
+recording:
+  enabled: false
+  # In MB.
+  maxSize: 256
+
+# A Docker credential helper, for pulling modules with the pod's cloud identity; see
+# docs/cloud-registries.md.
+#   name: ecr-login  # or gcr, acr-env
+#   image: <an image with cp and /usr/local/bin/docker-credential-NAME>
+#   registries: [123456789012.dkr.ecr.eu-west-1.amazonaws.com]
+credentialHelper: {}
+
+# With annotations or a credential helper, the chart creates a ServiceAccount with the Function's
+# name. Otherwise Crossplane creates one for each revision.
+serviceAccount:
+  annotations: {}
+
+# A PodMonitor and a PrometheusRule for the Prometheus operator.
+monitoring:
+  enabled: false
+  alerts: true
+  # Labels that your Prometheus selects them by.
+  labels: {}
+
+# Admits Crossplane and Prometheus, and allows DNS and the egress rules below.
+networkPolicy:
+  enabled: false
+  crossplaneFrom:
+    - podSelector:
+        matchLabels:
+          app: crossplane
+  metricsFrom:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: monitoring
+  # Narrow this to your registries, your proxy and the servers that modules call.
+  egress:
+    - ports:
+        - port: 443
+
+podDisruptionBudget:
+  enabled: false
+  maxUnavailable: 1
+
+podLabels: {}
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

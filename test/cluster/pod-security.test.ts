@@ -1,0 +1,30 @@
+import { describe, expect, it } from "vitest";
+import { parse } from "yaml";
+
+import { textOf } from "../repo/committed-files.js";
+import { kubectl } from "./kubectl.js";
+
+/** Has the API server admit a pod in Crossplane's namespace, where main.ts enforces `restricted`. */
+function admit(spec: object): string {
+  return kubectl(["create", "--dry-run=server", "-f", "-"], {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name: "probe", namespace: "crossplane-system" },
+    spec: { ...spec, serviceAccountName: "default" },
+  });
+}
+
+describe("Pod Security restricted", () => {
+  it("admits the CronJob of docs/cloud-registries.md, and only with its securityContext", () => {
+    const [, yaml = ""] =
+      /```yaml\n(apiVersion: batch.*?)```/su.exec(
+        textOf("docs/cloud-registries.md"),
+      ) ?? [];
+    const { spec } = parse(yaml).spec.jobTemplate.spec.template;
+
+    expect(admit(spec)).toContain("created");
+    expect(() => admit({ ...spec, securityContext: {} })).toThrow(
+      "violates PodSecurity",
+    );
+  });
+});

@@ -1,0 +1,94 @@
+/** Renders the chart, and runs its pod as local processes with a directory for each volume. */
+import { spawnSync } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { parseAllDocuments } from "yaml";
+
+import { root } from "../../repo/committed-files.js";
+import type { Program, Programs } from "../loader/program.js";
+
+export const CHART = join(root, "charts/function-wasm");
+export const PACKAGE = `registry.example.org/function-wasm@sha256:${"a".repeat(64)}`;
+
+interface Container {
+  readonly command?: readonly string[];
+  readonly args?: readonly string[];
+  readonly env?: readonly { name: string; value: string }[];
+  readonly volumeMounts: readonly { name: string; mountPath: string }[];
+}
+
+/** @throws Error with helm's stderr */
+export function helm(args: readonly string[], input = ""): string {
+  const { status, stderr, stdout } = spawnSync("helm", args, {
+    input,
+    encoding: "utf8",
+  });
+  if (status !== 0) throw new Error(stderr);
+  return stdout;
+}
+
+export function template(values: object, chart = CHART): string {
+  return helm(
+    ["template", "test", chart, "--namespace=crossplane-system", "--values=-"],
+    JSON.stringify(values),
+  );
+}
+
+export function render(values: object = {}) {
+  const objects = parseAllDocuments(
+    template({ package: PACKAGE, ...values }),
+  ).map((one) => one.toJS());
+  const find = (kind: string) => objects.find((one) => one.kind === kind);
+  const pod = find("DeploymentRuntimeConfig").spec.deploymentTemplate.spec
+    .template;
+  return { objects, find, pod: pod.spec, podMetadata: pod.metadata };
+}
+
+/**
+ * Fills the ConfigMap volumes and runs the init containers. Each volume is `<dir>/<volume name>`,
+ * and `/usr/local/bin` of an init container's image is `<dir>/image`.
+ * @returns a function that starts, or restarts, the runtime's container
+ */
+export function createPod(
+  values: object,
+  programs: Programs,
+  dir = programs.dir(),
+): () => Promise<Program> {
+  const { objects, pod } = render(values);
+  for (const { name, configMap } of pod.volumes) {
+    mkdirSync(join(dir, name), { recursive: true });
+    const source = objects.find(
+      (one) =>
+        one.kind === "ConfigMap" && one.metadata.name === configMap?.name,
+    );
+    for (const [file, text] of Object.entries<string>(source?.data ?? {}))
+      writeFileSync(join(dir, name, file), text);
+  }
+
+  /** Rewrites each absolute path. One that is in none of the container's mounts is an error. */
+  const localize = ({ volumeMounts }: Container, text: string) =>
+    text.replace(/(?<=^|[="])\/[\w./-]+/gu, (path) => {
+      if (path === "/nodejs/bin/node") return process.execPath;
+      const mount = [
+        ...volumeMounts,
+        { name: "image", mountPath: "/usr/local/bin" },
+      ].findLast(({ mountPath }) => `${path}/`.startsWith(`${mountPath}/`));
+      if (mount === undefined) throw new Error(`${path} is not mounted`);
+      return join(dir, mount.name, path.slice(mount.mountPath.length));
+    });
+
+  for (const init of (pod.initContainers ?? []) as Container[]) {
+    const [program = "", ...args] = (init.command ?? []).map((one) =>
+      localize(init, one),
+    );
+    const { status, stderr } = spawnSync(program, args, { encoding: "utf8" });
+    if (status !== 0) throw new Error(`an init container failed: ${stderr}`);
+  }
+  const main: Container = pod.containers[0];
+  const args = (main.args ?? []).map((arg) => localize(main, arg));
+  const env = (main.env ?? []).map(
+    ({ name, value }) => `${name}=${localize(main, value)}`,
+  );
+  return () => programs.start(args, ["env", ...env]);
+}

@@ -1,0 +1,199 @@
+import { generateKeyPairSync, randomBytes } from "node:crypto";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+
+import {
+  afterAll,
+  beforeAll,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from "vitest";
+
+import {
+  DOCKER_REGISTRY_LOGIN,
+  type DockerRegistry,
+  startDockerRegistry,
+} from "../../support/docker-registry.js";
+import {
+  publishSigned,
+  signedRepositories,
+} from "../../support/signed-repository.js";
+import { missingTool } from "../../support/tools.js";
+import {
+  createSigner,
+  keysFile,
+} from "../../unit/admission/signed-manifests/signing.js";
+import { type Program, usePrograms } from "../loader/program.js";
+import { createPod } from "./helm.js";
+
+const HELLO = ["hello world"];
+const fixtures = signedRepositories();
+const signed = fixtures.get("p256");
+if (signed === undefined) throw new Error("no p256 fixture");
+
+/** `serve` with the arguments, variables and volumes that the chart renders. */
+describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
+  "chart: serve",
+  () => {
+    const programs = usePrograms("test", [DOCKER_REGISTRY_LOGIN.password]);
+    let registry: DockerRegistry;
+
+    beforeAll(async () => {
+      registry = await startDockerRegistry();
+      await publishSigned(registry.authority, "signed", signed);
+      await publishSigned(registry.authority, "unsigned", {
+        ...signed,
+        tags: { v1: signed.subject },
+      });
+    });
+    afterAll(() => registry.stop());
+
+    async function call(
+      program: Program,
+      name = "signed",
+      { authority } = registry,
+    ) {
+      const ref = `${authority}/${name}@${signed?.subject}`;
+      return (await program.call({ module: { type: "OCI", oci: { ref } } }))
+        .messages;
+    }
+
+    /** Runs the module once, and returns how often it was compiled. */
+    async function compiles(start: () => Promise<Program>): Promise<number> {
+      const program = await start();
+      expect(await call(program)).toEqual(HELLO);
+      await program.stop();
+      return program.lines("compiled").length;
+    }
+
+    function write(file: string, content: string | Buffer, mode = 0o644): void {
+      const path = join(programs.dir(), file);
+      mkdirSync(dirname(path), { recursive: true });
+      writeFileSync(path, content, { mode });
+    }
+
+    it("does not recompile after a restart of the container, or of the pod's sandbox", async () => {
+      const start = createPod({}, programs);
+
+      expect(await compiles(start)).toBe(1);
+      expect(await compiles(start)).toBe(0);
+      expect(await compiles(createPod({}, programs))).toBe(0);
+    });
+
+    it("gives each pod its own artifact key", () => {
+      const [first, second] = ["a", "b"].map((pod) => {
+        createPod({}, programs, join(programs.dir(), pod));
+        return readFileSync(
+          join(programs.dir(), pod, "artifact-key/artifact.key"),
+        );
+      });
+
+      expect(first).toHaveLength(32);
+      expect(first).not.toEqual(second);
+    });
+
+    it("uses the Secret's key with a persistent cache", async () => {
+      const values = {
+        cache: {
+          persistence: { existingClaim: "cache", artifactKeySecret: "key" },
+        },
+      };
+      write("artifact-key/artifact.key", randomBytes(32));
+
+      expect(await compiles(createPod(values, programs))).toBe(1);
+      expect(await compiles(createPod(values, programs))).toBe(0);
+    });
+
+    it.each([
+      { requireForAll: undefined, want: "carries no cosign signature" },
+      { requireForAll: false, want: "hello world" },
+    ])(
+      "signatures with requireForAll $requireForAll: $want",
+      async ({ requireForAll, want }) => {
+        const signatures = { publicKeys: signed.publicKey, requireForAll };
+
+        const program = await createPod({ signatures }, programs)();
+
+        expect(await call(program)).toEqual(HELLO);
+        expect(await call(program, "unsigned")).toEqual([
+          expect.stringContaining(want),
+        ]);
+      },
+    );
+
+    it("looks for precompiled code, and records requests on their own volume", async () => {
+      const { publicKey } = generateKeyPairSync("ed25519");
+      const publicKeys = publicKey.export({ type: "spki", format: "pem" });
+      const program = await createPod(
+        { compiledCode: { publicKeys }, recording: { enabled: true } },
+        programs,
+      )();
+
+      expect(await call(program)).toEqual(HELLO);
+
+      await program.logged(
+        "a module is compiled here, for there is no published code to be used",
+      );
+      await expect
+        .poll(() => readdirSync(join(programs.dir(), "recorded")))
+        .not.toEqual([]);
+    });
+
+    it("enforces signed manifests", async () => {
+      const signedManifests = {
+        mode: "enforce",
+        hostCoordinate: "acme/prod",
+        keys: keysFile([createSigner()], ["acme"]),
+        existingConfigMap: "manifests",
+        existingClaim: "state",
+        reservedAliases: ["admin"],
+      };
+
+      const program = await createPod({ signedManifests }, programs)();
+
+      expect(await call(program)).toEqual([
+        expect.stringMatching(/^FATAL.*acme\/prod/u),
+      ]);
+    });
+
+    it("pulls with a credential helper, and keeps serving during an outage until the token rotates", async () => {
+      const { password, username } = DOCKER_REGISTRY_LOGIN;
+      const secured = await startDockerRegistry({
+        auth: DOCKER_REGISTRY_LOGIN,
+        storageDir: registry.storageDir,
+      });
+      onTestFinished(() => secured.stop({ keepFiles: true }));
+      write(
+        "image/docker-credential-mock",
+        `#!/bin/sh\nread -r token < "$HOME/token"\necho "{\\"Username\\":\\"$ROLE\\",\\"Secret\\":\\"$token\\"}"\n`,
+        0o755,
+      );
+      write("tmp/token", `${password}\n`);
+      const start = createPod(
+        {
+          credentialHelper: {
+            name: "mock",
+            image: "mock",
+            registries: [secured.authority],
+          },
+          extraEnv: [{ name: "ROLE", value: username }],
+        },
+        programs,
+      );
+      const restarted = async () => {
+        const program = await start();
+        const messages = await call(program, "signed", secured);
+        await program.stop();
+        return messages;
+      };
+
+      expect(await restarted()).toEqual(HELLO);
+      await secured.stop({ keepFiles: true });
+      expect(await restarted()).toEqual(HELLO);
+      write("tmp/token", "rotated\n");
+      expect(await restarted()).toEqual([expect.stringMatching(/^FATAL/u)]);
+    });
+  },
+);

@@ -1,0 +1,184 @@
+import { execFile } from "node:child_process";
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+
+import { Ajv } from "ajv";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { parse } from "yaml";
+
+import { committedFiles, root, textOf } from "../../repo/committed-files.js";
+import { deploymentRuntimeConfigSchema } from "../../repo/deployment-runtime-config.js";
+import { missingTool } from "../../support/tools.js";
+import { CHART, helm, PACKAGE, render, template } from "./helm.js";
+
+const SELECTOR = { matchLabels: { "pkg.crossplane.io/function": "wasm" } };
+
+function temporaryDir(): string {
+  const dir = mkdtempSync(join(tmpdir(), "chart-test-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  return dir;
+}
+
+describe.skipIf(missingTool("helm"))("chart: templates", () => {
+  it("creates the Function, its runtime config and the policy, the same on every render", () => {
+    const { objects, pod } = render();
+
+    expect(objects.map(({ kind }) => kind).sort()).toEqual([
+      "ConfigMap",
+      "DeploymentRuntimeConfig",
+      "Function",
+    ]);
+    expect(pod.volumes).toContainEqual({
+      name: "artifact-key",
+      emptyDir: { medium: "Memory", sizeLimit: "1Mi" },
+    });
+    expect(template({ package: PACKAGE })).toBe(template({ package: PACKAGE }));
+    expect(
+      helm(["lint", "--strict", CHART, `--set=package=${PACKAGE}`]),
+    ).toContain("0 chart(s) failed");
+  });
+
+  it("selects the Function's pods for monitoring, the NetworkPolicy and the PodDisruptionBudget", () => {
+    const enabled = { enabled: true };
+
+    const { find } = render({
+      name: "wasm",
+      monitoring: enabled,
+      networkPolicy: enabled,
+      podDisruptionBudget: enabled,
+    });
+
+    expect(find("PodMonitor").spec.selector).toEqual(SELECTOR);
+    expect(find("NetworkPolicy").spec.podSelector).toEqual(SELECTOR);
+    expect(find("PodDisruptionBudget").spec).toEqual({
+      maxUnavailable: 1,
+      selector: SELECTOR,
+    });
+    expect(find("PrometheusRule").spec).toEqual(
+      parse(textOf("charts/function-wasm/files/prometheus-alerts.yaml")),
+    );
+  });
+
+  it("closes the metrics port when metricsFrom is empty", () => {
+    const { find } = render({
+      networkPolicy: { enabled: true, metricsFrom: [] },
+    });
+
+    expect(find("NetworkPolicy").spec.ingress).toMatchObject([
+      { ports: [{ port: 9443 }] },
+    ]);
+  });
+
+  it("creates an annotated ServiceAccount and runs the pods with it", () => {
+    const annotations = {
+      "eks.amazonaws.com/role-arn": "arn:aws:iam::123456789012:role/a",
+    };
+
+    const { find, pod } = render({ serviceAccount: { annotations } });
+
+    expect(find("ServiceAccount").metadata).toMatchObject({
+      name: pod.serviceAccountName,
+      annotations,
+    });
+  });
+
+  it("restarts the pods for changed files, but not for a changed policy", () => {
+    const config = (values: object) =>
+      render(values).find("DeploymentRuntimeConfig");
+
+    expect(config({ policy: "// other" })).toEqual(config({}));
+    expect(config({ files: { a: "1" } })).not.toEqual(
+      config({ files: { a: "2" } }),
+    );
+  });
+
+  it("keeps values as data", () => {
+    const text = '  a: "b"\r\n---\n{{ fail "x" }}\n\tü';
+
+    const { objects, pod } = render({
+      policy: text,
+      args: [text],
+      files: { a: text },
+    });
+
+    expect(objects.flatMap(({ data = {} }) => Object.values(data))).toEqual([
+      text,
+      text,
+    ]);
+    expect(pod.containers[0].args.at(-1)).toBe(text);
+  });
+
+  it.each([
+    [{ replicaz: 1 }, "replicaz"],
+    [{ signatures: { publicKey: "x" } }, "publicKey"],
+    [{ signatures: { publicKeys: "" } }, "publicKeys"],
+    [{ signatures: { requireForAll: true } }, "publicKeys"],
+    [{ recording: { enable: true } }, "enable"],
+    [{ resources: { limits: { memroy: "1Gi" } } }, "memroy"],
+    [
+      { cache: { persistence: { existingClaim: "cache" } } },
+      "artifactKeySecret",
+    ],
+    [{ signedManifests: { mode: "enforce" } }, "hostCoordinate"],
+    [{ credentialHelper: { name: "gcr" } }, "registries"],
+    [{ package: "" }, "package is required"],
+    [
+      { compiledCode: { publicKeys: "-----BEGIN PRIVATE KEY-----" } },
+      "compiledCode.publicKeys: found a private key",
+    ],
+  ])("rejects %j", (values, want) => {
+    expect(() => render(values)).toThrow(want);
+  });
+
+  it("accepts the values in the manual, and renders valid runtime configs from them", () => {
+    const validate = new Ajv({ allowUnionTypes: true }).compile(
+      deploymentRuntimeConfigSchema,
+    );
+    const blocks = committedFiles()
+      .filter((file) => file.startsWith("docs/") && file.endsWith(".md"))
+      .flatMap((file) => [
+        ...textOf(file).matchAll(
+          /^( *)```yaml\n *# values\.yaml\n(.*?)^\1```/gmsu,
+        ),
+      ]);
+
+    expect(blocks.length).toBeGreaterThan(5);
+    for (const [, , yaml = ""] of blocks) {
+      validate(render(parse(yaml)).find("DeploymentRuntimeConfig"));
+      expect(validate.errors, yaml).toBeNull();
+    }
+  });
+
+  it("generates the manifests in examples/package: run `npm run examples`", async () => {
+    const dir = temporaryDir();
+
+    await promisify(execFile)(
+      process.execPath,
+      ["--import", "tsx", "scripts/chart-examples.ts", dir],
+      { cwd: root },
+    );
+
+    expect(readdirSync(dir)).toHaveLength(3);
+    for (const file of readdirSync(dir))
+      expect(textOf(`examples/package/${file}`)).toBe(
+        readFileSync(join(dir, file), "utf8"),
+      );
+  });
+
+  it("is packaged with the release's version and package", async () => {
+    const dir = temporaryDir();
+    const { version } = JSON.parse(textOf("package.json"));
+
+    await promisify(execFile)(
+      process.execPath,
+      ["scripts/build-chart.mjs", "--package", PACKAGE, "--output", dir],
+      { cwd: root },
+    );
+
+    expect(template({}, join(dir, `function-wasm-${version}.tgz`))).toBe(
+      template({ package: PACKAGE }),
+    );
+  });
+});
