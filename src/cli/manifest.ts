@@ -14,6 +14,7 @@ import {
 import { outputOption } from "./common/options.js";
 import { FileError } from "./files/error.js";
 import { readBytes } from "./manifest/files.js";
+import { GROUP_HELP, HELP, helpFooter } from "./manifest/help.js";
 import {
   addAdmit,
   addShow,
@@ -24,9 +25,9 @@ import { fail, judgeFiles, nothingKnown } from "./manifest/judge.js";
 import type { Format } from "./manifest/report.js";
 import { declare } from "./outline.js";
 
-const file = "a YAML or JSON file; - is the standard input";
-const files = "YAML or JSON files; - is the standard input";
-const carriers = "files that `manifest sign` wrote; - is the standard input";
+const file = "YAML or JSON file, or - for stdin";
+const files = "YAML or JSON files, or - for stdin";
+const carriers = "files written by `manifest sign`, or - for stdin";
 
 /**
  * Adds `manifest`, the commands for signed module manifests. Each sets `process.exitCode`: 0 all good, 1
@@ -37,50 +38,53 @@ export function addManifestCommand(
   host: HostCommandsHost,
 ): void {
   const { stdin } = host;
-  const group = declare(program, "manifest");
-  const add = (name: string, description: string) =>
-    group
+  const group = declare(program, "manifest").addHelpText("after", GROUP_HELP);
+  const add = (name: keyof typeof HELP) => {
+    const { summary, description, examples } = HELP[name];
+    return group
       .command(name)
+      .summary(summary)
       .description(description)
-      .addHelpText("after", exitCodes);
-  const addReport = (name: string, description: string) =>
-    add(name, description).addOption(
-      outputOption("text, or json: an object on each line"),
+      .addHelpText("after", helpFooter(examples));
+  };
+  const addReport = (name: keyof typeof HELP) =>
+    add(name).addOption(
+      outputOption("output format; json prints one object per line"),
     );
 
-  addReport("validate", "hold manifests that are not signed yet to their rules")
+  addReport("validate")
     .argument("<files...>", files)
-    .option("--frontend", "the files are frontend files, by themselves")
+    .option(
+      "--frontend",
+      "validate standalone frontend files instead of manifests",
+    )
     .action(async (locations: string[], options: ValidateOptions) => {
       process.exitCode = await judgeFiles(
         ...(["validate", locations, options.output, stdin] as const),
         options.frontend === true ? judgeFrontend : judgeManifest,
       );
     });
-  add(
-    "canonical",
-    "write a manifest's canonical bytes, which a signature covers",
-  )
+  add("canonical")
     .argument("<file>", file)
     .action(async (location: string) => {
       await write("canonical", location, host, canonicalBytes);
     });
-  add("digest", "write the digest of a manifest's canonical bytes")
+  add("digest")
     .argument("<file>", file)
     .action(async (location: string) => {
       await write("digest", location, host, (manifest) =>
         Buffer.from(`${digestOf(canonicalBytes(manifest))}\n`),
       );
     });
-  add("sign", "sign a manifest, and write what a host is given")
+  add("sign")
     .argument("<file>", file)
     .requiredOption(
       "--key <file>",
-      "the private key in PEM, Ed25519 or P-256, without a passphrase",
+      "unencrypted Ed25519 or P-256 private key in PEM format",
     )
     .requiredOption(
       "--key-id <id>",
-      "what the key is called in the hosts' --signed-manifest-keys",
+      "ID of the key in the servers' --signed-manifest-keys file",
     )
     .action(async (location: string, options: SignOptions) => {
       await write("sign", location, host, async (manifest) => {
@@ -89,26 +93,10 @@ export function addManifestCommand(
         return Buffer.from(`${signManifest(manifest, key, id)}\n`);
       });
     });
-  addVerify(
-    addReport("verify", "find out who signed manifests, and what they say") //
-      .argument("<files...>", carriers),
-    host,
-  );
-  addAdmit(
-    addReport(
-      "admit",
-      "decide signed manifests as a host would, one after the other, and record what is accepted in --signed-manifest-state-dir; without one it starts from nothing and keeps nothing",
-    ).argument("<files...>", carriers),
-    host,
-  );
-  addShow(
-    addReport("show", "tell what is applied in --signed-manifest-state-dir"),
-    host,
-  );
+  addVerify(addReport("verify").argument("<files...>", carriers), host);
+  addAdmit(addReport("admit").argument("<files...>", carriers), host);
+  addShow(addReport("show"), host);
 }
-
-const exitCodes = `
-Exit code: 0 all good, 1 at least one is refused, 2 anything else.`;
 
 interface ValidateOptions {
   readonly frontend?: true;

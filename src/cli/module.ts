@@ -18,7 +18,7 @@ import { addStepCommand } from "./module/step.js";
  * 1 the module or its manifest is refused, 2 anything else.
  */
 export function addModuleCommand(program: Command, host: ModuleHost): void {
-  const group = declare(program, "module");
+  const group = declare(program, "module").addHelpText("after", HELP);
   addInitCommand(group);
   addPushCommand(group, host);
   addCompileCommand(group, host);
@@ -30,3 +30,9 @@ export function addModuleCommand(program: Command, host: ModuleHost): void {
   addCompareCommand(group, host);
   addExplainCommand(group, host);
 }
+
+const HELP = `
+Examples:
+  function-wasm module init greeter --lang go
+  function-wasm module run out/greeter.wasm --xr xr.yaml
+  function-wasm module push out/greeter.wasm ghcr.io/acme/greeter:v1`;

@@ -211,7 +211,7 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
 
     expect(group.stdout).toMatch(/push .*\n[\s\S]*pull .*\n[\s\S]*inspect /);
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
-    expect(stdout).toContain("Exit code: 0 it is published");
+    expect(stdout).toContain("Exit codes:\n  0  success");
     expect(stdout).not.toContain("--address");
   });
 

@@ -55,14 +55,15 @@ import {
 export function addCompareCommand(group: Command, host: RuntimeHost): void {
   const command = group
     .command("compare")
+    .summary("show what a new module version would change")
     .description(
-      "run two versions of a module on the requests of a cluster, and print what the new one changes, and for whom",
+      "Run two versions of a module on recorded requests or exported XRs, and report the differences for each XR.",
     )
     .argument(
       "<old>",
-      "the module that runs today: a file, or registry/repository with a tag or a digest",
+      "current module: a file, or registry/repository with a tag or digest",
     )
-    .argument("<new>", "the module that is to take its place, likewise")
+    .argument("<new>", "new module: a file or a reference")
     .addOption(
       new Option(
         "--requests <path>",
@@ -86,28 +87,25 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
     )
     .option(
       "--allow-redacted",
-      "accept an unchanged result although part of the XR's spec or the config was redacted",
+      "accept an unchanged result even if part of the XR's spec or the config was redacted",
     )
     .option(
       "--module <location>",
-      "take the requests that ran any version of this module, such as ghcr.io/acme/greeter, instead of those that ran <old>",
+      "use the requests that ran any version of this module, such as ghcr.io/acme/greeter, instead of those that ran <old>",
     )
     .option(
       "--only <kind/namespace/name>",
-      "this composite resource alone, with all its differences; repeatable",
+      "compare only this XR and show all its differences; repeatable",
       append,
     )
     .option(
       "--xrs <paths...>",
-      "without a recording: YAML files or directories of composite resources, as kubectl get -o yaml prints them",
+      "instead of --requests: YAML files or directories of XRs, from kubectl get -o yaml",
     )
-    .option(
-      "--composition <file>",
-      "with --xrs: YAML file of their Composition",
-    )
+    .option("--composition <file>", "with --xrs: YAML file of the Composition")
     .option(
       "--step <name>",
-      "the step that runs <old>, where there are several: its name with --xrs, its id with --requests",
+      "step to compare if several run <old>: its name with --xrs, its ID with --requests",
     )
     .option(
       "--functions <path>",
@@ -117,12 +115,15 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
   addRequestOptions(command)
     .option(
       "--old-manifest <file>",
-      "the manifest of a file <old>; without this option the wasmfn.yaml beside it, if there is one",
+      "manifest of <old>, if it is a file (default: wasmfn.yaml next to it, if present)",
     )
-    .option("--new-manifest <file>", "the same for <new>")
+    .option(
+      "--new-manifest <file>",
+      "manifest of <new>, if it is a file (default: wasmfn.yaml next to it, if present)",
+    )
     .addOption(
       outputOption(
-        "text; json: one object; or markdown: a comment for a pull request",
+        "output format; json prints one object, markdown prints a pull request comment",
         ["markdown"],
       ),
     );
@@ -136,11 +137,19 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
 }
 
 const HELP = `
-Both get the same request, time of day and random numbers, and reach no server. Without
---sandbox-policy-file the operator is taken to grant what they ask for. Their machine code
-is kept in $XDG_CACHE_HOME/function-wasm. The signature flags apply to references, not files.
+Both versions get the same request, clock and random numbers, and have no network access.
+Without --sandbox-policy-file, every capability that they request is granted.
+Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
+The signature flags apply to references, not files.
 
-Exit code: 0 nothing changes, 1 something changes, 2 inconclusive or an error.`;
+Examples:
+  function-wasm module compare ghcr.io/acme/greeter:v1 out/greeter.wasm --requests recorded.jsonl
+  function-wasm module compare old.wasm new.wasm --xrs xrs.yaml --composition composition.yaml
+
+Exit codes:
+  0  no differences
+  1  differences found
+  2  inconclusive, or an error`;
 
 interface Options
   extends RequestOptions, Partial<CompositionOptions & RecordingOptions> {

@@ -21,10 +21,14 @@ import { withTemporaryDir } from "../files/temporary-dir.js";
 export function addCompileCommand(group: Command, host: ModuleHost): void {
   const command = group
     .command("compile")
+    .summary("precompile a published module")
     .description(
-      "publish the machine code of a module that is in a registry, beside it, for servers of this version",
+      "Compile a published module ahead of time for servers of this version, and push the signed code to the module's repository. Requires --compiled-code-key.",
     )
-    .argument("<reference>", "registry/repository with a tag or a digest");
+    .argument(
+      "<reference>",
+      "OCI reference: registry/repository with a tag or digest",
+    );
   addCodeOptions(command);
   addFlags(command, commandFlags["module compile"])
     .addHelpText("after", HELP)
@@ -36,10 +40,17 @@ export function addCompileCommand(group: Command, host: ModuleHost): void {
 }
 
 const HELP = `
-The registry is asked with the credential that the Docker config (DOCKER_CONFIG) has for it.
-What is there already for this version and these processors stays as it is.
+Registry credentials come from the Docker config (DOCKER_CONFIG).
+Precompiled code that already exists for this version and CPU is left unchanged.
 
-Exit code: 0 it is published, 1 the module is refused, 2 anything else.`;
+Examples:
+  function-wasm module compile ghcr.io/acme/greeter:v1 --compiled-code-key ci.pem
+  function-wasm module compile ghcr.io/acme/greeter:v1 --compiled-code-key ci.pem --cpu x86-64-v3
+
+Exit codes:
+  0  success
+  1  the module was refused
+  2  any other error`;
 
 async function compile(
   refText: string,

@@ -37,26 +37,27 @@ import { requestIn } from "./run/request.js";
 export function addExplainCommand(group: Command, host: RuntimeHost): void {
   const command = group
     .command("explain")
+    .summary("trace one request through the runtime")
     .description(
-      "print the way of one request: source, fence, cache, what was granted by which rule, limits and times",
+      "Replay one request and print its trace: module source, policy checks, cache use, grants and their rules, limits and timings.",
     )
     .argument(
       "<request>",
-      "a file or directory of recorded requests, or a YAML or JSON file of a whole RunFunctionRequest",
+      "file or directory of recorded requests, or a YAML or JSON file of a complete RunFunctionRequest",
     )
     .option(
       "--only <kind/namespace/name>",
-      "which composite resource, where several are recorded",
+      "XR to explain, if several are recorded",
     )
     .option(
       "--module <location>",
-      "which module, where several are recorded, such as ghcr.io/acme/greeter",
+      "module to explain, if several are recorded, such as ghcr.io/acme/greeter",
     )
     .option(
       "--step <id>",
-      "which step, where several run the module: the `step` of a recorded request",
+      "step to explain, if several run the module: the `step` field of a recorded request",
     )
-    .addOption(outputOption("text, or json: one object"));
+    .addOption(outputOption("output format; json prints one object"));
   addFlags(command, commandFlags["module explain"])
     .addHelpText("after", HELP)
     .action(async (location: string, options: Options) => {
@@ -67,14 +68,19 @@ export function addExplainCommand(group: Command, host: RuntimeHost): void {
 }
 
 const HELP = `
-The request is run here, with the module that its Input names: give the flags that the
-runtime has. The module is pulled with this machine's Docker config and reaches no server.
-Unless --cache-dir is given, the cache is $XDG_CACHE_HOME/function-wasm.
+The request runs locally with the module in its Input, so pass the same flags as the server.
+The module is pulled with the local Docker config and has no network access.
+The default cache directory is $XDG_CACHE_HOME/function-wasm.
+A server logs the same trace for an XR annotated with wasm.fn.crossplane.io/explain: "true".
 
-A server logs the same for a composite resource with the annotation
-wasm.fn.crossplane.io/explain: "true".
+Examples:
+  function-wasm module explain recorded.jsonl --only XBucket/team-a/invoices
+  function-wasm module explain request.yaml --sandbox-policy-file policy.cedar
 
-Exit code: 0 it ran, 1 it is refused or ends the pipeline, 2 anything else.`;
+Exit codes:
+  0  success
+  1  the request was refused, or the response has a fatal result
+  2  any other error`;
 
 interface Options {
   readonly only?: string;

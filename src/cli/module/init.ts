@@ -17,15 +17,16 @@ import { attempt, type Say } from "../common/exit-code.js";
 export function addInitCommand(group: Command): void {
   group
     .command("init")
+    .summary("create a module project, or convert an existing function")
     .description(
-      "write a folder with a new module that works: source, unit test, build script, and files to try it with",
+      "Create a directory with a working module: source, unit test, build script and sample inputs.",
     )
     .argument(
       "<name>",
-      "the module's name, or the path of a folder of that name",
+      "module name, or a directory path that ends in that name",
     )
     .addOption(
-      new Option("--lang <language>", "what the module is written in")
+      new Option("--lang <language>", "language of the module")
         .choices(LANGUAGES)
         .makeOptionMandatory(),
     )
@@ -38,10 +39,16 @@ export function addInitCommand(group: Command): void {
 }
 
 const HELP = `
-In the folder of a function that uses Crossplane's Go, Python or TypeScript SDK (function-wasm
-module init . --lang go), it adds the files that make that function a module, and edits none.
+In the directory of a function that uses Crossplane's Go, Python or TypeScript SDK, the command
+adds the files needed to build the function as a module. It does not modify existing files.
 
-Exit code: 0 it is written, 2 it is not.`;
+Examples:
+  function-wasm module init greeter --lang go
+  function-wasm module init . --lang python
+
+Exit codes:
+  0  success
+  2  error`;
 
 const CONVERSIONS: Readonly<Record<string, Conversion>> = {
   go: { applies: isGoFunction, additions: missingInGoFunction },

@@ -29,27 +29,28 @@ import { isFile, readSubject } from "../common/references.js";
 export function addInspectCommand(group: Command, host: ModuleHost): void {
   const command = group
     .command("inspect")
+    .summary("show a module's digest, ABI and requirements")
     .description(
-      "tell what a module is: a file, whose structure is checked, or a reference, whose module is not pulled",
+      "Show a module's digest, ABI and requirements. Validates the structure of a local file, or reads metadata from a registry without pulling the module.",
     )
     .argument(
       "<file-or-reference>",
-      "a file that exists or begins with ./, ../ or /, else registry/repository with a tag or a digest",
+      "module file (an existing path, or one that starts with ./, ../ or /), or registry/repository with a tag or digest",
     )
     .option(
       "--manifest <file>",
-      "the manifest of a file; without this option the wasmfn.yaml beside it, if there is one",
+      "manifest of a module file (default: wasmfn.yaml next to the module, if present)",
     )
-    .option("--no-manifest", "leave its manifest out")
+    .option("--no-manifest", "ignore the manifest of a module file")
     .option(
       "--schema",
-      "print the JSON Schema of its config and nothing else; {} when it has none",
+      "print only the JSON Schema of the module's config, or {} if it has none",
     )
     .option(
       "--compile",
-      "compile a file, too: what only the compiler refuses is refused then",
+      "also compile a module file, to find errors that only the compiler detects",
     )
-    .addOption(outputOption("text, or json: one object"));
+    .addOption(outputOption("output format; json prints one object"));
   refuseOptionWithItsNo(command, "manifest");
   addFlags(command, commandFlags["module inspect"])
     .addHelpText("after", HELP)
@@ -61,7 +62,14 @@ export function addInspectCommand(group: Command, host: ModuleHost): void {
 }
 
 const HELP = `
-Exit code: 0 it is told, 1 the module or its manifest is refused, 2 anything else.`;
+Examples:
+  function-wasm module inspect out/greeter.wasm
+  function-wasm module inspect ghcr.io/acme/greeter:v1 --schema
+
+Exit codes:
+  0  success
+  1  the module or its manifest was refused
+  2  any other error`;
 
 interface Options {
   readonly manifest?: ManifestOption;

@@ -41,19 +41,23 @@ import { readFullReference } from "../common/references.js";
 export function addPullCommand(group: Command, host: ModuleHost): void {
   const command = group
     .command("pull")
-    .description("download the module of a reference, and its manifest")
-    .argument("<reference>", "registry/repository with a tag or a digest")
+    .summary("download a module from an OCI registry")
+    .description("Download a module and its manifest from an OCI registry.")
+    .argument(
+      "<reference>",
+      "OCI reference: registry/repository with a tag or digest",
+    )
     .option(
       "--output-file <file>",
-      "where the module goes; <name>.wasm by default, named for the repository",
+      "file to write the module to (default: <name>.wasm, named after the repository)",
     )
     .option(
       "--manifest-file <file>",
-      "where its manifest goes, as YAML, or as it was published when the name ends in .json; wasmfn.yaml beside the module by default",
+      "file to write the manifest to, as YAML, or as published if the name ends in .json (default: wasmfn.yaml next to the module)",
     )
-    .option("--no-manifest-file", "write no manifest")
-    .option("--force", "replace files that are there")
-    .addOption(outputOption("text, or json: one object"));
+    .option("--no-manifest-file", "do not write the manifest")
+    .option("--force", "overwrite existing files")
+    .addOption(outputOption("output format; json prints one object"));
   refuseOptionWithItsNo(command, "manifest-file");
   addFlags(command, commandFlags["module pull"])
     .addHelpText("after", HELP)
@@ -65,10 +69,17 @@ export function addPullCommand(group: Command, host: ModuleHost): void {
 }
 
 const HELP = `
-The registry is asked with the credential that the Docker config (DOCKER_CONFIG) has for it.
-Nothing is kept in a cache, unless --cache-dir is given.
+Registry credentials come from the Docker config (DOCKER_CONFIG).
+Nothing is cached unless --cache-dir is set.
 
-Exit code: 0 it is written, 1 the artifact or its manifest is refused, 2 anything else.`;
+Examples:
+  function-wasm module pull ghcr.io/acme/greeter:v1
+  function-wasm module pull ghcr.io/acme/greeter:v1 --output-file out.wasm --no-manifest-file
+
+Exit codes:
+  0  success
+  1  the artifact or its manifest was refused
+  2  any other error`;
 
 interface Options {
   readonly outputFile?: string;

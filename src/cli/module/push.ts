@@ -48,31 +48,35 @@ import { withTemporaryDir } from "../files/temporary-dir.js";
 export function addPushCommand(group: Command, host: ModuleHost): void {
   const command = group
     .command("push")
+    .summary("publish a module to an OCI registry")
     .description(
-      "publish a module, and its manifest, as an OCI artifact; what the runtime would refuse is not published",
+      "Validate a module and its manifest, then publish them as an OCI artifact. A module that the runtime would refuse is not published.",
     )
-    .argument("<wasm>", "the module's file")
+    .argument("<wasm>", "module file")
     .argument(
       "<reference>",
-      "registry/repository[:tag] to publish it under; without a tag it is found by its digest only",
+      "destination, as registry/repository[:tag]; without a tag, the module is addressable only by digest",
     )
     .option(
       "--manifest <file>",
-      "its manifest; without this option the wasmfn.yaml beside the module, if there is one",
+      "module manifest (default: wasmfn.yaml next to the module, if present)",
     )
-    .option("--no-manifest", "publish it without a manifest")
+    .option("--no-manifest", "publish without a module manifest")
     .option(
       "--annotation <key=value>",
-      "an annotation of the artifact; repeatable",
+      "OCI annotation to add to the artifact; repeatable",
       append,
     )
-    .option("--overwrite", "move a tag that already has another digest")
+    .option(
+      "--overwrite",
+      "move a tag that already points to a different digest",
+    )
     .option(
       "--pin <file>",
-      "write its digest into the steps of this Composition that name the reference, as `pin` does; a file or directory; repeatable",
+      "Composition file or directory in which to pin the steps that use <reference>, as `pin` does; repeatable",
       append,
     )
-    .addOption(outputOption("text, or json: one object"));
+    .addOption(outputOption("output format; json prints one object"));
   refuseOptionWithItsNo(command, "manifest");
   addCodeOptions(command);
   addFlags(command, commandFlags["module push"])
@@ -85,11 +89,19 @@ export function addPushCommand(group: Command, host: ModuleHost): void {
 }
 
 const HELP = `
-The registry is asked with the credential that the Docker config (DOCKER_CONFIG) has for it.
-The same files make the same digest; SOURCE_DATE_EPOCH is the time of creation that it has.
-With --pin nothing is published when no step names the reference, or a file cannot be written.
+Registry credentials come from the Docker config (DOCKER_CONFIG).
+Identical files produce the same digest; SOURCE_DATE_EPOCH sets the creation time.
+With --pin, nothing is published if no step uses the reference or a file is not writable.
 
-Exit code: 0 it is published, 1 the module or its manifest is refused, 2 anything else.`;
+Examples:
+  function-wasm module push out/greeter.wasm ghcr.io/acme/greeter:v1
+  function-wasm module push out/greeter.wasm ghcr.io/acme/greeter:v1 --pin composition.yaml
+  function-wasm module push out/greeter.wasm ghcr.io/acme/greeter:v1 --compiled-code-key ci.pem
+
+Exit codes:
+  0  success
+  1  the module or its manifest was refused
+  2  any other error`;
 
 interface Options extends CodeOptions {
   readonly manifest?: string | false;

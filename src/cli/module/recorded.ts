@@ -23,16 +23,17 @@ import { attempt, type Say } from "../common/exit-code.js";
 export function addRecordedCommand(group: Command): void {
   group
     .command("recorded")
+    .summary("print the requests that a server recorded")
     .description(
-      "print the requests that a server recorded, one JSON object on a line, module by module",
+      "Print the requests that a server recorded as JSON Lines, grouped by module.",
     )
     .argument(
       "<dir>",
-      "the server's --record-dir, or a file of what was printed",
+      "the server's --record-dir, or a file of this command's output",
     )
     .option(
       "--module <location>",
-      "only those that ran this module, such as ghcr.io/acme/greeter",
+      "print only the requests that ran this module, such as ghcr.io/acme/greeter",
     )
     .addHelpText("after", HELP)
     .action(async (dir: string, { module }: { readonly module?: string }) => {
@@ -46,7 +47,13 @@ const HELP = `
 Requests that the server dropped, evicted or has not written yet follow as lines of kind
 UnrecordedRequest, and are counted on stderr. Invalid files are skipped and named on stderr.
 
-Exit code: 0 printed, or nothing is recorded yet, 2 any other error.`;
+Examples:
+  function-wasm module recorded ./recordings > recorded.jsonl
+  function-wasm module recorded ./recordings --module ghcr.io/acme/greeter
+
+Exit codes:
+  0  success, even if nothing is recorded yet
+  2  error`;
 
 async function print(
   dir: string,

@@ -49,33 +49,36 @@ import { fatalMessage, jsonReport, textReport } from "./run/report.js";
 export function addRunCommand(group: Command, host: RuntimeHost): void {
   const command = group
     .command("run")
+    .summary("run a module locally and print its response")
     .description(
-      "run a module once, as a server would, and print what it did: no server and no cluster is needed",
+      "Run a module once, as the server would, and print its response. Needs no server or cluster.",
     )
-    .argument("<wasm>", "the module's file")
+    .argument("<wasm>", "module file")
     .option(
       "--xr <file>",
-      "YAML file of the composite resource; without it a made-up one without a spec",
+      "YAML file of the composite resource (default: a placeholder XR with no spec)",
     )
     .option(
       "--config <file>",
-      "YAML file of the step's config, or the config itself when it begins with {",
+      "YAML file of the step's config, or inline YAML that starts with {",
     );
   addRequestOptions(command)
     .addOption(
       new Option(
         "--request <file>",
-        "YAML or JSON file of a whole RunFunctionRequest, or of a recorded one; <wasm> replaces the module that it names",
+        "YAML or JSON file of a complete RunFunctionRequest or a recorded request; <wasm> replaces the module in its Input",
       ).conflicts(["xr", "config", ...REQUEST_CONTENT_OPTIONS]),
     )
     .option(
       "--manifest <file>",
-      "the module's manifest; without this option the wasmfn.yaml beside the module, if there is one",
+      "module manifest (default: wasmfn.yaml next to the module, if present)",
     )
-    .option("--no-manifest", "run it without a manifest")
-    .option("--watch", "run it again whenever one of the files changes")
+    .option("--no-manifest", "run without a module manifest")
+    .option("--watch", "rerun when the module or an input file changes")
     .addOption(
-      outputOption("text, which is a YAML stream, or json: one object"),
+      outputOption(
+        "output format; text prints a YAML stream, json prints one object",
+      ),
     );
   refuseOptionWithItsNo(command, "manifest");
   addFlags(command, commandFlags["module run"])
@@ -86,13 +89,18 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
 }
 
 const HELP = `
-The request is built as for render. Each Secret of --function-credentials becomes the step
+The request is built as for render. Each Secret in --function-credentials becomes the step
 credential of the same name.
+Module logs go to stderr. Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 
-What the module logs goes to the standard error. Its machine code is kept in
-$XDG_CACHE_HOME/function-wasm, so that the next run begins at once.
+Examples:
+  function-wasm module run out/greeter.wasm --xr xr.yaml --config '{greeting: hello}'
+  function-wasm module run out/greeter.wasm --request request.json --watch
 
-Exit code: 0 it ran, 1 it ended the pipeline, or is refused, 2 anything else.`;
+Exit codes:
+  0  success
+  1  the module was refused, or the response has a fatal result
+  2  any other error`;
 
 interface Options extends RunRequestOptions {
   readonly manifest?: ManifestOption;

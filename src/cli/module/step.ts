@@ -26,23 +26,29 @@ import { stepText } from "./step/step-text.js";
 export function addStepCommand(group: Command, host: ModuleHost): void {
   const command = group
     .command("step")
+    .summary("generate a Composition pipeline step for a module")
     .description(
-      "print a Composition's step for a published module: pinned by digest, with its credentials, config and Cedar rules; the module is not pulled",
+      "Print a Composition pipeline step for a published module, pinned by digest, with its credentials, config and Cedar rules. Does not pull the module.",
     )
-    .argument("<reference>", "registry/repository with a tag or a digest")
+    .argument(
+      "<reference>",
+      "OCI reference: registry/repository with a tag or digest",
+    )
     .option(
       "--function-name <name>",
-      "the name of the Function in your cluster",
+      "name of the Function object in the cluster",
       readFunctionName,
       "function-wasm",
     )
     .option(
       "--response-cache <duration>",
-      "reuse the module's response to a repeated request for up to this long, such as 1h",
+      "cache responses to repeated requests for up to this duration, such as 1h",
       readMaxAge,
     )
     .addOption(
-      outputOption("text, which is YAML for a pipeline, or json: one object"),
+      outputOption(
+        "output format; text prints pipeline YAML, json prints one object",
+      ),
     );
   addFlags(command, commandFlags["module step"])
     .addHelpText("after", HELP)
@@ -54,9 +60,16 @@ export function addStepCommand(group: Command, host: ModuleHost): void {
 }
 
 const HELP = `
-The registry is asked with the credential that the Docker config (DOCKER_CONFIG) has for it.
+Registry credentials come from the Docker config (DOCKER_CONFIG).
 
-Exit code: 0 it is printed, 1 the module or its manifest is refused, 2 anything else.`;
+Examples:
+  function-wasm module step ghcr.io/acme/greeter:v1
+  function-wasm module step ghcr.io/acme/greeter:v1 --response-cache 1h
+
+Exit codes:
+  0  success
+  1  the module or its manifest was refused
+  2  any other error`;
 
 interface Options {
   readonly output: "text" | "json";

@@ -42,11 +42,11 @@ export function addCodeOptions(command: Command): Command {
   return command
     .option(
       "--compiled-code-key <pem>",
-      "publish the module's machine code beside it, signed with this Ed25519 private key, so that servers with --compiled-code-public-key need not compile it",
+      "Ed25519 private key that signs the precompiled code published with the module; servers with the matching --compiled-code-public-key skip compilation",
     )
     .option(
       "--cpu <kind>",
-      "the processors that the code is for: x86-64-v2, which is the default, or x86-64-v3; arm64 on arm64; repeatable",
+      "target CPU: x86-64-v2 (default) or x86-64-v3, or arm64 on an arm64 machine; repeatable",
       append,
     );
 }
