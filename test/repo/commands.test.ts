@@ -43,7 +43,7 @@ describe("repo/commands", () => {
       for (const [, command = "", rest = ""] of textOf(file)
         .replaceAll(/\\\n\s*/g, "")
         .matchAll(
-          /^[^`\n]*\bfunction-wasm ((?:module |manifest )?[a-z]+)\b(?!:)([^\n|#]*)$/gm,
+          /^[^`\n]*(?<!\b(?:of|install|uninstall) )\bfunction-wasm ((?:module |manifest )?[a-z]+)\b(?!:)([^\n|#]*)$/gm,
         ))
         for (const [option] of rest.matchAll(/--[a-z][a-z-]*/g))
           options.set(command, (options.get(command) ?? new Set()).add(option));
@@ -86,6 +86,28 @@ describe("repo/commands", () => {
           .map((match) => match.groups?.["to"] ?? "")
           .filter((to) => !existsSync(path.join(root, path.dirname(file), to)))
           .map((to) => `${file}: ${to}`),
+      );
+
+    expect(broken).toEqual([]);
+  });
+
+  it("links to headings in the documents resolve", () => {
+    const anchorsOf = (file: string) =>
+      [...textOf(file).matchAll(/^#+ (.*)$/gm)].map(([, heading = ""]) =>
+        heading
+          .toLowerCase()
+          .replace(/[^\w -]/g, "")
+          .replaceAll(" ", "-"),
+      );
+    const broken = committedFiles()
+      .filter((file) => file.endsWith(".md"))
+      .flatMap((file) =>
+        [...textOf(file).matchAll(/\]\(([\w./-]+\.md)?#([^)\s]+)\)/g)]
+          .filter(([, page, anchor = ""]) => {
+            const target = page ? path.join(path.dirname(file), page) : file;
+            return !anchorsOf(target).includes(anchor);
+          })
+          .map(([link]) => `${file}: ${link}`),
       );
 
     expect(broken).toEqual([]);
