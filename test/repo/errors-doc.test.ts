@@ -28,7 +28,7 @@ interface Row {
 const DOC = textOf("docs/errors.md");
 const ROWS = documentedRows(DOC);
 
-/** Every class of error that ends requests, by the name of its section. */
+/** Every class of error that ends requests, by its name. */
 const CONSTRUCT: Readonly<
   Record<string, (code: string) => WasmFunctionError<string>>
 > = {
@@ -38,14 +38,25 @@ const CONSTRUCT: Readonly<
   LoaderError: (code) => new LoaderError(code as LoaderErrorCode, ""),
 };
 
-/** The classes of errors that only commands have, in the order of their section. */
-const OF_COMMANDS = [
-  "ConfigError",
-  "FileError",
-  "RenderError",
-  "PresenceError",
-];
-const COMMAND_LINE = "Command line";
+/** The classes whose codes each request phase may list, in the order of the page. */
+const PHASES: Readonly<Record<string, readonly string[]>> = {
+  "Input validation": ["FunctionError", "AdmissionError"],
+  "Module selection": ["AdmissionError"],
+  "Module resolution": ["LoaderError"],
+  "Signature verification": ["LoaderError", "AdmissionError"],
+  "Configuration and capabilities": ["AdmissionError"],
+  Compilation: ["EngineError", "AdmissionError"],
+  Execution: ["EngineError"],
+  "Response checks": ["AdmissionError", "FunctionError"],
+};
+
+/** The phases, followed by the sections for errors that no XR shows. */
+const SECTIONS: Readonly<Record<string, readonly string[]>> = {
+  ...PHASES,
+  Startup: ["ConfigError", "FunctionError", "AdmissionError", "LoaderError"],
+  "CLI commands": ["FileError", "RenderError"],
+  "Signed manifest documents": ["PresenceError"],
+};
 
 /** The codes of every class of error in the source. */
 const DECLARED: ReadonlyMap<string, readonly string[]> = new Map(
@@ -55,32 +66,23 @@ const DECLARED: ReadonlyMap<string, readonly string[]> = new Map(
     .flatMap((file) => declaredCodes(textOf(path.join("src", file)))),
 );
 
-const SECTIONS = [
-  ...Object.keys(CONSTRUCT).map((name) => ({ section: name, classes: [name] })),
-  { section: COMMAND_LINE, classes: OF_COMMANDS },
-];
-const REQUEST_ROWS = ROWS.filter(({ section }) => section !== COMMAND_LINE);
+const REQUEST_ROWS = ROWS.filter(({ section }) => section in PHASES);
 
 describe("docs/errors.md", () => {
-  it("has a section for every class of error", () => {
-    expect([...DECLARED.keys()].sort()).toEqual(
-      SECTIONS.flatMap(({ classes }) => classes).sort(),
-    );
-    expect(new Set(ROWS.map(({ section }) => section))).toEqual(
-      new Set(SECTIONS.map(({ section }) => section)),
+  it("groups the codes by request phase", () => {
+    expect([...new Set(ROWS.map(({ section }) => section))]).toEqual(
+      Object.keys(SECTIONS),
     );
   });
 
-  it.each(SECTIONS)(
-    "has exactly the codes of $classes in $section, in their order",
-    ({ section, classes }) => {
-      const documented = ROWS.filter((row) => row.section === section);
+  it("lists every code of every error class exactly once", () => {
+    const documented = ROWS.map((row) => `${classOf(row)} ${row.code}`);
+    const declared = [...DECLARED].flatMap(([name, codes]) =>
+      codes.map((code) => `${name} ${code}`),
+    );
 
-      expect(documented.map(({ code }) => code)).toEqual(
-        classes.flatMap((name) => DECLARED.get(name) ?? []),
-      );
-    },
-  );
+    expect(documented.sort()).toEqual(declared.sort());
+  });
 
   it("has the statuses of calls that never get to a step", () => {
     for (const sentence of [expectedTimeout, expectedEncoding])
@@ -95,7 +97,7 @@ describe("docs/errors.md", () => {
   it.each(REQUEST_ROWS)(
     "$section $code says truly whether it is transient",
     (row) => {
-      const error = CONSTRUCT[row.section]?.(row.code);
+      const error = CONSTRUCT[classOf(row)]?.(row.code);
 
       const fatal = fatalFrom(error);
       expect(fatal.code).toBe(row.code);
@@ -105,7 +107,7 @@ describe("docs/errors.md", () => {
     },
   );
 
-  it.each(ROWS.filter(({ section }) => section === COMMAND_LINE))(
+  it.each(ROWS.filter(({ section }) => !(section in PHASES)))(
     "$section $code is not said to be transient, for nothing replays it",
     ({ transient }) => {
       expect(transient).toBe("");
@@ -121,6 +123,14 @@ describe("docs/errors.md", () => {
     );
   });
 });
+
+/** Some codes exist in two classes; the section determines which one a row documents. */
+function classOf({ section, code }: Row): string {
+  return (
+    SECTIONS[section]?.find((name) => DECLARED.get(name)?.includes(code)) ??
+    "unknown"
+  );
+}
 
 /** The classes of errors in a file, each with the members of its union of codes. */
 function declaredCodes(source: string): [string, string[]][] {
