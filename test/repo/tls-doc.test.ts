@@ -2,9 +2,9 @@ import { describe, expect, it } from "vitest";
 
 import { textOf } from "./committed-files.js";
 
-const doc = textOf("docs/tls.md").replace(/\s+/g, " ");
+const doc = textOf("docs/log-messages.md").replace(/\s+/g, " ");
 
-describe("docs/tls.md", () => {
+describe("TLS messages in docs/log-messages.md", () => {
   it.each([
     { file: "tls.ts", atLeast: 9 },
     { file: "tls-refusal.ts", atLeast: 6 },

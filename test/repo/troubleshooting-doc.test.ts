@@ -8,7 +8,14 @@ import { committedFiles, root, textOf } from "./committed-files.js";
 /** A line that is logged: every level at which its message is. */
 type Levels = Map<string, Set<string>>;
 
-const DOC = "docs/troubleshooting.md";
+/** The page of each section that is compared with the source. */
+const PAGES = {
+  "Warnings and errors": "docs/log-messages.md",
+  "Informational messages": "docs/log-messages.md",
+  "Startup errors": "docs/troubleshooting.md",
+};
+type Section = keyof typeof PAGES;
+
 /** All but `debug`, which one reads the source for. */
 const LEVELS = ["info", "warn", "error"];
 /** Those that pass a level's message on; calls of them count as calls of the logger. */
@@ -32,7 +39,7 @@ const sources = committedFiles()
   .filter((file) => /^src\/(?!gen\/).*\.ts$/.test(file))
   .map((file) => parse(file, textOf(file)));
 
-describe("docs/troubleshooting.md log lines", () => {
+describe("docs/log-messages.md log lines", () => {
   it("are read from calls of every shape", () => {
     const { logged, unread } = logCalls([
       parse(
@@ -74,7 +81,7 @@ describe("docs/troubleshooting.md log lines", () => {
   });
 
   it("are, where all is well, those of src at info level, and no other", () => {
-    const normal = rowsOf("Info lines").flatMap(([message = ""]) =>
+    const normal = rowsOf("Informational messages").flatMap(([message = ""]) =>
       quotedIn(message),
     );
 
@@ -83,7 +90,7 @@ describe("docs/troubleshooting.md log lines", () => {
   });
 
   it("say what they mean where all is well", () => {
-    for (const [message, meaning] of rowsOf("Info lines"))
+    for (const [message, meaning] of rowsOf("Informational messages"))
       expect({ message, meaning }).toEqual({
         message,
         meaning: expect.stringMatching(/\w/) as string,
@@ -100,12 +107,12 @@ describe("docs/troubleshooting.md log lines", () => {
   });
 });
 
-describe("docs/troubleshooting.md start-up errors", () => {
+describe("docs/troubleshooting.md startup errors", () => {
   it("are sentences that the program has", () => {
     const said = [...sources.map(sentencesOf), ...FOREIGN_FILES.map(textOf)]
       .flat()
       .join("\n");
-    const sentences = rowsOf("Start-up errors").flatMap(([sentence = ""]) =>
+    const sentences = rowsOf("Startup errors").flatMap(([sentence = ""]) =>
       quotedIn(sentence),
     );
 
@@ -116,7 +123,7 @@ describe("docs/troubleshooting.md start-up errors", () => {
   });
 
   it.each(REFUSING_FILES)("has every sentence of %s", (file) => {
-    const section = sectionOf("Start-up errors");
+    const section = sectionOf("Startup errors");
     const pieces = sentencesOf(parse(file, textOf(file)))
       .flatMap(piecesOf)
       .filter((piece) => piece.split(" ").length > 2);
@@ -245,7 +252,7 @@ function documentedLines(): Levels {
 }
 
 /** The rows of the tables of a section whose first cell is quoted, without their headings. */
-function rowsOf(heading: string): string[][] {
+function rowsOf(heading: Section): string[][] {
   return sectionOf(heading)
     .split("\n")
     .map((line) => line.split("|").map((cell) => cell.trim()))
@@ -253,8 +260,8 @@ function rowsOf(heading: string): string[][] {
     .filter(([first = ""]) => first.startsWith("`") && first !== "`msg`");
 }
 
-function sectionOf(heading: string): string {
-  const [, text = ""] = textOf(DOC).split(`\n## ${heading}\n`);
+function sectionOf(heading: Section): string {
+  const [, text = ""] = textOf(PAGES[heading]).split(`\n## ${heading}\n`);
   return text.split("\n## ")[0] ?? "";
 }
 
