@@ -6,6 +6,7 @@ import { createEngine } from "../../src/engine/index.js";
 import { committedFiles, textOf } from "./committed-files.js";
 
 const DOC = textOf("docs/compiled-code.md");
+const CLI = textOf("docs/cli.md");
 
 /** The options of `module <name>`. */
 function optionsOf(name: string): string[] {
@@ -24,7 +25,7 @@ function optionsOf(name: string): string[] {
 }
 
 describe("docs/compiled-code.md", () => {
-  it("names the options of `module compile` that `module push` has not, and those about machine code", () => {
+  it("names the precompilation options, and leaves the others to the CLI reference", () => {
     const ofPush = optionsOf("push");
     const own = optionsOf("compile").filter((name) => !ofPush.includes(name));
 
@@ -33,9 +34,10 @@ describe("docs/compiled-code.md", () => {
       "--registry-mirror-only",
       "--module-timeout",
     ]);
-    for (const name of [...own, "--compiled-code-key", "--cpu"]) {
+    for (const name of own) expect(CLI).toContain(name);
+    for (const name of ["--compiled-code-key", "--cpu"]) {
       expect(optionsOf("compile")).toContain(name);
-      expect(DOC).toContain(`\`${name}`);
+      expect(DOC).toContain(name);
     }
   });
 
@@ -46,9 +48,7 @@ describe("docs/compiled-code.md", () => {
       )
       .map(textOf)
       .join("\n");
-    const [, section = ""] = DOC.split(
-      "\n## When a module is compiled all the same\n",
-    );
+    const [, section = ""] = DOC.split("\n## Fallback to compilation\n");
     const reasons = Array.from(
       section.matchAll(/^\| `([^`]+)` +\|/gm),
       ([, reason = ""]) => reason.replace(/: …$/, ""),

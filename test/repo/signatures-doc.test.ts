@@ -58,7 +58,7 @@ describe("docs/signatures.md", () => {
       .filter((file) => file.startsWith("src/loader/signatures/"))
       .map(textOf)
       .join("\n");
-    const [, section = ""] = DOC.split("\n## When a module is refused\n");
+    const [, section = ""] = DOC.split("\n## Troubleshoot a refused module\n");
     const reasons = Array.from(
       section.matchAll(/^\| `([^`]+)`/gm),
       ([, reason = ""]) => reason.replace(/ …$/, ""),

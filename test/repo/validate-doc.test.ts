@@ -9,6 +9,7 @@ import { createEngine } from "../../src/engine/index.js";
 import { textOf } from "./committed-files.js";
 
 const DOC = textOf("docs/validate.md");
+const CLI = textOf("docs/cli.md");
 
 /** The names in the first column of a section's table. */
 function documented(section: string): string[] {
@@ -51,7 +52,7 @@ describe("docs/validate.md", () => {
     expect(documented("Warnings").sort()).toEqual(codes.sort());
   });
 
-  it("names every flag", () => {
+  it("links to a CLI reference that lists every flag", () => {
     const program = new Command();
     addValidateCommand(program, {
       env: {},
@@ -64,7 +65,8 @@ describe("docs/validate.md", () => {
       .filter(({ hidden }) => !hidden)
       .map(({ long }) => long ?? "");
 
+    expect(DOC).toContain("](cli.md)");
     expect(flags.length).toBeGreaterThan(10);
-    expect(flags.filter((flag) => !DOC.includes(`\`${flag}`))).toEqual([]);
+    expect(flags.filter((flag) => !CLI.includes(flag))).toEqual([]);
   });
 });
