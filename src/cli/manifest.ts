@@ -154,16 +154,16 @@ async function readPrivateKey(
     key = createPrivateKey(pem);
   } catch {
     // What the library says may quote the file.
-    throw invalid("what is none");
+    throw invalid("an unreadable key");
   }
   if (isSupportedKey(key)) return key;
-  throw invalid(`one of ${key.asymmetricKeyType ?? "another kind"}`);
+  throw invalid(`a key of type ${key.asymmetricKeyType ?? "unknown"}`);
 }
 
 function checkKeyId(id: string): string {
   if (id !== "" && id.trim() === id && !/\p{Cc}/u.test(id)) return id;
   throw new FileError(
     "file-invalid",
-    "--key-id: expected one line of text without blanks around it",
+    "--key-id: expected one line of text without leading or trailing whitespace",
   );
 }

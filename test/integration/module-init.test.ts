@@ -186,7 +186,7 @@ describe("integration/module init", () => {
 
     expect(code).toBe(2);
     expect(stderr).toBe(
-      "module init: mine is there already: choose another name, or move it away\n",
+      "module init: mine already exists: choose another name, or move it\n",
     );
     expect(filesIn(join(dir, "mine"))).toEqual([]);
   });

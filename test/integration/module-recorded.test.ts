@@ -85,9 +85,9 @@ describe("integration/module recorded", () => {
     expect(code).toBe(0);
     expect(JSON.parse(stdout)).toEqual(GREETER);
     expect(stderr.split("\n")).toEqual([
-      `module recorded: passed over ${at("a.json")}, line 1: version: expected 1, which is all that this version reads, got 2`,
+      `module recorded: skipped ${at("a.json")}, line 1: version: expected 1, which is all that this version reads, got 2`,
       expect.stringContaining(
-        `module recorded: passed over ${at("b.jsonl")}, line 2: expected JSON: `,
+        `module recorded: skipped ${at("b.jsonl")}, line 2: expected JSON: `,
       ),
       "",
     ]);
@@ -136,7 +136,7 @@ describe("integration/module recorded", () => {
     );
 
     expect(ran.stderr).toBe(
-      "module run: the recording has (left out) for the secrets in credentials.db\n",
+      "module run: the recording has (left out) in place of the redacted secrets in credentials.db\n",
     );
     expect(JSON.parse(ran.stdout)).toMatchObject({
       composite: { kind: "XBucket" },

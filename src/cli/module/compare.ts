@@ -253,7 +253,7 @@ function samplesOf(
       );
   throw new ConfigError(
     "flag-invalid",
-    "expected something to compare them on: give --requests with a recording, or both --xrs and --composition",
+    "no requests to compare: pass --requests with a recording, or both --xrs and --composition",
   );
 }
 
@@ -276,7 +276,7 @@ async function judgeAll(
         ...unlessInconclusive(await judge(sample), sample, allowRedacted),
         step: sample.step,
       })),
-      () => `${samples.length - left()} of ${samples.length} are compared`,
+      () => `${samples.length - left()} of ${samples.length} compared`,
     );
   } finally {
     limit.clearQueue();

@@ -70,7 +70,7 @@ async function compile(
     if (code === null)
       throw new ConfigError(
         "flag-invalid",
-        "--compiled-code-key is missing: servers run no code that nobody has signed",
+        "--compiled-code-key is required: servers run only signed precompiled code",
       );
     await withFetchedModule(ref, config, host, say, async (fetched) => {
       const { file, imageDigest: digest, manifest } = fetched;

@@ -148,7 +148,7 @@ async function findRequest(location: string, options: Options, say: Say) {
   );
   if (!("requests" in found)) return { recording: null, request: found };
   for (const one of found.unreadable)
-    say(`passed over ${one.where}: ${one.reason}`);
+    say(`skipped ${one.where}: ${one.reason}`);
   const recording = choose(found.requests, where, options);
   return { recording, request: requestOf(recording.request, recording.where) };
 }

@@ -68,7 +68,7 @@ async function init(path: string, lang: string, say: Say): Promise<void> {
   const files = await readTemplate(lang, name);
   await makeFolder(folder, path);
   await write(files, folder, path, [folder]);
-  say(`${shown(path)} is a module now, of ${files.length} files`);
+  say(`${shown(path)} created with ${files.length} files`);
   process.stdout.write(`${goTo(folder)}./build
 function-wasm module run out/${name}.wasm --xr xr.yaml --config '{greeting: hello}'
 `);
@@ -96,7 +96,7 @@ function requireName(name: string): void {
   if (!NAME.test(name))
     throw new FileError(
       "file-invalid",
-      `<name>: expected at most 63 small letters, digits and hyphens that begin with a letter and do not end with a hyphen, got ${quoted(name)}`,
+      `<name>: expected at most 63 lowercase letters, digits and hyphens, starting with a letter and not ending with a hyphen, got ${quoted(name)}`,
     );
 }
 
@@ -110,8 +110,8 @@ async function makeFolder(folder: string, path: string): Promise<void> {
     throw new FileError(
       isThere ? "file-invalid" : "file-unreadable",
       isThere
-        ? `${shown(path)} is there already: choose another name, or move it away`
-        : `cannot make ${shown(path)}: ${errorText(thrown)}`,
+        ? `${shown(path)} already exists: choose another name, or move it`
+        : `cannot create ${shown(path)}: ${errorText(thrown)}`,
       { cause: thrown },
     );
   }

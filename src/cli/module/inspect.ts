@@ -104,12 +104,12 @@ async function inspect(
   if (manifest !== undefined)
     throw new ConfigError(
       "flag-invalid",
-      "--manifest is for a file: an artifact has its own manifest",
+      "--manifest applies only to a file: a published module has its own manifest",
     );
   if (compile)
     throw new ConfigError(
       "flag-invalid",
-      "--compile is for a file: the module of a reference is not pulled, `module pull` writes it to one",
+      "--compile applies only to a file: download the module with `module pull` first",
     );
   const ref = readSubject(subject, config);
   await inspectReference(ref, config, options, host, say);
@@ -125,7 +125,7 @@ function schemaText(
   say: Say,
 ): string {
   if (schema === null)
-    say("it has no schema for its config: a step may give it any object");
+    say("the module has no config schema, so it accepts any object");
   return schemaReport(schema ?? {}, output);
 }
 
@@ -151,7 +151,7 @@ async function inspectReference(
       .catch((thrown: unknown) => {
         // Of the module itself all is known.
         if (!(thrown instanceof LoaderError)) throw thrown;
-        say(`cannot tell whether it has compiled code: ${failureText(thrown)}`);
+        say(`cannot check for precompiled code: ${failureText(thrown)}`);
         return [];
       });
     const kinds = code.length === 0 ? [] : codeKinds(config.moduleStackBytes);

@@ -116,9 +116,10 @@ async function pull(
   });
 }
 
-const WASM_ADVICE = "--force replaces it, --output-file writes another";
+const WASM_ADVICE =
+  "overwrite it with --force, or choose another path with --output-file";
 const MANIFEST_ADVICE =
-  "--force replaces it, --manifest-file writes another, --no-manifest-file none";
+  "overwrite it with --force, choose another path with --manifest-file, or pass --no-manifest-file";
 
 function destination(ref: OciReference, options: Options): Destination {
   const { force, manifestFile, outputFile } = options;
@@ -201,7 +202,7 @@ async function* contentOf({ filePath, digest, description }: ModuleFile) {
   if (`sha256:${hash.digest("hex")}` === digest) return;
   throw new FileError(
     "file-invalid",
-    `module ${description}: what is in the cache changed while it was being copied`,
+    `module ${description}: the cached file changed while it was being copied`,
   );
 }
 

@@ -64,7 +64,7 @@ async function print(
   const entries: Entry[] = [];
   for await (const { where, recorded } of readRecordedRequests(dir)) {
     if (recorded.kind === "error") {
-      say(`passed over ${where}: ${recorded.message}`);
+      say(`skipped ${where}: ${recorded.message}`);
       continue;
     }
     const { value } = recorded;

@@ -86,7 +86,7 @@ function readMaxAge(text: string): string {
   const duration = parseGoDuration(text);
   if (duration.kind === "error" || duration.nanos <= 0n)
     throw new InvalidArgumentError(
-      "expected a Go duration of more than 0, such as 1h",
+      "expected a positive Go duration, such as 1h",
     );
   return text;
 }

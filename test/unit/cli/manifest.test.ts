@@ -158,8 +158,8 @@ describe("cli/manifest", () => {
   });
 
   it.each([
-    ["no key", "wiki.yaml", "release", "got what is none"],
-    ["an RSA key", "rsa.pem", "release", "got one of rsa"],
+    ["no key", "wiki.yaml", "release", "got an unreadable key"],
+    ["an RSA key", "rsa.pem", "release", "got a key of type rsa"],
     [
       "a key's name with blanks",
       "release.pem",

@@ -122,11 +122,11 @@ export async function compositionSamples(
   const passedOver = [
     ...passing(
       ofOthers,
-      `${namesOf(compositions)} is not for their apiVersion and kind, or they select another`,
+      `${namesOf(compositions)} does not match their apiVersion and kind, or they select another`,
     ),
     ...passing(
       withoutStep,
-      `no step is known to run ${escaped(options.module ?? bench.versions.old.name, 1_000)} for them (--step and --module choose)`,
+      `no step is known to run ${escaped(options.module ?? bench.versions.old.name, 1_000)} for them (select one with --step or --module)`,
     ),
   ];
   if (samples.length + unusable.length + unaffected.length > 0)
@@ -255,7 +255,7 @@ async function noteOtherModule(
 function passing(names: readonly string[], why: string): string[] {
   return names.length === 0
     ? []
-    : [`passed over, for ${why}: ${listed(names, 3)}`];
+    : [`passed over because ${why}: ${listed(names, 3)}`];
 }
 
 async function readCompositions(location: string): Promise<KubernetesObject[]> {

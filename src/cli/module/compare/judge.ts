@@ -314,7 +314,7 @@ function findingOf(round: Round, { leftOut, name }: Sample): Finding {
     if (required.length > 0) differences = certain;
   } else if (required.some(({ change }) => change === "changed")) {
     remarks.push(
-      "where --required-resources has nothing for it, the new module got what the old one asked Crossplane for",
+      "where --required-resources has no match, the new module received the resources that the old one required",
     );
   }
   return {

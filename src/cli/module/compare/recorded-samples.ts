@@ -222,6 +222,6 @@ function ofOtherVersions(
   return others.length === 0
     ? []
     : [
-        `passed over, for they ran another version of the module (--module takes them, too): ${listed(others, 3)}`,
+        `passed over because they ran another version of the module (--module includes them): ${listed(others, 3)}`,
       ];
 }

@@ -133,7 +133,7 @@ function markdownReport(comparison: Comparison): string {
   let text = `### ${summaryOf(comparison)}\n\n${code(versions.old.name)} → ${code(versions.new.name)}\n${items.length > 0 ? "\n" : ""}`;
   for (const [at, item] of items.entries()) {
     if (text.length + item.length > MAX_COMMENT_CHARS)
-      return `${text}- and ${items.length - at} more: \`--output text\` has all\n`;
+      return `${text}- and ${items.length - at} more: \`--output text\` shows all\n`;
     text += item;
   }
   return text;

@@ -34,7 +34,7 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
   const file = join(folder, "go.mod");
   const path = /^module\s+"?([^\s"]+)/mu.exec(await readFileText(file))?.[1];
   if (path === undefined)
-    throw new FileError("file-invalid", `${file} has no line with its module`);
+    throw new FileError("file-invalid", `${file} has no module directive`);
   const name = nameOf(path);
   const sources = await readSources(folder);
   const { type, fields } = functionIn(sources, folder);

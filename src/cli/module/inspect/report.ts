@@ -79,7 +79,7 @@ export function artifactReport(
       (layer) => `layer: ${descriptorText(layer)}${ROLE_TEXTS[layer.role]}`,
     ),
     ...annotationLines(artifact.annotations),
-    `abi: ${manifest?.abi ?? "not told, the module has no manifest"}`,
+    `abi: ${manifest?.abi ?? "unknown, the module has no manifest"}`,
     ...manifestLines(manifest),
     ...code.map(
       ({ cpu, hasSnapshot, isTaken, wasmtime }) =>

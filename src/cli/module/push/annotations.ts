@@ -23,10 +23,10 @@ export function parseAnnotations(
       return error(`expected key=value, got ${quoted(text)}`);
     if (key === CREATED) {
       return error(
-        `${CREATED} is what SOURCE_DATE_EPOCH says, or the beginning of 1970`,
+        `${CREATED} is set from SOURCE_DATE_EPOCH, and defaults to the Unix epoch`,
       );
     }
-    if (annotations.has(key)) return error(`${quoted(key)} comes twice`);
+    if (annotations.has(key)) return error(`duplicate key ${quoted(key)}`);
     annotations.set(key, text.slice(equals + 1));
   }
   const chars = [...annotations].flat().join("").length;

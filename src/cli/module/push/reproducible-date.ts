@@ -20,6 +20,6 @@ export function createdDate(
     return { kind: "ok", value: new Date(seconds * 1000) };
   return {
     kind: "error",
-    message: `${VARIABLE}: expected whole seconds since 1970, from 0 to ${MAX_SECONDS}, got ${quoted(text)}`,
+    message: `${VARIABLE}: expected a Unix timestamp in seconds, from 0 to ${MAX_SECONDS}, got ${quoted(text)}`,
   };
 }

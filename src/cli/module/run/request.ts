@@ -155,7 +155,7 @@ async function recorded(file: string, say: Say): Promise<RunFunctionRequest> {
     const some = leftOut.slice(0, MAX_NAMES).map((path) => escaped(path));
     const more = leftOut.length > MAX_NAMES ? ", …" : "";
     say(
-      `the recording has ${LEFT_OUT} for the secrets in ${some.join(", ")}${more}`,
+      `the recording has ${LEFT_OUT} in place of the redacted secrets in ${some.join(", ")}${more}`,
     );
   }
   return requestOf(request, where);

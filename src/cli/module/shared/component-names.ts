@@ -67,7 +67,7 @@ type Cursor = ReturnType<typeof cursor>;
 function cursor(bytes: Buffer) {
   let at = 0;
   const take = (count: number): Buffer => {
-    if (count > bytes.length - at) throw broken("an end that comes too soon");
+    if (count > bytes.length - at) throw broken("unexpected end of file");
     at += count;
     return bytes.subarray(at - count, at);
   };
@@ -141,7 +141,7 @@ async function readAt(
       length - filled,
       offset + filled,
     );
-    if (bytesRead === 0) throw broken("an end that comes too soon");
+    if (bytesRead === 0) throw broken("unexpected end of file");
     filled += bytesRead;
   }
   return buffer;

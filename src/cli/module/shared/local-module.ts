@@ -71,7 +71,7 @@ export interface JudgedBy {
 }
 
 /**
- * Judges a module and its manifest as the runtime would. It is compiled, unless that was done here before,
+ * Judges a module and its manifest as the runtime would. It is compiled, unless it is cached,
  * and nothing of it runs.
  * @throws what the runtime would refuse it with, and FileError
  */
@@ -88,7 +88,7 @@ export async function judgeModule(
     ...[wasmFile, manifestOption, config, say, scope],
     async (file, maySnapshot) => {
       say(
-        `compiling ${file.description} (${file.sizeBytes} bytes), unless that was done here before`,
+        `compiling ${file.description} (${file.sizeBytes} bytes), unless it is cached`,
       );
       const made =
         compileForOthers && (await compileForOthers(file, maySnapshot));

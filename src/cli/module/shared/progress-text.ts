@@ -7,9 +7,9 @@ export function progressText({
   sizeBytes,
 }: PushProgress): string {
   const [what, done] = {
-    "blob-exists": ["blob", "is there already"],
+    "blob-exists": ["blob", "already exists"],
     "blob-pushed": ["blob", "pushed"],
-    "manifest-exists": ["artifact", "is there already, and so is its tag"],
+    "manifest-exists": ["artifact", "and its tag already exist"],
     "manifest-pushed": ["artifact", "pushed"],
   }[kind] as [string, string];
   return `${what} ${digest} (${sizeBytes} bytes) ${done}`;

@@ -56,7 +56,7 @@ function fieldLines({
     ...(configProblem === null
       ? []
       : [
-          `# The schema does not take this as it is: ${printable(configProblem, MAX_TEXT_CHARS)}`,
+          `# This config does not satisfy the schema: ${printable(configProblem, MAX_TEXT_CHARS)}`,
         ]),
     ...configLines(configFields),
   ];

@@ -363,7 +363,7 @@ compositionPolicy: |
       code: 2,
       stdout: "",
       stderr:
-        "module inspect: --compile is for a file: the module of a reference is not pulled, `module pull` writes it to one\n",
+        "module inspect: --compile applies only to a file: download the module with `module pull` first\n",
     });
   });
 
@@ -406,7 +406,7 @@ compositionPolicy: |
         code: 0,
         stdout: "{}\n",
         stderr:
-          "module inspect: it has no schema for its config: a step may give it any object\n",
+          "module inspect: the module has no config schema, so it accepts any object\n",
       },
     );
   });
@@ -463,7 +463,7 @@ compositionPolicy: |
     const outcome = await inspect(["a/b:v1", "--manifest=x"]);
 
     expect(outcome).toMatchObject({ code: 2, stdout: "" });
-    expect(outcome.stderr).toContain("--manifest is for a file");
+    expect(outcome.stderr).toContain("--manifest applies only to a file");
   });
 
   it("refuses --manifest with --no-manifest", async () => {

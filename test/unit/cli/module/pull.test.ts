@@ -124,7 +124,11 @@ requires:
   });
 
   it.each([
-    { name: "the module's", file: "fn.wasm", advice: "--output-file writes" },
+    {
+      name: "the module's",
+      file: "fn.wasm",
+      advice: "another path with --output-file",
+    },
     { name: "the manifest's", file: "wasmfn.yaml", advice: "--manifest-file" },
   ])("replaces $name file with --force only", async ({ file, advice }) => {
     const dir = await dirOf({ [file]: "precious" });

@@ -173,7 +173,7 @@ requires:
       puts,
     );
     expect(second.stderr).toMatch(
-      /artifact sha256:\w+ \(\d+ bytes\) is there already/,
+      /artifact sha256:\w+ \(\d+ bytes\) and its tag already exist/,
     );
   });
 
@@ -194,7 +194,7 @@ requires:
     expect(again).toMatchObject({ code: 0, stdout: earlier.stdout });
     expect(asked).toMatchObject({ code: 0, stdout: earlier.stdout });
     expect(lastLine(again.stderr)).toBe(
-      `module push: artifact ${digest} (${store.manifests.get(digest)?.bytes.length} bytes) is there already, and so is its tag`,
+      `module push: artifact ${digest} (${store.manifests.get(digest)?.bytes.length} bytes) and its tag already exist`,
     );
     expect(other).toMatchObject({ code: 2, stdout: "" });
     expect(lastLine(other.stderr)).toContain("--overwrite moves it");

@@ -85,7 +85,7 @@ describe("cli/module/step --response-cache", () => {
 
   it.each(["0", "0s", "1d", "60"])("refuses the duration %s", async (text) => {
     await expect(step(null, "--response-cache", text)).rejects.toThrow(
-      /--response-cache.*expected a Go duration/u,
+      /--response-cache.*expected a positive Go duration/u,
     );
   });
 });
@@ -434,7 +434,7 @@ describe("cli/module/step", () => {
     const json = await schemaStep(schema, "--output=json");
 
     expect(stdout).toMatch(
-      /\n {4}# The schema does not take this as it is: \/id: .*\n/,
+      /\n {4}# This config does not satisfy the schema: \/id: .*\n/,
     );
     expect(JSON.parse(json.stdout)).toMatchObject({
       configProblem: expect.stringMatching(/^\/id: /),

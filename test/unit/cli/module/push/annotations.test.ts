@@ -30,7 +30,7 @@ describe("cli/module/push/annotations", () => {
       texts: ["a\u202e=c"],
       want: 'got "a\\u202e=c"',
     },
-    { name: "a key twice", texts: ["a=1", "a=2"], want: '"a" comes twice' },
+    { name: "a key twice", texts: ["a=1", "a=2"], want: 'duplicate key "a"' },
     {
       name: "the time of publication",
       texts: [`${PREFIX}created=1970-01-01T00:00:00Z`],

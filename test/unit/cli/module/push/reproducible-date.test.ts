@@ -53,7 +53,7 @@ describe("cli/module/push/reproducible-date", () => {
 
     expect(date).toEqual({
       kind: "error",
-      message: `SOURCE_DATE_EPOCH: expected whole seconds since 1970, from 0 to 253402300799, got "${shown}"`,
+      message: `SOURCE_DATE_EPOCH: expected a Unix timestamp in seconds, from 0 to 253402300799, got "${shown}"`,
     });
   });
 });

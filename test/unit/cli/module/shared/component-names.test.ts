@@ -82,7 +82,11 @@ describe("cli/module/shared/component-names", () => {
   });
 
   it.each([
-    { name: "nothing", bytes: Buffer.alloc(0), want: /too soon$/ },
+    {
+      name: "nothing",
+      bytes: Buffer.alloc(0),
+      want: /unexpected end of file$/,
+    },
     {
       name: "a core module",
       bytes: Buffer.from("\0asm\x01\0\0\0"),
@@ -106,7 +110,7 @@ describe("cli/module/shared/component-names", () => {
     {
       name: "more imports than there are",
       bytes: component(section(10, [2, ...name("a"), 1, 0])),
-      want: /too soon$/,
+      want: /unexpected end of file$/,
     },
     {
       name: "fewer imports than there are",
@@ -116,7 +120,7 @@ describe("cli/module/shared/component-names", () => {
     {
       name: "a name that goes beyond its section",
       bytes: component(section(10, [1, 0, 5, 0x61])),
-      want: /too soon$/,
+      want: /unexpected end of file$/,
     },
     {
       name: "a name that is no UTF-8",
