@@ -16,9 +16,9 @@ import { moduleAnswering } from "../support/fixed-response.js";
 import { importFromTemplate } from "../support/typescript-example.js";
 
 const [intro = "", ...sections] = textOf("docs/cookbook.md").split(/^## /mu);
-const [hook, labels, gate, environment, teams, cached] = sections.map(
+const [hook, labels, gate, environment, teams, cached, lookup] = sections.map(
   recipeOf,
-) as [...[Recipe, Recipe, Recipe, Recipe, Recipe, Recipe]];
+) as [...[Recipe, Recipe, Recipe, Recipe, Recipe, Recipe, Recipe]];
 
 /** A section of the page. */
 interface Recipe {
@@ -28,6 +28,10 @@ interface Recipe {
   /** `src/function.ts`, where there is one. */
   readonly source: string;
   readonly command: string;
+  /** YAML blocks after the Composition and the XR's spec. */
+  readonly otherYaml: readonly string[];
+  /** `policy.cedar`, where there is one. */
+  readonly policy: string;
   /** What is shown when it goes wrong. */
   readonly message: string;
 }
@@ -125,20 +129,84 @@ describe.concurrent("integration/cookbook", () => {
     expect(refused.results).toMatchObject([{ message: environment.message }]);
   });
 
+  it("has no recipe or YAML block that these tests skip", () => {
+    expect(sections.map((each) => recipeOf(each).otherYaml.length)).toEqual([
+      1, 0, 0, 0, 0, 0, 1,
+    ]);
+  });
+
+  it("has an XRD fragment that declares the hook's field", async () => {
+    const input = {
+      ...lastInput(hook.composition),
+      module: { type: "Path", path: "0.wasm" },
+    };
+    const composition = parse(hook.composition) as Composition;
+    composition.spec.pipeline = [{ ...composition.spec.pipeline[1], input }];
+    const module = await moduleAnswering(create(RunFunctionResponseSchema));
+    const renderWith = (properties: unknown) =>
+      run(
+        "function-wasm render xr.yaml composition.yaml --module-dir out --xrd xrd.yaml",
+        stringify(composition),
+        hook.xr,
+        { "out/0.wasm": module, "xrd.yaml": definitionWith(properties) },
+      );
+
+    const declared = await renderWith(parse(hook.otherYaml.join("")));
+    const undeclared = await renderWith({});
+
+    expect(declared).toMatchObject({ code: 0 });
+    expect(declared.output).not.toContain("spec.hook");
+    expect(undeclared.output).toContain("spec.hook");
+  });
+
+  it("has a --context option that module run accepts", async () => {
+    const [, value = ""] = /`--context '(.+?)'`/u.exec(sections.join("")) ?? [];
+    const module = await moduleAnswering(create(RunFunctionResponseSchema));
+
+    const result = await run(
+      ["module", "run", "out/0.wasm", "--xr", "xr.yaml", "--context", value],
+      "",
+      environment.xr,
+      { "out/0.wasm": module },
+    );
+
+    expect(result).toMatchObject({ code: 0 });
+  });
+
+  it("grants egress and a credential only with both rules", async () => {
+    const { command, composition, xr, otherYaml, policy } = lookup;
+    const module = await moduleAnswering(create(RunFunctionResponseSchema));
+    const validate = (rules: string) =>
+      run(command, composition, xr, {
+        "out/lookup.wasm": module,
+        "out/wasmfn.yaml": otherYaml.join(""),
+        "policy.cedar": rules,
+      });
+
+    const admitted = await validate(policy);
+    const refused = await validate(policy.slice(0, policy.indexOf(";") + 1));
+
+    expect(admitted.output).toContain("\n1 admitted, 0 refused, ");
+    expect(refused.output).toContain(lookup.message);
+  });
+
   /** Runs a command of function-wasm as a reader does, in a folder of its own. */
   async function run(
-    command: string,
+    command: string | readonly string[],
     composition: string,
     xr: string,
-    modules: Readonly<Record<string, Uint8Array>> = {},
+    files: Readonly<Record<string, Uint8Array | string>> = {},
   ): Promise<{ code: number; output: string }> {
     const cwd = await mkdtemp(join(dir, "reader-"));
     await mkdir(join(cwd, "out"));
     await writeFile(join(cwd, "composition.yaml"), composition);
     await writeFile(join(cwd, "xr.yaml"), xr);
-    for (const [name, bytes] of Object.entries(modules))
-      await writeFile(join(cwd, "out", name), bytes);
-    const [, ...args] = command.trim().split(" ");
+    for (const [name, bytes] of Object.entries(files))
+      await writeFile(join(cwd, name), bytes);
+    const args =
+      typeof command === "string"
+        ? command.trim().split(" ").slice(1)
+        : command;
     return await new Promise((resolve) => {
       execFile(
         process.execPath,
@@ -198,8 +266,8 @@ describe.concurrent("integration/cookbook", () => {
       stringify(rendered),
       xr,
       {
-        "0.wasm": await moduleAnswering(bucket),
-        "1.wasm": await moduleAnswering(response),
+        "out/0.wasm": await moduleAnswering(bucket),
+        "out/1.wasm": await moduleAnswering(response),
       },
     );
   }
@@ -211,13 +279,15 @@ function recipeOf(section: string): Recipe {
       text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "gmsu")),
       (match) => match[1] ?? "",
     );
-  const [composition = "", spec = ""] = blocks("yaml");
+  const [composition = "", spec = "", ...otherYaml] = blocks("yaml");
   return {
     title: section.split("\n", 1).join(""),
     composition,
     xr: blocks("yaml", intro).join("") + spec,
     source: blocks("ts").join(""),
     command: blocks("sh").join(""),
+    otherYaml,
+    policy: blocks("cedar").join(""),
     message: blocks("text").join("").trim(),
   };
 }
@@ -236,4 +306,20 @@ function stateWithBucket(region: string) {
     spec: { forProvider: { region } },
   };
   return { resources: { bucket: { resource } } };
+}
+
+/** The XRD of the cookbook's XR, with these properties in its spec. */
+function definitionWith(properties: unknown): string {
+  const spec = { type: "object", properties };
+  const schema = { openAPIV3Schema: { type: "object", properties: { spec } } };
+  return stringify({
+    apiVersion: "apiextensions.crossplane.io/v2",
+    kind: "CompositeResourceDefinition",
+    metadata: { name: "apps.example.crossplane.io" },
+    spec: {
+      group: "example.crossplane.io",
+      names: { kind: "App", plural: "apps" },
+      versions: [{ name: "v1", served: true, referenceable: true, schema }],
+    },
+  });
 }

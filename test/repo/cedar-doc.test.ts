@@ -35,7 +35,7 @@ describe("docs/cedar-policy.md", () => {
     return result.policy;
   }
 
-  it("lists what a rule may know of who asks", () => {
+  it("lists every attribute of the principal", () => {
     const listed = DOC.matchAll(/^\| `principal\.(\w+)` /gm);
     const [, known = ""] = /entity Request \{(.*)\}/.exec(policySchema()) ?? [];
 
@@ -59,7 +59,7 @@ describe("docs/cedar-policy.md", () => {
     );
   });
 
-  it.each(ASKED)("says truly $answer to $asked", async (row) => {
+  it.each(ASKED)("decides $asked as $answer", async (row) => {
     const [principal, question] = readAsked(row.asked);
 
     const { allowed } = await engine.decide(
@@ -86,11 +86,11 @@ describe("docs/cedar-policy.md", () => {
   });
 });
 
-/** The sections under "One example for each action". */
+/** The sections under "Examples by action". */
 function examples(): Example[] {
   const part = DOC.slice(
-    DOC.indexOf("## One example for each action"),
-    DOC.indexOf("## What a module writes and reads"),
+    DOC.indexOf("## Examples by action"),
+    DOC.indexOf("## Response checks"),
   );
   return part
     .split(/^### /m)
@@ -102,7 +102,7 @@ function examples(): Example[] {
         .map(
           (match) => [match[1]?.trim() ?? "", match[2]?.trim() ?? ""] as const,
         )
-        .filter(([first]) => !/^(?:-+|asked|list)$/.test(first));
+        .filter(([first]) => !/^(?:-+|Request|List)$/.test(first));
       return { action, policy, rows };
     });
 }

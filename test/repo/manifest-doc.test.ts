@@ -59,7 +59,9 @@ describe("docs/module-manifests.md", () => {
   });
 
   it("names the version this runtime is compatible with", () => {
-    expect(DOC).toContain(`This one is \`v${runtimeCompatibility}\``);
+    expect(DOC).toContain(
+      `The runtime's level is \`v${runtimeCompatibility}\``,
+    );
   });
 });
 

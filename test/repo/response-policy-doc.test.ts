@@ -28,10 +28,11 @@ const blocks = (text: string, language: string) =>
     (match) => match[1],
   );
 
-const [BUDGETS, NO_SECRETS, OWN_NAMESPACE] = blocks(
-  section("Common policies"),
-  "cedar",
-);
+const [BUDGETS, NO_SECRETS, OWN_NAMESPACE] = [
+  "Add one kind and nothing else",
+  "Forbid Secrets and RBAC objects",
+  "Limit reads to the tenant's namespace",
+].map((title) => blocks(section(title), "cedar")[0]);
 const [HOOK, GATE, TEAMS] = blocks(textOf("docs/cookbook.md"), "yaml")
   .filter((text) => text.includes("compositionPolicy"))
   .map(
