@@ -172,7 +172,7 @@ function refuseUnknown(
 function unknownField(at: string, name: string): string {
   if (isName(name)) return fieldPath(at, name);
   const place = at === "" ? "" : `in ${at} `;
-  return `${place}(what it is called is no name)`;
+  return `${place}(its name is not a valid field name)`;
 }
 
 function refuseRemoved(object: JsonObject, { removed = {} }: FieldTable): void {

@@ -67,7 +67,7 @@ export function admitInput(
       "configFrom",
     ],
     removed: {
-      policy: "write the fence as compositionPolicy",
+      policy: "write the restriction as compositionPolicy",
       sandbox: "a module asks for capabilities in its manifest's requires",
     },
   });

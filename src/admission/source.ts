@@ -202,7 +202,7 @@ function readCredentials(
     return credentials;
   throw invalidAt(
     path,
-    `expected the name of a step credential (letters and digits, with "-", "_" or "." between them, at most 253), got text that is none`,
+    `expected the name of a step credential (letters and digits, with "-", "_" or "." between them, at most 253), got an invalid name`,
   );
 }
 

@@ -67,8 +67,7 @@ export async function dial(
     onDialled({ address, decidedBy, proxy: null });
     throw refused(
       name(
-        (host) =>
-          `${host} is not one that modules may reach: its address is closed to them`,
+        (host) => `${host} resolves to an address that is blocked for modules`,
       ),
     );
   }

@@ -113,13 +113,13 @@ function collect(
       if (statusCode < 200) {
         interimAnswers += 1;
         if (interimAnswers > MAX_INTERIM_ANSWERS)
-          throw overBudget("the answer has too many interim answers before it");
+          throw overBudget("the server sent too many interim (1xx) responses");
         return;
       }
       clearTimeout(timer);
       timer = startTimer(betweenBytesMs, "between-bytes");
       const all = pairsOf(controller.rawHeaders as Buffer[]);
-      boundHeaders(all, "the answer");
+      boundHeaders(all, "the response");
       status = statusCode;
       headers = withoutHopByHop(all);
     },
@@ -151,10 +151,10 @@ function explain(thrown: unknown, { target }: Hop): EgressFailure {
     return refused("the request has a header that is not valid");
   if (code === "UND_ERR_HEADERS_OVERFLOW")
     return overBudget(
-      `the answer has more than ${MAX_HEADER_BYTES} header bytes`,
+      `the response has more than ${MAX_HEADER_BYTES} header bytes`,
     );
   return failureOf(
     thrown,
-    aboutHost(target, (host) => `${host} gave no valid answer`),
+    aboutHost(target, (host) => `${host} sent no valid response`),
   );
 }

@@ -105,7 +105,7 @@ export function openRun(
     signal: AbortSignal,
   ): Promise<ServerAnswer> {
     if (!takeToken(digest))
-      throw overBudget("this module makes too many requests a minute");
+      throw overBudget("this module exceeded its limit of requests per minute");
     const owner = { digest, judge, origin: hop.target.url.origin };
     const answer = await sendAgain(hop, body, owner, trace, signal);
     if (answer !== null) return answer;

@@ -135,11 +135,11 @@ export function whyUntrusted(cacheDir: string): string | null {
   const stat = attempt(
     () => lstatSync(cacheDir, { throwIfNoEntry: false }),
     cacheDir,
-    "cannot be looked at",
+    "cannot be inspected",
   );
   // It is about to be made.
   if (stat === undefined) return null;
-  if (!stat.isDirectory()) return "it is no directory itself";
+  if (!stat.isDirectory()) return "it is not itself a directory";
   if (stat.uid !== 0 && stat.uid !== process.geteuid?.())
     return `it belongs to another user (${String(stat.uid)})`;
   const { mode } = stat;
@@ -194,7 +194,7 @@ function attempt<T>(call: () => T, path: string, failure: string): T {
  * to be trusted without a key, unless they are the volume's group.
  */
 function requirePrivate(path: string, trusted: boolean): void {
-  const stat = attempt(() => lstatSync(path), path, "cannot be looked at");
+  const stat = attempt(() => lstatSync(path), path, "cannot be inspected");
   const refuse = (got: string): never => {
     throw new EngineError(
       "load-failed",
@@ -215,7 +215,7 @@ function requirePrivate(path: string, trusted: boolean): void {
       chmodSync(path, PRIVATE_MODE);
     },
     path,
-    "is open to others and cannot be closed",
+    "is accessible to other users and its mode cannot be changed",
   );
 }
 

@@ -591,8 +591,8 @@ function scopedKey({
 
 function progressOf({ progress }: Flight): string {
   return progress.compiling
-    ? "is still compiling: the request's deadline came first, the compile goes on"
-    : "is still being fetched: the request's deadline came first, the fetch goes on";
+    ? "is still compiling: the request's deadline passed, compilation continues in the background"
+    : "is still being fetched: the request's deadline passed, the download continues in the background";
 }
 
 /** One load of a digest. */

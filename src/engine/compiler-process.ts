@@ -205,7 +205,7 @@ async function untilEnded(
     if (idle.signal.aborted)
       return {
         kind: "unavailable",
-        text: "the compiler did nothing for two minutes",
+        text: "the compiler made no progress for two minutes",
       };
     return died(job, { code, signal }, stderr());
   } catch (thrown) {

@@ -238,7 +238,7 @@ export function createCompiler(
     onEnd?: (done: CompileDone, snapshot: SnapshotOutcome) => void,
   ): Promise<CompilerOutcome> {
     if (lane.pendingCount >= MAX_QUEUED) {
-      return unavailable("too many modules wait to be compiled");
+      return unavailable("too many modules are waiting to be compiled");
     }
     return await new Promise((resolve) => {
       const job = lane(async () => {

@@ -159,7 +159,7 @@ export function createPublishedModules(
         if (!trustedKeys().has(plain.signedBy)) {
           module.dispose();
           await artifacts.discard(ref.filePath);
-          return refuse("its key does not count any more");
+          return refuse("its signing key is no longer trusted");
         }
         if (!isWanted()) {
           module.dispose();

@@ -280,7 +280,7 @@ function explain(
     case "memory":
       return `it ran out of memory, ${memoryBoundBy} is ${String(limits.memoryBytes)} bytes: ${detail}`;
     case "exit":
-      return `it exited with status ${detail} instead of answering`;
+      return `it exited with status ${detail} without returning a response`;
     case "guest":
       return "run returned an error";
     case "trap":

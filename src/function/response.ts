@@ -281,7 +281,7 @@ export function asNoResponse(
     return thrown;
   return new FunctionError(
     "response-malformed",
-    `module ${moduleDescription} returned no RunFunctionResponse: ${thrown.message}`,
+    `module ${moduleDescription} returned an invalid RunFunctionResponse: ${thrown.message}`,
     { cause: thrown },
   );
 }

@@ -378,7 +378,7 @@ function inTime<T>(
     const leftMs = deadlineAtMs - clock.monotonicMs();
     const stopTimer = startTimer(leftMs + SPEAK_MS, () => {
       const message =
-        "the request's deadline came while files were read: does the volume of --cache-dir hang?";
+        "the request's deadline passed while reading files: check that the --cache-dir volume is responding";
       reject(refuse("still-resolving", message));
     });
     work.then(resolve, reject).finally(stopTimer);

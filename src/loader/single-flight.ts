@@ -99,11 +99,14 @@ export function createFlights<T>(
       return await untilOver(done, scope, clock, (why) => {
         const seconds = Math.round((clock.monotonicMs() - startedAtMs) / 1000);
         throw why === "cancelled"
-          ? refuse("resolve-cancelled", "the request was cancelled meanwhile")
+          ? refuse(
+              "resolve-cancelled",
+              "the request was cancelled while waiting",
+            )
           : withDetail(
               refuse(
                 "still-resolving",
-                "it is still being fetched: the request's deadline came first, the fetch goes on",
+                "it is still being fetched: the request's deadline passed, the download continues in the background",
               ),
               `fetching for ${seconds} s`,
             );

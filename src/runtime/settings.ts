@@ -156,7 +156,7 @@ export function presenceSettings(
     if (given === undefined) return null;
     throw new ConfigError(
       "flag-invalid",
-      `--${given}${config.origin(given)} is set and --signed-manifests (SIGNED_MANIFESTS) is not: set that to enforce or audit, or to off if nobody is to look`,
+      `--${given}${config.origin(given)} is set and --signed-manifests (SIGNED_MANIFESTS) is not: set that to enforce or audit, or to off to disable the check`,
     );
   }
   const needed = names.filter((name) => isServer || !name.endsWith("-dir"));
@@ -340,7 +340,7 @@ function readCa(file: string, flag: string): string {
   // What does not look like one would be passed over.
   if (found !== pem.split("-----BEGIN ").length - 1)
     throw refuse(
-      `expected nothing but certificates in PEM in ${file}, got a cut one or something else`,
+      `expected nothing but certificates in PEM in ${file}, got a truncated certificate or other data`,
     );
   return pem;
 }

@@ -73,7 +73,7 @@ export function createDnsResolver(
     return queue(fast.has(host), async () => {
       const startedAtMs = clock.monotonicMs();
       if (startedAtMs - queuedAtMs > maxWaitMs)
-        throw new DnsQueueTimeout("other names take long to look up");
+        throw new DnsQueueTimeout("other DNS lookups are slow");
       fast.delete(host);
       const addresses = await lookup(host, options);
       if (clock.monotonicMs() - startedAtMs < FAST_MS) fast.set(host, true);

@@ -15,7 +15,7 @@ export function cedarMessage(
   startByte = 0,
 ): string {
   const error = firstOf(errors);
-  if (error === undefined) return "Cedar refuses it and does not say why";
+  if (error === undefined) return "Cedar rejected it without a reason";
   const place = placeOf(error);
   const label = place?.label ? ` (${place.label})` : "";
   if (place === undefined || text === null)
@@ -45,7 +45,7 @@ function principalHelp(message: string, text: string): string | null {
   if (type === undefined) return null;
   const asked = RegExp(`\\bprincipal\\s*(?:==|in|is)\\s*${type}\\b`, "u");
   return asked.test(text)
-    ? "the principal is the composite resource that asks, and no user: write `principal`, and in `when` what its namespace, xrKind or claimKind must be"
+    ? "the principal is the composite resource, not a user: write `principal`, and in `when` what its namespace, xrKind or claimKind must be"
     : null;
 }
 

@@ -16,7 +16,7 @@ export function foldedProblem(text: string, layer: PolicyLayer): string | null {
   const start = swallowedRule(text);
   if (start === null) return null;
   const line = text.slice(0, start).split("\n").length;
-  return `line ${line}: a rule stands behind "//" and is only a comment: the text was probably folded, ${ADVICE[layer]}; a rule that is commented out has its line to itself`;
+  return `line ${line}: a rule follows "//" and is treated as a comment: the text was probably folded, ${ADVICE[layer]}; to comment out a rule, put it on its own line`;
 }
 
 const STRING = /"(?:[^"\\]+|\\[^])*"?/g;

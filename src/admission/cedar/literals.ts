@@ -53,7 +53,7 @@ function kindProblem(id: string): string | null {
   if (more.length > 0)
     return `a rule is for every version: ${quoted(`${group}/${more.at(-1) ?? ""}`)}`;
   if (kind === "" || kind === "*")
-    return `expected a kind behind the group; for all of them write resource in Group::${quoted(group)}`;
+    return `expected a kind after the group; for all of them write resource in Group::${quoted(group)}`;
   return groupProblem(group);
 }
 

@@ -50,8 +50,8 @@ export function signatureProblem(policy: PolicyJson): string | null {
   const action = actionsNamedBy(policy).find(isSignatureAction);
   if (action === undefined || isForAnybody(policy)) return null;
   return action === "requireSignature"
-    ? "a requireSignature rule cannot look at the principal: a signature is demanded whoever asks"
-    : "a trustSigner rule cannot look at the principal: a signer is trusted whoever asks";
+    ? "a requireSignature rule cannot refer to the principal: the requirement applies to every principal"
+    : "a trustSigner rule cannot refer to the principal: a signer is trusted for every principal";
 }
 
 /** Whether a rule may be one of {@link signatureRules}. Never wrong about no: only an escape can hide a name. */

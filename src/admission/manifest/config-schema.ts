@@ -10,7 +10,7 @@ import { evaluate } from "../json-schema/schema.js";
 const maxRemarks = 10;
 
 const tooMuchWork =
-  "/: checking it takes more steps or levels than a module's schema may cause";
+  "/: validation exceeds the step or depth limit for a module's schema";
 
 /**
  * Compiles a manifest's `config.schema`. Nothing of it becomes code: it is the module author's, and

@@ -65,7 +65,7 @@ export function readModuleManifest(
     const schema = ownField(document, "schema");
     if (typeof schema === "string" && schema.startsWith("codefly/"))
       throw invalid(
-        "this is a signed module manifest's document, which says that a module may be here: expected what the module requires, see `manifest validate` for the other",
+        "this is a signed module manifest's document, which authorizes a module's location: expected a module manifest; check this file with `manifest validate`",
       );
     const known = form === "file" ? document : onlyKnown(document);
     return { kind: "ok", value: deepFreeze(manifestOf(known, purpose)) };

@@ -98,7 +98,7 @@ function objectOf(map: YAMLMap.Parsed, at: Locator): JsonObject {
   for (const { key, value } of map.items) {
     const [start] = key.range;
     if (!isScalar(key) || typeof key.value !== "string")
-      throw at(start, "expected a text as key");
+      throw at(start, "expected a string as key");
     if (isMergeKey(key)) throw at(start, "merge keys are not supported");
     if (Object.hasOwn(object, key.value))
       throw at(start, `the key ${quoted(key.value)} comes twice`);

@@ -37,7 +37,7 @@ export function operatorRemarks(
     );
   if (hasTrustedRoot && !scopedActions.has("trustSigner"))
     remarks.push(
-      "it has no rule for trustSigner: no keyless signature counts, in spite of --cosign-trusted-root",
+      "it has no rule for trustSigner: no keyless signature is trusted, despite --cosign-trusted-root",
     );
   if (!hasTrustedRoot && scopedActions.has("trustSigner"))
     remarks.push(

@@ -130,7 +130,7 @@ export function createAnswerFence(module: string, layers: Layers): AnswerFence {
   function cannotEvaluate(action: ResponseAction, reason: string) {
     return new AdmissionError(
       responseRefusalCodes[action],
-      `module ${module}: ${reason}, so the policy layers cannot judge it (${action})`,
+      `module ${module}: ${reason}, so the policies cannot evaluate it (${action})`,
     );
   }
 

@@ -51,7 +51,7 @@ export function admitManifest(
     if (!applied.removed) return "accept";
     throw new PresenceError(
       "withdrawn",
-      `the binding was withdrawn with generation ${String(applied.generation)}, for good: use another one`,
+      `the binding was withdrawn with generation ${String(applied.generation)} and cannot be reused: use another one`,
     );
   }
   if (candidate.digest === previous.digest) return "replay";

@@ -88,7 +88,7 @@ export function verifyCarrier(
   if (!key.domains.has(domain)) {
     throw new PresenceError(
       "wrong-domain",
-      `host.domain is ${quoted(domain)}, for which the key ${quoted(keyId)} may not speak`,
+      `host.domain is ${quoted(domain)}, for which the key ${quoted(keyId)} is not authorized`,
     );
   }
   return { ...attested, keyId };

@@ -50,7 +50,7 @@ export function readTree(
   if (schema === undefined && contents.has("abi")) {
     throw new PresenceError(
       "schema",
-      "this is a module's own manifest (wasmfn.yaml), which says what it requires: expected a signed module manifest's document, see `module inspect` for the other",
+      "this is a module's own manifest (wasmfn.yaml), which lists its requirements: expected a signed module manifest's document; see `module inspect` for module manifests",
     );
   }
   checkSchema(schema);

@@ -158,7 +158,10 @@ function decodeNumber({ bytes, rules }: Decoding, range: WireRange): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset);
   const number = view.getFloat64(range.start, true);
   if (!Number.isFinite(number))
-    throw unreadable(rules.subject, `it holds ${number}, which is no JSON`);
+    throw unreadable(
+      rules.subject,
+      `it holds ${number}, which is not valid JSON`,
+    );
   return number;
 }
 

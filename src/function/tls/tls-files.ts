@@ -84,7 +84,7 @@ function parseAuthorities(pem: Buffer): readonly X509Certificate[] {
   if (blocks === null) {
     throw refusedFile(
       "ca.crt",
-      "expected whole certificates in PEM, got one without an end",
+      "expected complete certificates in PEM, got a truncated one",
     );
   }
   if (blocks.length === 0) {
@@ -126,7 +126,7 @@ function refuseUnusable(
   if (first === undefined) {
     throw refusedFile(
       "ca.crt",
-      `expected the certificate of an authority (CA:TRUE), got ${clientAuthorities.length} of others`,
+      `expected a CA certificate (CA:TRUE), got ${clientAuthorities.length} of others`,
     );
   }
   if (!authorities.some(isValid)) {

@@ -169,7 +169,7 @@ export function explained(thrown: unknown, delivery: Delivery): unknown {
   )
     return withoutContent(thrown, delivery);
   const { kind, size } = delivery.whatCame();
-  const hint = kind === null ? "" : `: what came is ${kind}`;
+  const hint = kind === null ? "" : `: received ${kind}`;
   return withDetail(refuse(thrown.code, thrown.message + hint, thrown), size);
 }
 

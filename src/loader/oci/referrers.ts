@@ -43,7 +43,7 @@ export async function* listReferrers(
   }
   throw refuse(
     "answer-too-large",
-    `more refers to it than ${MAX_PAGES} pages list`,
+    `it has more referrers than ${MAX_PAGES} pages list`,
   );
 }
 

@@ -236,7 +236,7 @@ function nextQuery(response: HttpResponse, list: URL): string | null {
 /** Registries say in JSON that something is not there; in front of others is a proxy that says more. */
 function pageWords({ status }: HttpResponse, start: Uint8Array): string {
   return status === 404 && whatIs(start)?.startsWith("a page") === true
-    ? "a page of HTML or XML, so that this may be no registry"
+    ? "a page of HTML or XML, so the server may not be a registry"
     : "";
 }
 

@@ -122,7 +122,7 @@ export function createCodeFinder(
 
   return {
     async find(subject, module, places, compatibilityHashes, scope) {
-      let last = none("nobody was asked");
+      let last = none("no registry was queried");
       for (const place of places) {
         try {
           const puller = await place();

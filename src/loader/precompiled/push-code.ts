@@ -188,7 +188,7 @@ async function listUnderTag(
   }
   throw refuse(
     "registry-refused",
-    `${repository.who}: others go on writing over the tag ${tag}, which lists what belongs to the module: try again`,
+    `${repository.who}: other clients keep overwriting the tag ${tag}, which lists what belongs to the module: try again`,
   );
 }
 

@@ -34,7 +34,7 @@ export function parseRegistryCas(text: string): Parsed<readonly RegistryCa[]> {
     const host = parseHostAndPort(name);
     if (host.kind === "error") return host;
     if (cas.some((ca) => ca.host === host.value))
-      return error(`${host.value} is there twice, put its CAs into one file`);
+      return error(`${host.value} is listed twice, put its CAs into one file`);
     cas.push({ host: host.value, file });
   }
   return { kind: "ok", value: cas };
@@ -53,7 +53,7 @@ export function parseTokenServers(
     const host = parseHostAndPort(server);
     if (host.kind === "error") return host;
     if (servers.has(registry.value))
-      return error(`${registry.value} is there twice`);
+      return error(`${registry.value} is listed twice`);
     servers.set(registry.value, host.value);
   }
   return { kind: "ok", value: servers };
@@ -81,7 +81,7 @@ export function parseMirrors(
     for (const each of [registry.value, mirror.value])
       if (!/[.:]|^localhost$/u.test(each))
         return error(
-          `${quoted(each)} is no registry, expected a dot or a port`,
+          `${quoted(each)} is not a valid registry, expected a dot or a port`,
         );
     const at = [mirror.value, ...path].join("/");
     const repository = parseReference(`${at}/a`);
@@ -90,7 +90,7 @@ export function parseMirrors(
     const known = parseReference(`${registry.value}/a`);
     if (known.kind === "error") return known;
     if (mirrors.has(known.value.registry))
-      return error(`${known.value.registry} is there twice`);
+      return error(`${known.value.registry} is listed twice`);
     mirrors.set(known.value.registry, at);
   }
   return { kind: "ok", value: mirrors };
@@ -107,7 +107,7 @@ function parseHostAndPort(text: string): Parsed<string> {
   if (text.includes("://")) return error(`${quoted(text)} has a scheme`);
   const parts = HOST_AND_PORT.exec(text)?.groups;
   if (text === "" || parts === undefined)
-    return error(`${quoted(text)} is no host with a port`);
+    return error(`${quoted(text)} is not a valid host and port`);
   const host = parseHost(parts["host"] ?? "");
   if (host.kind === "error") return host;
   const port = parts["port"];

@@ -11,7 +11,7 @@ export function parseHost(text: string): Parsed<string> {
     case "ok":
       return { kind: "ok", value: found.host };
     case "no-host":
-      return refused(text, "is no host name");
+      return refused(text, "is not a valid host name");
     case "other-spelling":
       return refused(text, `is another spelling of ${found.host}, write that`);
     case "ipv4-inside-ipv6":

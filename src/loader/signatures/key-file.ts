@@ -84,7 +84,7 @@ export async function readKeyFile<T extends object>(
     try {
       key = createPublicKey({ key: der, format: "der", type });
     } catch {
-      throw refused(`a block called ${label} that is no key`);
+      throw refused(`a block called ${label} that is not a valid key`);
     }
     const accepted = accept(key);
     if (typeof accepted === "string") throw refused(accepted);

@@ -41,7 +41,8 @@ export function openTrustedRoot(text: string): TrustedRoot {
       );
       const issuer = identity?.extensions?.issuer;
       const subject = identity?.subjectAlternativeName;
-      if (!issuer || !subject) throw new Error("its certificate names nobody");
+      if (!issuer || !subject)
+        throw new Error("its certificate has no identity");
       return { issuer, identity: subject };
     },
   };

@@ -71,7 +71,7 @@ export async function* findEvidence(
     for (const referrer of looked) seen.add(referrer.digest);
     yield* inTurn(looked, (referrer) => signaturesIn(place, referrer));
     if (looked.length < news.length)
-      yield useless(`more refers to it than the ${MAX_BUNDLES} looked at`);
+      yield useless(`it has more referrers than the ${MAX_BUNDLES} looked at`);
   }
   yield* underSigTag(place, digest);
 }
@@ -170,7 +170,7 @@ async function readLayer(
   );
   const bytes = await collect(chunks);
   if (digestOf(bytes) !== digest)
-    throw refuse("digest-mismatch", "its bytes are others");
+    throw refuse("digest-mismatch", "its content does not match its digest");
   return Buffer.from(bytes).toString();
 }
 

@@ -93,7 +93,7 @@ function hashOf(key: KeyObject): TrustedKey["hash"] | null {
 function kindOf(key: KeyObject): string {
   const { asymmetricKeyDetails: details, asymmetricKeyType: type } = key;
   if (type === "rsa")
-    return `RSA of ${String(details?.modulusLength)} bits, where ${MIN_RSA_BITS} are the least`;
+    return `RSA of ${String(details?.modulusLength)} bits, where ${MIN_RSA_BITS} is the minimum`;
   const kind = details?.namedCurve ?? type ?? "another kind";
   return `${kind}: P-256 is what \`cosign generate-key-pair\` makes`;
 }

@@ -242,7 +242,7 @@ function unwritable(reason: string, cause: unknown): LoaderError {
   return withDetail(
     refuse(
       "cache-unwritable",
-      "what was fetched cannot be stored on this machine",
+      "the download cannot be stored on this machine",
       cause,
     ),
     reason,

@@ -22,9 +22,9 @@ export function openCacheDir(cacheDir: string, name: string): string {
   const stats = attempt(
     () => lstatSync(directory),
     directory,
-    "cannot be looked at",
+    "cannot be inspected",
   );
-  if (!stats.isDirectory()) throw cannotOpen(directory, "is no directory");
+  if (!stats.isDirectory()) throw cannotOpen(directory, "is not a directory");
   if (stats.uid !== process.geteuid?.())
     throw cannotOpen(directory, `belongs to another user (${stats.uid})`);
   if ((stats.mode & OTHERS_MODE_BITS) !== 0) close(directory, stats.mode);
@@ -36,7 +36,7 @@ function checkOwner(cacheDir: string): void {
   const { uid } = attempt(
     () => statSync(cacheDir),
     cacheDir,
-    "cannot be looked at",
+    "cannot be inspected",
   );
   if (uid !== 0 && uid !== process.geteuid?.())
     throw cannotOpen(cacheDir, `belongs to another user (${uid})`);
@@ -49,7 +49,7 @@ function close(directory: string, mode: number): void {
     const errno = errnoOf(cause);
     // On a volume that is read-only here, it is enough that nobody else may write elsewhere.
     if (errno === "EROFS" && (mode & OTHERS_WRITE_BITS) === 0) return;
-    const reason = `is open to others and cannot be closed (${errno})`;
+    const reason = `is accessible to other users and its mode cannot be changed (${errno})`;
     throw cannotOpen(directory, reason, cause);
   }
 }

@@ -75,7 +75,10 @@ export async function* streamBounded(
     chunks += 1;
     // Each costs a turn of the loop that everybody shares, however small it is.
     if (chunks > MAX_SMALL_CHUNKS + (maxBytes - leftBytes) / MIN_CHUNK_BYTES)
-      throw refuse("answer-invalid", `${what} comes in too small pieces`);
+      throw refuse(
+        "answer-invalid",
+        `${what} arrives in chunks that are too small`,
+      );
     yield chunk;
   }
 }

@@ -56,11 +56,11 @@ export function watched(
 }
 
 function kindOf(head: Buffer): string | null {
-  if (head.length === 0) return "an empty answer";
+  if (head.length === 0) return "an empty response";
   if (head[0] === 0x1f && head[1] === 0x8b) return "compressed by gzip";
   const text = head.toString().trimStart();
   if (text.startsWith("<")) return "a page of HTML or XML";
   return text.startsWith("version https://git-lfs")
-    ? "a pointer of Git LFS, not the file it stands for"
+    ? "a Git LFS pointer instead of the file"
     : null;
 }

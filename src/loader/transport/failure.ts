@@ -30,7 +30,7 @@ const TLS_ERRORS = /^(?:ERR_TLS_|ERR_SSL_|ERR_OSSL_|EPROTO$)/u;
 const PLAIN_HTTP_ERRORS =
   /^ERR_SSL_(?:WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|HTTP_REQUEST)$/u;
 const PLAIN_HTTP_HINT =
-  ": it may speak plain HTTP, for which --insecure-registry has to name it";
+  ": if it serves plain HTTP, add it to --insecure-registry";
 
 /**
  * The LoaderError that a failed exchange is; a LoaderError stays what it is. Shows codes only: the
@@ -77,7 +77,7 @@ function explain(code: string, phase: Phase): Explanation {
   if (LOCAL_ERRORS.includes(code))
     return {
       code: "cache-unwritable",
-      reason: "this machine has no handles left",
+      reason: "out of file descriptors",
     };
   if (NAME_ERRORS.test(code)) {
     return unreachable(
@@ -90,7 +90,7 @@ function explain(code: string, phase: Phase): Explanation {
     case "UND_ERR_CONNECT_TIMEOUT":
       return unreachable("no connection in time");
     case "UND_ERR_HEADERS_TIMEOUT":
-      return unreachable("connected, but no answer in time");
+      return unreachable("connected, but no response in time");
     case "UND_ERR_BODY_TIMEOUT":
       return unreachable("the answer stalled");
     case "UND_ERR_SOCKET":
@@ -108,7 +108,7 @@ function explain(code: string, phase: Phase): Explanation {
     default:
       if (SYSTEM_ERROR.test(code)) return unreachable("connection failed");
   }
-  return { code: "answer-invalid", reason: "the answer is not valid HTTP" };
+  return { code: "answer-invalid", reason: "the response is not valid HTTP" };
 }
 
 function unreachable(reason: string): Explanation {
@@ -119,8 +119,8 @@ function unreachable(reason: string): Explanation {
 function closedEarly(phase: Phase): Explanation {
   const reason =
     phase === "headers"
-      ? "the connection was closed before an answer came"
-      : "the answer ended early";
+      ? "the connection was closed before a response arrived"
+      : "the response ended early";
   return { code: "registry-unreachable", reason, nameVaries: true };
 }
 

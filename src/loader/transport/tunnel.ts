@@ -41,11 +41,11 @@ export function refusalByProxy(
   if (status === undefined) return null;
   const hint =
     status === "407"
-      ? ": it wants a user and password, which its variable can have as http://user:password@host:port"
+      ? ": it requires a user and password; set its environment variable to http://user:password@host:port"
       : "";
   return refuse(
     "registry-unreachable",
-    `${host}: the proxy ${name} makes no connection to it (HTTP ${status})${hint}`,
+    `${host}: the proxy ${name} did not connect to it (HTTP ${status})${hint}`,
     error,
   );
 }

@@ -229,7 +229,7 @@ function unresolved(
       )
     : refuse(
         "still-resolving",
-        `${host}: the name was not looked up, for this process waits for its files: does the volume of --cache-dir hang?`,
+        `${host}: the DNS lookup is blocked by pending file I/O: check that the --cache-dir volume is responding`,
         cause,
       );
 }
@@ -256,7 +256,10 @@ function undiciRequest(
       interimAnswers += 1;
       if (interimAnswers > MAX_INTERIM_ANSWERS) {
         watch.abort(
-          refuse("answer-invalid", `${host}: too many answers with status 1xx`),
+          refuse(
+            "answer-invalid",
+            `${host}: too many responses with status 1xx`,
+          ),
         );
       }
     },

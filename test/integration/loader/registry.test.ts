@@ -202,7 +202,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         const ref = `${registry.authority}/team/index@${digest}`;
 
         expect(await fatalOf(program, step({ ref }))).toBe(
-          `FATAL: cannot resolve module: module OCI ${ref}: the reference leads to an image index (${mediaType}), expected an image manifest: pin the digest of one manifest in it: ${child.manifestDigest} (wasi/wasm), ${child.manifestDigest} (linux/wasm)`,
+          `FATAL: cannot resolve module: module OCI ${ref}: the reference resolves to an image index (${mediaType}), expected an image manifest: pin the digest of one manifest in it: ${child.manifestDigest} (wasi/wasm), ${child.manifestDigest} (linux/wasm)`,
         );
       });
 

@@ -117,7 +117,7 @@ describe.skipIf(missingTool("go"))(
       {
         name: "a compile",
         module: () => ({ path: "slow.wasm" }),
-        want: /still compiling: the request's deadline came first/,
+        want: /still compiling: the request's deadline passed/,
         code: "still-compiling",
       },
       {
@@ -126,7 +126,7 @@ describe.skipIf(missingTool("go"))(
           type: "HTTP",
           http: { url: `${silentUrl()}/a.wasm`, digest: DIGEST },
         }),
-        want: /still being fetched.* the request's deadline came first/,
+        want: /still being fetched.* the request's deadline passed/,
         code: "still-resolving",
       },
       {
@@ -135,7 +135,7 @@ describe.skipIf(missingTool("go"))(
           type: "OCI",
           oci: { ref: `${silentUrl().slice("http://".length)}/team/module:v1` },
         }),
-        want: /still being fetched.* the request's deadline came first/,
+        want: /still being fetched.* the request's deadline passed/,
         code: "still-resolving",
       },
     ])("says what it was that took too long: $name", async (row) => {

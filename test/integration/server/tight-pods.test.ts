@@ -115,7 +115,7 @@ describe("integration/server in a pod that has little", () => {
 
     expect(messages).toEqual([
       expect.stringMatching(
-        /^FATAL: .*: the request's deadline came while files were read: does the volume of --cache-dir hang\?$/,
+        /^FATAL: .*: the request's deadline passed while reading files: check that the --cache-dir volume is responding$/,
       ),
     ]);
     await program.kill();

@@ -694,19 +694,19 @@ describe("admission/input", () => {
         name: "an unknown field with a hostile name",
         object: input({ module: { ...PATH_MODULE, "a\n\u202eb": 1 } }),
         code: "field-unknown",
-        want: "unknown field in module (what it is called is no name), expected one of type, oci, http, path, from, allowEmpty, manifestPath",
+        want: "unknown field in module (its name is not a valid field name), expected one of type, oci, http, path, from, allowEmpty, manifestPath",
       },
       {
         name: "an unknown field of the Input with a blank in its name",
         object: input({ module: PATH_MODULE, "limits ": {} }),
         code: "field-unknown",
-        want: "unknown field (what it is called is no name), did you mean limits",
+        want: "unknown field (its name is not a valid field name), did you mean limits",
       },
       {
         name: "an unknown field whose name is too long for one",
         object: input({ module: PATH_MODULE, ["a".repeat(65)]: {} }),
         code: "field-unknown",
-        want: "unknown field (what it is called is no name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom",
+        want: "unknown field (its name is not a valid field name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom",
       },
       {
         name: "an unknown field with the longest name",
@@ -718,13 +718,13 @@ describe("admission/input", () => {
         name: "the removed policy, set to null",
         object: input({ module: PATH_MODULE, policy: null }),
         code: "field-removed",
-        want: "the Input's policy field was removed: write the fence as compositionPolicy",
+        want: "the Input's policy field was removed: write the restriction as compositionPolicy",
       },
       {
         name: "the removed policy",
         object: input({ module: PATH_MODULE, policy: "permit(…)" }),
         code: "field-removed",
-        want: "the Input's policy field was removed: write the fence as compositionPolicy",
+        want: "the Input's policy field was removed: write the restriction as compositionPolicy",
       },
       {
         name: "the removed sandbox",
@@ -967,7 +967,7 @@ describe("admission/input", () => {
         name: "credentials that are no name",
         object: input({ module: oci({ credentials: "my registry" }) }),
         code: "input-invalid",
-        want: 'module.oci.credentials: expected the name of a step credential (letters and digits, with "-", "_" or "." between them, at most 253), got text that is none',
+        want: 'module.oci.credentials: expected the name of a step credential (letters and digits, with "-", "_" or "." between them, at most 253), got an invalid name',
       },
       {
         name: "from beside a source of its type",

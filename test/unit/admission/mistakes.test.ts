@@ -84,7 +84,7 @@ describe("admission/mistakes", () => {
       name: "a field whose name is a path, and what is missing",
       fields: { "module.oci.ref": "ghcr.io/a/b" },
       want: [
-        "module.oci.ref: unknown field (what it is called is no name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom",
+        "module.oci.ref: unknown field (its name is not a valid field name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom",
         "module: module is required",
       ],
     },

@@ -329,7 +329,7 @@ describe("admission/module-from", () => {
       {
         type: "OCI",
         module: { ref: PINNED, "\u202ea": 1 },
-        want: `${NO_OCI}unknown field (what it is called is no name), expected one of ref, credentials`,
+        want: `${NO_OCI}unknown field (its name is not a valid field name), expected one of ref, credentials`,
       },
       {
         type: "OCI",
@@ -344,7 +344,7 @@ describe("admission/module-from", () => {
       {
         type: "OCI",
         module: { ref: PINNED, credentials: "a b" },
-        want: `${FIELD}: credentials: expected the name of a step credential (letters and digits, with "-", "_" or "." between them, at most 253), got text that is none`,
+        want: `${FIELD}: credentials: expected the name of a step credential (letters and digits, with "-", "_" or "." between them, at most 253), got an invalid name`,
       },
       {
         type: "HTTP",
@@ -354,7 +354,7 @@ describe("admission/module-from", () => {
       {
         type: "HTTP",
         module: { "https://u:hunter2@h/x?sig=hunter2": DIGEST },
-        want: `${NO_HTTP}unknown field (what it is called is no name), expected one of url, digest, manifestURL, manifestDigest`,
+        want: `${NO_HTTP}unknown field (its name is not a valid field name), expected one of url, digest, manifestURL, manifestDigest`,
       },
       {
         type: "HTTP",

@@ -205,7 +205,7 @@ describe("egress/dial", () => {
     });
 
     expect(textOf(await rig.ask({ url: "http://api.example.com/" }))).toMatch(
-      /^sandbox\.egress: host "api\.example\.com" gave no valid answer(?: \([A-Z_]+\))?$/u,
+      /^sandbox\.egress: host "api\.example\.com" sent no valid response(?: \([A-Z_]+\))?$/u,
     );
     expect(rigs.servers.connections).toBe(1);
   });

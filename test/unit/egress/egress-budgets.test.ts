@@ -33,35 +33,35 @@ const endless = [
     name: "a header that has no end",
     text: "HTTP/1.1 200 OK\r\nx: ",
     more: "x".repeat(4096),
-    error: "the answer has more than 65536 header bytes",
+    error: "the response has more than 65536 header bytes",
   },
   {
     name: "headers that have no end",
     text: "HTTP/1.1 200 OK\r\n",
     more: "x: 1\r\n".repeat(100),
-    error: "the answer has more than 65536 header bytes",
+    error: "the response has more than 65536 header bytes",
   },
   {
     name: "100,000 headers without values",
     text: `HTTP/1.1 200 OK\r\n${"a:\r\n".repeat(100_000)}\r\n`,
-    error: "the answer has more than 65536 header bytes",
+    error: "the response has more than 65536 header bytes",
   },
   {
     name: "4,097 headers",
     text: `HTTP/1.1 200 OK\r\n${"a: 1\r\n".repeat(4_097)}\r\n`,
-    error: "the answer has more than 4096 headers",
+    error: "the response has more than 4096 headers",
   },
   {
     name: "trailers that have no end",
     text: "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n0\r\n",
     more: "x: 1\r\n".repeat(100),
-    error: "the answer has more than 65536 header bytes",
+    error: "the response has more than 65536 header bytes",
   },
   {
     name: "interim answers that have no end",
     text: "HTTP/1.1 103 Early Hints\r\n\r\n",
     more: "HTTP/1.1 103 Early Hints\r\n\r\n",
-    error: "the answer has too many interim answers before it",
+    error: "the server sent too many interim (1xx) responses",
   },
 ];
 
@@ -247,7 +247,7 @@ describe("egress/egress: budgets", () => {
         await rig.open(digest && { digest }).ask(asked({ url: URL_ }), never),
       );
     const limited =
-      "sandbox.egress: this module makes too many requests a minute";
+      "sandbox.egress: this module exceeded its limit of requests per minute";
 
     expect([await ask(), await ask(), await ask()]).toEqual([
       ...["end", "end", limited],

@@ -103,7 +103,7 @@ describe("egress/egress: what leads elsewhere", () => {
     const answer = await rig.ask({ url: "http://api.example.com/" });
 
     expect(textOf(answer)).toBe(
-      'sandbox.egress: host "api.example.com" is not one that modules may reach: its address is closed to them',
+      'sandbox.egress: host "api.example.com" resolves to an address that is blocked for modules',
     );
     expect(rig.dialled).toEqual([]);
     expect(rigs.servers.connections).toBe(0);

@@ -29,14 +29,14 @@ describe("egress/failure summary", () => {
     { options: { names: { [HOST]: [[]] } }, want: "the host has no address" },
     {
       options: { names: { [HOST]: [["10.0.0.1"]] } },
-      want: "the host is not one that modules may reach: its address is closed to them",
+      want: "the host resolves to an address that is blocked for modules",
     },
     {
       options: { refusing: [ADDRESS] },
       want: "the host could not be reached (ECONNREFUSED)",
     },
     { url: `https://${HOST}/`, want: "TLS with the host failed (ERR_SSL_" },
-    { want: "the host gave no valid answer" },
+    { want: "the host sent no valid response" },
   ])("quotes nothing of the request: $want", async (row) => {
     const { url = `http://${HOST}/v1`, method = "GET", options, want } = row;
     const rig = await rigs.tcp((socket) => socket.end("not HTTP\r\n\r\n"), {

@@ -78,7 +78,7 @@ describe("egress/names", () => {
     const late = find("late");
     const refusal = expect(late).rejects.toMatchObject({
       outcome: "error",
-      message: "other names take long to look up",
+      message: "other DNS lookups are slow",
     });
 
     await answer("slow", 10_001);

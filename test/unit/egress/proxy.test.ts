@@ -108,7 +108,7 @@ describe("egress proxy: https", () => {
 
   it.each([
     ["https://other.example.com/", "no rule for host"],
-    ["https://db.example.com/", "its address is closed"],
+    ["https://db.example.com/", "is blocked for modules"],
   ])(
     "refuses %s before it contacts the proxy, also as a redirect",
     async (url, want) => {

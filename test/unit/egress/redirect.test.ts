@@ -57,7 +57,7 @@ describe("egress/redirect", () => {
 
     const answer = await rig.ask({ url: URL_ });
 
-    expect(textOf(answer)).toContain("closed to them");
+    expect(textOf(answer)).toContain("is blocked for modules");
     expect(rigs.servers.connections).toBe(1);
     expect(rig.lines[0]?.fields).toMatchObject({
       host: "api.example.com",

@@ -215,7 +215,7 @@ describe("engine/artifact-store whyUntrusted", () => {
     mkdirSync(dirname(cacheDir), { recursive: true });
     symlinkSync(root, cacheDir);
 
-    expect(whyUntrusted(cacheDir)).toBe("it is no directory itself");
+    expect(whyUntrusted(cacheDir)).toBe("it is not itself a directory");
   });
 
   it.skipIf(process.geteuid?.() !== 0)("does not trust another user's", () => {

@@ -642,9 +642,9 @@ const transient = [
     arrange: ({ check }: Parts) =>
       check.mockResolvedValueOnce({
         kind: "unavailable",
-        text: "too many modules wait to be compiled",
+        text: "too many modules are waiting to be compiled",
       }),
-    want: "load-failed: module Path m1.wasm cannot be loaded: too many modules wait to be compiled",
+    want: "load-failed: module Path m1.wasm cannot be loaded: too many modules are waiting to be compiled",
   },
   {
     name: "the compiler fails in a way nobody thought of",
@@ -663,9 +663,9 @@ const transient = [
     arrange: ({ compile }: Parts) =>
       compile.mockResolvedValueOnce({
         kind: "unavailable",
-        text: "too many modules wait to be compiled",
+        text: "too many modules are waiting to be compiled",
       }),
-    want: "load-failed: module Path m1.wasm cannot be loaded: too many modules wait to be compiled",
+    want: "load-failed: module Path m1.wasm cannot be loaded: too many modules are waiting to be compiled",
   },
   {
     name: "the compiler cannot read it",
@@ -913,13 +913,13 @@ describe("engine/compiled-modules bytes that are elsewhere", () => {
     expect(await early).toMatchObject({
       code: "still-compiling",
       message:
-        "module Path m1.wasm is still being fetched: the request's deadline came first, the fetch goes on",
+        "module Path m1.wasm is still being fetched: the request's deadline passed, the download continues in the background",
       detail: "for 2 s so far",
     });
     expect(await late).toMatchObject({
       code: "still-compiling",
       message:
-        "module Path m1.wasm is still compiling: the request's deadline came first, the compile goes on",
+        "module Path m1.wasm is still compiling: the request's deadline passed, compilation continues in the background",
       detail: "for 1 s so far",
     });
     end.resolve(null);
@@ -1021,13 +1021,13 @@ describe("engine/compiled-modules callers who cannot wait", () => {
     expect(await early).toMatchObject({
       code: "still-compiling",
       message:
-        "module Path m1.wasm is still compiling: the request's deadline came first, the compile goes on",
+        "module Path m1.wasm is still compiling: the request's deadline passed, compilation continues in the background",
       detail: "for 2 s so far",
     });
     expect(await late).toMatchObject({
       code: "still-compiling",
       message:
-        "module Path other.wasm is still compiling: the request's deadline came first, the compile goes on",
+        "module Path other.wasm is still compiling: the request's deadline passed, compilation continues in the background",
       detail: "for 10 s so far",
     });
     const patient = parts.loader.load(m1, scope());

@@ -474,7 +474,7 @@ describe("engine/compiler-process limits", () => {
 
     expect(await running).toEqual({
       kind: "unavailable",
-      text: "the compiler did nothing for two minutes",
+      text: "the compiler made no progress for two minutes",
     });
     expect(isAlive(pidOf(artifact()))).toBe(false);
     expect(vi.getTimerCount()).toBe(0);

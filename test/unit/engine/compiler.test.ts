@@ -333,7 +333,7 @@ describe("engine/compiler lanes", () => {
 
     expect(failure).toEqual({
       kind: "unavailable",
-      text: "too many modules wait to be compiled",
+      text: "too many modules are waiting to be compiled",
     });
     compiler.close();
     await Promise.all(waiting);
@@ -406,7 +406,7 @@ describe("engine/compiler checks", () => {
 
     expect(await compiler.check(moduleOfSize("m", 1))).toEqual({
       kind: "unavailable",
-      text: "too many modules wait to be compiled",
+      text: "too many modules are waiting to be compiled",
     });
     compiler.close();
     await Promise.all(waiting);

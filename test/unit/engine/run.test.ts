@@ -195,7 +195,7 @@ describe("engine/run failures", () => {
     {
       kind: "exit",
       code: "run-trap",
-      want: "it exited with status what happened instead of answering",
+      want: "it exited with status what happened without returning a response",
     },
     {
       kind: "guest",

@@ -272,7 +272,7 @@ describe("function/composite", () => {
       name: "a value of NaN",
       path: ["status", "module"],
       value: [double(2, NaN)],
-      want: "cannot read status.module from the composite resource: it holds NaN, which is no JSON",
+      want: "cannot read status.module from the composite resource: it holds NaN, which is not valid JSON",
     },
     {
       name: "a value that does not fit",

@@ -347,12 +347,12 @@ describe("function/request", () => {
       {
         name: "NaN",
         value: double(2, NaN).wire,
-        want: "cannot read the Input's config: it holds NaN, which is no JSON",
+        want: "cannot read the Input's config: it holds NaN, which is not valid JSON",
       },
       {
         name: "infinity inside a list",
         value: message(6, [message(1, [double(2, -Infinity)])]).wire,
-        want: "cannot read the Input's config: it holds -Infinity, which is no JSON",
+        want: "cannot read the Input's config: it holds -Infinity, which is not valid JSON",
       },
       {
         name: "more values than it says",

@@ -315,7 +315,7 @@ describe("function/response", () => {
     if (want === "the answer") expect(finish()).toBe(bytes);
     else
       expect(finish).toThrow(
-        "module Path big.wasm returned no RunFunctionResponse: it has more than 100000 fields",
+        "module Path big.wasm returned an invalid RunFunctionResponse: it has more than 100000 fields",
       );
   });
 
@@ -350,7 +350,7 @@ describe("function/response", () => {
     },
   ])("refuses $name as no response", ({ bytes }) => {
     expect(() => finishResponse(bytes, meta, description)).toThrow(
-      "module Path big.wasm returned no RunFunctionResponse: not a protobuf message",
+      "module Path big.wasm returned an invalid RunFunctionResponse: not a protobuf message",
     );
   });
 

@@ -322,7 +322,7 @@ describe("function/run-function", () => {
       },
       {
         bytes: new TextEncoder().encode("<html>"),
-        want: "module Path greeter.wasm returned no RunFunctionResponse",
+        want: "module Path greeter.wasm returned an invalid RunFunctionResponse",
       },
     ]) {
       const engine = fakeEngine(() => Promise.resolve(bytes));

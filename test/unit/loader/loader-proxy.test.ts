@@ -62,7 +62,7 @@ describe("loader: proxies", () => {
       expect(await failureOf(pull(after, other))).toMatchObject({
         code: "registry-unreachable",
         message: expect.stringContaining(
-          `the proxy http://${proxy.authority} makes no connection to it (HTTP ${refusal})`,
+          `the proxy http://${proxy.authority} did not connect to it (HTTP ${refusal})`,
         ) as string,
       });
     },

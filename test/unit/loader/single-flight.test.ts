@@ -66,7 +66,7 @@ describe("loader/single-flight", () => {
       name: "LoaderError",
       code: "still-resolving",
       message:
-        "it is still being fetched: the request's deadline came first, the fetch goes on",
+        "it is still being fetched: the request's deadline passed, the download continues in the background",
       detail: "fetching for 3 s",
     });
     works[0]?.land("brought");
@@ -95,7 +95,7 @@ describe("loader/single-flight", () => {
     await expect(gone).rejects.toMatchObject({
       name: "LoaderError",
       code: "resolve-cancelled",
-      message: "the request was cancelled meanwhile",
+      message: "the request was cancelled while waiting",
     });
     expect(works[0]?.scope.cancelled).toBe(false);
     works[0]?.land("brought");

@@ -189,7 +189,7 @@ export function createJobQueue(
     waiting.splice(before + 1, 0, pending);
     if (current === undefined) advance();
     if (waiting.length > limits.maxWaiting)
-      waiting.pop()?.reject(unavailable("too much waits for it"));
+      waiting.pop()?.reject(unavailable("its queue is full"));
   }
 
   function remove(pending: PendingJob): boolean {

@@ -174,7 +174,7 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
         waiter,
       );
       if (answer.kind === "decision") return answer.decision;
-      throw unavailable(`it came to no decision: ${answer.reason}`);
+      throw unavailable(`it reached no decision: ${answer.reason}`);
     },
     async close() {
       await Promise.all([compositions.close(), decisionsAndOperator.close()]);
@@ -210,7 +210,7 @@ function refusal(message: string): CompileResult {
 }
 
 function tooComplex(reason: string): string {
-  return `it is too complex for Cedar to judge: use more and simpler rules (${reason})`;
+  return `it is too complex for Cedar to evaluate: use more and simpler rules (${reason})`;
 }
 
 /** Why a job that came to nothing did. */

@@ -44,7 +44,7 @@ export async function* gunzip(
   if (expander.bytesWritten !== deliveredBytes) {
     throw refuse(
       "artifact-invalid",
-      "the layer has other bytes after its gzip data",
+      "the layer has trailing bytes after its gzip data",
     );
   }
 }

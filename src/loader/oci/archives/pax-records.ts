@@ -34,5 +34,5 @@ export function parsePaxRecords(
 }
 
 function bad() {
-  return badArchive("has an extended header that is not one");
+  return badArchive("has a malformed extended header");
 }

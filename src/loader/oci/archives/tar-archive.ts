@@ -169,7 +169,7 @@ async function readToEnd(reader: ByteReader): Promise<void> {
   const second = await takeExactly(reader, BLOCK_BYTES);
   let chunk: Uint8Array | null = second;
   while (chunk !== null) {
-    if (!isZero(chunk)) throw badArchive("has other bytes after its end");
+    if (!isZero(chunk)) throw badArchive("has trailing bytes after its end");
     chunk = await reader.takeSome(Infinity);
   }
 }

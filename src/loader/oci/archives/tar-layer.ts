@@ -149,7 +149,7 @@ async function* expand(
     if (bounds.expandedBytes > maxExpandedBytes) {
       throw refuse(
         "artifact-invalid",
-        `the layer expands to more than ${maxExpandedBytes} bytes, which is as far as it is read`,
+        `the layer expands to more than ${maxExpandedBytes} bytes, which is the limit`,
       );
     }
     yield chunk;

@@ -213,7 +213,7 @@ export function createAuthorizer(
     return withDetail(
       refuse(
         "registry-auth-failed",
-        `another server wants a credential, and those for ${errand.registry} do not go there`,
+        `another server requires a credential, and those for ${errand.registry} are not sent to it`,
       ),
       `HTTP 401 from ${escaped(response.url.origin, 200)}`,
     );
@@ -264,7 +264,7 @@ function headerText(token: string, { registry }: Errand): string {
   if (VISIBLE_ASCII.test(token)) return token;
   throw refuse(
     "pull-credential-invalid",
-    `the registry token for ${registry} is empty or holds characters that no header can`,
+    `the registry token for ${registry} is empty or contains characters that are not valid in a header`,
   );
 }
 

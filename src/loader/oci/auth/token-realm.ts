@@ -105,13 +105,13 @@ function parseRealm(realm: string, registry: string): Parsed<URL> {
   const url = URL.canParse(realm) ? new URL(realm) : undefined;
   if (url === undefined || !/^https?:$/u.test(url.protocol)) {
     return error(
-      `${registry} sends for tokens to a realm that is no http or https URL`,
+      `${registry} directs token requests to a realm that is not an http or https URL`,
     );
   }
   // A `#` alone leaves no trace in the parts of a URL.
   if (url.username !== "" || url.password !== "" || realm.includes("#")) {
     return error(
-      `${registry} sends for tokens to ${serverOf(url)} by a URL with user info or a fragment`,
+      `${registry} directs token requests to ${serverOf(url)} by a URL with user info or a fragment`,
     );
   }
   return { kind: "ok", value: url };
@@ -121,14 +121,14 @@ function refused(registry: string, url: URL) {
   if (url.protocol === "http:" && url.host === registry)
     return inTheClear(registry, url);
   return error(
-    `${registry} sends for tokens to ${serverOf(url)}, which is not known to be its token server (--registry-token-server)`,
+    `${registry} directs token requests to ${serverOf(url)}, which is not known to be its token server (--registry-token-server)`,
   );
 }
 
 /** The right server, which takes itself for one without TLS when nobody tells it of its proxy's. */
 function inTheClear(registry: string, url: URL) {
   return error(
-    `${registry} sends for tokens to ${serverOf(url)}, expected "https:": a proxy in front of that server has to set X-Forwarded-Proto`,
+    `${registry} directs token requests to ${serverOf(url)}, expected "https:": a proxy in front of that server has to set X-Forwarded-Proto`,
   );
 }
 

@@ -62,14 +62,14 @@ export async function requestToken(
 ): Promise<Token> {
   const response = await send(httpRequestOf(request), scope);
   if (response.status !== 200) throw await refusal(request, response);
-  const what = `${serverOf(request)}: the answer to the request for a token`;
+  const what = `${serverOf(request)}: the token response`;
   const body = await readBounded(response, MAX_BODY_BYTES, what);
   const token = parseToken(body);
   if (token === undefined) {
     const got = whatIs(body);
     throw refuse(
       "answer-invalid",
-      `${serverOf(request)}: the answer to the request for a token holds none, expected JSON with "token" or "access_token"${got === null ? "" : `, got ${got}`}`,
+      `${serverOf(request)}: the token response contains no token, expected JSON with "token" or "access_token"${got === null ? "" : `, got ${got}`}`,
     );
   }
   return token;

@@ -169,7 +169,7 @@ function readOpen(
 ): Parsed<DockerConfig> {
   const stats: BigIntStats = fstatSync(descriptor, { bigint: true });
   if (!stats.isFile())
-    return { kind: "error", message: "it is no regular file" };
+    return { kind: "error", message: "it is not a regular file" };
   // One more than is allowed, so that the parser sees that there is more.
   const buffer = Buffer.alloc(MAX_CONFIG_BYTES + 1);
   let length = 0;

@@ -59,7 +59,7 @@ export function parseDockerConfig(
   const helpersByKey = mapOf("credHelpers", credHelpers);
   if (helpersByKey.kind === "error") return helpersByKey;
   const store = credsStore ?? "";
-  if (typeof store !== "string") return error("credsStore is no string");
+  if (typeof store !== "string") return error("credsStore is not a string");
   return ok({
     auths: authEntries(authsByKey.value, isPlainHttp),
     credHelpers: helperEntries(helpersByKey.value, isPlainHttp),
@@ -144,7 +144,7 @@ function parseAuth(value: unknown): Parsed<Credential | null> {
   const texts = new Map<string, string>();
   for (const name of SECRET_FIELDS) {
     const text = fields[name] ?? "";
-    if (typeof text !== "string") return error(`${name} is no string`);
+    if (typeof text !== "string") return error(`${name} is not a string`);
     texts.set(name, text);
   }
   const textOf = (name: SecretField): string => texts.get(name) ?? "";
@@ -180,7 +180,7 @@ function helperEntries(
     const name =
       typeof value === "string"
         ? ok(value)
-        : error(`the helper for ${key.text} is no string`);
+        : error(`the helper for ${key.text} is not a string`);
     return [{ key, name }];
   });
 }

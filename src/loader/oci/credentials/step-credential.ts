@@ -100,7 +100,7 @@ function fromPair({ data }: StepCredential, named: string): Parsed<Credential> {
   const passwordBytes = data.get("password");
   if (usernameBytes === undefined || passwordBytes === undefined) {
     return error(
-      `${named} has no key that is read, expected .dockerconfigjson, .dockercfg, or username and password`,
+      `${named} has no supported key, expected .dockerconfigjson, .dockercfg, or username and password`,
     );
   }
   const username = decodeUtf8(asUtf8(usernameBytes));

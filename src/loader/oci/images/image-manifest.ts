@@ -121,7 +121,7 @@ function imageManifestOf(
 
 function readDocument(bytes: Uint8Array): JsonObject {
   const head = Buffer.from(bytes.subarray(0, 1024)).toString("utf8").trim();
-  if (head === "") throw notAManifest("an empty answer");
+  if (head === "") throw notAManifest("an empty response");
   if (head.startsWith("<")) throw notAManifest("a page of HTML or XML");
   const parsed = parseStrictJson(bytes);
   if (parsed.kind === "error")
@@ -186,7 +186,7 @@ function indexRefused(
   const shown = childrenShown(images);
   return refuse(
     "artifact-invalid",
-    `the reference leads to an image index (${mediaType}), expected an image manifest: pin the digest of one manifest in it${shown === "" ? "" : `: ${shown}`}`,
+    `the reference resolves to an image index (${mediaType}), expected an image manifest: pin the digest of one manifest in it${shown === "" ? "" : `: ${shown}`}`,
   );
 }
 

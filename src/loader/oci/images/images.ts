@@ -266,7 +266,7 @@ export function createImages(parts: ImagesParts): Images {
       // A replica without the module reports the same message.
       throw withDetail(
         refuse("access-unproven", thrown.message, thrown),
-        "it is in the cache, but nothing shows that this step may pull it",
+        "it is in the cache, but this step's permission to pull it could not be verified",
       );
     }
   }
@@ -387,7 +387,7 @@ function imageIn(
     return { ...named.image, digest, inIndex: named.image.digest };
   throw refuse(
     "artifact-invalid",
-    `the image index has another one in it, expected an image manifest: ${named.digest}`,
+    `the image index contains another index, expected an image manifest: ${named.digest}`,
   );
 }
 
@@ -401,7 +401,7 @@ export function otherManifest(
   expected: Digest,
 ): LoaderError {
   const what = whatIs(bytes);
-  const came = what === null ? "" : `: what came is ${what}`;
+  const came = what === null ? "" : `: received ${what}`;
   if (sentOnTo !== null) {
     const reason = `the registry redirected to another server, whose manifest does not match ${expected}`;
     return withRedirect(refuse("digest-mismatch", reason), sentOnTo);

@@ -132,5 +132,5 @@ const LATE = {
   kind: "refused",
   code: "still-resolving",
   reason:
-    "the file is still being read: the request's deadline came first, the reading goes on",
+    "the file is still being read: the request's deadline passed, reading continues in the background",
 } as const satisfies HashResult;

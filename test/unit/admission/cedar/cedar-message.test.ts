@@ -100,7 +100,7 @@ describe("admission/cedar/cedar-message", () => {
   });
 
   it("has words for an error that is none", () => {
-    expect(cedarMessage([], "")).toBe("Cedar refuses it and does not say why");
+    expect(cedarMessage([], "")).toBe("Cedar rejected it without a reason");
   });
 });
 

@@ -40,7 +40,7 @@ describe("admission/cedar/folded", () => {
     { name: "more lines behind it", text: `// all ${B}\n${A}\r// ${A}\r\n` },
   ])("finds a rule behind // with $name", ({ text }) => {
     expect(foldedProblem(text, "composition")).toMatch(
-      /^line \d: a rule stands behind "\/\/" and is only a comment: the text was probably folded, write "compositionPolicy: \|"/,
+      /^line \d: a rule follows "\/\/" and is treated as a comment: the text was probably folded, write "compositionPolicy: \|"/,
     );
   });
 

@@ -112,15 +112,15 @@ describe("admission/cedar/literals", () => {
     ],
     [
       'permit (principal, action == Action::"requireSignature", resource) when { principal.namespace == "prod" };',
-      'rule "policy0": a requireSignature rule cannot look at the principal: a signature is demanded whoever asks',
+      'rule "policy0": a requireSignature rule cannot refer to the principal: the requirement applies to every principal',
     ],
     [
       'permit (principal, action == Action::"trustSigner", resource) when { principal.namespace == "prod" };',
-      'rule "policy0": a trustSigner rule cannot look at the principal: a signer is trusted whoever asks',
+      'rule "policy0": a trustSigner rule cannot refer to the principal: a signer is trusted for every principal',
     ],
     [
       '@id("s") permit (principal is Module, action in [Action::"requireSignature"], resource);',
-      'rule "s": a requireSignature rule cannot look at the principal: a signature is demanded whoever asks',
+      'rule "s": a requireSignature rule cannot refer to the principal: the requirement applies to every principal',
     ],
   ])("refuses %s", (text, want) => {
     expect(refusalOf(text)).toBe(want);

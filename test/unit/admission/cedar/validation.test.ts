@@ -169,7 +169,7 @@ describe("admission/cedar/validation", () => {
       {
         name: "a user for the principal",
         text: 'permit (principal == User::"alice", action == Action::"setEnv", resource);',
-        want: "line 1: for policy `policy0`, unrecognized entity type `User`; the principal is the composite resource that asks, and no user: write `principal`, and in `when` what its namespace, xrKind or claimKind must be",
+        want: "line 1: for policy `policy0`, unrecognized entity type `User`; the principal is the composite resource, not a user: write `principal`, and in `when` what its namespace, xrKind or claimKind must be",
       },
       {
         name: "a capability that does not exist",

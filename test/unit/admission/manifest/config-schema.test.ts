@@ -7,7 +7,7 @@ import type { JsonValue } from "../../../../src/util/json.js";
 import { compileConfigSchema } from "../../../../src/admission/manifest/config-schema.js";
 
 const TOO_MUCH =
-  "/: checking it takes more steps or levels than a module's schema may cause";
+  "/: validation exceeds the step or depth limit for a module's schema";
 
 describe("admission/manifest/config-schema", () => {
   describe("says what is wrong", () => {

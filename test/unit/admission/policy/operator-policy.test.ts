@@ -84,7 +84,7 @@ describe("admission/policy/operator-policy", () => {
       scoped: [REQUIRE],
       signatureFlags: { hasKey: true, hasTrustedRoot: true },
       want: [
-        "it has no rule for trustSigner: no keyless signature counts, in spite of --cosign-trusted-root",
+        "it has no rule for trustSigner: no keyless signature is trusted, despite --cosign-trusted-root",
       ],
     },
     {

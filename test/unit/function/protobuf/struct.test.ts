@@ -256,11 +256,15 @@ describe("function/protobuf/struct", () => {
   });
 
   it.each([
-    { name: "NaN", bytes: num(NaN), want: "it holds NaN, which is no JSON" },
+    {
+      name: "NaN",
+      bytes: num(NaN),
+      want: "it holds NaN, which is not valid JSON",
+    },
     {
       name: "infinity",
       bytes: num(-Infinity),
-      want: "it holds -Infinity, which is no JSON",
+      want: "it holds -Infinity, which is not valid JSON",
     },
     {
       name: "a string that is not UTF-8",

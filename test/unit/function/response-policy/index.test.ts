@@ -211,7 +211,7 @@ describe("function/response-policy composeResource", () => {
       name: "what states no kind cannot be judged",
       composition: rule("permit", "composeResource"),
       after: { resources: { a: { resource: { apiVersion: "v1" } } } },
-      want: `${M}: composed resource "a" states no apiVersion or kind, so the policy layers cannot judge it (composeResource)`,
+      want: `${M}: composed resource "a" states no apiVersion or kind, so the policies cannot evaluate it (composeResource)`,
     },
     {
       name: "a forbid that fails denies",
@@ -317,7 +317,7 @@ describe("function/response-policy requireResource", () => {
       name: "no kind",
       composition: rule("permit", "requireResource"),
       requirements: { resources: { db: { apiVersion: "v1" } } },
-      want: `${M}: required resource "db" states no apiVersion or kind, so the policy layers cannot judge it (requireResource)`,
+      want: `${M}: required resource "db" states no apiVersion or kind, so the policies cannot evaluate it (requireResource)`,
     },
     {
       name: "a question is judged before the desired state",

@@ -245,7 +245,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
       name: "a ca.crt that ends within its second certificate",
       change: () =>
         truncateSync(at("ca.crt"), readFileSync(at("ca.crt")).length - 100),
-      want: "ca.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): expected whole certificates in PEM, got one without an end",
+      want: "ca.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): expected complete certificates in PEM, got a truncated one",
     },
     {
       name: "a certificate that has expired",
@@ -260,7 +260,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
     {
       name: "certificates that are no authority's in ca.crt",
       change: () => writeAuthorities("server", "other"),
-      want: /^ca\.crt of .*: expected the certificate of an authority \(CA:TRUE\), got 2 of others$/,
+      want: /^ca\.crt of .*: expected a CA certificate \(CA:TRUE\), got 2 of others$/,
     },
     {
       name: "authorities of which none is valid",

@@ -499,7 +499,7 @@ describe("loader/cache/access-checks, through the loader", () => {
       code: "access-unproven",
       message: `cannot resolve module: module OCI ${source.ref.text}: ${registry.authority}: HTTP 503 Service Unavailable`,
       detail:
-        "Retry-After: 61 s; it is in the cache, but nothing shows that this step may pull it",
+        "Retry-After: 61 s; it is in the cache, but this step's permission to pull it could not be verified",
     });
   });
 

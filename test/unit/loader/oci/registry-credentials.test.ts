@@ -78,7 +78,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
 
       expect(error.code).toBe("token-realm-refused");
       expect(error.message).toBe(
-        `cannot resolve module: module OCI ${registry.authority}/a/b:v1: ${registry.authority} sends for tokens to ${other.url}, which is not known to be its token server (--registry-token-server)`,
+        `cannot resolve module: module OCI ${registry.authority}/a/b:v1: ${registry.authority} directs token requests to ${other.url}, which is not known to be its token server (--registry-token-server)`,
       );
       expect(other.requests).toEqual([]);
       expect(asked(registry)).toEqual(["GET manifests"]);

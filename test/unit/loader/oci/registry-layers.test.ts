@@ -324,17 +324,17 @@ describe("loader/oci/registry: the protocol", () => {
     {
       kind: "manifests" as const,
       answer: { status: 200, body: "<html>" },
-      want: ": what came is a page of HTML or XML (got sha256:",
+      want: ": received a page of HTML or XML (got sha256:",
     },
     {
       kind: "manifests" as const,
       answer: { status: 404, body: "<html>" },
-      want: ": HTTP 404 Not Found (a page of HTML or XML, so that this may be no registry)",
+      want: ": HTTP 404 Not Found (a page of HTML or XML, so the server may not be a registry)",
     },
     {
       kind: "blobs" as const,
       answer: { status: 200, body: "<html>" },
-      want: `: what came is a page of HTML or XML (got ${digestOf(Buffer.from("<html>"))}; received 6 of ${WASM.length} bytes)`,
+      want: `: received a page of HTML or XML (got ${digestOf(Buffer.from("<html>"))}; received 6 of ${WASM.length} bytes)`,
     },
     {
       kind: "blobs" as const,
@@ -428,7 +428,7 @@ describe("loader/oci/registry: the protocol", () => {
 
       expect(error.code).toBe("answer-too-large");
       expect(textWithDetail(error)).toContain(
-        `: ${registry.authority}: the answer to the request for a token is too large, expected at most ${64 * 1024} bytes (got more`,
+        `: ${registry.authority}: the token response is too large, expected at most ${64 * 1024} bytes (got more`,
       );
       expect(sent.bytes).toBeLessThan(16 * MIB);
     });
@@ -469,7 +469,7 @@ describe("loader/oci/registry: the protocol", () => {
 
     expect(error.code).toBe("artifact-invalid");
     expect(error.message).toBe(
-      `${names(index)}the reference leads to an image index (${mediaType}), expected an image manifest: pin the digest of one manifest in it: ${manifestDigest} (wasip1/wasm), ${digestOf("other")}`,
+      `${names(index)}the reference resolves to an image index (${mediaType}), expected an image manifest: pin the digest of one manifest in it: ${manifestDigest} (wasip1/wasm), ${digestOf("other")}`,
     );
   });
 
@@ -525,7 +525,7 @@ describe("loader/oci/registry: the protocol", () => {
         expect(error.code).toBe("registry-unreachable");
         expect(
           error.message.startsWith(
-            `${names(manifestDigest)}${registry.authority}: the answer ended early`,
+            `${names(manifestDigest)}${registry.authority}: the response ended early`,
           ),
           error.message,
         ).toBe(true);
@@ -768,12 +768,12 @@ describe("loader/oci/registry: layers", () => {
     {
       name: "gzip of many zeros before the module",
       layer: () => gzipSync(tar(...Array<WrittenEntry>(16).fill(ZEROS), FN)),
-      want: /: the layer expands to more than 8388608 bytes, which is as far as it is read$/u,
+      want: /: the layer expands to more than 8388608 bytes, which is the limit$/u,
     },
     {
       name: "gzip of many zeros after the module",
       layer: () => gzipSync(tar(FN, ...Array<WrittenEntry>(16).fill(ZEROS))),
-      want: /: the layer expands to more than 8388608 bytes, which is as far as it is read$/u,
+      want: /: the layer expands to more than 8388608 bytes, which is the limit$/u,
     },
     {
       name: "gzip of zeros in one file",

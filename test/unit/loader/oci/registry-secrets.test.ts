@@ -169,7 +169,7 @@ describe("loader/oci/registry: what is said", () => {
     const error = await failureOf(pull(rig.loader(), source, credentialOf));
 
     expect(error.message).toContain(
-      `: another server wants a credential, and those for ${registry.authority} do not go there`,
+      `: another server requires a credential, and those for ${registry.authority} are not sent to it`,
     );
     expectNothingOf(["crown"], error);
     expect(internal.requests.map((each) => each.hasAuthorization)).toEqual([

@@ -166,7 +166,7 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
     for (const { message } of refusals)
       expect(message).toMatch(
         new RegExp(
-          `leads to an image index \\(.*pin the digest of one manifest in it: ${manifestDigest}, ${other}$`,
+          `resolves to an image index \\(.*pin the digest of one manifest in it: ${manifestDigest}, ${other}$`,
           "u",
         ),
       );

@@ -45,13 +45,13 @@ describe("loader/oci/tags: when it falls back", () => {
             loader.advance(4_900);
             return "drop";
           }),
-        want: /the connection was closed before an answer came/u,
+        want: /the connection was closed before a response arrived/u,
       },
       {
         name: "answer broken off",
         fail: ({ world }) =>
           answerTag(world, () => ({ status: 200, body: "{", ending: "drop" })),
-        want: /the answer ended early/u,
+        want: /the response ended early/u,
       },
       {
         name: "no answer within 5 s",
@@ -263,7 +263,7 @@ describe("loader/oci/tags: when it falls back", () => {
       expect((await goneToo).code).toBe("resolve-cancelled");
       expect(late.code).toBe("still-resolving");
       expect(late.message).toContain(
-        "the request's deadline came first, the fetch goes on",
+        "the request's deadline passed, the download continues in the background",
       );
 
       // One question, which none of those who left took with them.

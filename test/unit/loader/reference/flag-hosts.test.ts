@@ -17,20 +17,20 @@ describe("loader/reference/flag-hosts", () => {
   });
 
   it.each([
-    { text: "", want: '"" is no host with a port' },
-    { text: "a,,b", want: '"" is no host with a port' },
-    { text: "a, ", want: '"" is no host with a port' },
-    { text: ":80", want: 'host "" is no host name' },
+    { text: "", want: '"" is not a valid host and port' },
+    { text: "a,,b", want: '"" is not a valid host and port' },
+    { text: "a, ", want: '"" is not a valid host and port' },
+    { text: ":80", want: 'host "" is not a valid host name' },
     { text: "a:0", want: 'port "0" is not from 1 to 65535' },
     { text: "a:", want: 'port "" is not from 1 to 65535' },
     { text: "a:080", want: 'port "080" is not from 1 to 65535' },
     { text: "a:65536", want: 'port "65536" is not from 1 to 65535' },
     { text: "a:1:2", want: 'port "1:2" is not from 1 to 65535' },
-    { text: "::1", want: 'host "" is no host name' },
-    { text: "[::1]x", want: '"[::1]x" is no host with a port' },
+    { text: "::1", want: 'host "" is not a valid host name' },
+    { text: "[::1]x", want: '"[::1]x" is not a valid host and port' },
     { text: "http://a", want: '"http://a" has a scheme' },
-    { text: "a/b", want: 'host "a/b" is no host name' },
-    { text: "*.a.test", want: 'host "*.a.test" is no host name' },
+    { text: "a/b", want: 'host "a/b" is not a valid host name' },
+    { text: "*.a.test", want: 'host "*.a.test" is not a valid host name' },
     {
       text: "ok,127.1",
       want: 'host "127.1" is another spelling of 127.0.0.1, write that',
@@ -67,10 +67,10 @@ describe("loader/reference/flag-hosts", () => {
     { text: "a", want: 'no file for "a"' },
     { text: "a=", want: 'no file for "a="' },
     { text: "a=1,", want: 'no file for ""' },
-    { text: "=1", want: '"" is no host with a port' },
+    { text: "=1", want: '"" is not a valid host and port' },
     { text: "a:0=1", want: 'port "0" is not from 1 to 65535' },
-    { text: "a b=1", want: 'host "a b" is no host name' },
-    { text: "a=1,A=2", want: "a is there twice, put its CAs into one file" },
+    { text: "a b=1", want: 'host "a b" is not a valid host name' },
+    { text: "a=1,A=2", want: "a is listed twice, put its CAs into one file" },
   ])("refuses the CAs $text", ({ text, want }) => {
     expect(parseRegistryCas(text)).toEqual({ kind: "error", message: want });
   });
@@ -78,15 +78,18 @@ describe("loader/reference/flag-hosts", () => {
   it.each([
     { text: "ghcr.io", want: 'no mirror for "ghcr.io"' },
     { text: "ghcr.io=", want: 'no mirror for "ghcr.io="' },
-    { text: "ghcr.io/a=b.test", want: 'host "ghcr.io/a" is no host name' },
+    {
+      text: "ghcr.io/a=b.test",
+      want: 'host "ghcr.io/a" is not a valid host name',
+    },
     { text: "ghcr.io=https://b.test", want: '"https://b.test" has a scheme' },
     {
       text: "ghcr=b.test",
-      want: '"ghcr" is no registry, expected a dot or a port',
+      want: '"ghcr" is not a valid registry, expected a dot or a port',
     },
     {
       text: "ghcr.io=mirror/a",
-      want: '"mirror" is no registry, expected a dot or a port',
+      want: '"mirror" is not a valid registry, expected a dot or a port',
     },
     {
       text: "ghcr.io=b.test/A",
@@ -94,7 +97,7 @@ describe("loader/reference/flag-hosts", () => {
     },
     {
       text: "docker.io=a.test,index.docker.io=b.test",
-      want: "index.docker.io is there twice",
+      want: "index.docker.io is listed twice",
     },
   ])("refuses the mirrors $text", ({ text, want }) => {
     expect(parseMirrors(text)).toMatchObject({

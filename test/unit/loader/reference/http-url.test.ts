@@ -201,10 +201,19 @@ describe("loader/reference/http-url", () => {
         want: "the path has a percent sign that encodes no UTF-8",
       },
       // hosts
-      { text: "https://h.test../a", want: 'host "h.test.." is no host name' },
-      { text: "https://a..b/a", want: 'host "a..b" is no host name' },
-      { text: "https://a!b.test/a", want: 'host "a!b.test" is no host name' },
-      { text: "https://-a.test/a", want: 'host "-a.test" is no host name' },
+      {
+        text: "https://h.test../a",
+        want: 'host "h.test.." is not a valid host name',
+      },
+      { text: "https://a..b/a", want: 'host "a..b" is not a valid host name' },
+      {
+        text: "https://a!b.test/a",
+        want: 'host "a!b.test" is not a valid host name',
+      },
+      {
+        text: "https://-a.test/a",
+        want: 'host "-a.test" is not a valid host name',
+      },
       // in the clear
       { text: "http://h.test/a", want: clear("h.test") },
       {

@@ -194,39 +194,48 @@ describe("loader/reference/reference", () => {
       })),
       {
         text: "256.0.0.1/x:v1",
-        want: 'registry host "256.0.0.1" is no host name',
+        want: 'registry host "256.0.0.1" is not a valid host name',
       },
       {
         text: "1.2.3.4.5/x:v1",
-        want: 'registry host "1.2.3.4.5" is no host name',
+        want: 'registry host "1.2.3.4.5" is not a valid host name',
       },
-      { text: "../x:v1", want: 'registry host ".." is no host name' },
-      { text: "./x:v1", want: 'registry host "." is no host name' },
+      { text: "../x:v1", want: 'registry host ".." is not a valid host name' },
+      { text: "./x:v1", want: 'registry host "." is not a valid host name' },
       {
         text: "ghcr.io../x:v1",
-        want: 'registry host "ghcr.io.." is no host name',
+        want: 'registry host "ghcr.io.." is not a valid host name',
       },
       {
         text: ".ghcr.io/x:v1",
-        want: 'registry host ".ghcr.io" is no host name',
+        want: 'registry host ".ghcr.io" is not a valid host name',
       },
-      { text: "-a.io/x:v1", want: 'registry host "-a.io" is no host name' },
-      { text: "a-.io/x:v1", want: 'registry host "a-.io" is no host name' },
-      { text: "a+b.io/x:v1", want: 'registry host "a+b.io" is no host name' },
+      {
+        text: "-a.io/x:v1",
+        want: 'registry host "-a.io" is not a valid host name',
+      },
+      {
+        text: "a-.io/x:v1",
+        want: 'registry host "a-.io" is not a valid host name',
+      },
+      {
+        text: "a+b.io/x:v1",
+        want: 'registry host "a+b.io" is not a valid host name',
+      },
       {
         text: "xn--a.io/x:v1",
-        want: 'registry host "xn--a.io" is no host name',
+        want: 'registry host "xn--a.io" is not a valid host name',
       },
       {
         text: `${"a".repeat(64)}.io/x:v1`,
-        want: `registry host "${"a".repeat(64)}.io" is no host name`,
+        want: `registry host "${"a".repeat(64)}.io" is not a valid host name`,
       },
       {
         text: `${"a.".repeat(127)}io/x:v1`,
-        want: `registry host "${"a.".repeat(60)}…" is no host name`,
+        want: `registry host "${"a.".repeat(60)}…" is not a valid host name`,
       },
-      { text: ":5000/x:v1", want: 'registry host "" is no host name' },
-      { text: "::1/x:v1", want: 'registry host "" is no host name' },
+      { text: ":5000/x:v1", want: 'registry host "" is not a valid host name' },
+      { text: "::1/x:v1", want: 'registry host "" is not a valid host name' },
       {
         text: "[::1/x:v1",
         want: 'registry "[::1": expected a host and maybe a port',
@@ -235,11 +244,17 @@ describe("loader/reference/reference", () => {
         text: "[::1].:5/x:v1",
         want: 'registry "[::1].:5": expected a host and maybe a port',
       },
-      { text: "[]:5/x:v1", want: 'registry host "[]" is no host name' },
-      { text: "[a.b]/x:v1", want: 'registry host "[a.b]" is no host name' },
+      {
+        text: "[]:5/x:v1",
+        want: 'registry host "[]" is not a valid host name',
+      },
+      {
+        text: "[a.b]/x:v1",
+        want: 'registry host "[a.b]" is not a valid host name',
+      },
       {
         text: "[1::2::3]/x:v1",
-        want: 'registry host "[1::2::3]" is no host name',
+        want: 'registry host "[1::2::3]" is not a valid host name',
       },
       { text: "ghcr.io:/x:v1", want: 'registry port "": expected 1 to 65535' },
       {

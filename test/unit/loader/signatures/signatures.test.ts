@@ -218,7 +218,7 @@ describe("loader/signatures: a module is refused", () => {
 
     expect(await createChecks().verdict()).toMatchObject({
       message: expect.stringMatching(
-        /; more refers to it than the 101 looked at$/u,
+        /; it has more referrers than the 101 looked at$/u,
       ) as unknown,
     });
   });

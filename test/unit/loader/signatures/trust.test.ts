@@ -102,7 +102,7 @@ describe("loader/signatures/trust", () => {
     [
       "a short RSA key",
       spki(small.publicKey),
-      "RSA of 1024 bits, where 2048 are the least",
+      "RSA of 1024 bits, where 2048 is the minimum",
     ],
     ["other text", "c2VjcmV0", "none"],
     [
@@ -118,7 +118,7 @@ describe("loader/signatures/trust", () => {
     [
       "a key that is none",
       "-----BEGIN PUBLIC KEY-----\nc2VjcmV0\n-----END PUBLIC KEY-----",
-      "a block called PUBLIC KEY that is no key",
+      "a block called PUBLIC KEY that is not a valid key",
     ],
   ])("refuses %s and repeats nothing of it", async (_name, text, got) => {
     const refusal = await refusalOf(text);

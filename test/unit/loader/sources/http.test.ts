@@ -138,15 +138,15 @@ describe("loader/sources/http", () => {
       {
         name: "a pointer of Git LFS",
         body: "version https://git-lfs.github.com/spec/v1\n",
-        says: "a pointer of Git LFS, not the file it stands for",
+        says: "a Git LFS pointer instead of the file",
       },
-      { name: "nothing", body: "", says: "an empty answer" },
+      { name: "nothing", body: "", says: "an empty response" },
     ])("says so when it delivers $name", async ({ body, says }) => {
       serve("/m", { status: 200, body });
 
       await expect(load(open(), at("/m"))).rejects.toMatchObject({
         code: "digest-mismatch",
-        message: `cannot resolve module: module HTTP ${server.url}/m: digest mismatch, expected ${DIGEST}: what came is ${says}`,
+        message: `cannot resolve module: module HTTP ${server.url}/m: digest mismatch, expected ${DIGEST}: received ${says}`,
         detail: `got ${digestOf(body)}; received ${body.length} bytes`,
       });
     });
@@ -160,7 +160,7 @@ describe("loader/sources/http", () => {
       });
 
       await expect(load(open(), at("/m"))).rejects.toMatchObject({
-        message: expect.stringMatching(/the answer ended early$/u) as string,
+        message: expect.stringMatching(/the response ended early$/u) as string,
         detail: expect.stringContaining(
           `received 10 of ${WASM.length} bytes`,
         ) as string,
@@ -390,7 +390,7 @@ describe("loader/sources/http", () => {
         ),
       ).rejects.toMatchObject({
         code: "still-resolving",
-        message: `cannot resolve module: module HTTP ${server.url}/m: it is still being fetched: the request's deadline came first, the fetch goes on`,
+        message: `cannot resolve module: module HTTP ${server.url}/m: it is still being fetched: the request's deadline passed, the download continues in the background`,
       });
       gate.open();
       await vi.waitFor(() => {

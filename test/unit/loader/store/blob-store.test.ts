@@ -280,7 +280,7 @@ describe("loader/store/blob-store on a disk that cannot be written", () => {
 
     await expect(store.write(digest, chunks)).rejects.toMatchObject({
       code: "cache-unwritable",
-      message: "what was fetched cannot be stored on this machine",
+      message: "the download cannot be stored on this machine",
       detail: "ENOTDIR; in the temporary directory ENOENT",
     });
     expect(await chunks.next()).toMatchObject({ done: false });

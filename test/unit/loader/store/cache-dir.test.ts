@@ -58,12 +58,12 @@ describe("loader/store/cache-dir", () => {
     {
       name: "a file",
       put: (at: string) => writeFileSync(at, ""),
-      want: "is no directory",
+      want: "is not a directory",
     },
     {
       name: "a link to a directory",
       put: (at: string) => symlinkSync(makeDir(), at),
-      want: "is no directory",
+      want: "is not a directory",
     },
     {
       name: "a link to nothing",

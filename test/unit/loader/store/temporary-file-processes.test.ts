@@ -150,7 +150,7 @@ describe("loader/store on a disk that is full half-way", () => {
     })) as [string, string];
 
     // In place of ENOSPC: a bound on the size of a file holds for root, too.
-    expect(failed).toBe("what was fetched cannot be stored on this machine");
+    expect(failed).toBe("the download cannot be stored on this machine");
     expect(readdirSync(path.join(cacheDir, "blobs"))).toEqual([]);
     expect(path.dirname(path.dirname(stored))).toBe(root);
     expect(path.basename(path.dirname(stored))).toMatch(

@@ -162,7 +162,7 @@ describe("loader/transport/bounded-body", () => {
           readBounded(response, 1_000_000, "h.test: the manifest"),
         ).rejects.toMatchObject({
           code: "answer-invalid",
-          message: "h.test: the manifest comes in too small pieces",
+          message: "h.test: the manifest arrives in chunks that are too small",
         });
         expect(response).toMatchObject({
           isBrokenOff: true,

@@ -31,7 +31,7 @@ describe("loader/transport/failure", () => {
     {
       name: "EPIPE",
       code: "registry-unreachable",
-      want: "the connection was closed before an answer came",
+      want: "the connection was closed before a response arrived",
     },
     {
       name: "DEPTH_ZERO_SELF_SIGNED_CERT",
@@ -76,19 +76,19 @@ describe("loader/transport/failure", () => {
       (name) => ({
         name,
         code: "cache-unwritable",
-        want: "this machine has no handles left",
+        want: "out of file descriptors",
       }),
     ),
     // Nothing that is not known makes caches step in.
     {
       name: "ERR_NEW_THING",
       code: "answer-invalid",
-      want: "the answer is not valid HTTP",
+      want: "the response is not valid HTTP",
     },
     {
       name: "UND_ERR_NEW",
       code: "answer-invalid",
-      want: "the answer is not valid HTTP",
+      want: "the response is not valid HTTP",
     },
   ])("$name is $code", ({ name, code, want }) => {
     const error = Object.assign(new Error("hunter2"), { code: name });
@@ -108,7 +108,7 @@ describe("loader/transport/failure", () => {
 
     expect(failureOf(error, "h.test", "headers")).toMatchObject({
       code: "tls-failed",
-      message: `h.test: TLS failed (${name}): it may speak plain HTTP, for which --insecure-registry has to name it`,
+      message: `h.test: TLS failed (${name}): if it serves plain HTTP, add it to --insecure-registry`,
     });
   });
 
@@ -119,7 +119,7 @@ describe("loader/transport/failure", () => {
   ])("shows nothing of $thrown", ({ thrown, want }) => {
     expect(failureOf(thrown, "h.test", "body")).toMatchObject({
       code: "answer-invalid",
-      message: `h.test: the answer is not valid HTTP (${want})`,
+      message: `h.test: the response is not valid HTTP (${want})`,
     });
   });
 

@@ -295,7 +295,7 @@ describe("loader/transport/redirects", () => {
     const failures: readonly [LoaderErrorCode, string][] = [
       ["registry-unreachable", "in.test: connection refused (ECONNREFUSED)"],
       ["tls-failed", "in.test: TLS failed (EPROTO)"],
-      ["answer-invalid", "in.test: the answer is not valid HTTP (X)"],
+      ["answer-invalid", "in.test: the response is not valid HTTP (X)"],
     ];
 
     it.each(failures)(

@@ -114,7 +114,7 @@ describe.skipIf(missingTool("openssl"))("loader/http/tunnel", () => {
       ).rejects.toMatchObject({
         code: "registry-unreachable",
         message: expect.stringContaining(
-          `reg.test: the proxy http://${proxy.authority} makes no connection to it (HTTP ${status})`,
+          `reg.test: the proxy http://${proxy.authority} did not connect to it (HTTP ${status})`,
         ) as string,
       });
     },

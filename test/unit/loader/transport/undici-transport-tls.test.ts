@@ -173,7 +173,7 @@ describe.skipIf(missingTool("openssl"))(
           code: "tls-failed",
           message: expect.stringMatching(
             new RegExp(
-              `^127\\.0\\.0\\.1:${port}: TLS failed \\((?:EPROTO|ERR_SSL_[A-Z_]+)\\): it may speak plain HTTP, for which --insecure-registry has to name it$`,
+              `^127\\.0\\.0\\.1:${port}: TLS failed \\((?:EPROTO|ERR_SSL_[A-Z_]+)\\): if it serves plain HTTP, add it to --insecure-registry$`,
               "u",
             ),
           ) as string,

@@ -473,7 +473,7 @@ describe("loader/transport/undici-transport", () => {
 
       await expect(ask(port)).rejects.toMatchObject({
         code: "registry-unreachable",
-        message: `127.0.0.1:${port}: the connection was closed before an answer came`,
+        message: `127.0.0.1:${port}: the connection was closed before a response arrived`,
         detail: "UND_ERR_SOCKET",
       });
     });
@@ -485,7 +485,7 @@ describe("loader/transport/undici-transport", () => {
 
       await expect(ask(port)).rejects.toMatchObject({
         code: "registry-unreachable",
-        message: `127.0.0.1:${port}: the connection was closed before an answer came`,
+        message: `127.0.0.1:${port}: the connection was closed before a response arrived`,
         detail: "ECONNRESET",
       });
     });
@@ -514,7 +514,7 @@ describe("loader/transport/undici-transport", () => {
       expect(failure).toMatchObject({
         code: "registry-unreachable",
         message: expect.stringContaining(
-          `127.0.0.1:${port}: the answer ended early`,
+          `127.0.0.1:${port}: the response ended early`,
         ) as string,
       });
     });
@@ -534,7 +534,7 @@ describe("loader/transport/undici-transport", () => {
 
       expect((await readAll(response)).failure).toMatchObject({
         code: "registry-unreachable",
-        message: `127.0.0.1:${port}: the answer ended early`,
+        message: `127.0.0.1:${port}: the response ended early`,
         detail: "ECONNRESET; received 2 of 9 bytes",
       });
     });
@@ -547,7 +547,7 @@ describe("loader/transport/undici-transport", () => {
 
       expect((await readAll(await ask(port))).failure).toMatchObject({
         code: "answer-invalid",
-        message: `127.0.0.1:${port}: the answer is not valid HTTP (HTTPParserError)`,
+        message: `127.0.0.1:${port}: the response is not valid HTTP (HTTPParserError)`,
       });
     });
   });
@@ -589,7 +589,7 @@ describe("loader/transport/undici-transport", () => {
       expect(failed).toMatchObject({
         code: "still-resolving",
         message:
-          "free.test: the name was not looked up, for this process waits for its files: does the volume of --cache-dir hang?",
+          "free.test: the DNS lookup is blocked by pending file I/O: check that the --cache-dir volume is responding",
       });
     });
   });
@@ -624,7 +624,7 @@ describe("loader/transport/undici-transport", () => {
         },
         {
           code: "registry-unreachable",
-          message: `127.0.0.1:${slow}: connected, but no answer in time (UND_ERR_HEADERS_TIMEOUT)`,
+          message: `127.0.0.1:${slow}: connected, but no response in time (UND_ERR_HEADERS_TIMEOUT)`,
         },
         {
           code: "registry-unreachable",

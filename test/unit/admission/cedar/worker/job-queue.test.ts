@@ -362,7 +362,7 @@ describe("admission/cedar/worker/job-queue", () => {
     );
     await expect(run(queue, compileJob("e"))).rejects.toMatchObject({
       code: "policy-unavailable",
-      message: "the policy engine is not available: too much waits for it",
+      message: "the policy engine is not available: its queue is full",
     });
     workers[0]?.ready();
     for (let i = 0; i < 4; i++) workers[0]?.reply(REFUSED);
@@ -397,7 +397,7 @@ describe("admission/cedar/worker/job-queue", () => {
     );
     await expect(outcomes[2]).rejects.toMatchObject({
       code: "policy-unavailable",
-      message: "the policy engine is not available: too much waits for it",
+      message: "the policy engine is not available: its queue is full",
     });
     workers[0]?.ready();
     for (let i = 0; i < 4; i++) workers[0]?.reply(REFUSED);

@@ -32,7 +32,7 @@ const NOBODY: Principal = { namespace: "", xrKind: "", claimKind: "" };
 const PERMIT_ALL = "permit (principal, action, resource);";
 const PULL = { action: "pullModule", location: "ghcr.io/example/a" } as const;
 const TOO_COMPLEX =
-  "it is too complex for Cedar to judge: use more and simpler rules";
+  "it is too complex for Cedar to evaluate: use more and simpler rules";
 
 describe("admission/cedar/worker/policy-engine", () => {
   describe("with Cedar", () => {
@@ -106,7 +106,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       const refusal = (advice: string) => ({
         kind: "error",
         message: expect.stringContaining(
-          `a rule stands behind "//" and is only a comment: the text was probably folded, ${advice}`,
+          `a rule follows "//" and is treated as a comment: the text was probably folded, ${advice}`,
         ) as unknown,
       });
 
@@ -687,7 +687,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       ).rejects.toMatchObject({
         code: "policy-unavailable",
         message: expect.stringMatching(
-          /^the policy engine is not available: it came to no decision: /,
+          /^the policy engine is not available: it reached no decision: /,
         ) as unknown,
       });
       await expect(engine.decide(bad, NOBODY, PULL)).resolves.toEqual({
@@ -820,7 +820,7 @@ describe("admission/cedar/worker/policy-engine", () => {
           await expect(one).rejects.toMatchObject({
             code: "policy-unavailable",
             message:
-              "the policy engine is not available: it came to no decision: memory\\u001b access",
+              "the policy engine is not available: it reached no decision: memory\\u001b access",
           });
         }
         expect(worker.started()).toBe(2);
@@ -855,7 +855,7 @@ describe("admission/cedar/worker/policy-engine", () => {
 
       await expect(decision).rejects.toMatchObject({
         message:
-          "the policy engine is not available: it came to no decision: unknown",
+          "the policy engine is not available: it reached no decision: unknown",
       });
     });
 
@@ -959,7 +959,7 @@ describe("admission/cedar/worker/policy-engine", () => {
     describe("refuses what is too much to wait", () => {
       const TOO_MUCH = {
         code: "policy-unavailable",
-        message: "the policy engine is not available: too much waits for it",
+        message: "the policy engine is not available: its queue is full",
       };
 
       it("beyond 64 policies of Compositions, and takes the operator's", async () => {

@@ -344,7 +344,7 @@ describe("loader/oci/archives/tar-layer", () => {
       ].map((data) => ({
         name: `the extended header ${JSON.stringify(data)}`,
         layer: tar({ name: "x", typeflag: "x", data }, FN),
-        want: `${BAD}has an extended header that is not one`,
+        want: `${BAD}has a malformed extended header`,
       })),
       {
         name: "an extended header above 64 KiB",
@@ -393,17 +393,17 @@ describe("loader/oci/archives/tar-layer", () => {
           tarEntry(OTHER),
           END,
         ]),
-        want: `${BAD}has other bytes after its end`,
+        want: `${BAD}has trailing bytes after its end`,
       },
       {
         name: "a second archive",
         layer: Buffer.concat([tar(FN), tar({ ...FN, data: "hostile" })]),
-        want: `${BAD}has other bytes after its end`,
+        want: `${BAD}has trailing bytes after its end`,
       },
       {
         name: "a byte after the end",
         layer: Buffer.concat([tar(FN), Buffer.alloc(5000), Buffer.from("x")]),
-        want: `${BAD}has other bytes after its end`,
+        want: `${BAD}has trailing bytes after its end`,
       },
       // compression
       {
@@ -429,7 +429,7 @@ describe("loader/oci/archives/tar-layer", () => {
       {
         name: "a zero after gzip",
         layer: Buffer.concat([gzipSync(tar(FN)), Buffer.alloc(1)]),
-        want: "the layer has other bytes after its gzip data",
+        want: "the layer has trailing bytes after its gzip data",
       },
       {
         name: "a second archive behind zeros, which Node passes over",
@@ -438,7 +438,7 @@ describe("loader/oci/archives/tar-layer", () => {
           Buffer.alloc(3),
           gzipSync(tar(FN)),
         ]),
-        want: "the layer has other bytes after its gzip data",
+        want: "the layer has trailing bytes after its gzip data",
       },
       {
         name: "something after zstd",
@@ -471,7 +471,7 @@ describe("loader/oci/archives/tar-layer", () => {
 
   describe("stops at the bound on what it expands", () => {
     const bound =
-      "the layer expands to more than 8388608 bytes, which is as far as it is read";
+      "the layer expands to more than 8388608 bytes, which is the limit";
 
     it.each<{ name: string; source: () => Iterable<Uint8Array> }>([
       {

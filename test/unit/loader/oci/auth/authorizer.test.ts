@@ -402,7 +402,7 @@ describe("loader/oci/auth/authorizer", () => {
       expect(failure).toEqual({
         code: "pull-credential-invalid",
         message:
-          "the registry token for ghcr.io is empty or holds characters that no header can",
+          "the registry token for ghcr.io is empty or contains characters that are not valid in a header",
       });
       expect(requests).toHaveLength(1);
     },
@@ -455,7 +455,7 @@ describe("loader/oci/auth/authorizer", () => {
 
       expect(failure).toEqual({
         code: "token-realm-refused",
-        message: `ghcr.io sends for tokens to ${realm}, which is not known to be its token server (--registry-token-server)`,
+        message: `ghcr.io directs token requests to ${realm}, which is not known to be its token server (--registry-token-server)`,
       });
       expect(seen()).toEqual(["GET ghcr.io/v2/ -"]);
       expect(unfinished()).toBe(0);
@@ -545,7 +545,7 @@ describe("loader/oci/auth/authorizer", () => {
     const { host, origin } = new URL(url);
     expect(failure).toEqual({
       code: "registry-auth-failed",
-      message: `another server wants a credential, and those for ghcr.io do not go there (HTTP 401 from ${origin})`,
+      message: `another server requires a credential, and those for ghcr.io are not sent to it (HTTP 401 from ${origin})`,
     });
     expect(requests).toHaveLength(3);
     expect(seen()[2]).toBe(`GET ${host}/upload -`);
@@ -563,7 +563,7 @@ describe("loader/oci/auth/authorizer", () => {
     expect(failure).toEqual({
       code: "registry-auth-failed",
       message:
-        "another server wants a credential, and those for ghcr.io do not go there (HTTP 401 from https://storage.example)",
+        "another server requires a credential, and those for ghcr.io are not sent to it (HTTP 401 from https://storage.example)",
     });
     expect(seen()).toEqual(["GET ghcr.io/v2/ -"]);
   });

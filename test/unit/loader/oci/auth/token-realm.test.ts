@@ -137,7 +137,7 @@ describe("loader/oci/auth/token-realm", () => {
 
     expect(admitted).toEqual({
       kind: "error",
-      message: `${registry} sends for tokens to ${server}, which is not known to be its token server (--registry-token-server)`,
+      message: `${registry} directs token requests to ${server}, which is not known to be its token server (--registry-token-server)`,
     });
   });
 
@@ -153,7 +153,7 @@ describe("loader/oci/auth/token-realm", () => {
 
       const want = {
         kind: "error",
-        message: `${registry} sends for tokens to http://${registry}, expected "https:": a proxy in front of that server has to set X-Forwarded-Proto`,
+        message: `${registry} directs token requests to http://${registry}, expected "https:": a proxy in front of that server has to set X-Forwarded-Proto`,
       };
       expect(admitted).toEqual([want, want]);
     },
@@ -171,7 +171,7 @@ describe("loader/oci/auth/token-realm", () => {
 
       expect(admitted).toEqual({
         kind: "error",
-        message: `${registry} sends for tokens to ${server}, expected "https:": a proxy in front of that server has to set X-Forwarded-Proto`,
+        message: `${registry} directs token requests to ${server}, expected "https:": a proxy in front of that server has to set X-Forwarded-Proto`,
       });
     },
   );
@@ -190,7 +190,7 @@ describe("loader/oci/auth/token-realm", () => {
     const want = {
       kind: "error",
       message:
-        "ghcr.io sends for tokens to https://ghcr.io by a URL with user info or a fragment",
+        "ghcr.io directs token requests to https://ghcr.io by a URL with user info or a fragment",
     };
     expect(admitted).toEqual([want, want]);
   });
@@ -211,7 +211,7 @@ describe("loader/oci/auth/token-realm", () => {
     const want = {
       kind: "error",
       message:
-        "ghcr.io sends for tokens to a realm that is no http or https URL",
+        "ghcr.io directs token requests to a realm that is not an http or https URL",
     };
     expect(admitted).toEqual([want, want]);
   });
@@ -237,7 +237,7 @@ describe("loader/oci/auth/token-realm", () => {
 
     expect(admitted).toEqual({
       kind: "error",
-      message: `ghcr.io sends for tokens to ${server}, which is not known to be its token server (--registry-token-server)`,
+      message: `ghcr.io directs token requests to ${server}, which is not known to be its token server (--registry-token-server)`,
     });
   });
 

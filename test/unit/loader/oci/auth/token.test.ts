@@ -226,7 +226,7 @@ describe("loader/oci/auth/token", () => {
 
     expect(await failureOf(result)).toEqual({
       code: "answer-invalid",
-      message: `ghcr.io: the answer to the request for a token holds none, expected JSON with "token" or "access_token"${got}`,
+      message: `ghcr.io: the token response contains no token, expected JSON with "token" or "access_token"${got}`,
     });
     expect(unfinished()).toBe(0);
   });
@@ -238,7 +238,7 @@ describe("loader/oci/auth/token", () => {
     expect(await failureOf(result)).toEqual({
       code: "answer-too-large",
       message:
-        "ghcr.io: the answer to the request for a token is too large, expected at most 65536 bytes (got more)",
+        "ghcr.io: the token response is too large, expected at most 65536 bytes (got more)",
     });
     expect(unfinished()).toBe(0);
   });

@@ -220,7 +220,7 @@ describe("loader/oci/credentials/credentials", () => {
       {
         name: "the helper's name is a number",
         config: { credHelpers: { "a.io": 5 } },
-        want: "the helper for a.io is no string",
+        want: "the helper for a.io is not a string",
       },
     ])(
       "fails when $name, whatever the entry",

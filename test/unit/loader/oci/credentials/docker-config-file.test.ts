@@ -217,12 +217,12 @@ describe("loader/oci/credentials/docker-config-file", () => {
     {
       name: "a directory",
       make: () => mkdirSync(file),
-      want: "it is no regular file",
+      want: "it is not a regular file",
     },
     {
       name: "a FIFO, without waiting for it",
       make: () => void execFileSync("mkfifo", [file]),
-      want: "it is no regular file",
+      want: "it is not a regular file",
     },
     {
       name: "a link to itself",

@@ -85,7 +85,7 @@ describe("loader/oci/credentials/docker-config", () => {
     {
       name: "an auth of a number",
       entry: { auth: 5 },
-      want: "auth is no string",
+      want: "auth is not a string",
     },
     {
       name: "an auth that is no base64",
@@ -120,7 +120,7 @@ describe("loader/oci/credentials/docker-config", () => {
     {
       name: "a broken token beside a good auth",
       entry: { auth: AUTH, identitytoken: ["hunter2"] },
-      want: "identitytoken is no string",
+      want: "identitytoken is not a string",
     },
   ])("$name is a problem of its entry alone", ({ entry, want }) => {
     const { auths } = read({
@@ -165,7 +165,10 @@ describe("loader/oci/credentials/docker-config", () => {
       ]),
     ).toEqual([
       ["a.io", "ecr-login"],
-      ["b.io", { kind: "error", message: "the helper for b.io is no string" }],
+      [
+        "b.io",
+        { kind: "error", message: "the helper for b.io is not a string" },
+      ],
       ["c.io", ""],
     ]);
   });
@@ -232,7 +235,7 @@ describe("loader/oci/credentials/docker-config", () => {
     {
       name: "a credsStore that is a number",
       text: '{"credsStore": 5}',
-      want: "credsStore is no string",
+      want: "credsStore is not a string",
     },
     {
       name: "more than 1 MiB",

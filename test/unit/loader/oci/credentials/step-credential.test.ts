@@ -188,7 +188,7 @@ describe("loader/oci/credentials/step-credential", () => {
     ...["username", "password", "token"].map((key) => ({
       name: `${key} alone`,
       data: { [key]: "hunter2" },
-      want: 'the step credential "regcred" has no key that is read, expected .dockerconfigjson, .dockercfg, or username and password',
+      want: 'the step credential "regcred" has no supported key, expected .dockerconfigjson, .dockercfg, or username and password',
     })),
     {
       name: "a pair that Basic cannot carry",

@@ -119,31 +119,31 @@ describe("loader/oci/images/image-manifest", () => {
         name: "by its own type",
         document: INDEX,
         contentType: OCI,
-        want: `the reference leads to an image index (${OCI_INDEX}), ${PIN}: ${CHILD}`,
+        want: `the reference resolves to an image index (${OCI_INDEX}), ${PIN}: ${CHILD}`,
       },
       {
         name: "of Docker's",
         document: { ...INDEX, mediaType: DOCKER_LIST },
         contentType: null,
-        want: `the reference leads to an image index (${DOCKER_LIST}), ${PIN}: ${CHILD}`,
+        want: `the reference resolves to an image index (${DOCKER_LIST}), ${PIN}: ${CHILD}`,
       },
       {
         name: "by the answer's type",
         document: { schemaVersion: 2 },
         contentType: DOCKER_LIST,
-        want: `the reference leads to an image index (${DOCKER_LIST}), ${PIN}`,
+        want: `the reference resolves to an image index (${DOCKER_LIST}), ${PIN}`,
       },
       {
         name: "by its list of manifests",
         document: { schemaVersion: 2, manifests: INDEX.manifests },
         contentType: null,
-        want: `the reference leads to an image index (${OCI_INDEX}), ${PIN}: ${CHILD}`,
+        want: `the reference resolves to an image index (${OCI_INDEX}), ${PIN}: ${CHILD}`,
       },
       {
         name: "by its type, though it has layers",
         document: { ...MANIFEST, mediaType: OCI_INDEX },
         contentType: OCI,
-        want: `the reference leads to an image index (${OCI_INDEX}), ${PIN}`,
+        want: `the reference resolves to an image index (${OCI_INDEX}), ${PIN}`,
       },
       {
         name: "with many children, some of them odd",
@@ -197,12 +197,12 @@ describe("loader/oci/images/image-manifest", () => {
       {
         name: "nothing",
         text: "",
-        want: "expected an image manifest, got an empty answer",
+        want: "expected an image manifest, got an empty response",
       },
       {
         name: "blanks",
         text: " \r\n",
-        want: "expected an image manifest, got an empty answer",
+        want: "expected an image manifest, got an empty response",
       },
       {
         name: "a page",

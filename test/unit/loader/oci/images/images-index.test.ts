@@ -98,7 +98,7 @@ describe("loader/oci/images: an index around an image, as docker build pushes it
     const empty = await refusalOf(world.open().load());
 
     expect(nested.code).toBe("artifact-invalid");
-    expect(nested.message).toContain("the image index has another one in it");
+    expect(nested.message).toContain("the image index contains another index");
     expect(empty.message).toMatch(/pin the digest of one manifest in it$/u);
   });
 });
@@ -156,7 +156,7 @@ it("loader/oci/images: one GET is enough to refuse an index to all who ask at on
   );
 
   const message = errors[0]?.message ?? "";
-  expect(message).toContain("the reference leads to an image index");
+  expect(message).toContain("the reference resolves to an image index");
   for (const error of errors)
     expect(error).toMatchObject({ code: "artifact-invalid", message });
   expect(asked(registry)).toEqual(["GET manifests"]);
