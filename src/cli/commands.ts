@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 
+import { outline } from "./outline.js";
 import type { Start } from "./process.js";
 
 type AddCommand = (
@@ -51,12 +52,19 @@ export async function addCommands(
   start: Start,
 ): Promise<void> {
   if (asksForHelp(argv)) {
-    const { outline } = await import("./outline.js");
     outline(program);
     return;
   }
   for (const name of namesIn(argv))
     await commands[name]?.(program, start, argv);
+}
+
+/** Adds every command, for tools that document them. */
+export async function addAllCommands(
+  program: Command,
+  start: Start,
+): Promise<void> {
+  for (const add of Object.values(commands)) await add(program, start, []);
 }
 
 function asksForHelp([word = "--", ...others]: readonly string[]): boolean {

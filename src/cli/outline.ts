@@ -1,47 +1,76 @@
 import { Option, type Command } from "commander";
 
-import { addFlags } from "../config/config.js";
-import { addUnsupportedFlags } from "../config/unsupported-flags.js";
+import { formatHelp } from "./help-format.js";
 
-/** What each command is for. */
+/** The summary appears in the command list, the description in the command's own help. */
 const purposes = {
-  serve:
-    "serve composition functions over gRPC; the default, when no command is given",
-  render:
-    "print what Crossplane would make of a composite resource or an Operation, without cluster or Docker",
-  validate:
-    "check the Inputs in Compositions, or Inputs by themselves, as the server would, without cluster",
-  pin: "pin the modules in Compositions: write the current digest of each tag",
-  module: "make, run, compare, publish, pull and inspect modules",
-  manifest:
-    "check, sign and decide signed module manifests, which say that a module may be here. What a module requires is in a document of its own, wasmfn.yaml: see `module inspect`",
+  serve: {
+    summary:
+      "serve composition functions over gRPC; the default, when no command is given",
+    description:
+      "Serve composition functions over gRPC. Requires --tls-certs-dir or --insecure. A flag takes precedence over its environment variable.",
+  },
+  render: {
+    summary: "run a pipeline locally and print the resulting resources",
+    description:
+      "Run the pipeline of a Composition or Operation and print the resources that Crossplane would apply. Needs no cluster or Docker.",
+  },
+  validate: {
+    summary: "check Inputs as the server would, without a cluster",
+    description:
+      "Check the Inputs in Compositions and Operations, or standalone Inputs, as the server would. Reports every validation error with its line. Needs no cluster.",
+  },
+  pin: {
+    summary: "pin module tags in Compositions to their current digests",
+    description:
+      "Resolve the module tags in Compositions and write their current digests to the files.",
+  },
+  module: {
+    summary: "create, run, compare, publish and inspect modules",
+    description: "Create, run, compare, publish, pull and inspect modules.",
+  },
+  manifest: {
+    summary: "validate, sign and verify signed module manifests",
+    description:
+      "Validate, sign and verify signed module manifests, which authorize modules to run on a host. For a module's own manifest, wasmfn.yaml, see `module inspect`.",
+  },
 } as const;
 
-/** Adds a command that takes and does nothing yet. */
+const HELP = `
+Run "function-wasm <command> --help" for the options of a command.
+Flags without a command are passed to serve: see "function-wasm serve --help".
+
+Examples:
+  function-wasm module init my-function --lang typescript
+  function-wasm render xr.yaml composition.yaml --module-dir out
+  function-wasm validate compositions/`;
+
+/** Sets the description and help layout of the root command. */
+export function describeProgram(program: Command): Command {
+  return formatHelp(program)
+    .description(
+      "A Crossplane composition function that runs WebAssembly modules.",
+    )
+    .addHelpText("after", HELP);
+}
+
+/** Adds a command without arguments, options or action. */
 export function declare(
   program: Command,
   name: keyof typeof purposes,
 ): Command {
+  const { summary, description } = purposes[name];
   return program
     .command(name, { isDefault: name === "serve" })
-    .description(purposes[name]);
+    .summary(summary)
+    .description(description);
 }
 
-/** Adds `serve` with its flags. */
-export function declareServe(program: Command): Command {
-  return addUnsupportedFlags(addFlags(declare(program, "serve")));
-}
-
-/** Adds every command as the general help shows it: what they need to run takes long to load. */
+/** Adds placeholders for the top-level help, because the real commands are slow to load. */
 export function outline(program: Command): void {
-  const serve = declareServe(program);
-  const some = new Option("--some").hideHelp();
-  declare(program, "render")
-    .arguments("<xr> <composition> [functions]")
-    .addOption(some);
-  declare(program, "validate").arguments("[files...]").addOption(some);
-  declare(program, "pin").arguments("<files...>").addOption(some);
+  // The hidden option makes the command list show "[options]".
+  for (const name of ["serve", "render", "validate", "pin"] as const)
+    declare(program, name).addOption(new Option("--some").hideHelp());
   declare(program, "module");
   declare(program, "manifest");
-  program.addHelpText("after", () => `\n${serve.helpInformation()}`);
 }

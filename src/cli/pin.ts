@@ -43,14 +43,14 @@ export function addPinCommand(program: Command, host: PinHost): void {
   const command = declare(program, "pin")
     .argument(
       "<files...>",
-      "YAML or JSON files, or directories of .yaml and .yml files, also in directories inside them; with --check, - is stdin",
+      "YAML or JSON files, or directories to search recursively for .yaml and .yml files; with --check, - reads stdin",
     )
-    .option("--check", "change nothing, and exit with 1 if something would")
+    .option("--check", "write nothing, and exit with 1 if a file would change")
     .option(
       "--in-ref",
-      "write a new digest into ref, as tag@digest, instead of expectedDigest",
+      "write the digest to ref, as tag@digest, instead of expectedDigest",
     )
-    .addOption(outputOption("text, or json: an object on each line"));
+    .addOption(outputOption("output format; json prints one object per line"));
   addFlags(command, commandFlags.pin)
     .addHelpText("after", HELP)
     .action(async (locations: string[], options: Options) => {
@@ -59,15 +59,24 @@ export function addPinCommand(program: Command, host: PinHost): void {
 }
 
 const HELP = `
-A step whose ref has a tag gets the current digest of that tag: in expectedDigest, or in ref
-where that has a digest. Nothing else in the file changes. Steps without a tag are passed over, and
-named on the standard error.
-The registries are asked with the credentials that the Docker config (DOCKER_CONFIG) has for them.
-No file is written when one cannot be read, a tag cannot be resolved, or expectedDigest would break a
-Kustomize overlay that patches ref.
+The digest is written to expectedDigest, or to ref if that already has a digest. The rest of the
+file is preserved. Steps without a tag are skipped and listed on stderr. Registry credentials come
+from the Docker config (DOCKER_CONFIG).
 
-Exit code: 0 every tag is pinned, 1 with --check a tag has moved, a step has no digest or an overlay
-is broken, 2 any other error.`;
+Nothing is written if a file cannot be read, a tag cannot be resolved, or expectedDigest would break
+a Kustomize overlay that patches ref.
+
+Examples:
+  # Pin every tag in a directory
+  function-wasm pin compositions/
+
+  # Fail a CI job if a pin is missing or out of date
+  function-wasm pin --check compositions/
+
+Exit codes:
+  0  every tag is pinned
+  1  with --check: a tag has moved, a step has no digest, or an overlay is broken
+  2  any other error`;
 
 interface Options {
   readonly check?: true;

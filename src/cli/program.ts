@@ -4,6 +4,7 @@ import { Command, CommanderError } from "commander";
 
 import { refuseUnknownCommands } from "./unknown-command.js";
 import { addCommands } from "./commands.js";
+import { describeProgram } from "./outline.js";
 import { ConfigError } from "../config/config.js";
 import { errnoOf, errorText, WasmFunctionError } from "../common/errors.js";
 import { createHangUps } from "./sighup.js";
@@ -20,8 +21,7 @@ process.stderr.on("error", () => undefined);
 
 const hangUps = createHangUps();
 
-const program = new Command("function-wasm")
-  .description("A Crossplane composition function that runs WebAssembly")
+const program = describeProgram(new Command("function-wasm"))
   .version(readVersion())
   .exitOverride();
 // Output that nobody gets must not pass for success; a reader may have seen enough, as `head` has.

@@ -57,7 +57,7 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
     )
     .argument(
       "[composition]",
-      "YAML file of the Composition, mode Pipeline; omit it for an Operation",
+      "YAML file of a Composition in Pipeline mode; omit it for an Operation",
     )
     .argument(
       "[functions]",
@@ -66,25 +66,28 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
   addRequestOptions(command)
     .option(
       "-w, --watched-resource <file>",
-      "YAML file of the resource whose change a WatchOperation is for",
+      "YAML file of the resource that triggered a WatchOperation",
     )
     .addOption(functionModuleOption())
     .option(
       "-a, --function-annotations <key=value>",
-      "an annotation that every Function gets, whatever its file says; repeatable",
+      "set or override an annotation on every Function; repeatable",
       appendPairs,
     )
     .option(
       "--target <host:port>",
-      "where every function listens, whatever the Functions say",
+      "call every function at this address, overriding the Functions file",
       target,
     )
-    .option("-r, --include-function-results", "print what functions say")
+    .option(
+      "-r, --include-function-results",
+      "print the results that functions return",
+    )
     .option(
       "-x, --include-full-xr",
       "print the whole composite resource or Operation",
     )
-    .option("-c, --include-context", "print the context")
+    .option("-c, --include-context", "print the pipeline context")
     .option("-q, --quiet", "print nothing on stderr except a fatal error")
     .addOption(
       new Option(
@@ -116,12 +119,24 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
 }
 
 const HELP = `
-Steps of function-wasm run in this process, with the serve flags above, unless the Functions file
-or --target names a development target. Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
-Another function needs --function-module, or must already be running with --insecure.
+function-wasm steps run in this process with the serve flags above, unless the Functions file or
+--target sets a development target. Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
+Any other function needs --function-module, or must already be running with --insecure.
 
-Exit code: 0 rendered, 1 the pipeline failed or its output cannot be applied, 2 a file or flag is
-invalid, or a function is unreachable or returned an invalid response.`;
+Examples:
+  # Render an XR with modules from a local directory
+  function-wasm render xr.yaml composition.yaml --module-dir out
+
+  # Apply XRD defaults, supply observed resources and print function results
+  function-wasm render xr.yaml composition.yaml --xrd xrd.yaml -o observed/ -r
+
+  # Render an Operation
+  function-wasm render operation.yaml --module-dir out
+
+Exit codes:
+  0  success
+  1  the pipeline failed, or its output cannot be applied
+  2  invalid file or flag, or a function is unreachable or returned an invalid response`;
 
 function printError(line: string): void {
   process.stderr.write(`render: ${line}\n`);

@@ -1,8 +1,11 @@
 import type { Command } from "commander";
 
 import type { Logger } from "../common/ports.js";
-import { type Config, ConfigError } from "../config/config.js";
-import { refuseUnsupportedFlags } from "../config/unsupported-flags.js";
+import { addFlags, type Config, ConfigError } from "../config/config.js";
+import {
+  addUnsupportedFlags,
+  refuseUnsupportedFlags,
+} from "../config/unsupported-flags.js";
 import {
   createExplainLog,
   createMetrics,
@@ -21,7 +24,7 @@ import {
   requireModuleDir,
   type Settings,
 } from "../runtime/settings.js";
-import { declareServe } from "./outline.js";
+import { declare } from "./outline.js";
 import { pageAddressesOf, sharedCacheOf } from "./serve/outside-cluster.js";
 import { sweepUserCache } from "../runtime/user-cache.js";
 
@@ -40,12 +43,28 @@ export interface ServeHost extends RuntimeHost, Watcher {
 
 /** Adds `serve`, the default command, which ends when it listens; the host ends the process. */
 export function addServeCommand(program: Command, host: ServeHost): Command {
-  const command = declareServe(program);
-  return command.action(async () => {
+  const command = addUnsupportedFlags(addFlags(declare(program, "serve")));
+  return command.addHelpText("after", HELP).action(async () => {
     refuseUnsupportedFlags(command, host.env);
     await serve(readSettings(command, host.env), host);
   });
 }
+
+const HELP = `
+Turn off a boolean flag with --no-<name> or --<name>=false. A size is an integer in the flag's unit
+or a Kubernetes quantity such as 64Mi.
+
+Examples:
+  # Serve local modules for development
+  function-wasm serve --insecure --address 127.0.0.1:9443 --module-dir out
+
+  # Serve with mutual TLS and an operator policy
+  function-wasm serve --tls-certs-dir /tls/server --sandbox-policy-file policy.cedar
+
+Exit codes:
+  0  graceful shutdown
+  1  startup or shutdown failed
+  2  invalid flag or environment variable`;
 
 /**
  * Serves until told to stop, then finishes the calls being answered.
@@ -185,7 +204,9 @@ async function within(ms: number, work: () => Promise<void>): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_resolve, reject) => {
     timer = setTimeout(() => {
-      reject(new Error("something still waits, perhaps for the cache volume"));
+      reject(
+        new Error("shutdown timed out, possibly waiting for the cache volume"),
+      );
     }, ms);
   });
   await Promise.race([work(), late]).finally(() => clearTimeout(timer));

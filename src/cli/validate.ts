@@ -43,33 +43,33 @@ export function addValidateCommand(program: Command, host: ValidateHost): void {
   const command = declare(program, "validate")
     .argument(
       "[files...]",
-      "YAML or JSON files, or directories of .yaml and .yml files, also in directories inside them; - is the standard input; needed unless --requests is given",
+      "YAML or JSON files, or directories to search recursively for .yaml and .yml files; - reads stdin. Required unless --requests is set",
     )
     .option(
       "--xr <file>",
-      "the observed composite resource: what module.from reads, and who asks the policies; without it module.from is left open, and the policies are asked for a request without namespace and kind",
+      "observed XR, used to resolve module.from and as the Cedar principal. If omitted, module.from is not resolved and the principal has no namespace or kind",
     );
   addXrOptions(command)
     .addOption(
       new Option(
         "--requests <path>",
-        "file or directory of recorded requests: says which of them the Inputs in the files would refuse, or without files the flags and the operator policy; implies --resolve; repeatable",
+        "file or directory of recorded requests. Reports those that the Inputs would refuse or, without files, those that the flags and operator policy would refuse. Implies --resolve; repeatable",
       )
         .argParser(append)
         .conflicts(["xr", "xrName", "xrd"]),
     )
     .option(
       "--function-name <name>",
-      "check the steps that call the function of this name, or of this package, whatever their input is, and no others",
+      "check only the steps that call this function or package, regardless of their input",
     )
     .option(
       "--resolve",
-      "read and compile the modules too, and decide what their manifests require",
+      "also load and compile the modules, and check the requirements in their manifests",
     )
-    .option("--no-resolve", "with --requests: do not look at the modules")
+    .option("--no-resolve", "with --requests, do not load the modules")
     .addOption(
       outputOption(
-        "text; json: an object on each line; or github: what GitHub Actions shows beside the lines of a pull request",
+        "output format; json prints one object per line, github prints GitHub Actions annotations",
         ["github"],
       ),
     );
@@ -100,17 +100,24 @@ function addOtherFlags(command: Command): void {
 }
 
 const HELP = `
-All mistakes of a step are told at once, with their lines. Without --resolve, OK is
-about the Input alone: nobody has looked whether its module is there.
+Without --resolve, only the Input is checked, not whether its module exists. Compiled modules are
+kept only with --resolve and --cache-dir.
 
-The flags of serve have the names, variables and defaults they have there: give the
-values that the runtime has. Its other flags are read, too, and decide nothing here.
---cache-dir is used with --resolve only; unless it is given, compiled modules are not
-kept.
+Pass the flag values that your server uses. Flags of serve that are not listed here are accepted
+and have no effect on the result.
 
-Exit code: 0 every Input is admitted, 1 one is refused, 2 a file, flag or policy
-cannot be used, an Input could not be checked or there was none. Warnings do not
-change it.`;
+Examples:
+  # Check a directory of Compositions against the operator policy
+  function-wasm validate compositions/ --sandbox-policy-file policy.cedar
+
+  # Also load the modules, including those that an XR selects
+  function-wasm validate composition.yaml --xr xr.yaml --resolve
+
+  # Check the Compositions in a cluster
+  kubectl get compositions -o yaml | function-wasm validate -
+
+Exit code: 0 every Input is admitted (warnings are allowed), 1 an Input is refused, 2 a file, flag
+or policy is invalid, an Input could not be checked, or no Input was found.`;
 
 interface Options extends XrOptions {
   readonly xr?: string;

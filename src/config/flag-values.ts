@@ -201,7 +201,7 @@ export const parsePageAddress: FlagParser<
 export const parseHosts: FlagParser<readonly string[]> = (text) => {
   const hosts = parseInsecureHosts(text);
   if (hosts.kind === "ok") return hosts;
-  return expected(`host[:port], with commas between (${hosts.message})`);
+  return expected(`host[:port], comma-separated (${hosts.message})`);
 };
 
 /** Files of certificate authorities, `host[:port]=file`, with commas between; files absolute. */
@@ -209,7 +209,7 @@ export const parseCas: FlagParser<readonly RegistryCa[]> = (text) => {
   const cas = parseRegistryCas(text);
   if (cas.kind === "ok")
     return ok(cas.value.map((ca) => ({ ...ca, file: resolve(ca.file) })));
-  return expected(`host[:port]=file, with commas between (${cas.message})`);
+  return expected(`host[:port]=file, comma-separated (${cas.message})`);
 };
 
 /** Registries and their token servers, `host[:port]=host[:port]`, with commas between. */
@@ -219,7 +219,7 @@ export const parseHostPairs: FlagParser<ReadonlyMap<string, string>> = (
   const servers = parseTokenServers(text);
   if (servers.kind === "ok") return servers;
   return expected(
-    `host[:port]=host[:port], with commas between (${servers.message})`,
+    `host[:port]=host[:port], comma-separated (${servers.message})`,
   );
 };
 
@@ -230,7 +230,7 @@ export const parseMirrorPairs: FlagParser<ReadonlyMap<string, string>> = (
   const mirrors = parseMirrors(text);
   if (mirrors.kind === "ok") return mirrors;
   return expected(
-    `host[:port]=host[:port][/path], with commas between (${mirrors.message})`,
+    `host[:port]=host[:port][/path], comma-separated (${mirrors.message})`,
   );
 };
 
@@ -238,7 +238,7 @@ export const parseMirrorPairs: FlagParser<ReadonlyMap<string, string>> = (
 export const parseList: FlagParser<readonly string[]> = (text) => {
   const items = text.split(",").map((item) => item.trim());
   if (!items.includes("")) return ok(items);
-  return expected("values with commas between, none of them empty");
+  return expected("comma-separated, non-empty values");
 };
 
 function ok<T>(value: T): FlagValue<T> {

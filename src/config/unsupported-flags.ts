@@ -19,9 +19,9 @@ export interface UnsupportedFlag {
  */
 // prettier-ignore
 export const unsupportedFlags: readonly UnsupportedFlag[] = [
-  { name: "cosign-trust-instance", env: "COSIGN_TRUST_INSTANCE", off: null, why: "no trusted root is fetched: give its file with --cosign-trusted-root" },
-  { name: "cosign-tuf-refresh", env: "COSIGN_TUF_REFRESH", off: null, why: "no trusted root is fetched: give its file with --cosign-trusted-root, which is read again when it changes" },
-  { name: "network", env: null, off: "tcp", why: "gRPC is served over TCP only: leave it out, or write --network=tcp, and say where with --address" },
+  { name: "cosign-trust-instance", env: "COSIGN_TRUST_INSTANCE", off: null, why: "the runtime does not download a trusted root: pass a file with --cosign-trusted-root" },
+  { name: "cosign-tuf-refresh", env: "COSIGN_TUF_REFRESH", off: null, why: "the runtime does not download a trusted root: pass a file with --cosign-trusted-root, which is reloaded on change" },
+  { name: "network", env: null, off: "tcp", why: "gRPC is served over TCP only: omit the flag or use --network=tcp, and set the listen address with --address" },
   { name: "profile-guests", env: null, off: null, why: "modules are not profiled" },
 ];
 

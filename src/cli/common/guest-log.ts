@@ -43,7 +43,7 @@ export async function sayingSo<T>(
   let seconds = 0;
   const timer = setInterval(() => {
     seconds += SAY_EVERY_S;
-    say(`at work for ${seconds} s: ${what()}`);
+    say(`running for ${seconds} s: ${what()}`);
   }, SAY_EVERY_S * 1_000);
   return await work.finally(() => {
     clearInterval(timer);

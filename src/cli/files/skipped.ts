@@ -60,7 +60,7 @@ export function createPassedOver(): PassedOver {
       hint ??= guestfnHint({ apiVersion: type.apiVersion });
       countStep(
         text === ""
-          ? "steps without an input that says what it is"
+          ? "steps whose input has no apiVersion and kind"
           : `steps with an input of ${text}`,
       );
     },

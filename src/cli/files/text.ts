@@ -145,10 +145,7 @@ export async function readStreamBytes(
  */
 export function refuseSecondStdin(locations: readonly string[]): void {
   if (locations.filter((location) => location === "-").length < 2) return;
-  throw new FileError(
-    "file-invalid",
-    "the standard input (-) can be read once only",
-  );
+  throw new FileError("file-invalid", "stdin (-) can be read only once");
 }
 
 async function filesIn(

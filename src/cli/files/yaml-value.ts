@@ -209,14 +209,11 @@ function readScalar(
   if (value === undefined) {
     throw reading.refuse(
       offset,
-      `${quoted(text)} is no value of the tag ${quoted(node.tag ?? "")}`,
+      `${quoted(text)} is not a valid value for the tag ${quoted(node.tag ?? "")}`,
     );
   }
   if (typeof value === "number" && !Number.isFinite(value)) {
-    throw reading.refuse(
-      offset,
-      `${quoted(text)} is no number that JSON can hold`,
-    );
+    throw reading.refuse(offset, `${quoted(text)} is not a valid JSON number`);
   }
   if (typeof value !== "number" || Number.isSafeInteger(value)) return value;
   const large = roundedInteger(text);

@@ -74,8 +74,7 @@ const STAND_INS = [
   },
   {
     beginning: /^version https:\/\/git-lfs/u,
-    problem:
-      "a pointer of Git LFS: fetch what it stands for with `git lfs pull`",
+    problem: "a Git LFS pointer: fetch the content with `git lfs pull`",
   },
 ] as const;
 
@@ -84,7 +83,7 @@ const TEMPLATE = /^[^"'#]*\{\{/u;
 
 /** What is wrong with a chart that was given in the place of what comes of it. */
 export const UNRENDERED =
-  "a template of a chart ({{ … }}), expected the output of `helm template`";
+  "a Helm chart template ({{ … }}), expected the output of `helm template`";
 
 function* readStream(
   text: string,

@@ -135,7 +135,7 @@ function readOci(
     new FileError("file-invalid", `${placeText(place)}: ${problem}`);
   if (typeof text !== "string" || text === "")
     throw refuse(
-      "module.oci.ref is missing or no text: write registry/repository:tag there",
+      "module.oci.ref is missing or not a string: set it to registry/repository:tag",
     );
   const parsed = parsers.parseReference(text);
   if (parsed.kind === "error")
@@ -143,7 +143,7 @@ function readOci(
   const ref = parsed.value;
   if (ref.tag === null && ref.digest === null)
     throw refuse(
-      `module.oci.ref ${quoted(ref.text, 1000)} has neither tag nor digest: write a tag behind it`,
+      `module.oci.ref ${quoted(ref.text, 1000)} has neither tag nor digest: append a tag`,
     );
   const digests = [ref.digest, textOrNull(expectedDigest)];
   return {

@@ -96,7 +96,7 @@ async function requireUnchanged({
   if (bytes.equals(await readBytes(path))) return;
   throw new FileError(
     "file-invalid",
-    `${quoted(name, 1000)} was changed by somebody else meanwhile: no file is written, run \`pin\` again`,
+    `${quoted(name, 1000)} was modified by another process: no file was written, run \`pin\` again`,
   );
 }
 

@@ -34,7 +34,7 @@ export function claimRefusal(claim: KubernetesObject, kind: string): FileError {
   const name = textOrEmpty(referenceOf(claim.object)["name"]);
   const advice =
     name === ""
-      ? "`crossplane xr generate` makes one of it"
+      ? "`crossplane xr generate` converts a claim to one"
       : `give the ${escaped(`${kind} ${name}`)} that its spec.resourceRef names`;
   return new FileError(
     "file-invalid",

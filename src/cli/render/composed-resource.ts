@@ -113,7 +113,7 @@ function ownerReferences(
   ) {
     throw new RenderError(
       "desired-invalid",
-      `the composed resource ${quoted(name)} is controlled by something else than the composite resource`,
+      `the composed resource ${quoted(name)} has a controller other than the composite resource`,
     );
   }
   const ours = {

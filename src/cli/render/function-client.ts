@@ -66,7 +66,7 @@ export function createFunctionClient(
       } catch (thrown) {
         throw new RenderError(
           "answer-invalid",
-          `${called} answered with something that is no RunFunctionResponse: ${errorText(thrown)}`,
+          `${called} returned an invalid RunFunctionResponse: ${errorText(thrown)}`,
           { cause: thrown },
         );
       }

@@ -10,7 +10,7 @@ const NAME =
   /^(?=.{1,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/u;
 /** What {@link isName} wants, for messages. */
 export const NAME_RULE =
-  "at most 253 small letters, digits, hyphens and dots, the first and last a letter or digit";
+  "at most 253 lowercase letters, digits, hyphens and dots, starting and ending with a letter or digit";
 
 /** Whether Kubernetes takes it as the name of any object. */
 export function isName(text: string): boolean {

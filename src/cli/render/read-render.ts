@@ -116,7 +116,7 @@ async function readWatched(
   if (stray !== undefined) {
     throw new FileError(
       "file-invalid",
-      `${flag} is of no use to ${subject}: leave it out`,
+      `${flag} does not apply to ${subject}: leave it out`,
     );
   }
   return watchedResource === undefined

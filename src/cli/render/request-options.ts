@@ -39,7 +39,7 @@ export function addXrOptions(command: Command): Command {
     )
     .option(
       "--xrd <file>",
-      "YAML file of the CompositeResourceDefinition; the XR gets its defaults",
+      "YAML file of the XRD, whose defaults are applied to the XR",
     );
 }
 
@@ -63,13 +63,13 @@ export function addRequestOptions(command: Command): Command {
     )
     .option(
       "--context-values <key=value>",
-      "a context value, in YAML or JSON; repeatable",
+      "set a context key to a YAML or JSON value; repeatable",
       appendPair,
     )
     .option("--context <key=value>", "alias of --context-values", appendPair)
     .option(
       "--context-files <key=file>",
-      "a context value from a file; repeatable",
+      "set a context key from a file; repeatable",
       appendPair,
     )
     .option(

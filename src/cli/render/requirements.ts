@@ -146,9 +146,7 @@ export function sayRounded(object: KubernetesObject, say: Say): void {
   const [first] = numbers;
   if (first === undefined) return;
   const others = numbers.length === 1 ? "" : `, and ${numbers.length - 1} more`;
-  say(
-    `${first}${others}, in a cluster too: write it as text where every digit counts`,
-  );
+  say(`${first}${others}, in a cluster too: use a string to keep every digit`);
 }
 
 /** The schema of a kind; an empty message says that there is none. */
@@ -217,7 +215,7 @@ function parseSelector(selector: ResourceSelector, name: string): Selector {
   if (unknown.some((message) => (message?.$unknown?.length ?? 0) > 0)) {
     throw new RenderError(
       "answer-invalid",
-      `the requirement ${quoted(name)} selects in a way that this version of render does not know`,
+      `the requirement ${quoted(name)} uses a selector that this version of render does not support`,
     );
   }
   switch (match.case) {

@@ -105,13 +105,13 @@ function sayWhatIsChanged(
 ): void {
   if (managedFields !== undefined) {
     pool.say(
-      `the composed resource ${quoted(name)} has metadata.managedFields, with which a cluster refuses it: a module must not copy them from what it observes`,
+      `the composed resource ${quoted(name)} has metadata.managedFields, which the API server rejects: do not copy them from the observed resource`,
     );
   }
   const wanted = textOrEmpty(namespace);
   if (xr.namespace !== "" && wanted !== "" && wanted !== xr.namespace) {
     pool.say(
-      `the composed resource ${quoted(name)} is desired in the namespace ${quoted(wanted)}, and comes into that of the composite resource, ${quoted(xr.namespace)}`,
+      `the composed resource ${quoted(name)} is desired in the namespace ${quoted(wanted)}, but is created in the namespace of the composite resource, ${quoted(xr.namespace)}`,
     );
   }
 }

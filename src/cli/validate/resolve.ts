@@ -193,7 +193,7 @@ async function judgeAnswer(
   if (why !== null)
     warnings.push({
       code: "not-run",
-      message: `what the module answers in the cluster was not held to the policies: ${why}`,
+      message: `the module's response was not checked against the policies: ${why}`,
     });
 }
 
@@ -214,7 +214,7 @@ function suitModule(
       warnings.push({
         code: "config-unknown",
         message:
-          "the config is not held to the module's schema: the composite resource carries it, give one with --xr",
+          "the config was not validated against the module's schema: it comes from the composite resource, pass one with --xr",
       });
     return remarks;
   } finally {

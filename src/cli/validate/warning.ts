@@ -112,7 +112,7 @@ export function policyWarnings(
     warnings.push({
       code: "manifest-for-any-module",
       message:
-        "module.manifestPath is the manifest of whichever file the composite resource names: what it is granted, every module under --module-dir is",
+        "module.manifestPath is the manifest of whichever file the composite resource names: its grants apply to every module under --module-dir",
     });
   }
   return warnings;

@@ -178,8 +178,7 @@ pin: passed over: steps with an input of ready.fn/v1 Input: 1, documents of v1 C
     {
       of: "a reference without a tag",
       text: "apiVersion: wasm.fn.crossplane.io/v1\nmodule: { oci: { ref: r.io/a } }",
-      problem:
-        /"r\.io\/a" has neither tag nor digest: write a tag behind it\n$/,
+      problem: /"r\.io\/a" has neither tag nor digest: append a tag\n$/,
     },
   ])("refuses $of", async ({ text, problem }) => {
     const dir = await dirOf({ "a.yaml": text });
@@ -235,7 +234,7 @@ pin: passed over: steps with an input of ready.fn/v1 Input: 1, documents of v1 C
 
     expect({ code, stderr }).toEqual({
       code: 2,
-      stderr: `pin: "${dir}/b.yaml" was changed by somebody else meanwhile: no file is written, run \`pin\` again\n`,
+      stderr: `pin: "${dir}/b.yaml" was modified by another process: no file was written, run \`pin\` again\n`,
     });
     expect(await readFile(join(dir, "a.yaml"), "utf8")).toBe(composition());
     expect(await readdir(dir)).toEqual(["a.yaml", "b.yaml"]);

@@ -121,7 +121,7 @@ describe("cli/render as Crossplane", () => {
     expect(await run()).toMatchObject({
       code: 1,
       stderr:
-        'render: the composed resource "a" is named "a:b", expected at most 253 small letters, digits, hyphens and dots, the first and last a letter or digit\n',
+        'render: the composed resource "a" is named "a:b", expected at most 253 lowercase letters, digits, hyphens and dots, starting and ending with a letter or digit\n',
     });
   });
 
@@ -149,7 +149,7 @@ describe("cli/render as Crossplane", () => {
     ];
     expect(inCluster.stderr).toBe("");
     expect(inNamespace.stderr).toContain(
-      'render: the composed resource "a" is desired in the namespace "other", and comes into that of the composite resource, "team-a"\n',
+      'render: the composed resource "a" is desired in the namespace "other", but is created in the namespace of the composite resource, "team-a"\n',
     );
     expect(inNamespace.documents[0]).toHaveProperty("spec", {
       crossplane: { resourceRefs: references },
@@ -288,7 +288,7 @@ metadata: {name: a-1, namespace: team-a, annotations: {crossplane.io/composition
     expect(documents[1]).not.toHaveProperty("status");
     expect(documents[1]).not.toHaveProperty("metadata.managedFields");
     expect(stderr).toBe(
-      'render: the composed resource "a" has metadata.managedFields, with which a cluster refuses it: a module must not copy them from what it observes\n',
+      'render: the composed resource "a" has metadata.managedFields, which the API server rejects: do not copy them from the observed resource\n',
     );
   });
 

@@ -111,7 +111,7 @@ describe("cli/render files", () => {
         name: "a claim that is called like its composite resource",
         claim: claimYaml,
         flags: () => [],
-        want: "of kind Thing: `crossplane xr generate` makes one of it",
+        want: "of kind Thing: `crossplane xr generate` converts a claim to one",
       },
       {
         name: "a claim that has its composite resource",
@@ -125,7 +125,7 @@ describe("cli/render files", () => {
         name: "a claim of the definition",
         claim: claimYaml.replace("kind: Thing", "kind: Wish"),
         flags: async () => ["--xrd", await write("xrd.yaml", definitionYaml)],
-        want: "of kind Wish: `crossplane xr generate` makes one of it",
+        want: "of kind Wish: `crossplane xr generate` converts a claim to one",
       },
     ])("knows $name", async ({ claim, flags, want }) => {
       await write("xr.yaml", claim);
@@ -192,7 +192,7 @@ describe("cli/render files", () => {
 
       expect(code).toBe(2);
       expect(stderr).toContain(
-        `xr.yaml, line ${line}: a template of a chart ({{ … }}), expected the output of \`helm template\`\n`,
+        `xr.yaml, line ${line}: a Helm chart template ({{ … }}), expected the output of \`helm template\`\n`,
       );
     });
 
@@ -247,7 +247,7 @@ spec:
   unsigned: 18446744073709551615
 `);
       expect(stderr).toBe(
-        `render: ${join(rig.dir, "xr.yaml")}, line 2: spec.large: functions see 9007199254740993 as 9007199254740992, and 4 more, in a cluster too: write it as text where every digit counts\n`,
+        `render: ${join(rig.dir, "xr.yaml")}, line 2: spec.large: functions see 9007199254740993 as 9007199254740992, and 4 more, in a cluster too: use a string to keep every digit\n`,
       );
     });
 

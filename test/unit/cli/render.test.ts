@@ -948,10 +948,10 @@ spec: {package: "${reference}"}
       const file = join(rig.dir, "xr.yaml");
 
       expect((await operate("Operation", "-o", file)).stderr).toBe(
-        "render: --observed-resources is of no use to an Operation: leave it out\n",
+        "render: --observed-resources does not apply to an Operation: leave it out\n",
       );
       expect((await run("-w", file)).stderr).toBe(
-        "render: --watched-resource is of no use to a composite resource: leave it out\n",
+        "render: --watched-resource does not apply to a composite resource: leave it out\n",
       );
     });
   });
@@ -1148,7 +1148,7 @@ metadata: {name: top}
       expect({ code, stderr }).toEqual({
         code: 2,
         stderr:
-          'render: cannot run pipeline step "step-1": the requirement "r" selects in a way that this version of render does not know\n',
+          'render: cannot run pipeline step "step-1": the requirement "r" uses a selector that this version of render does not support\n',
       });
     });
   });
@@ -1442,7 +1442,7 @@ metadata:
         ...configMap,
         metadata: { ownerReferences: [{ uid: "u-2", controller: true }] },
       },
-      want: 'the composed resource "a" is controlled by something else than the composite resource',
+      want: 'the composed resource "a" has a controller other than the composite resource',
     },
   ])("refuses $name", async ({ resource, want }) => {
     await serve(() => ({ desired: { resources: { a: { resource } } } }));
@@ -1478,7 +1478,7 @@ metadata:
         name: "a number JSON cannot hold",
         file: "xr.yaml",
         content: `${xrYaml}  ratio: .inf\n`,
-        want: 'xr.yaml, line 11: ".inf" is no number that JSON can hold',
+        want: 'xr.yaml, line 11: ".inf" is not a valid JSON number',
       },
       {
         name: "a billion laughs",
@@ -1794,7 +1794,7 @@ metadata:
 
     restore();
     expect(written.stdout).toMatch(
-      /\nExit code: 0 rendered, 1 the pipeline failed [^.]*, 2 a file or flag is\sinvalid, [^.]*\.\n$/,
+      /\nExit codes:\n {2}0 {2}success\n {2}1 {2}the pipeline failed.*\n {2}2 {2}invalid file or flag/u,
     );
   });
 
@@ -1866,9 +1866,7 @@ metadata:
       const { code, stderr } = await run();
 
       expect(code).toBe(2);
-      expect(stderr).toMatch(
-        /answered with something that is no RunFunctionResponse: /,
-      );
+      expect(stderr).toMatch(/returned an invalid RunFunctionResponse: /);
     });
 
     it("refuses an answer that Crossplane could not receive", async () => {

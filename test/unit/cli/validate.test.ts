@@ -1522,7 +1522,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
             {
               code: "config-unknown",
               message:
-                "the config is not held to the module's schema: the composite resource carries it, give one with --xr",
+                "the config was not validated against the module's schema: it comes from the composite resource, pass one with --xr",
             },
           ],
         },
@@ -1966,7 +1966,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
             ]),
           ),
         },
-        want: "and no Input; passed over: steps with an input of wasm.fn.crosplane.io/v1 Input: 2, steps without an input that says what it is: 1; --function-name checks the steps that call a function, whatever their input is\n",
+        want: "and no Input; passed over: steps with an input of wasm.fn.crosplane.io/v1 Input: 2, steps whose input has no apiVersion and kind: 1; --function-name checks the steps that call a function, whatever their input is\n",
       },
       {
         name: "Compositions without steps",
@@ -2134,7 +2134,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       expect(await validate(["-", "-"])).toEqual({
         code: 2,
         stdout: "",
-        stderr: "validate: the standard input (-) can be read once only\n",
+        stderr: "validate: stdin (-) can be read only once\n",
       });
     });
 
@@ -2197,7 +2197,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       },
       {
         flag: "--cosign-tuf-refresh=1h",
-        want: "--cosign-tuf-refresh: not supported: no trusted root is fetched: give its file with --cosign-trusted-root",
+        want: "--cosign-tuf-refresh: not supported: the runtime does not download a trusted root: pass a file with --cosign-trusted-root",
       },
       {
         flag: "--cosign-key=/gone.pub",

@@ -680,19 +680,19 @@ describe("config", () => {
     },
     {
       argv: ["--insecure-registry", "http://reg.example"],
-      want: "--insecure-registry: expected host[:port], with commas between (",
+      want: "--insecure-registry: expected host[:port], comma-separated (",
     },
     {
       argv: ["--registry-ca", "reg.example"],
-      want: "--registry-ca: expected host[:port]=file, with commas between (",
+      want: "--registry-ca: expected host[:port]=file, comma-separated (",
     },
     {
       argv: ["--registry-token-server", "reg.example="],
-      want: "--registry-token-server: expected host[:port]=host[:port], with commas between (",
+      want: "--registry-token-server: expected host[:port]=host[:port], comma-separated (",
     },
     {
       argv: ["--warm-modules", "a,,b"],
-      want: "--warm-modules: expected values with commas between, none of them empty",
+      want: "--warm-modules: expected comma-separated, non-empty values",
     },
     {
       argv: ["--max-cache-size", "-1"],
@@ -769,19 +769,19 @@ describe("config", () => {
     expect(help).not.toContain("--insecure=");
   });
 
-  it("says of what is read again only what the command does", () => {
+  it("mentions reloading only in the help of serve", () => {
     const helpOf = (command: Command) =>
       command.helpInformation().replace(/\s+/g, " ");
 
     expect(helpOf(addFlags(new Command()))).toContain(
-      "the operator's Cedar policy, read again when it changes and on SIGHUP; unset",
+      "the operator's Cedar policy; reloaded on change and on SIGHUP. If unset",
     );
     const once = helpOf(
       addFlags(new Command(), { names: ["sandbox-policy-file"] }),
     );
     expect(once).toContain(
-      "the operator's Cedar policy; unset grants no module anything (SANDBOX_POLICY_FILE)",
+      "the operator's Cedar policy. If unset, modules get no permissions (SANDBOX_POLICY_FILE)",
     );
-    expect(once).not.toMatch(/read again|SIGHUP/);
+    expect(once).not.toMatch(/reloaded|SIGHUP/);
   });
 });

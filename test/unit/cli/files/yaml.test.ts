@@ -188,32 +188,32 @@ describe("cli/files/yaml", () => {
     {
       name: "a number that JSON cannot hold",
       text: "a: [1,\n -.inf]",
-      want: 'line 2: "-.inf" is no number that JSON can hold',
+      want: 'line 2: "-.inf" is not a valid JSON number',
     },
     {
       name: "no number at all",
       text: "a: .NaN",
-      want: 'line 1: ".NaN" is no number',
+      want: 'line 1: ".NaN" is not a valid JSON number',
     },
     {
       name: "a value that is not of its tag",
       text: "a: !!int 1.5",
-      want: 'line 1: "1.5" is no value of the tag "tag:yaml.org,2002:int"',
+      want: 'line 1: "1.5" is not a valid value for the tag "tag:yaml.org,2002:int"',
     },
     {
       name: "a boolean that is none",
       text: "a: !!bool maybe",
-      want: 'line 1: "maybe" is no value of',
+      want: 'line 1: "maybe" is not a valid value for',
     },
     {
       name: "an empty value that is no null",
       text: "a: !!null x",
-      want: 'line 1: "x" is no value of',
+      want: 'line 1: "x" is not a valid value for',
     },
     {
       name: "text that is no number",
       text: "a: !!float x",
-      want: 'line 1: "x" is no value of',
+      want: 'line 1: "x" is not a valid value for',
     },
     {
       name: "a tag of one's own",
@@ -313,7 +313,7 @@ describe("cli/files/yaml", () => {
     {
       name: "what Git LFS has not fetched",
       text: "version https://git-lfs.github.com/spec/v1\nsize 12\n",
-      want: "line 1: a pointer of Git LFS: fetch what it stands for",
+      want: "line 1: a Git LFS pointer: fetch the content",
     },
     {
       name: "a comment of another language above it",
