@@ -120,7 +120,9 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
     ]);
     expect(again.stdout).toBe(first.stdout);
     expect(first.stderr).toMatch(/\nmodule push: artifact \S+ .* pushed\n$/);
-    expect(again.stderr).toMatch(/\nmodule push: artifact \S+ .* is there/);
+    expect(again.stderr).toMatch(
+      /\nmodule push: artifact \S+ .* already exist/,
+    );
     expect(again.stderr).not.toContain(" pushed");
     expect(digestIn(elsewhere)).toBe(digestIn(first));
     expect(digestIn(later)).not.toBe(digestIn(first));

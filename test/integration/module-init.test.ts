@@ -154,7 +154,7 @@ describe("integration/module init", () => {
     expect(written).toContain("// TODO: set the field ttl");
     const [, shown] =
       /```go\n(.*?)```/su.exec(
-        readFileSync(join(root, "docs/existing-functions.md"), "utf8"),
+        readFileSync(join(root, "docs/migration.md"), "utf8"),
       ) ?? [];
     expect(shown).toBe(written.replaceAll(/^\t?\/\/ .*\n/gmu, ""));
 
