@@ -9,7 +9,7 @@ FROM ${RUST_IMAGE} AS native
 ENV CARGO_TARGET_DIR=/target
 WORKDIR /src
 # Embeds the list of crates in the binaries, so that scanners find wasmtime.
-RUN cargo install --locked cargo-auditable@0.7.1
+RUN cargo install --locked cargo-auditable@0.7.7
 COPY native native
 # As scripts/lib/native.mjs does it: one invocation for the whole workspace.
 RUN cargo auditable build --release --locked --workspace --manifest-path native/Cargo.toml

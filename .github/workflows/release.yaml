@@ -89,7 +89,7 @@ jobs:
           curl --proto '=https' --tlsv1.2 --fail --silent --show-error https://sh.rustup.rs |
             sh -s -- -y --profile minimal --default-toolchain 1.95.0
           echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
-      - run: cargo install --locked cargo-auditable@0.7.1
+      - run: cargo install --locked cargo-auditable@0.7.7
       - run: npm ci && npm run build
       - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with:

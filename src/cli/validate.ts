@@ -116,7 +116,7 @@ Examples:
   # Check the Compositions in a cluster
   kubectl get compositions -o yaml | function-wasm validate -
 
-Exit code: 0 every Input is admitted (warnings are allowed), 1 an Input is refused, 2 a file, flag
+Exit codes: 0 every Input is admitted (warnings are allowed), 1 an Input is refused, 2 a file, flag
 or policy is invalid, an Input could not be checked, or no Input was found.`;
 
 interface Options extends XrOptions {

@@ -24,8 +24,6 @@ import { linkInstalled } from "../support/typescript-example.js";
 /** What a reader does, from top to bottom. */
 const PARTS =
   /```(?<language>\w+)\n(?<text>.*?)```|[Ii]n\s`(?<file>[^`]+)`,\sreplace\s`(?<from>[^`]+)`\swith\s`(?<to>[^`]+)`/gsu;
-/** For machines that have what this test has in another way. */
-const PASSED_OVER = /^npm install -g /u;
 
 describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
   let dir = "";
@@ -65,7 +63,7 @@ describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
       } else {
         output = "";
         for (const line of (part["text"] ?? "").trim().split("\n")) {
-          if (PASSED_OVER.test(line) || line === "cd greeter") continue;
+          if (line === "cd greeter") continue;
           const isInit = line.includes("module init");
           const { status, stdout, stderr } = spawnSync("bash", ["-c", line], {
             cwd: isInit ? dir : folder,

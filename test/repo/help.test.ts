@@ -72,7 +72,7 @@ describe("repo/help", () => {
   );
 
   it.each(leaves)("$name documents its exit codes", ({ command }) => {
-    expect(helpOf(command)).toMatch(/^Exit codes?:/mu);
+    expect(helpOf(command)).toMatch(/^Exit codes:/mu);
   });
 
   it.each(leaves)("docs/cli.md has a section for $name", ({ name }) => {
