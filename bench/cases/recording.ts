@@ -72,10 +72,9 @@ async function completion(bench: Bench, resources: number): Promise<Row> {
     const client = connectFunction(server?.address ?? "");
     const startedMs = performance.now();
     const elapsedMs = () => performance.now() - startedMs;
-    await pLimit(RECONCILES_AT_ONCE).map(
-      requests,
-      async (request) => void (await client.call(request)),
-    );
+    await pLimit(RECONCILES_AT_ONCE).map(requests, async (request) => {
+      await client.call(request);
+    });
     client.close();
     const callsMs = elapsedMs();
     while (count() < XRS && elapsedMs() < GIVE_UP_MS) await setTimeout(100);

@@ -1,9 +1,10 @@
 import type { Socket } from "node:net";
 
-import { type buildConnector, Client } from "undici";
+import { Client } from "undici";
 
 import type { Digest } from "../common/ports.js";
 import type { AddressJudge } from "./addresses.js";
+import { connectOnce } from "./connect-once.js";
 import { createContinueFilter } from "./continue-filter.js";
 import type { Dialled } from "./dial.js";
 import { MAX_HEADER_BYTES } from "./headers.js";
@@ -48,7 +49,7 @@ export function createConnections(): Connections {
   return {
     add(socket, owner, dialled) {
       const client = new Client(owner.origin, {
-        connect: once(socket),
+        connect: connectOnce(socket),
         maxHeaderSize: MAX_HEADER_BYTES,
         // A request has a time budget as a whole.
         headersTimeout: 0,
@@ -98,20 +99,4 @@ export function createConnections(): Connections {
 
 function isSame(a: Owner, b: Owner): boolean {
   return a.digest === b.digest && a.judge === b.judge && a.origin === b.origin;
-}
-
-/**
- * Undici connects anew when a connection ends early; here that would pass by the judge. It does not
- * notice an answer that comes before this returns.
- */
-function once(socket: Socket): buildConnector.connector {
-  let isUsed = false;
-  return (_, callback) => {
-    const wasUsed = isUsed;
-    isUsed = true;
-    queueMicrotask(() => {
-      if (wasUsed) callback(new Error("the connection was closed"), null);
-      else callback(null, socket);
-    });
-  };
 }

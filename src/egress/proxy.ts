@@ -1,7 +1,9 @@
-import { request } from "node:http";
 import type { Socket } from "node:net";
 
+import { Client } from "undici";
+
 import type { Proxy } from "../util/proxies.js";
+import { connectOnce } from "./connect-once.js";
 import { EgressFailure, failureOf } from "./failure.js";
 import { aboutHost, type Target } from "./target.js";
 
@@ -19,32 +21,27 @@ export interface EgressProxy {
  * the checked address, because corporate proxies filter by name.
  * @throws EgressFailure
  */
-export function openTunnel(
+export async function openTunnel(
   socket: Socket,
-  { authorization }: Proxy,
+  { authorization, url }: Proxy,
   target: Target,
 ): Promise<void> {
   const authority = `${target.url.hostname}:${target.port}`;
-  return new Promise((resolve, reject) => {
-    request({
-      createConnection: () => socket,
-      method: "CONNECT",
+  const client = new Client(url.origin, { connect: connectOnce(socket) });
+  try {
+    const { statusCode } = await client.connect({
       path: authority,
       headers: {
         host: authority,
-        connection: "keep-alive",
         ...(authorization !== null && { "proxy-authorization": authorization }),
       },
-    })
-      .once("connect", ({ statusCode = 0 }) => {
-        if (statusCode >= 200 && statusCode < 300) resolve();
-        else reject(proxyRefusal(statusCode, target));
-      })
-      .on("error", (error) => {
-        reject(failureOf(error, "the egress proxy sent no valid response"));
-      })
-      .end();
-  });
+    });
+    if (statusCode >= 300) throw proxyRefusal(statusCode, target);
+  } catch (thrown) {
+    throw failureOf(thrown, "the egress proxy sent an invalid response");
+  } finally {
+    void client.destroy();
+  }
 }
 
 /** The failure for an error status from the proxy itself. */

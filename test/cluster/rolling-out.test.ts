@@ -1,7 +1,7 @@
 /** The procedure of docs/rolling-out.md with 300 XRs. The tests run in order and share the XRs. */
 import { spawnSync } from "node:child_process";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { root, textOf } from "../repo/committed-files.js";
 import { codeBlocks } from "./code-blocks.js";
@@ -141,7 +141,10 @@ beforeAll(async () => {
       },
     })),
   );
-  await expect.poll(() => settledOn("sizes-v1"), PATIENCE).toEqual(NAMES);
+  await vi.waitFor(
+    () => expect(settledOn("sizes-v1")).toEqual(NAMES),
+    PATIENCE,
+  );
   patch(PAUSED, {
     metadata: { annotations: { "crossplane.io/paused": "true" } },
   });

@@ -78,7 +78,9 @@ export function createGapFile(dir: string, clock: Clock): GapFile {
 
   function changed(): void {
     timer ??= setTimeout(
-      () => (lastWrite = lastWrite.then(write)),
+      () => {
+        lastWrite = lastWrite.then(write);
+      },
       Math.max(0, writtenAtMs + writeIntervalMs - clock.monotonicMs()),
     ).unref();
   }
