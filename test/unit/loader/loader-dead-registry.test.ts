@@ -156,7 +156,8 @@ describe("loader: a registry that gives no answer", () => {
       "registry-unreachable",
       "registry-unreachable",
     ]);
-    expect(asked(registry)).toEqual(["GET manifests"]);
+    // The HEAD checks whether the digest is a layer's. The second call sends nothing.
+    expect(asked(registry)).toEqual(["GET manifests", "HEAD blobs"]);
     isDown = false;
     loading.advance(5_001);
 

@@ -10,8 +10,8 @@ export interface Owner {
   readonly part: NamedPart;
 }
 
-/** A status that a layer's digest can cause. An overloaded registry gets no further request. */
-const HTTP_STATUS = /: HTTP (?:(?!408|429)4\d\d|500)\b/u;
+/** An error status, as opposed to a connection that failed. */
+const HTTP_STATUS = /: HTTP \d{3}\b/u;
 
 /**
  * Adds what the digest is to the error of a manifest GET. People pin a layer's digest, and registries
