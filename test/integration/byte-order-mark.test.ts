@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import { expect, it, onTestFinished } from "vitest";
 
-import { guest } from "../support/guests.js";
+import { echoWithoutMeta } from "../support/canned-module.js";
 import { moduleRun } from "../support/module-run.js";
 
 it("module run keeps a byte order mark at the start of a string", async () => {
@@ -12,7 +12,7 @@ it("module run keeps a byte order mark at the start of a string", async () => {
   onTestFinished(() => rm(dir, { recursive: true }));
   // The echo module returns its Input as the context.
   const module = join(dir, "echo.wasm");
-  await writeFile(module, await guest("v1/echo"));
+  await writeFile(module, await echoWithoutMeta());
 
   const { stdout } = await moduleRun(
     [module, "--config", '{"csv": "\\ufeffa,b"}', "--output", "json"],

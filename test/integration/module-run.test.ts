@@ -14,7 +14,8 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parseAllDocuments } from "yaml";
 
-import { assembleText, guest } from "../support/guests.js";
+import { echoWithoutMeta } from "../support/canned-module.js";
+import { guest } from "../support/guests.js";
 
 const PROGRAM = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
 
@@ -118,16 +119,7 @@ describe("integration/module run", () => {
       at("observed.yaml"),
       "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\n  annotations: {crossplane.io/composition-resource-name: db}\n",
     );
-    // A request's meta, its first field, is not valid in a response.
-    const echo = await assembleText(`(module
-      (memory (export "memory") 1)
-      (func (export "wasmfn_alloc") (param i32) (result i32) (i32.const 8))
-      (func (export "wasmfn_run") (param i32) (param $length i32) (result i64)
-        (local $skip i64)
-        (local.set $skip (i64.add (i64.load8_u (i32.const 9)) (i64.const 2)))
-        (i64.or (i64.shl (i64.add (local.get $skip) (i64.const 8)) (i64.const 32))
-                (i64.sub (i64.extend_i32_u (local.get $length)) (local.get $skip)))))`);
-    writeFileSync(at("echo-state.wasm"), echo);
+    writeFileSync(at("echo-state.wasm"), await echoWithoutMeta());
     const { stdout } = await run(
       ...[at("echo-state.wasm"), "--output", "json", "--xr", at("xr.yaml")],
       ...["--observed", at("observed.yaml"), "--config", "{a: 1}"],

@@ -45,3 +45,15 @@ export function desiring(
   const resource = { apiVersion: "v1", kind: "ConfigMap", metadata, data };
   return { desired: { resources: { main: { resource, ready: 1 } } } };
 }
+
+/** Returns the request as the response, without its first field: a full `meta` is not valid there. */
+export function echoWithoutMeta(): Promise<Uint8Array> {
+  return assembleText(`(module
+      (memory (export "memory") 1)
+      (func (export "wasmfn_alloc") (param i32) (result i32) (i32.const 8))
+      (func (export "wasmfn_run") (param i32) (param $length i32) (result i64)
+        (local $skip i64)
+        (local.set $skip (i64.add (i64.load8_u (i32.const 9)) (i64.const 2)))
+        (i64.or (i64.shl (i64.add (local.get $skip) (i64.const 8)) (i64.const 32))
+                (i64.sub (i64.extend_i32_u (local.get $length)) (local.get $skip)))))`);
+}
