@@ -38,7 +38,7 @@ export interface Dialled {
 const HEAD_START_MS = 300;
 
 /**
- * Connects to a server, at an address that was judged: only a proxy looks the name up again. When one
+ * Connects to a server, at a checked address: only a proxy resolves the hostname again. When one
  * address of a name may not be dialled, none is: whoever answers like that wants something.
  * @param signal ends the attempt
  * @param onDialled is told of the address that was refused, or connected to

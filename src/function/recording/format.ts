@@ -138,8 +138,8 @@ export function parseRecordedRequest(
   if (!isJsonObject(value)) return wrong("", "a recorded request", value);
   const { kind, module, outcome, leftOut, request } = value;
   if (kind !== KIND) return wrong("kind", KIND, kind);
-  const mistake = headerMistake(value) ?? moduleMistake(module);
-  if (mistake !== null) return mistake;
+  const error = headerError(value) ?? moduleError(module);
+  if (error !== null) return error;
   if (!isOneOf(OUTCOMES, outcome))
     return wrong("outcome", OUTCOMES.join(", "), outcome);
   if (!Array.isArray(leftOut) || !leftOut.every((at) => typeof at === "string"))
@@ -155,20 +155,20 @@ export function parseRecordingLine(
   if (!isJsonObject(value) || value["kind"] !== GAP_KIND)
     return parseRecordedRequest(value);
   const { module, reason } = value;
-  const mistake =
-    headerMistake(value) ?? (module === null ? null : moduleMistake(module));
-  if (mistake !== null) return mistake;
+  const error =
+    headerError(value) ?? (module === null ? null : moduleError(module));
+  if (error !== null) return error;
   if (!isOneOf(GAP_REASONS, reason))
     return wrong("reason", GAP_REASONS.join(", "), reason);
   return { kind: "ok", value: value as unknown as RecordingGap };
 }
 
-interface Mistake {
+interface ValidationError {
   readonly kind: "error";
   readonly message: string;
 }
 
-function headerMistake(header: JsonObject): Mistake | null {
+function headerError(header: JsonObject): ValidationError | null {
   const { version, time, resource, generation = 0, step = "" } = header;
   if (version !== VERSION)
     return wrong("version", "1, which is all that this version reads", version);
@@ -181,7 +181,7 @@ function headerMistake(header: JsonObject): Mistake | null {
   return typeof step === "string" ? null : wrong("step", "text", step);
 }
 
-function moduleMistake(module: JsonValue | undefined): Mistake | null {
+function moduleError(module: JsonValue | undefined): ValidationError | null {
   if (!isJsonObject(module)) return wrong("module", "an object", module);
   const { type, location, digest, artifact = null } = module;
   if (!isOneOf(TYPES, type))
@@ -210,7 +210,7 @@ function wrong(
   field: string,
   expected: string,
   got: JsonValue | undefined,
-): Mistake {
+): ValidationError {
   const at = field === "" ? "" : `${field}: `;
   return {
     kind: "error",

@@ -28,7 +28,7 @@ export interface RecordStore {
   /**
    * Writes a request atomically. It replaces the earlier request of its step, and those of its composite
    * resource's earlier generations. Throws system errors.
-   * @param onEvicted is told each request that was deleted to make room, the oldest first
+   * @param onEvicted is called for each request that was deleted to make room, the oldest first
    */
   write(
     header: RequestHeader,

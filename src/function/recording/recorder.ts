@@ -70,7 +70,7 @@ interface Queued {
 const PRIORITIES = ["urgent", "refresh"] as const;
 /** A small request keeps a piece of memory that it shared with others. */
 const minRequestBytes = 8 * 1024;
-/** Crossplane repeats a call at once with the resources that it required, and that one should be written. */
+/** Crossplane repeats a call immediately with the resources that it required, and that one should be written. */
 const debounceMs = 1_000;
 const retryAfterMs = 10_000;
 const maxKnownSteps = 20_000;

@@ -63,7 +63,7 @@ const OUTAGE_RETRY_MS = 300_000;
 
 export function createSignatures(parts: SignaturesParts): Signatures {
   const { clock, logger, registry, store, trust } = parts;
-  /** When what was accepted was last said to be in use, by repository, digest, demand and trust. */
+  /** When each accepted record was last marked as used, by repository, digest, demand and trust. */
   const accepted = new LRUCache<string, number>({ max: MAX_ACCEPTED });
   /** When a record without a repository was accepted during an outage, by the same key. */
   const acceptedInOutage = new LRUCache<string, number>({ max: MAX_ACCEPTED });
