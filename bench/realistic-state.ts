@@ -10,17 +10,24 @@ const TYPE = { apiVersion: "sql.cloud.example.org/v1beta1", kind: "Instance" };
  * The states of an XR with `count` managed resources. An observed one has 4 KB as the API server returns
  * it, and a desired one 0.7 KB. Decoding cost depends on the number of fields, most of which are in
  * `managedFields`.
+ * @param connectionDetails of each observed resource
  */
-export function realisticStates(count: number): {
+export function realisticStates(
+  count: number,
+  connectionDetails: Readonly<Record<string, string>> = {},
+): {
   readonly observed: Uint8Array;
   readonly desired: Uint8Array;
 } {
-  const entries = (make: (index: number) => Json): Uint8Array[] =>
+  const entries = (make: (index: number) => Json, details = {}): Uint8Array[] =>
     Array.from({ length: count }, (_, index) =>
-      stateEntry(`database-${index}`, make(index)),
+      stateEntry(`database-${index}`, make(index), details),
     );
   return {
-    observed: Buffer.concat([smallState(), ...entries(observedResource)]),
+    observed: Buffer.concat([
+      smallState(),
+      ...entries(observedResource, connectionDetails),
+    ]),
     desired: Buffer.concat(entries(desiredResource)),
   };
 }

@@ -19,6 +19,7 @@ export interface RequestParts {
   /** More fields of the Input's `module`; they go before `modulePath`. */
   readonly module?: Readonly<Record<string, Json>>;
   readonly compositionPolicy?: string;
+  readonly profile?: "restricted";
   readonly config?: Json;
   /** As the Input's `responseCache.maxAge`. */
   readonly cacheMaxAge?: string;
@@ -52,6 +53,7 @@ export function runFunctionRequest(parts: RequestParts): Uint8Array {
     ...(parts.cacheMaxAge === undefined
       ? {}
       : { responseCache: { maxAge: parts.cacheMaxAge } }),
+    ...(parts.profile === undefined ? {} : { profile: parts.profile }),
     ...(parts.config === undefined ? {} : { config: parts.config }),
   };
   return concat([
@@ -142,11 +144,17 @@ export function settledStates(
 }
 
 /** One composed resource of a State. */
-export function stateEntry(name: string, json: Json): Uint8Array {
-  return delimited(
-    2,
-    concat([delimited(1, text(name)), delimited(2, resource(json))]),
+export function stateEntry(
+  name: string,
+  json: Json,
+  connectionDetails: Readonly<Record<string, string>> = {},
+): Uint8Array {
+  const entry = (key: string, content: Uint8Array) =>
+    delimited(2, concat([delimited(1, text(key)), delimited(2, content)]));
+  const details = Object.entries(connectionDetails).map(([key, content]) =>
+    entry(key, text(content)),
   );
+  return entry(name, concat([resource(json), ...details]));
 }
 
 const composite = {

@@ -106,7 +106,8 @@ export const admission: Case = {
   },
 };
 
-async function measure(
+/** The median latency of each request in µs, on one server with an operator policy. */
+export async function measure(
   bench: Bench,
   files: Readonly<Record<string, string>>,
   policyFile: string,

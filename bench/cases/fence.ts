@@ -22,7 +22,7 @@ forbid (principal, action == Action::"composeResource",
         resource == Kind::"core/Secret");
 `;
 
-/** The cookbook's tenant hook, for the kind of the benchmark's resources. */
+/** A tenant hook without the restricted profile, for the kind of the benchmark's resources. */
 const HOOK_POLICY = `
 permit (principal, action == Action::"composeResource",
         resource == Kind::"example.org/Thing")
@@ -111,10 +111,11 @@ async function row(
   const principal = { namespace: "team-a", xrKind: "XGreeting", claimKind: "" };
   const asker = { engine, logger: silentLogger, scope: null };
   const layer = createLayer("composition", compiled.policy, principal, asker);
-  const judging = createAnswerFence("Path a.wasm", {
-    composition: layer,
-    operator: layer,
-  });
+  const judging = createAnswerFence(
+    "Path a.wasm",
+    { composition: layer, operator: layer, isDefaultDeny: false },
+    { isTenantStep: false, profile: null, namespace: () => "team-a" },
+  );
   const answer = {
     bytes: bytesField(2, after),
     request: scanRequest(

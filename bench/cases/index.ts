@@ -25,6 +25,7 @@ import { publishedCode } from "./published-code.js";
 import { realGuest } from "./real-guest.js";
 import { recording } from "./recording.js";
 import { requestHash } from "./request-hash.js";
+import { restricted } from "./restricted.js";
 import { signatures } from "./signatures.js";
 import { snapshots } from "./snapshots.js";
 import { start } from "./start.js";
@@ -45,6 +46,7 @@ export function casesFor(guests: Guests): readonly Case[] {
     perMegabyte,
     admission,
     fence,
+    restricted,
     loader,
     signatures,
     presence,

@@ -15,6 +15,10 @@ initImage: ""
 policy: |
   // No grants.
 
+# "restricted" applies the restricted profile to every module.from step, in every CompositionRevision.
+# Set it if tenants choose modules; see docs/restricted-profile.md.
+moduleFromProfile: ""
+
 # More flags for `serve`; see docs/flags.md. They override the chart's flags.
 args: []
 # Files to mount in /config, such as a CA bundle for --egress-ca. A change restarts the pods.

@@ -168,7 +168,7 @@ spec:
               type: object
               description: >-
                 What a run of this step may use. Each limit may lower the operator's, never raise it; where
-                one is left out, the operator's holds.
+                one is left out, the operator's holds, or with the restricted profile 5s and 128Mi.
               properties:
                 timeout:
                   type: string
@@ -192,6 +192,39 @@ spec:
                   description: How many runs of this step there may be at once. No bound of its own by default.
                   minimum: 1
                   maximum: 9007199254740991
+                resources:
+                  type: integer
+                  description: With the restricted profile, how many resources the module may add. Default 20.
+                  minimum: 0
+                  maximum: 9007199254740991
+                addedData:
+                  x-kubernetes-int-or-string: true
+                  description: >-
+                    With the restricted profile, how much data the module may add to the response: a Kubernetes
+                    quantity or a number of bytes, more than 0. Default 256Ki.
+                  minimum: 1
+                  maxLength: 128
+                  pattern: '^\+?([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([numkMGTPE]|[KMGTPE]i|[eE][+-]?0*(1000|[0-9]{1,3}))?$'
+                selectors:
+                  type: integer
+                  description: >-
+                    With the restricted profile, how many resource and schema selectors the module may return.
+                    Default 10.
+                  minimum: 0
+                  maximum: 9007199254740991
+            profile:
+              type: string
+              description: >-
+                restricted denies every change that the compositionPolicy does not permit, enforces fixed rules,
+                and hides secrets from the module. Use it wherever a tenant chooses the module.
+              enum: [restricted]
+            namePrefix:
+              type: string
+              description: >-
+                With the restricted profile, the start of the composition resource name of each resource that
+                the module adds. Default hook-.
+              maxLength: 63
+              pattern: "^[A-Za-z0-9][A-Za-z0-9_./-]*$"
             responseCache:
               type: object
               description: >-
@@ -374,7 +407,7 @@ spec:
               type: object
               description: >-
                 What a run of this step may use. Each limit may lower the operator's, never raise it; where
-                one is left out, the operator's holds.
+                one is left out, the operator's holds, or with the restricted profile 5s and 128Mi.
               properties:
                 timeout:
                   type: string
@@ -398,6 +431,39 @@ spec:
                   description: How many runs of this step there may be at once. No bound of its own by default.
                   minimum: 1
                   maximum: 9007199254740991
+                resources:
+                  type: integer
+                  description: With the restricted profile, how many resources the module may add. Default 20.
+                  minimum: 0
+                  maximum: 9007199254740991
+                addedData:
+                  x-kubernetes-int-or-string: true
+                  description: >-
+                    With the restricted profile, how much data the module may add to the response: a Kubernetes
+                    quantity or a number of bytes, more than 0. Default 256Ki.
+                  minimum: 1
+                  maxLength: 128
+                  pattern: '^\+?([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([numkMGTPE]|[KMGTPE]i|[eE][+-]?0*(1000|[0-9]{1,3}))?$'
+                selectors:
+                  type: integer
+                  description: >-
+                    With the restricted profile, how many resource and schema selectors the module may return.
+                    Default 10.
+                  minimum: 0
+                  maximum: 9007199254740991
+            profile:
+              type: string
+              description: >-
+                restricted denies every change that the compositionPolicy does not permit, enforces fixed rules,
+                and hides secrets from the module. Use it wherever a tenant chooses the module.
+              enum: [restricted]
+            namePrefix:
+              type: string
+              description: >-
+                With the restricted profile, the start of the composition resource name of each resource that
+                the module adds. Default hook-.
+              maxLength: 63
+              pattern: "^[A-Za-z0-9][A-Za-z0-9_./-]*$"
             responseCache:
               type: object
               description: >-

@@ -7,7 +7,7 @@ import type {
   SignatureDemand,
   SourceParsers,
 } from "../common/ports.js";
-import type { ResourceKind } from "./cedar/actions.js";
+import type { PolicyLayer, ResourceKind } from "./cedar/actions.js";
 import type {
   CompiledPolicy,
   PolicyEngine,
@@ -16,21 +16,26 @@ import type {
 import { type Exposure, exposures } from "./cedar/response-rules.js";
 import { type CompositeResource, textOf } from "./composite.js";
 import { AdmissionError } from "./error.js";
-import { admitInput, type AdmittedInput, type InputCeilings } from "./input.js";
+import {
+  admitInput,
+  type AdmittedInput,
+  type InputCeilings,
+  isTenantStep,
+} from "./input.js";
 import type { JsonObject } from "../util/json.js";
 import { createManifestCache } from "./manifest/manifest-cache.js";
 import type { ModuleManifest } from "./manifest/manifest.js";
 import { findMistakes } from "./mistakes.js";
 import type { FromChoice } from "./module-choice.js";
 import { readModuleFrom } from "./module-from.js";
+import { judgesAnswers, type ResponseLayers } from "./policy/response-layer.js";
 import {
   type AnswerFence,
   createAnswerFence,
-  judgesAnswers,
 } from "./policy/response-policy.js";
 import { declaredRefusals } from "./policy/declared-refusals.js";
 import { fenceChosenSource, fenceRedirect } from "./policy/fence.js";
-import { grantRequirements, type Grants, type Layers } from "./policy/grant.js";
+import { grantRequirements, type Grants } from "./policy/grant.js";
 import { type Asker, createLayer, type Layer } from "./policy/layer.js";
 import { policyRemarks } from "./policy/remarks.js";
 import { resourceKindOf } from "./policy/resource-kind.js";
@@ -61,7 +66,7 @@ export type ChosenSource =
   | {
       readonly kind: "module";
       readonly source: ModuleSource;
-      /** The compositionPolicy; null when the Input has none. */
+      /** The compositionPolicy; null when the Input has none and is not restricted. */
       readonly policy: CompiledPolicy | null;
       /** Null when the Input's author chose the module: he is trusted with where its URL leads. */
       readonly redirectFence: RedirectFence | null;
@@ -80,12 +85,20 @@ export interface GrantRequest {
 }
 
 /** A module that has answered. */
-export type AnsweredRequest = Omit<GrantRequest, "source" | "manifest">;
+export interface AnsweredRequest extends Omit<
+  GrantRequest,
+  "source" | "manifest"
+> {
+  readonly input: AdmittedInput;
+}
 
 /** Whether a step may run, and with what: the same for the server and for `validate`. */
 export interface Admission {
-  /** @throws AdmissionError */
-  readInput(input: JsonObject): AdmittedInput;
+  /**
+   * @param replacesFrom see {@link AdmittedInput.replacesFrom}
+   * @throws AdmissionError
+   */
+  readInput(input: JsonObject, replacesFrom?: boolean): AdmittedInput;
   /** All that is wrong with an Input that {@link readInput} refuses, its refusal first. */
   mistakes(input: JsonObject): Promise<readonly AdmissionError[]>;
   /**
@@ -116,7 +129,7 @@ export interface Admission {
   remarks(input: AdmittedInput): Promise<readonly string[]>;
   /**
    * What neither policy layer restricts for a module that the composite resource chooses; nothing for
-   * a step without `module.from`.
+   * a step without `module.from` or with the restricted profile.
    * @throws AdmissionError policy-invalid, policy-unavailable
    */
   unrestricted(input: AdmittedInput): Promise<readonly Exposure[]>;
@@ -138,8 +151,8 @@ export interface Admission {
     scope?: RequestScope,
   ): Promise<Grants>;
   /**
-   * What both policy layers say of the module's answer; null when no rule of theirs names an action
-   * that answers are judged by.
+   * The checks of the module's response; null for a step that has none: a static module without the
+   * restricted profile, where no policy has a rule about responses.
    */
   fenceAnswer(
     request: AnsweredRequest,
@@ -148,10 +161,14 @@ export interface Admission {
   ): AnswerFence | null;
   /** What a layer would refuse of what the module's manifest declares, a line each. */
   declaredRefusals(
-    request: Omit<GrantRequest, "source">,
+    request: AnsweredRequest & Pick<GrantRequest, "manifest">,
     logger: Logger,
   ): Promise<readonly string[]>;
 }
+
+/** The policy of a restricted step that has no compositionPolicy. */
+const DENY_ALL =
+  '@id("restricted-profile") forbid (principal, action, resource);';
 
 /** Admission over one policy engine; it holds nothing that needs closing. */
 export function createAdmission(options: AdmissionOptions): Admission {
@@ -162,7 +179,8 @@ export function createAdmission(options: AdmissionOptions): Admission {
     signatureFlags = NO_SIGNATURE_FLAGS,
   } = options;
   const manifests = createManifestCache();
-  const readInput = (input: JsonObject) => admitInput(input, ceilings, parsers);
+  const readInput = (input: JsonObject, replacesFrom?: boolean) =>
+    admitInput(input, ceilings, parsers, replacesFrom);
 
   async function fence(
     { pathText }: FromChoice,
@@ -189,22 +207,25 @@ export function createAdmission(options: AdmissionOptions): Admission {
     };
   }
 
-  /** Null when no rule is about answers. */
-  function answerLayers(
-    composition: CompiledPolicy | null,
-    xr: CompositeResource,
+  /** Null when the step's responses are not checked. */
+  function responseLayers(
+    { compositionPolicy: composition, input, xr }: AnsweredRequest,
     asker: Asker,
-  ): Layers | null {
+  ): ResponseLayers | null {
     const operator = options.operatorPolicy();
-    const policies = [composition, operator].filter(
-      (policy) => policy !== null,
-    );
-    if (!policies.some(judgesAnswers)) return null;
-    return {
-      composition:
-        composition && layerFor("composition", composition, xr, asker),
-      operator: operator && layerFor("operator", operator, xr, asker),
+    const isDefaultDeny = input.profile !== undefined;
+    const layer = (name: PolicyLayer, policy: CompiledPolicy | null) =>
+      policy && (isDefaultDeny || judgesAnswers(policy))
+        ? layerFor(name, policy, xr, asker)
+        : null;
+    const layers = {
+      composition: layer("composition", composition),
+      operator: layer("operator", operator),
+      isDefaultDeny,
     };
+    return layers.composition || layers.operator || isTenantStep(input)
+      ? layers
+      : null;
   }
 
   const demandOf = (source: ModuleSource, asker: Asker) =>
@@ -233,11 +254,10 @@ export function createAdmission(options: AdmissionOptions): Admission {
 
     async chooseSource(input, xr, logger, scope) {
       const asker = { engine, logger, scope: scope ?? null };
-      const { compositionPolicy, module } = input;
+      const { compositionPolicy, module, profile } = input;
+      const text = compositionPolicy ?? (profile ? DENY_ALL : null);
       const policy =
-        compositionPolicy === null
-          ? null
-          : await compileComposition(compositionPolicy, asker);
+        text === null ? null : await compileComposition(text, asker);
       const chosen =
         module.kind === "static"
           ? { kind: "source" as const, source: module.source }
@@ -265,8 +285,8 @@ export function createAdmission(options: AdmissionOptions): Admission {
       );
     },
 
-    async unrestricted({ module, compositionPolicy: text }) {
-      if (module.kind !== "from") return [];
+    async unrestricted({ module, compositionPolicy: text, profile }) {
+      if (module.kind !== "from" || profile) return [];
       const composition =
         text === null
           ? null
@@ -301,26 +321,28 @@ export function createAdmission(options: AdmissionOptions): Admission {
       });
     },
 
-    fenceAnswer({ compositionPolicy, module, xr }, logger, scope) {
+    fenceAnswer(request, logger, scope) {
       const asker = { engine, logger, scope: scope ?? null };
-      const layers = answerLayers(compositionPolicy, xr, asker);
-      return layers && createAnswerFence(module, layers);
+      const layers = responseLayers(request, asker);
+      if (layers === null) return null;
+      const { input, module, xr } = request;
+      return createAnswerFence(module, layers, {
+        isTenantStep: isTenantStep(input),
+        profile: input.profile ?? null,
+        namespace: () => principalOf(xr).namespace,
+      });
     },
 
-    async declaredRefusals(
-      { compositionPolicy, manifest, module, xr },
-      logger,
-    ) {
-      const asker = { engine, logger, scope: null };
-      const layers = answerLayers(compositionPolicy, xr, asker);
+    async declaredRefusals(request, logger) {
+      const layers = responseLayers(request, { engine, logger, scope: null });
       if (layers === null) return [];
-      const { namespace } = principalOf(xr);
-      return await declaredRefusals(
-        manifest.declares,
-        module,
-        { kind: kindOf(xr), namespace },
-        layers,
-      );
+      const { input, manifest, module, xr } = request;
+      const step = {
+        xrKind: kindOf(xr),
+        namespace: principalOf(xr).namespace,
+        namePrefix: input.profile?.namePrefix ?? "",
+      };
+      return await declaredRefusals(manifest.declares, module, step, layers);
     },
   };
 }

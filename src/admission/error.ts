@@ -64,6 +64,8 @@ export type AdmissionErrorCode =
   | "condition-refused"
   /** A policy does not permit a change that the module's response makes to the pipeline context. */
   | "context-refused"
+  /** The module's response breaks a fixed rule or a limit of the restricted profile. */
+  | "profile-refused"
   /** The module requires a credential that the step does not have, or a key that it does not have. */
   | "credential-missing"
   /** The module requires the credential it is pulled with. */

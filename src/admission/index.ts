@@ -30,11 +30,18 @@ export { requireConfig, type ConfigFrom } from "./config-from.js";
 export { deepFreeze } from "../util/deep-freeze.js";
 export { parseGoDuration, type DurationResult } from "../util/duration.js";
 export { AdmissionError, type AdmissionErrorCode } from "./error.js";
-export { formatFieldPath } from "./field-path.js";
+export { formatFieldPath, parseFieldPath } from "./field-path.js";
 export { isName } from "./fields.js";
-export { admitInput, type AdmittedInput, type InputCeilings } from "./input.js";
+export {
+  admitInput,
+  type AdmittedInput,
+  type InputCeilings,
+  isTenantStep,
+} from "./input.js";
 export { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
 export type { ModuleChoice } from "./module-choice.js";
+export type { ProfileName, RestrictedProfile } from "./profile.js";
+export { profileRefusal, type ResourceBodies } from "./policy/fixed-rules.js";
 export { configSchemaOf } from "./manifest/config-schema-of.js";
 export { layerOfFile, type LayerOfFile } from "./manifest/layer-of-file.js";
 export type { EnvBinding, ModuleManifest } from "./manifest/manifest.js";
@@ -46,8 +53,12 @@ export {
   type ContextChange,
   type DesiredChange,
   type ObjectIdentity,
-  type RequiredResource,
 } from "./policy/response-policy.js";
+export type {
+  RequiredObject,
+  RequiredResource,
+  Selectors,
+} from "./policy/required-resources.js";
 export { NO_GRANTS, type Grants } from "./policy/grant.js";
 export {
   compileOperatorPolicy,

@@ -17,12 +17,20 @@ import {
 } from "./fields.js";
 import { guestfnHint } from "./guestfn-input.js";
 import type { JsonObject, JsonValue } from "../util/json.js";
-import { type LimitCeilings, readLimits } from "./limits.js";
+import { type LimitCeilings, limitFields, readRunLimits } from "./limits.js";
 import { type ModuleChoice, readModuleChoice } from "./module-choice.js";
+import {
+  type ProfileName,
+  readProfile,
+  type RestrictedProfile,
+} from "./profile.js";
 import type { SourceCeilings } from "./source.js";
 
 /** What the operator set, as far as it bounds an Input. */
-export interface InputCeilings extends LimitCeilings, SourceCeilings {}
+export interface InputCeilings extends LimitCeilings, SourceCeilings {
+  /** The profile of every `module.from` step, whatever its Input specifies. */
+  readonly moduleFromProfile?: ProfileName | null;
+}
 
 /** What a step asks for, all of it within the operator's bounds. */
 export interface AdmittedInput {
@@ -37,6 +45,18 @@ export interface AdmittedInput {
   readonly responseCache: { readonly maxAgeMs: number } | null;
   /** Null = the configuration, if there is one, is the Input's own. */
   readonly configFrom: ConfigFrom | null;
+  /** Absent unless the Input or `--module-from-profile` selects it. */
+  readonly profile?: RestrictedProfile;
+  /** Set when a command replaced `module.from` with a module of its own. */
+  readonly replacesFrom?: true;
+}
+
+/** Whether the step's module is, or stands in for, one that the composite resource chooses. */
+export function isTenantStep({
+  module,
+  replacesFrom,
+}: Pick<AdmittedInput, "module" | "replacesFrom">): boolean {
+  return module.kind === "from" || replacesFrom === true;
 }
 
 const CURRENT_API_VERSION = "wasm.fn.crossplane.io/v1";
@@ -45,12 +65,14 @@ const DEPRECATED_API_VERSION = "wasm.fn.crossplane.io/v1beta1";
 /**
  * Reads a step's Input strictly: an unknown field is refused, because a misspelt fence must not
  * silently fall away. `config` may be left out of `input`; what is in it is the module's business.
+ * @param replacesFrom see {@link AdmittedInput.replacesFrom}
  * @throws AdmissionError
  */
 export function admitInput(
   input: JsonObject,
   ceilings: InputCeilings,
   parsers: SourceParsers,
+  replacesFrom = false,
 ): AdmittedInput {
   const apiVersion = readApiVersion(input);
   readKind(ownField(input, "kind"));
@@ -65,6 +87,8 @@ export function admitInput(
       "responseCache",
       "config",
       "configFrom",
+      "profile",
+      "namePrefix",
     ],
     removed: {
       policy: "write the restriction as compositionPolicy",
@@ -75,14 +99,20 @@ export function admitInput(
   objectField(fields.get("config"), "config");
   const configFrom = readConfigFrom(fields);
   const module = readModuleChoice(fields.get("module"), ceilings, parsers);
+  const compositionPolicy = readPolicy(fields.get("compositionPolicy"), module);
+  const choice = { module, ...(replacesFrom && { replacesFrom }) };
+  const limits = limitFields(fields.get("limits"));
+  const enforced = isTenantStep(choice) ? ceilings.moduleFromProfile : null;
+  const profile = readProfile(fields, limits, enforced ?? null);
   return {
     apiVersion,
     deprecated: apiVersion === DEPRECATED_API_VERSION,
-    module,
-    compositionPolicy: readPolicy(fields.get("compositionPolicy"), module),
-    limits: readLimits(fields.get("limits"), ceilings),
+    ...choice,
+    compositionPolicy,
+    limits: readRunLimits(limits, ceilings, profile !== null),
     responseCache: readResponseCache(fields.get("responseCache")),
     configFrom,
+    ...(profile && { profile }),
   };
 }
 

@@ -4,6 +4,7 @@ import { AdmissionError } from "./error.js";
 import {
   describe,
   durationField,
+  type Fields,
   invalidAt,
   namesIn,
   objectField,
@@ -20,21 +21,65 @@ export interface LimitCeilings {
   readonly memoryText: string;
 }
 
-/**
- * Reads the Input's `limits`; what is absent is the operator's ceiling, concurrency excepted.
- * @throws AdmissionError input-invalid, limit-exceeded, field-unknown
- */
-export function readLimits(
-  value: JsonValue | undefined,
-  ceilings: LimitCeilings,
-): RunLimits {
-  const limits = readFields(objectField(value, "limits") ?? {}, "limits", {
-    supported: ["timeout", "memory", "concurrency"],
+/** The limits on a module's response under the restricted profile. */
+export interface ResponseLimits {
+  readonly resources: number;
+  readonly addedBytes: number;
+  /** Resource and schema selectors together. */
+  readonly selectors: number;
+}
+
+const RUN_FIELDS = ["timeout", "memory", "concurrency"];
+export const RESPONSE_FIELDS = ["resources", "addedData", "selectors"];
+
+/** The defaults of the restricted profile. */
+const RESTRICTED = {
+  timeoutMs: 5_000,
+  memoryBytes: 128 * 1024 * 1024,
+  resources: 20,
+  addedBytes: 256 * 1024,
+  selectors: 10,
+};
+
+/** @throws AdmissionError input-invalid, field-unknown */
+export function limitFields(value: JsonValue | undefined): Fields {
+  return readFields(objectField(value, "limits") ?? {}, "limits", {
+    supported: [...RUN_FIELDS, ...RESPONSE_FIELDS],
   });
+}
+
+/**
+ * Reads the limits of a run. Time and memory default to the operator's ceilings, or to the restricted
+ * profile's values where those are lower.
+ * @throws AdmissionError input-invalid, limit-exceeded
+ */
+export function readRunLimits(
+  limits: Fields,
+  ceilings: LimitCeilings,
+  isRestricted: boolean,
+): RunLimits {
+  const defaults = isRestricted ? RESTRICTED : ceilings;
   return {
-    timeoutMs: readTimeoutMs(limits.get("timeout"), ceilings),
-    memoryBytes: readMemoryBytes(limits.get("memory"), ceilings),
-    concurrency: readConcurrency(limits.get("concurrency")),
+    timeoutMs:
+      readTimeoutMs(limits.get("timeout"), ceilings) ??
+      Math.min(defaults.timeoutMs, ceilings.timeoutMs),
+    memoryBytes:
+      readMemoryBytes(limits.get("memory"), ceilings) ??
+      Math.min(defaults.memoryBytes, ceilings.memoryBytes),
+    concurrency: readCount(limits, "concurrency", 1),
+  };
+}
+
+/** @throws AdmissionError input-invalid */
+export function readResponseLimits(limits: Fields): ResponseLimits {
+  const addedData = limits.get("addedData");
+  return {
+    resources: readCount(limits, "resources", 0) ?? RESTRICTED.resources,
+    addedBytes:
+      addedData === undefined
+        ? RESTRICTED.addedBytes
+        : Number(readBytes(addedData, "limits.addedData", "256Ki")),
+    selectors: readCount(limits, "selectors", 0) ?? RESTRICTED.selectors,
   };
 }
 
@@ -42,8 +87,8 @@ export function readLimits(
 function readTimeoutMs(
   value: JsonValue | undefined,
   ceilings: LimitCeilings,
-): number {
-  if (value === undefined) return ceilings.timeoutMs;
+): number | null {
+  if (value === undefined) return null;
   const duration = durationField(value, "limits.timeout", "5s");
   if (duration.nanos > ceilings.timeoutMs * 1e6) {
     throw exceeded(
@@ -58,14 +103,9 @@ function readTimeoutMs(
 function readMemoryBytes(
   value: JsonValue | undefined,
   ceilings: LimitCeilings,
-): number {
-  if (value === undefined) return ceilings.memoryBytes;
-  const bytes = readBytes(value);
-  if (bytes <= 0n)
-    throw invalidAt(
-      "limits.memory",
-      `expected more than 0, got ${describe(value)}`,
-    );
+): number | null {
+  if (value === undefined) return null;
+  const bytes = readBytes(value, "limits.memory", "128Mi");
   if (bytes > ceilings.memoryBytes) {
     const limit = `--module-memory-limit of ${ceilings.memoryText}`;
     throw exceeded(
@@ -77,24 +117,31 @@ function readMemoryBytes(
   return Number(bytes);
 }
 
-function readBytes(value: JsonValue): bigint {
+/** A positive quantity. */
+function readBytes(value: JsonValue, path: string, example: string): bigint {
+  const bytes = readQuantity(value, path, example);
+  if (bytes > 0n) return bytes;
+  throw invalidAt(path, `expected more than 0, got ${describe(value)}`);
+}
+
+function readQuantity(value: JsonValue, path: string, example: string): bigint {
   if (typeof value === "number" && Number.isInteger(value))
     return BigInt(value);
   if (typeof value !== "string") {
     throw invalidAt(
-      "limits.memory",
-      `expected a Kubernetes quantity such as "128Mi" or a whole number of bytes, got ${describe(value)}`,
+      path,
+      `expected a Kubernetes quantity such as "${example}" or a whole number of bytes, got ${describe(value)}`,
     );
   }
   const quantity = parseQuantity(value);
-  if (quantity.kind === "error")
-    throw invalidAt("limits.memory", quantity.message);
+  if (quantity.kind === "error") throw invalidAt(path, quantity.message);
   return quantity.value;
 }
 
-function readConcurrency(value: JsonValue | undefined): number | null {
+function readCount(limits: Fields, name: string, min: number): number | null {
+  const value = limits.get(name);
   if (value === undefined) return null;
-  if (typeof value === "number" && Number.isSafeInteger(value) && value >= 1)
+  if (typeof value === "number" && Number.isSafeInteger(value) && value >= min)
     return value;
   // A double does not hold every number up there: what it shows may not be what was written.
   const found =
@@ -102,8 +149,8 @@ function readConcurrency(value: JsonValue | undefined): number | null {
       ? "more"
       : describe(value);
   throw invalidAt(
-    "limits.concurrency",
-    `expected a whole number from 1 to ${Number.MAX_SAFE_INTEGER}, got ${found}`,
+    `limits.${name}`,
+    `expected a whole number from ${min} to ${Number.MAX_SAFE_INTEGER}, got ${found}`,
   );
 }
 

@@ -141,6 +141,8 @@ const STAND_INS: ReadonlyMap<string, StandIn> = standIns([
   // What it is does not matter to configFrom, which it does not go with.
   ["config", () => ({})],
   ["compositionPolicy", () => "forbid (principal, action, resource);"],
+  // Without it, the fields that depend on it would be reported too.
+  ["profile", () => "restricted"],
   ["module", () => ({ type: "OCI", oci: { ref: REF } })],
   ["module.type", writtenType],
   [

@@ -22,6 +22,7 @@ import {
   parseOnOff,
   parsePageAddress,
   parsePath,
+  parseProfile,
   parseSize,
   parseTimeoutMs,
   parseWholeNumber,
@@ -66,6 +67,7 @@ export interface Config {
   readonly moduleDir: string | null;
   readonly maxModuleBytes: number;
   readonly allowUnpinnedTags: boolean;
+  readonly moduleFromProfile: "restricted" | null;
   readonly tagResolveIntervalMs: number;
   readonly maxTagStalenessMs: number;
   readonly accessRecheckIntervalMs: number;
@@ -270,6 +272,7 @@ export function configFrom(command: Command, env: Environment): Config {
       parseSize("MB", { minBytes: kib, maxBytes: 2047 * mib }),
     ).bytes,
     allowUnpinnedTags: required("allow-unpinned-tags", parseBoolean),
+    moduleFromProfile: optional("module-from-profile", parseProfile),
     tagResolveIntervalMs: required("tag-resolve-interval", parseDurationMs),
     maxTagStalenessMs: required("max-tag-staleness", parseDurationMs),
     accessRecheckIntervalMs: required(

@@ -15,6 +15,7 @@ const REGISTRY = [
 const MIRROR = ["registry-mirror", "registry-mirror-only"] as const;
 const SOURCES = ["module-dir", "allow-unpinned-tags"] as const;
 const POLICY = "sandbox-policy-file";
+const PROFILE = "module-from-profile";
 const SIGNATURES = [
   "cosign-key",
   "cosign-trusted-root",
@@ -35,7 +36,15 @@ const PULL = [...REGISTRY, ...MIRROR] as const;
 
 /** Every flag that affects whether `serve` admits an Input or its module. */
 const LIKE_SERVER: CommandFlags = {
-  names: [...PULL, ...SOURCES, POLICY, ...SIGNATURES, ...LIMITS, ...CACHE],
+  names: [
+    ...PULL,
+    ...SOURCES,
+    POLICY,
+    PROFILE,
+    ...SIGNATURES,
+    ...LIMITS,
+    ...CACHE,
+  ],
 };
 
 /**
@@ -48,11 +57,11 @@ export const commandFlags = {
   validate: LIKE_SERVER,
   "module explain": LIKE_SERVER,
   render: {
-    names: [...PULL, ...SOURCES, POLICY, ...LIMITS, ...EGRESS],
+    names: [...PULL, ...SOURCES, POLICY, PROFILE, ...LIMITS, ...EGRESS],
     commandLineOnly: SIGNATURES,
   },
   "module compare": {
-    names: [...PULL, "module-dir", POLICY, ...LIMITS],
+    names: [...PULL, "module-dir", POLICY, PROFILE, ...LIMITS],
     commandLineOnly: SIGNATURES,
   },
   "module run": {

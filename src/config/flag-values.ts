@@ -61,6 +61,9 @@ export const parseMode: FlagParser<SignedManifestsMode> = (text) =>
     ? ok(text)
     : expected("off, audit or enforce");
 
+export const parseProfile: FlagParser<"restricted"> = (text) =>
+  text === "restricted" ? ok(text) : expected("restricted");
+
 /** What Go's strconv.ParseBool takes, so that one environment fits every function. */
 export const parseBoolean: FlagParser<boolean> = (text) => {
   if (/^(?:1|t|T|true|TRUE|True)$/.test(text)) return ok(true);

@@ -1,4 +1,9 @@
-import type { AdmittedInput, CompositeResource } from "../admission/index.js";
+import {
+  type AdmittedInput,
+  type CompositeResource,
+  isTenantStep,
+  responseRefusalCodes,
+} from "../admission/index.js";
 import type { Fatal } from "./fatal.js";
 
 type Code = Fatal["code"];
@@ -9,6 +14,10 @@ const CONFIG_FAILURES: ReadonlySet<Code> = new Set([
   "config-invalid",
   "input-unreadable",
 ]);
+
+const RESPONSE_REFUSALS: ReadonlySet<Code | null> = new Set(
+  responseRefusalCodes,
+);
 
 /** Failures that another module, or another version of it, can fix. The rest are the platform's. */
 const MODULE_FAILURES: ReadonlySet<Code> = new Set([
@@ -66,10 +75,7 @@ const MODULE_FAILURES: ReadonlySet<Code> = new Set([
   "response-invalid",
   "response-too-large",
   "response-malformed",
-  "compose-refused",
-  "require-refused",
-  "condition-refused",
-  "context-refused",
+  ...responseRefusalCodes,
 ]);
 
 /**
@@ -79,11 +85,13 @@ const MODULE_FAILURES: ReadonlySet<Code> = new Set([
  */
 export function concernsClaim(
   code: Code | null,
-  { module, configFrom }: AdmittedInput,
+  input: AdmittedInput,
   xr: CompositeResource,
 ): boolean {
+  const { configFrom, profile } = input;
   const isFixable =
-    (module.kind === "from" && (code === null || MODULE_FAILURES.has(code))) ||
+    (isTenantStep(input) && (code === null || MODULE_FAILURES.has(code))) ||
+    (profile !== undefined && RESPONSE_REFUSALS.has(code)) ||
     (configFrom !== null && code !== null && CONFIG_FAILURES.has(code));
   try {
     return isFixable && xr.claim.kind !== "";

@@ -6,8 +6,8 @@ import {
   type JsonValue,
 } from "../admission/index.js";
 import { compositePieces } from "./composite.js";
-import { entryKeyNumber, entryValueNumber } from "./protobuf/map-entry.js";
-import { configKey, configRules, inputNumber, readConfig } from "./request.js";
+import { mapEntryField } from "./protobuf/map-entry.js";
+import { configKey, configRules, readConfig, requestField } from "./request.js";
 import type { ScannedRequest } from "./request.js";
 import { decodeValue, structFieldsNumber } from "./protobuf/struct.js";
 import { findValue } from "./protobuf/struct-path.js";
@@ -95,11 +95,7 @@ function configEntry(
 ): Uint8Array {
   // Pieces of a message merge when they stand one after the other.
   const merged = value.map(({ start, end }) => bytes.subarray(start, end));
-  const entry = [
-    bytesField(entryKeyNumber, Buffer.from(configKey)),
-    bytesField(entryValueNumber, Buffer.concat(merged)),
-  ];
-  return bytesField(structFieldsNumber, Buffer.concat(entry));
+  return mapEntryField(structFieldsNumber, configKey, Buffer.concat(merged));
 }
 
 /**
@@ -110,7 +106,7 @@ function withConfig(bytes: Uint8Array, entry: Uint8Array): Uint8Array {
   const reader = new WireReader(bytes);
   let input = { start: 0, valueStart: 0, end: 0 };
   while (reader.next()) {
-    if (reader.fieldNumber !== inputNumber) continue;
+    if (reader.fieldNumber !== requestField.input) continue;
     if (reader.wireType !== wireType.bytes) continue;
     const { start, valueStart, end } = reader;
     input = { start, valueStart, end };
@@ -118,7 +114,7 @@ function withConfig(bytes: Uint8Array, entry: Uint8Array): Uint8Array {
   const struct = [bytes.subarray(input.valueStart, input.end), entry];
   return Buffer.concat([
     bytes.subarray(0, input.start),
-    bytesField(inputNumber, Buffer.concat(struct)),
+    bytesField(requestField.input, Buffer.concat(struct)),
     bytes.subarray(input.end),
   ]);
 }

@@ -80,6 +80,7 @@ const permanenceByCode = {
   "require-refused": "transient",
   "condition-refused": "transient",
   "context-refused": "transient",
+  "profile-refused": "transient",
   "credential-missing": "permanent",
   "credential-refused": "permanent",
   "env-invalid": "permanent",

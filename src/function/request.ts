@@ -58,7 +58,7 @@ export function scanRequest(bytes: Uint8Array): ScannedRequest {
   const reader = new WireReader(bytes);
   while (reader.next()) {
     // A decoder skips a credential that is not of wire type bytes; a sloppy one may not.
-    if (reader.fieldNumber === credentialsNumber) {
+    if (reader.fieldNumber === requestField.credentials) {
       const field = { start: reader.start, end: reader.end };
       addPiece(credentials, field, "credentials", maxCredentialFields);
     }
@@ -156,9 +156,19 @@ const maxInputValues = 4_096;
 const maxConfigDepth = 128;
 const maxConfigValues = 100_000;
 
-/** The number of `input`. */
-export const inputNumber = 4;
-const credentialsNumber = 7;
+/** Numbers of the fields of RunFunctionRequest. */
+export const requestField = {
+  meta: 1,
+  observed: 2,
+  desired: 3,
+  input: 4,
+  context: 5,
+  extraResources: 6,
+  credentials: 7,
+  requiredResources: 8,
+  requiredSchemas: 9,
+} as const;
+
 const metaTagNumber = 1;
 const metaCapabilitiesNumber = 2;
 
@@ -167,15 +177,15 @@ type MessageName = "meta" | "observed" | "desired" | "input" | "context";
 /** The message fields of a RunFunctionRequest that the host reads, by their numbers. */
 function messageAt(fieldNumber: number): MessageName | undefined {
   switch (fieldNumber) {
-    case 1:
+    case requestField.meta:
       return "meta";
-    case 2:
+    case requestField.observed:
       return "observed";
-    case 3:
+    case requestField.desired:
       return "desired";
-    case inputNumber:
+    case requestField.input:
       return "input";
-    case 5:
+    case requestField.context:
       return "context";
     default:
       return undefined;

@@ -6,6 +6,7 @@ export const responseField = {
   context: 4,
   requirements: 5,
   conditions: 6,
+  output: 7,
 } as const;
 
 /**

@@ -162,7 +162,13 @@ export function skippedResponse(
   return response;
 }
 
-const resultField = { severity: 1, message: 2 } as const;
+/** Numbers of the fields of Result. */
+export const resultField = {
+  severity: 1,
+  message: 2,
+  reason: 3,
+  target: 4,
+} as const;
 
 /** What a module's response has. */
 interface Found {
@@ -211,7 +217,7 @@ interface ResponseMetaValues {
 }
 
 /** By hand: on the path of every request the generated encoder takes 20 µs. */
-function encodeMeta({ tag, ttlNanos }: ResponseMetaValues): Uint8Array {
+export function encodeMeta({ tag, ttlNanos }: ResponseMetaValues): Uint8Array {
   const meta = Buffer.concat([
     bytesField(metaField.tag, Buffer.from(tag)),
     encodeTtl(ttlNanos),
@@ -263,7 +269,11 @@ function encodeResult(
 }
 
 /** Desired state and context of the request as fields of a response. */
-function copyState({ bytes, desired, context }: ScannedRequest): Uint8Array[] {
+export function copyState({
+  bytes,
+  desired,
+  context,
+}: ScannedRequest): Uint8Array[] {
   const copy = (fieldNumber: number) => (value: WireRange) =>
     bytesField(fieldNumber, bytes.subarray(value.start, value.end));
   return [
@@ -290,15 +300,21 @@ const maxMessageBytes = 4096;
 
 /** One line of valid UTF-8, at most 4 KiB. */
 function shownMessage(message: string): string {
-  const line = message.replace(/[\p{Cc}\u2028\u2029]+/gu, " ");
-  const buffer = new Uint8Array(maxMessageBytes);
-  // Never cuts a character in two, and replaces what is no character.
-  const { read, written } = new TextEncoder().encodeInto(line, buffer);
-  if (read === line.length)
-    return new TextDecoder().decode(buffer.subarray(0, written));
-  const { written: shorter } = new TextEncoder().encodeInto(
-    line,
-    buffer.subarray(0, maxMessageBytes - 3),
+  return truncateUtf8(
+    message.replace(/[\p{Cc}\u2028\u2029]+/gu, " "),
+    maxMessageBytes,
   );
-  return `${new TextDecoder().decode(buffer.subarray(0, shorter))}…`;
+}
+
+/** Valid UTF-8 of at most `maxBytes`, which ends in `…` if it was truncated. */
+export function truncateUtf8(text: string, maxBytes: number): string {
+  const buffer = Buffer.allocUnsafe(maxBytes);
+  // Never cuts a character in two, and replaces what is no character.
+  const { read, written } = new TextEncoder().encodeInto(text, buffer);
+  if (read === text.length) return buffer.toString("utf8", 0, written);
+  const shorter = new TextEncoder().encodeInto(
+    text,
+    buffer.subarray(0, maxBytes - 3),
+  );
+  return `${buffer.toString("utf8", 0, shorter.written)}…`;
 }

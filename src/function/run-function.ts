@@ -1,6 +1,7 @@
 import {
   AdmissionError,
   checkSuitability,
+  isTenantStep,
   textOf,
   type Admission,
   type CompositeResource,
@@ -55,6 +56,7 @@ import {
   skippedResponse,
   withLeadingWarning,
 } from "./response.js";
+import { rebuildResponse, restrictRequest } from "./restricted/index.js";
 import { createStepWarnings, type StepWarnings } from "./step-warnings.js";
 
 /** What the pipeline works with. */
@@ -219,8 +221,10 @@ async function runModule(
 ): Promise<StepOutcome> {
   const { loader, engine, responseCache, ttlNanos } = options;
   const { step, request, scope, trail, xr } = call;
-  const minTtlNanos =
-    step.input.module.kind === "from" ? (options.minModuleTtlNanos ?? 0n) : 0n;
+  const { profile } = step.input;
+  const minTtlNanos = isTenantStep(step.input)
+    ? (options.minModuleTtlNanos ?? 0n)
+    : 0n;
   const config = findConfig(request, step.input);
   trail?.begin("resolve");
   const found = await loader.resolve(
@@ -258,13 +262,29 @@ async function runModule(
     );
     const forwarded = () =>
       config.placeIn(withholdCredentials(request, grants.carried));
-    const hasSecrets = () =>
-      grants.carried.size > 0 || containsSecrets(forwarded());
+    const openFence = () =>
+      options.admission.fenceAnswer(
+        {
+          module: description,
+          compositionPolicy: chosen.policy,
+          input: step.input,
+          xr,
+        },
+        call.logger,
+        scope,
+      );
     let egressFailures: readonly RequestFailure[] = [];
     try {
       trail?.begin("run");
+      const visible = profile
+        ? await restrictRequest(forwarded(), openFence(), (path) =>
+            trail?.hid(path),
+          )
+        : forwarded();
+      const hasSecrets = () =>
+        grants.carried.size > 0 || containsSecrets(visible);
       const runRequest: RunRequest = {
-        bytes: forwarded(),
+        bytes: visible,
         limits: step.input.limits,
         env,
         egress: openEgress(grants, module.digest, logger, options),
@@ -276,7 +296,7 @@ async function runModule(
         logger,
       };
       const caching = step.input.responseCache;
-      const response = await (caching && responseCache
+      const returned = await (caching && responseCache
         ? responseCache.run(lease, runRequest, scope, {
             maxAgeMs: caching.maxAgeMs,
             grants,
@@ -286,6 +306,14 @@ async function runModule(
           })
         : engine.run(lease, runRequest, scope));
       trail?.begin("answer");
+      const response = profile
+        ? rebuildResponse(returned, {
+            request,
+            visible,
+            profile,
+            module: description,
+          })
+        : returned;
       const bytes = finishResponse(
         response,
         { request, ttlNanos, minTtlNanos },
@@ -294,14 +322,17 @@ async function runModule(
       );
       const reason = findFatalResult(response);
       outcome = reason === null ? "ok" : "fatal";
-      await fenceResponse(
-        response,
-        reason !== null,
-        description,
-        chosen,
-        call,
-        options,
-      );
+      const fence = openFence();
+      if (fence !== null)
+        await holdToFence(
+          {
+            bytes: response,
+            isFatal: reason !== null,
+            request,
+            module: description,
+          },
+          fence,
+        );
       found.warning?.said();
       if (reason === null) return { outcome, reason, bytes };
       const fatal = { reason, description, egressFailures, hasSecrets };
@@ -412,24 +443,6 @@ function suitModule(
   const remarks = check();
   suits.set(manifest, remarks);
   return remarks;
-}
-
-/** Holds a module's response to the policies. Costs nothing where none has a rule about responses. */
-async function fenceResponse(
-  bytes: Uint8Array,
-  isFatal: boolean,
-  module: string,
-  { policy }: ChosenModule,
-  { request, xr, logger, scope }: StepCall,
-  { admission }: RunFunctionOptions,
-): Promise<void> {
-  const fence = admission.fenceAnswer(
-    { module, compositionPolicy: policy, xr },
-    logger,
-    scope,
-  );
-  if (fence === null) return;
-  await holdToFence({ bytes, isFatal, request, module }, fence);
 }
 
 function logFatal(

@@ -161,9 +161,9 @@ function granting(
 ): PolicyEngine {
   return {
     ...policies,
-    decide: async (policy, principal, question, waiter) =>
+    decide: async (policy, principal, question, ...rest) =>
       policy === placeholder
         ? { allowed: question.action !== "trustSigner", rules: [] }
-        : await policies.decide(policy, principal, question, waiter),
+        : await policies.decide(policy, principal, question, ...rest),
   };
 }

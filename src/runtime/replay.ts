@@ -9,6 +9,7 @@ import type {
 } from "../gen/run_function_pb.js";
 import type { ResolvedModule } from "../loader/index.js";
 import type { Replay, RunEgress } from "../common/ports.js";
+import { isJsonObject, member } from "../util/json.js";
 import { callFunction } from "./call.js";
 import type { Runtime } from "./create.js";
 import { noMetrics } from "./noop.js";
@@ -62,9 +63,12 @@ export async function replay(
     admission: {
       ...admission,
       readInput: (input) =>
-        admission.readInput(
-          module ? { ...input, module: module.source } : input,
-        ),
+        module
+          ? admission.readInput(
+              { ...input, module: module.source },
+              hasModuleFrom(input),
+            )
+          : admission.readInput(input),
     },
     loader: {
       resolve: async (source, ...rest) =>
@@ -143,6 +147,11 @@ export function unmetBy(
       completed.requiredSchemas,
     ),
   ];
+}
+
+/** The rules for a tenant's module also apply to the one that replaces it. */
+function hasModuleFrom({ module }: JsonObject): boolean {
+  return isJsonObject(module) && member(module, "from") !== null;
 }
 
 /** Notes whom a module wants to ask. */

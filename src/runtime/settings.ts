@@ -64,6 +64,7 @@ export function inputCeilings(config: Config): InputCeilings {
     memoryText: config.moduleMemoryText,
     moduleDirSet: config.moduleDir !== null,
     allowUnpinnedTags: config.allowUnpinnedTags,
+    moduleFromProfile: config.moduleFromProfile,
   };
 }
 

@@ -80,7 +80,7 @@ describe.concurrent("integration/cookbook", () => {
     const added = await answer(hook, { observed: bucket, desired: bucket });
     const changed = await answer(hook, { observed: bucket, desired: other });
 
-    expect(added.desired?.resources["settings"]?.resource).toMatchObject({
+    expect(added.desired?.resources["hook-settings"]?.resource).toMatchObject({
       kind: "ConfigMap",
       data: { BUCKET: "shop-1a2b" },
     });

@@ -56,7 +56,7 @@ const REDUNDANT = new Set([
   // The version is looked up by both before its schema is.
   ...[" required apiVersion", "apiVersion type", "apiVersion enum"],
   ...[" required kind", "kind type", "kind enum"],
-  "module.type type",
+  ...["module.type type", "profile type"],
   // A CEL rule cannot be evaluated without.
   ...[" required module", "module required type"],
   ...["module.http.manifestURL type", "module.http.manifestDigest type"],

@@ -33,7 +33,8 @@ const [BUDGETS, NO_SECRETS, OWN_NAMESPACE] = [
   "Forbid Secrets and RBAC objects",
   "Limit reads to the tenant's namespace",
 ].map((title) => blocks(section(title), "cedar")[0]);
-const [HOOK, GATE, TEAMS] = blocks(textOf("docs/cookbook.md"), "yaml")
+// The first is the tenant hook, which the tests of the restricted profile read.
+const [, GATE, TEAMS] = blocks(textOf("docs/cookbook.md"), "yaml")
   .filter((text) => text.includes("compositionPolicy"))
   .map(
     (text) =>
@@ -98,9 +99,12 @@ describe("the printed policies", () => {
     observed?: object,
   ): Use => ({
     request: {
-      observed: { composite, resources: observed ? { own: observed } : {} },
+      observed: {
+        composite,
+        resources: observed ? { "hook-own": observed } : {},
+      },
     },
-    response: { desired: { resources: { own: resource } } },
+    response: { desired: { resources: { "hook-own": resource } } },
   });
   const modify = (resource: object): Use => ({
     request: { desired: { resources: { platform: resource } } },
@@ -153,7 +157,7 @@ describe("the printed policies", () => {
         add(
           of(own),
           claimedXr,
-          of({ ...own, generateName: "shop-", name: generated("own") }),
+          of({ ...own, generateName: "shop-", name: generated("hook-own") }),
         ),
       ],
       refused: [
@@ -184,12 +188,6 @@ describe("the printed policies", () => {
   ];
 
   describe.each([
-    {
-      name: "the tenant hook",
-      policy: HOOK,
-      isComplete: true,
-      ...addOnly("v1", "ConfigMap"),
-    },
     {
       name: "the changelog's rules",
       policy: UPGRADED,

@@ -31,6 +31,7 @@ describe("docs/validate.md", () => {
         module: null,
         from: null,
         limits: null,
+        profile: null,
         compositionPolicy: false,
         grants: null,
         warnings: [],

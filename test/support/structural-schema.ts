@@ -68,7 +68,10 @@ function* typeProblems(schema: StructuralSchema, at: string): Iterable<string> {
   } else {
     if (type !== undefined)
       yield `${at}: must have no type beside int-or-string`;
-    if (intOrString !== true || at !== "limits.memory")
+    if (
+      intOrString !== true ||
+      !["limits.memory", "limits.addedData"].includes(at)
+    )
       yield `${at}: must not be int-or-string`;
   }
   if ((type === "object") !== (properties !== undefined || open === true))

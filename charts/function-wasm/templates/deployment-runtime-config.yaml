@@ -81,6 +81,9 @@ spec:
                 - --artifact-key-file=/artifact-key/artifact.key
                 - --sandbox-policy-file=/policy/policy.cedar
                 - --max-total-run-memory={{ int $v.maxTotalRunMemory }}
+                {{- with $v.moduleFromProfile }}
+                - --module-from-profile={{ . }}
+                {{- end }}
                 {{- if $v.signatures.publicKeys }}
                 - --cosign-key=/keys/cosign.pub
                 {{- end }}

@@ -70,6 +70,8 @@ export interface ComposeQuestion {
   readonly objectNamespace?: string | undefined;
   /** Absent when no rule reads it. */
   readonly nameGenerated?: boolean | undefined;
+  /** With its group, as the resource states it. Absent when no rule reads it. */
+  readonly apiVersion?: string | undefined;
 }
 
 /** The context attributes of `composeResource` that identify the object in the cluster. */
@@ -77,15 +79,16 @@ export const identityAttributes = [
   "objectName",
   "objectNamespace",
   "nameGenerated",
+  "apiVersion",
 ] as const satisfies readonly (keyof ComposeQuestion)[];
 
-/** Whether a module may ask Crossplane for what one selector matches. */
+/** Whether a module may require the objects that a selector matches, or a kind's schema. */
 export interface RequireQuestion {
   readonly action: "requireResource";
   readonly kind: ResourceKind;
-  /** Null = it does not match by name; the next two likewise. */
+  /** Null = it does not match by name; the next two likewise. A schema has none of the three. */
   readonly name: string | null;
-  /** By key. */
+  /** Sorted by key; empty for a list of all objects. */
   readonly labels: readonly (readonly [key: string, value: string])[] | null;
   readonly namespace: string | null;
 }
@@ -292,7 +295,7 @@ export const actions = {
     context: ({ hasIdentity }) =>
       "change: String, name: String, target: String" +
       (hasIdentity
-        ? ", objectName?: String, objectNamespace?: String, nameGenerated: Bool"
+        ? ", objectName?: String, objectNamespace?: String, nameGenerated: Bool, apiVersion: String"
         : ""),
     layers: ["composition", "operator"],
     inCedar(question) {
@@ -312,6 +315,7 @@ export const actions = {
       objectName: question.objectName,
       objectNamespace: question.objectNamespace,
       nameGenerated: question.nameGenerated,
+      apiVersion: question.apiVersion,
     }),
     trials: [
       {
@@ -323,6 +327,7 @@ export const actions = {
         objectName: "web",
         objectNamespace: "team",
         nameGenerated: false,
+        apiVersion: "apps/v1",
       },
     ],
     sentence: ({ kind, name, change, target }) =>

@@ -1,7 +1,12 @@
 import { actionOf, type Question } from "./actions.js";
 import type { Verdict } from "./worker/messages.js";
 import type { PolicyRule } from "./structure.js";
-import type { CompiledPolicy, Decision, Principal } from "./policy.js";
+import type {
+  CompiledPolicy,
+  Decision,
+  DecisionMode,
+  Principal,
+} from "./policy.js";
 
 /** Rules that a decision names at most; they are for logs. */
 const maxRulesNamed = 32;
@@ -57,13 +62,13 @@ export function byDenyList(
   };
 }
 
-/** The key that a decision is remembered by: the policy, who asks, and every part of the question. */
+/** The cache key of a decision: the policy, the whole principal and every part of the request. */
 export function decisionKey(
   { hash }: CompiledPolicy,
-  { namespace, xrKind, claimKind }: Principal,
+  principal: Principal,
   question: Question,
+  mode: DecisionMode = "allow-list",
 ): string {
   const parts: unknown[] = Object.values(actionOf(question).parts(question));
-  const { action } = question;
-  return JSON.stringify([hash, namespace, xrKind, claimKind, action, ...parts]);
+  return JSON.stringify([hash, mode, principal, question.action, ...parts]);
 }

@@ -34,6 +34,12 @@ export type CompileResult =
   | { readonly kind: "ok"; readonly policy: CompiledPolicy }
   | { readonly kind: "error"; readonly message: string };
 
+/**
+ * `allow-list` is Cedar's own evaluation: a request needs a `permit`. `deny-list` allows a request
+ * unless one of the action's {@link ResponseRules.denyLists} rules matches.
+ */
+export type DecisionMode = "allow-list" | "deny-list";
+
 /** A layer's answer. */
 export interface Decision {
   readonly allowed: boolean;
@@ -63,9 +69,9 @@ export interface PolicyEngine {
   /**
    * Whether a policy permits something: some `permit` matches, no `forbid` does, and no `forbid`
    * fails to evaluate. What Cedar cannot be asked is not permitted; a signature is then required,
-   * and also where Cedar gives no answer. An action with a deny list needs no `permit`
-   * ({@link ResponseRules.denyLists}).
+   * and also where Cedar gives no answer.
    * @param waiter as for `compile`
+   * @param mode default allow-list
    * @throws AdmissionError policy-unavailable as for `compile`, and when Cedar gives no answer
    */
   decide(
@@ -73,6 +79,7 @@ export interface PolicyEngine {
     principal: Principal,
     question: Question,
     waiter?: RequestScope | null,
+    mode?: DecisionMode,
   ): Promise<Decision>;
   /** Idempotent. */
   close(): Promise<void>;

@@ -15,6 +15,22 @@ export const responseActions = [
 
 export type ResponseAction = (typeof responseActions)[number];
 
+/** The actions that a compositionPolicy allows until a rule targets them. */
+const denyListActions = [
+  ...responseActions,
+  "spendCredential",
+  "usePrivateTmp",
+  "setEnv",
+  "grantEgress",
+] as const satisfies readonly ActionName[];
+
+/** An attribute that only one entity type has: a rule that reads it is about that type. */
+const typeAttributes: Readonly<Record<string, string>> = {
+  HostPattern: "host",
+  Condition: "type",
+  ContextKey: "key",
+};
+
 /** What a module's response can affect beyond its own XR's resources. */
 export const exposures = [
   "namespaces",
@@ -32,8 +48,9 @@ type ResourceAttribute = (typeof resourceAttributes)[number];
 /** What a policy's rules specify about module responses. Plain data: it crosses a thread. */
 export interface ResponseRules {
   /**
-   * For each action that no rule names in its scope: the positions of the `forbid` rules with an
-   * unconstrained action that mention it or its resource type. Only those rules can deny it.
+   * For each response action or capability that no rule names in its scope: the positions of the
+   * `forbid` rules with an unconstrained action that mention it or its resource type. Where the
+   * action is allowed by default, only those rules can deny it.
    */
   readonly denyLists: Readonly<Partial<Record<ActionName, readonly number[]>>>;
   /** Which of the attributes that differ for each resource a `composeResource` rule may read. */
@@ -47,7 +64,7 @@ export interface ResponseRules {
 /** @param rules in the order of the text */
 export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
   const denyLists: Partial<Record<ActionName, number[]>> = {};
-  for (const action of responseActions) {
+  for (const action of denyListActions) {
     if (rules.some((rule) => names(rule, action))) continue;
     const positions = rules.flatMap((rule, position) =>
       isGeneralForbidOf(rule, action) ? [position] : [],
@@ -68,21 +85,22 @@ export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
   };
 }
 
-function names(rule: PolicyJson, action: ResponseAction): boolean {
+function names(rule: PolicyJson, action: ActionName): boolean {
   return actionsNamedBy(rule).includes(action);
 }
 
 /** Whether a `forbid` with an unconstrained action mentions the action or a type of its resources. */
-function isGeneralForbidOf(rule: PolicyJson, action: ResponseAction): boolean {
+function isGeneralForbidOf(rule: PolicyJson, action: ActionName): boolean {
   if (rule.effect !== "forbid" || !isForEveryAction(rule)) return false;
   const { resource } = actionNamed(action);
   const types = resource === "Kind" ? ["Kind", "Group"] : [resource];
   for (const part of objectsIn([rule.resource, rule.conditions])) {
     // `entity_type` is the operand of `is`.
-    const { type, id, entity_type } = part as Record<string, unknown>;
+    const { type, id, entity_type, attr } = part as Record<string, unknown>;
     if (types.some((name) => name === type || name === entity_type))
       return true;
     if (type === "Action" && id === action) return true;
+    if (attr !== undefined && attr === typeAttributes[resource]) return true;
   }
   return false;
 }

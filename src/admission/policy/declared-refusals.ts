@@ -5,25 +5,32 @@ import type {
 } from "../cedar/actions.js";
 import type { ResponseAction } from "../cedar/response-rules.js";
 import type { Declarations } from "../manifest/manifest.js";
-import type { Layers } from "./grant.js";
 import {
   evaluatingLayers,
   permitsResponse,
+  type ResponseLayers,
   type ResponseQuestion,
 } from "./response-layer.js";
+
+/** What is known of a step before its module runs. */
+interface DeclaringStep {
+  readonly xrKind: ResourceKind | null;
+  readonly namespace: string;
+  /** Of the restricted profile; "" without it. */
+  readonly namePrefix: string;
+}
 
 /**
  * What a layer would refuse of what a manifest declares, a line each. Names and labels are known when
  * the module has run, so the layers are asked without; of the namespaces and the ways to name an object,
- * one that is permitted is enough.
+ * one that is permitted is enough. The same holds for the API versions that the policies mention.
  * @param module what messages call it
- * @param xr the composite resource's kind and namespace
  */
 export async function declaredRefusals(
   { composes, resources }: Declarations,
   module: string,
-  xr: { readonly kind: ResourceKind | null; readonly namespace: string },
-  layers: Layers,
+  { namePrefix, namespace, xrKind }: DeclaringStep,
+  layers: ResponseLayers,
 ): Promise<string[]> {
   const refusals: string[] = [];
   const ask = async (
@@ -31,32 +38,36 @@ export async function declaredRefusals(
     action: ResponseAction,
     questions: readonly ResponseQuestion[],
   ) => {
-    for (const [layer, author] of evaluatingLayers(layers, action)) {
+    for (const evaluator of evaluatingLayers(layers, action)) {
       const answers = await Promise.all(
-        questions.map((question) => permitsResponse(layer, question)),
+        questions.map((question) => permitsResponse(evaluator, question)),
       );
       if (answers.includes(true)) continue;
       refusals.push(
-        `module ${module} declares that it ${what}, which the ${author} does not permit (${action})`,
+        `module ${module} declares that it ${what}, which the ${evaluator.author} does not permit (${action})`,
       );
     }
   };
-  const identities = [undefined, xr.namespace].flatMap((objectNamespace) => [
+  const identities = [undefined, namespace].flatMap((objectNamespace) => [
     { objectNamespace, nameGenerated: true },
     { objectNamespace, nameGenerated: false, objectName: "" },
   ]);
   for (const { kind, changes } of composes) {
-    const target = kind === xr.kind ? "composite" : "composed";
+    const target = kind === xrKind ? "composite" : "composed";
     for (const change of changes) {
       const action = "composeResource";
-      const question = { action, kind, change, name: "", target } as const;
+      const name = target === "composed" && change === "add" ? namePrefix : "";
+      const question = { action, kind, change, name, target } as const;
       await ask(
         `composes ${kind} (${change})`,
         action,
-        identities.map((object): ComposeQuestion => ({
-          ...question,
-          ...object,
-        })),
+        apiVersionsOf(kind, layers).flatMap((apiVersion) =>
+          identities.map((object): ComposeQuestion => ({
+            ...question,
+            ...object,
+            apiVersion,
+          })),
+        ),
       );
     }
   }
@@ -70,7 +81,6 @@ export async function declaredRefusals(
         labels: way === "labels" ? [] : null,
         namespace: null,
       } satisfies RequireQuestion;
-      const { namespace } = xr;
       await ask(`requires ${kind} (by ${way})`, action, [
         selector,
         ...(namespace === "" ? [] : [{ ...selector, namespace }]),
@@ -79,3 +89,18 @@ export async function declaredRefusals(
   }
   return refusals;
 }
+
+/** A manifest declares no version: returns `v1` and each one of the kind's group in a policy's text. */
+function apiVersionsOf(
+  kind: ResourceKind,
+  { composition, operator }: ResponseLayers,
+): string[] {
+  const group = kind.slice(0, kind.indexOf("/") + 1);
+  if (group === "core/") return ["v1"];
+  const mentioned = [composition, operator]
+    .flatMap((layer) => layer?.policy.text.match(API_VERSION) ?? [])
+    .filter((apiVersion) => apiVersion.startsWith(group));
+  return [...new Set([`${group}v1`, ...mentioned])];
+}
+
+const API_VERSION = /(?<=")[a-z0-9.-]+\/v\d\w*/gu;

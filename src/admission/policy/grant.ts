@@ -6,12 +6,12 @@ import type {
   ModuleManifest,
   Requirements,
 } from "../manifest/manifest.js";
-import type { Layer } from "./layer.js";
+import { type Layer, modeOf } from "./layer.js";
 import { requirementsOf, type Requirement } from "./requirements.js";
 
 /** The policy layers a request is held to; null = there is no such policy. */
 export interface Layers {
-  /** Narrows only the actions it scopes. */
+  /** Narrows only the actions that its rules target. */
   readonly composition: Layer | null;
   /** Default deny, and without it nothing is granted. */
   readonly operator: Layer | null;
@@ -83,8 +83,9 @@ async function mustPermitAll(
   { composition, operator }: Layers,
 ): Promise<void> {
   for (const { question, sentence, refused } of requirements) {
-    if (composition?.scopes(question.action) !== true) continue;
-    if (await composition.permits(question)) continue;
+    if (composition === null) break;
+    const mode = modeOf(composition.policy, question.action);
+    if (mode === null || (await composition.permits(question, mode))) continue;
     throw new AdmissionError(
       "composition-refused",
       `module ${module} requires ${sentence}, which the compositionPolicy does not permit${refused}`,

@@ -2,14 +2,15 @@ import type { DialRules, Logger, RequestScope } from "../../common/ports.js";
 import type { ActionName, Question } from "../cedar/actions.js";
 import type {
   CompiledPolicy,
+  DecisionMode,
   PolicyEngine,
   Principal,
 } from "../cedar/policy.js";
 
 /** One policy, asked on behalf of one request. */
 export interface Layer {
-  /** Whether some `permit` matches and no `forbid` does. */
-  permits(question: Question): Promise<boolean>;
+  /** By default, whether some `permit` matches and no `forbid` does. */
+  permits(question: Question, mode?: DecisionMode): Promise<boolean>;
   /** Whether some rule names the action: `action == …` or `action in […]`. */
   scopes(action: ActionName): boolean;
   /** Which addresses it opens or closes. */
@@ -33,12 +34,13 @@ export function createLayer(
   { engine, logger, scope }: Asker,
 ): Layer {
   return {
-    async permits(question) {
+    async permits(question, mode) {
       const { allowed, rules } = await engine.decide(
         policy,
         principal,
         question,
         scope,
+        mode,
       );
       const decision = { layer: name, question, allowed, rules };
       logger.debug(decision, "policy decision");
@@ -49,4 +51,16 @@ export function createLayer(
     dialAddress: policy.dialAddress,
     policy,
   };
+}
+
+/**
+ * How a policy evaluates an action that it allows by default; null = no rule targets the action, so
+ * it is unrestricted.
+ */
+export function modeOf(
+  { scopedActions, responseRules }: CompiledPolicy,
+  action: ActionName,
+): DecisionMode | null {
+  if (scopedActions.has(action)) return "allow-list";
+  return action in responseRules.denyLists ? "deny-list" : null;
 }

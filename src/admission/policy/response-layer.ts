@@ -1,46 +1,62 @@
 import type { Question } from "../cedar/actions.js";
-import type { ResponseAction } from "../cedar/response-rules.js";
-import type { CompiledPolicy } from "../cedar/policy.js";
+import type { CompiledPolicy, DecisionMode } from "../cedar/policy.js";
+import {
+  type ResponseAction,
+  responseActions,
+} from "../cedar/response-rules.js";
 import type { Layers } from "./grant.js";
-import type { Layer } from "./layer.js";
+import { type Layer, modeOf } from "./layer.js";
 import { spellingsOf } from "./resource-kind.js";
 
 /** An authorization request about a module's response. */
 export type ResponseQuestion = Extract<Question, { action: ResponseAction }>;
 
-/** Whether a policy evaluates an action: a rule names it, or a `forbid` mentions its resources. */
-export function evaluates(
-  { scopedActions, responseRules }: CompiledPolicy,
-  action: ResponseAction,
-): boolean {
-  return scopedActions.has(action) || action in responseRules.denyLists;
+/** The policy layers of a response. */
+export interface ResponseLayers extends Layers {
+  /** Whether every action needs a `permit` in the compositionPolicy, as in the restricted profile. */
+  readonly isDefaultDeny: boolean;
 }
 
-/** The layers that evaluate an action, each with its name in messages. */
+/** A layer that evaluates one action. */
+export interface Evaluator {
+  readonly layer: Layer;
+  readonly mode: DecisionMode;
+  /** The layer's name in messages. */
+  readonly author: string;
+}
+
+/** Whether a policy has a rule about responses. */
+export function judgesAnswers(policy: CompiledPolicy): boolean {
+  return responseActions.some((action) => modeOf(policy, action) !== null);
+}
+
+/** The layers that evaluate an action, the compositionPolicy first. */
 export function evaluatingLayers(
-  { composition, operator }: Layers,
+  { composition, operator, isDefaultDeny }: ResponseLayers,
   action: ResponseAction,
-): (readonly [Layer, string])[] {
+): Evaluator[] {
   return (
     [
-      [composition, "compositionPolicy"],
-      [operator, "operator policy (--sandbox-policy-file)"],
+      [composition, "compositionPolicy", isDefaultDeny],
+      [operator, "operator policy (--sandbox-policy-file)", false],
     ] as const
-  ).flatMap(([layer, author]) =>
-    layer && evaluates(layer.policy, action) ? [[layer, author] as const] : [],
-  );
+  ).flatMap(([layer, author, needsPermit]): Evaluator[] => {
+    if (layer === null) return [];
+    const mode = needsPermit ? "allow-list" : modeOf(layer.policy, action);
+    return mode === null ? [] : [{ layer, mode, author }];
+  });
 }
 
 /** Whether a layer permits a request under every spelling of its kind. */
 export async function permitsResponse(
-  layer: Layer,
+  { layer, mode }: Evaluator,
   question: ResponseQuestion,
 ): Promise<boolean> {
-  if (!("kind" in question)) return await layer.permits(question);
+  if (!("kind" in question)) return await layer.permits(question, mode);
   const isList =
-    question.action === "requireResource" && question.name === null;
+    question.action === "requireResource" && question.labels !== null;
   const { kinds } = layer.policy.responseRules;
   for (const kind of spellingsOf(question.kind, kinds, isList))
-    if (!(await layer.permits({ ...question, kind }))) return false;
+    if (!(await layer.permits({ ...question, kind }, mode))) return false;
   return true;
 }

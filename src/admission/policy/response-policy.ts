@@ -1,36 +1,39 @@
-import { quoted } from "../../common/errors.js";
+import { escaped, quoted } from "../../common/errors.js";
 import {
   actions,
   type ComposeQuestion,
   type ConditionQuestion,
   type ContextQuestion,
-  type RequireQuestion,
   type ResourceKind,
 } from "../cedar/actions.js";
 import type { CompiledPolicy } from "../cedar/policy.js";
-import {
-  type ResponseAction,
-  responseActions,
-} from "../cedar/response-rules.js";
+import type { ResponseAction } from "../cedar/response-rules.js";
 import { AdmissionError, type AdmissionErrorCode } from "../error.js";
-import type { Layers } from "./grant.js";
+import type { RestrictedProfile } from "../profile.js";
 import {
-  evaluates,
+  enforceFixedRules,
+  enforceSelectorRules,
+  type ResourceBodies,
+} from "./fixed-rules.js";
+import {
+  limitSelectors,
+  mayRequire,
+  type RequiredObject,
+  type Selectors,
+} from "./required-resources.js";
+import {
   evaluatingLayers,
   permitsResponse,
+  type ResponseLayers,
   type ResponseQuestion,
 } from "./response-layer.js";
-
-/** Whether a policy has a rule for what answers write or ask for. */
-export function judgesAnswers(policy: CompiledPolicy): boolean {
-  return responseActions.some((action) => evaluates(policy, action));
-}
 
 /** An object in the cluster, as Crossplane will address it. */
 export interface ObjectIdentity {
   /** Null = the resource does not specify one. */
   readonly kind: ResourceKind | null;
-  /** "" when there is none; the name likewise. */
+  /** "" when there is none; the namespace and name likewise. */
+  readonly apiVersion: string;
   readonly namespace: string;
   readonly name: string;
   /** Whether `name` is only a prediction of the one that Crossplane will generate. */
@@ -47,6 +50,8 @@ export interface DesiredChange {
   readonly object: ObjectIdentity;
   /** The composition resource name under which the response writes this object, if it is another. */
   readonly through?: string;
+  /** For the removal of an observed resource: the kind that the response adds under its name. */
+  readonly replacedBy?: ResourceKind;
 }
 
 /** A status condition that a response sets. */
@@ -55,39 +60,54 @@ export type ConditionChange = Omit<ConditionQuestion, "action">;
 /** A key of the pipeline context that a response changes. */
 export type ContextChange = Omit<ContextQuestion, "action">;
 
-/** One thing that a module's answer asks Crossplane for. */
-export interface RequiredResource extends Omit<
-  RequireQuestion,
-  "action" | "kind"
-> {
-  readonly field: "resources" | "extra_resources";
-  /** What the module calls it. */
-  readonly key: string;
-  /** Null = the selector does not say. */
-  readonly kind: ResourceKind | null;
+/** The step whose responses are checked. */
+export interface CheckedStep {
+  /** Whether the composite resource chooses the module. */
+  readonly isTenantStep: boolean;
+  readonly profile: RestrictedProfile | null;
+  /** The namespace of the composite resource or its claim; "" when there is none. */
+  readonly namespace: () => string;
 }
 
 /** What policies say of one module's answer. Asks nothing that no rule names. */
 export interface AnswerFence {
   /** Whether some layer judges that at all. */
   judges(action: ResponseAction): boolean;
-  /** @throws AdmissionError require-refused */
-  admitRequired(resources: readonly RequiredResource[]): Promise<void>;
-  /** @throws AdmissionError compose-refused */
-  admitChanges(changes: readonly DesiredChange[]): Promise<void>;
+  /** Whether {@link admitRequired} has anything to check. */
+  readonly checksSelectors: boolean;
+  /** Whether the policies permit some selector that matches an object. */
+  mayRequire(object: RequiredObject): Promise<boolean>;
+  /** @throws AdmissionError require-refused, profile-refused */
+  admitRequired(selectors: Selectors): Promise<void>;
+  /**
+   * @param bodiesOf called only for the restricted profile, with the `name` of a change
+   * @throws AdmissionError compose-refused, profile-refused
+   */
+  admitChanges(
+    changes: readonly DesiredChange[],
+    bodiesOf: (name: string | null) => ResourceBodies,
+  ): Promise<void>;
   /** @throws AdmissionError condition-refused */
   admitConditions(conditions: readonly ConditionChange[]): Promise<void>;
   /** @throws AdmissionError context-refused */
   admitContext(changes: readonly ContextChange[]): Promise<void>;
 }
 
-/** The error code of each action's refusal. */
-export const responseRefusalCodes = {
+const codeByAction = {
   composeResource: "compose-refused",
   requireResource: "require-refused",
   setCondition: "condition-refused",
   setContext: "context-refused",
 } as const satisfies Record<ResponseAction, AdmissionErrorCode>;
+
+/** The error codes with which a module's response is refused. */
+export const responseRefusalCodes = [
+  ...Object.values(codeByAction),
+  "profile-refused",
+] as const;
+
+const NEEDS_PERMIT =
+  "; the restricted profile denies by default: remove it from the response, or have the Composition's author permit it";
 
 /** How the parts of a response are evaluated for one action. */
 interface Check<Part> {
@@ -102,10 +122,19 @@ interface Check<Part> {
  * compositionPolicy is asked first and whole, because its author is nearest to the fix.
  * @param module what messages call it
  */
-export function createAnswerFence(module: string, layers: Layers): AnswerFence {
+export function createAnswerFence(
+  module: string,
+  layers: ResponseLayers,
+  step: CheckedStep,
+): AnswerFence {
+  const { isTenantStep, profile } = step;
+  const judges = (action: ResponseAction) =>
+    evaluatingLayers(layers, action).length > 0;
+
   async function admit<Part>(parts: readonly Part[], check: Check<Part>) {
     const { action } = check;
-    for (const [layer, author] of evaluatingLayers(layers, action)) {
+    for (const evaluator of evaluatingLayers(layers, action)) {
+      const { author, layer } = evaluator;
       const permitted = new Set<string>();
       let previous: ResponseQuestion | undefined;
       for (const part of parts) {
@@ -117,11 +146,12 @@ export function createAnswerFence(module: string, layers: Layers): AnswerFence {
           if (permitted.has(key)) continue;
           permitted.add(key);
         }
-        if (await permitsResponse(layer, question)) continue;
+        if (await permitsResponse(evaluator, question)) continue;
         const [what, hint = ""] = check.refusal(part, layer.policy);
+        const fix = profile && layer === layers.composition ? NEEDS_PERMIT : "";
         throw new AdmissionError(
-          responseRefusalCodes[action],
-          `module ${module} ${what}, which the ${author} does not permit (${action})${hint}`,
+          codeByAction[action],
+          `module ${module} ${what}, which the ${author} does not permit (${action})${hint}${fix}`,
         );
       }
     }
@@ -129,42 +159,54 @@ export function createAnswerFence(module: string, layers: Layers): AnswerFence {
 
   function cannotEvaluate(action: ResponseAction, reason: string) {
     return new AdmissionError(
-      responseRefusalCodes[action],
+      codeByAction[action],
       `module ${module}: ${reason}, so the policies cannot evaluate it (${action})`,
     );
   }
 
   return {
-    judges: (action) => evaluatingLayers(layers, action).length > 0,
+    judges,
+    checksSelectors: isTenantStep || judges("requireResource"),
+    mayRequire: (object) => mayRequire(object, step.namespace(), layers),
 
-    async admitRequired(resources) {
+    async admitRequired(selectors) {
       const action = "requireResource";
-      const parts = resources.map(({ field, key, kind, ...selector }) => {
-        if (kind === null)
-          throw cannotEvaluate(
-            action,
-            `required resource ${quoted(key, 253)} states no apiVersion or kind`,
-          );
-        const { name, labels, namespace } = selector;
-        const question: RequireQuestion = {
-          action,
-          kind,
-          name,
-          labels,
-          namespace,
-        };
-        return { field, key, question };
-      });
+      if (profile) enforceSelectorRules(selectors, profile, module);
+      if (isTenantStep) limitSelectors(selectors, module);
+      if (!judges(action)) return;
+      const { resources, schemas } = selectors;
+      // Any authenticated Kubernetes user can read schemas, so only the profile asks for a permit.
+      const parts = [...resources, ...(profile ? schemas : [])].flatMap(
+        (selector) => {
+          const { field, key, kind, name, labels, namespace } = selector;
+          if (kind === null)
+            throw cannotEvaluate(
+              action,
+              `required ${field === "schemas" ? "schema" : "resource"} ${quoted(key, 253)} states no apiVersion or kind`,
+            );
+          const question = { action, kind, name, labels, namespace } as const;
+          const stated = { field, key, question, hint: "" };
+          if (namespace === null || selector.isNamespaceHonoured)
+            return [stated];
+          const hint =
+            ": Crossplane 1 ignores the namespace of extra_resources, so use requirements.resources";
+          return [
+            stated,
+            { ...stated, question: { ...question, namespace: null }, hint },
+          ];
+        },
+      );
       await admit(parts, {
         action,
         question: ({ question }) => question,
-        refusal: ({ field, key, question }) => [
+        refusal: ({ field, key, question, hint }) => [
           `required ${actions[action].sentence(question, `requirements.${field}[${quoted(key, 253)}]`)}`,
+          hint,
         ],
       });
     },
 
-    async admitChanges(changes) {
+    async admitChanges(changes, bodiesOf) {
       const action = "composeResource";
       for (const { change, name, object } of changes) {
         if (object.kind === null) {
@@ -188,6 +230,13 @@ export function createAnswerFence(module: string, layers: Layers): AnswerFence {
           `composed ${actions[action].sentence({ ...composeQuestion(change, policy), name: change.name ?? "" })}`,
           identityHint(change, policy),
         ],
+      });
+      if (profile === null) return;
+      const { namePrefix } = profile;
+      enforceFixedRules(changes, bodiesOf, {
+        module,
+        namePrefix,
+        namespace: step.namespace(),
       });
     },
 
@@ -249,18 +298,29 @@ function composeQuestion(
     nameGenerated: reads.includes("nameGenerated")
       ? object.nameGenerated
       : undefined,
+    apiVersion: reads.includes("apiVersion") ? object.apiVersion : undefined,
   };
 }
 
 /** The cause of a refusal that the composition resource name does not show; "" when there is none. */
 function identityHint(
-  { name, object, through }: DesiredChange,
+  { name, object, replacedBy, through }: DesiredChange,
   { responseRules: { reads } }: CompiledPolicy,
 ): string {
+  if (replacedBy !== undefined)
+    return `: the response adds ${escaped(replacedBy, 512)} under the composition resource name of this observed resource`;
   if (through !== undefined)
     return `: composed resource ${quoted(through, 253)} is the same object`;
-  if (name === null || reads.every((attribute) => attribute === "name"))
-    return "";
+  const version = reads.includes("apiVersion")
+    ? `apiVersion ${quoted(object.apiVersion, 253)}`
+    : "";
+  if (
+    name === null ||
+    reads.every(
+      (attribute) => attribute === "name" || attribute === "apiVersion",
+    )
+  )
+    return version && `: the object has ${version}`;
   const { namespace, nameGenerated } = object;
   const naming = nameGenerated
     ? "a generated name"
@@ -271,5 +331,5 @@ function identityHint(
     namespace === ""
       ? "no namespace"
       : `the namespace ${quoted(namespace, 253)}`;
-  return `: the object has ${naming} and ${place}`;
+  return `: the object has ${version && `${version}, `}${naming} and ${place}`;
 }

@@ -74,6 +74,20 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
       "module manifest (default: wasmfn.yaml next to the module, if present)",
     )
     .option("--no-manifest", "run without a module manifest")
+    .addOption(
+      new Option(
+        "--profile <profile>",
+        "run with the Input's profile, as a tenant hook would",
+      ).choices(["restricted"]),
+    )
+    .option(
+      "--name-prefix <prefix>",
+      "the Input's namePrefix, for --profile (default: hook-)",
+    )
+    .option(
+      "--composition-policy <file>",
+      "Cedar file of the step's compositionPolicy (default with --profile: permit only adding resources)",
+    )
     .option("--watch", "rerun when the module or an input file changes")
     .addOption(
       outputOption(
@@ -96,6 +110,7 @@ Module logs go to stderr. Compiled code is cached in $XDG_CACHE_HOME/function-wa
 Examples:
   function-wasm module run out/greeter.wasm --xr xr.yaml --config '{greeting: hello}'
   function-wasm module run out/greeter.wasm --request request.json --watch
+  function-wasm module run out/hook.wasm --xr xr.yaml --profile restricted
 
 Exit codes:
   0  success
@@ -208,7 +223,7 @@ function filesOf(wasmFile: string, options: Options): readonly string[] {
     ...[wasmFile, options.xr, options.xrd, options.config, options.request],
     ...[options.observed, options.observedResources, options.requiredSchemas],
     ...[options.requiredResources, options.extraResources],
-    options.functionCredentials,
+    ...[options.functionCredentials, options.compositionPolicy],
     options.contextFiles?.map(([, file]) => file),
   ]
     .flat()

@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError } from "commander";
 
+import { parseFieldPath } from "../../admission/index.js";
 import { outputOption } from "../common/options.js";
 import { addFlags } from "../../config/config.js";
 import { commandFlags } from "../../config/flag-groups.js";
@@ -41,6 +42,11 @@ export function addStepCommand(group: Command, host: ModuleHost): void {
       "function-wasm",
     )
     .option(
+      "--from <field>",
+      "print a tenant hook: a step with the restricted profile whose module the XR chooses in this field, such as spec.hook",
+      readFrom,
+    )
+    .option(
       "--response-cache <duration>",
       "cache responses to repeated requests for up to this duration, such as 1h",
       readMaxAge,
@@ -65,6 +71,7 @@ Registry credentials come from the Docker config (DOCKER_CONFIG).
 Examples:
   function-wasm module step ghcr.io/acme/greeter:v1
   function-wasm module step ghcr.io/acme/greeter:v1 --response-cache 1h
+  function-wasm module step ghcr.io/acme/hooks/settings:v1 --from spec.hook
 
 Exit codes:
   0  success
@@ -75,11 +82,18 @@ interface Options {
   readonly output: "text" | "json";
   readonly functionName: string;
   readonly responseCache?: string;
+  readonly from?: string;
 }
 
 function readFunctionName(text: string): string {
   if (isName(text)) return text;
   throw new InvalidArgumentError(`expected ${NAME_RULE}`);
+}
+
+function readFrom(text: string): string {
+  const path = parseFieldPath(text);
+  if (path.kind === "error") throw new InvalidArgumentError(path.message);
+  return text;
 }
 
 function readMaxAge(text: string): string {
@@ -93,7 +107,7 @@ function readMaxAge(text: string): string {
 
 async function step(
   refText: string,
-  { functionName, output, responseCache }: Options,
+  { from, functionName, output, responseCache }: Options,
   command: Command,
   host: ModuleHost,
   say: Say,
@@ -108,7 +122,7 @@ async function step(
     );
     if (found.manifest !== null)
       requireRuntime(found.manifest, `OCI ${ref.text}`);
-    const made = stepFor(ref, found, functionName, responseCache);
+    const made = stepFor(ref, found, functionName, responseCache, from);
     process.stdout.write(
       output === "json"
         ? jsonLine({ ...jsonOf(made), configSchema: found.configSchema })

@@ -68,6 +68,7 @@ export async function checkSubject(
     module: null,
     from: null,
     limits: null,
+    profile: null,
     compositionPolicy: false,
     grants: null,
     warnings: [],
@@ -105,6 +106,7 @@ async function admit(
   const request = scanRequest(requestBytes(subject));
   const input = await readWholeInput(readInput(request), admission);
   findings.limits = input.limits;
+  findings.profile = input.profile ? "restricted" : null;
   findings.compositionPolicy = input.compositionPolicy !== null;
   findings.warnings.push(...inputWarnings(subject, input, ceilings));
   const { module } = input;
@@ -152,6 +154,7 @@ async function admit(
   await resolveModule(
     {
       chosen,
+      input,
       xr: xr ?? parts.unknownXr,
       request,
       config,

@@ -1,3 +1,4 @@
+import type { ProfileName } from "../../admission/index.js";
 import type { ModuleSource, RunLimits } from "../../common/ports.js";
 import type { Subject } from "../files/steps.js";
 import type { Warning } from "./warning.js";
@@ -27,6 +28,7 @@ export interface Findings {
   /** Where the composite resource names the module; null = the Input does. */
   from: string | null;
   limits: RunLimits | null;
+  profile: ProfileName | null;
   compositionPolicy: boolean;
   /** What the module's request carries; null = the module was not looked at. */
   grants: GrantFinding | null;

@@ -66,7 +66,7 @@ export const textReport: Report = {
 export const jsonReport: Report = {
   verdict(verdict, lines) {
     const { subject, module, from, limits } = verdict;
-    const { compositionPolicy, grants } = verdict;
+    const { compositionPolicy, grants, profile } = verdict;
     const placed = (finding: Mistake | Warning) => ({
       code: finding.code,
       message: finding.message,
@@ -92,6 +92,7 @@ export const jsonReport: Report = {
       module,
       from,
       limits,
+      profile,
       compositionPolicy,
       warnings: verdict.warnings.map(placed),
       credentials: grants?.credentials ?? null,
@@ -140,10 +141,11 @@ export function refusalText({ code, message, detail }: Mistake): string {
 }
 
 function details(verdict: Verdict): string {
-  const { limits, compositionPolicy } = verdict;
+  const { limits, compositionPolicy, profile } = verdict;
   return [
     moduleText(verdict),
     ...(limits === null ? [] : [`limits ${limitsText(limits)}`]),
+    ...(profile === null ? [] : [`profile ${profile}`]),
     ...(compositionPolicy ? ["compositionPolicy"] : []),
     ...unseenText(verdict),
   ].join(", ");

@@ -2,6 +2,7 @@ import { toBinary } from "@bufbuild/protobuf";
 
 import {
   AdmissionError,
+  type AdmittedInput,
   checkSuitability,
   type CompositeResource,
   type JsonValue,
@@ -38,6 +39,7 @@ const scope = createRequestScope({ deadlineAtMs: Infinity });
 /** A step whose module is known by name. */
 export interface ChosenStep {
   readonly chosen: ChosenModule;
+  readonly input: AdmittedInput;
   readonly xr: CompositeResource;
   readonly request: ScannedRequest;
   /** Reads the module's configuration; null = nobody knows it. */
@@ -132,7 +134,12 @@ async function judgeModule(
   const { chosen, credentials, request, xr } = step;
   const { warnings } = findings;
   const module = found.module.description;
-  const asked = { module, compositionPolicy: chosen.policy, xr };
+  const asked = {
+    module,
+    compositionPolicy: chosen.policy,
+    input: step.input,
+    xr,
+  };
   const { lease } = await prepareModule(
     found,
     {
@@ -180,9 +187,7 @@ async function judgeAnswer(
     runtime,
   );
   const { code, reason } = explanation;
-  const refusal = Object.values(responseRefusalCodes).find(
-    (each) => each === code,
-  );
+  const refusal = responseRefusalCodes.find((each) => each === code);
   if (refusal !== undefined) throw new AdmissionError(refusal, reason ?? "");
   const unmet = unmetBy(asked, response).map((name) => quoted(name));
   const lack =

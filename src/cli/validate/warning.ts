@@ -31,6 +31,7 @@ export type WarningCode =
   | "egress-unsigned"
   | "left-out"
   | "limit-at-ceiling"
+  | "no-profile"
   | "not-recorded"
   | "not-resolved"
   | "not-run"
@@ -96,12 +97,20 @@ const RULES: Record<Exposure, string> = {
 export function policyWarnings(
   remarks: readonly string[],
   unrestricted: readonly Exposure[],
-  { module }: AdmittedInput,
+  { module, profile }: AdmittedInput,
 ): Warning[] {
   const warnings = remarks.map((remark): Warning => ({
     code: "policy-remark",
     message: `compositionPolicy: ${remark}`,
   }));
+  if (module.kind === "from" && profile === undefined) {
+    warnings.push({
+      code: "no-profile",
+      message:
+        "the composite resource chooses the module (module.from), and the step has no profile: add profile: restricted, or pass --module-from-profile if the server has it",
+      field: ["module", "from"],
+    });
+  }
   if (unrestricted.length > 0) {
     warnings.push({
       code: "unrestricted",

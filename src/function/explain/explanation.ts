@@ -1,6 +1,7 @@
 import {
   type AdmittedInput,
   type ModuleManifest,
+  type ProfileName,
   requirementsOf,
 } from "../../admission/index.js";
 import { describeSource } from "../../common/describe-source.js";
@@ -42,6 +43,9 @@ export interface Explanation extends Ending {
   /** How many of `asks` and `answer` are not there, for they were too many. */
   readonly omitted: number;
   readonly limits: RunLimits | null;
+  readonly profile: ProfileName | null;
+  /** The parts of the request from which the profile removed something, sorted. */
+  readonly hidden: readonly string[];
   /** Null = the response cache was not used. */
   readonly responseCache: CacheOutcome | null;
   /** The stages that it came to, in order. */
@@ -76,6 +80,7 @@ export class Trail implements Witness {
   readonly #clock: Clock;
   readonly #stagesMs: Partial<Record<Stage, number>> = {};
   readonly #decisions: (readonly [Stage, PolicyDecision])[] = [];
+  readonly #hidden = new Set<string>();
   #stage: Stage = "input";
   #sinceMs: number;
   #input: AdmittedInput | null = null;
@@ -114,6 +119,10 @@ export class Trail implements Witness {
 
   loaded(from: CacheTier): void {
     this.#cache = from;
+  }
+
+  hid(path: string): void {
+    this.#hidden.add(path);
   }
 
   usedResponseCache(outcome: CacheOutcome): void {
@@ -155,6 +164,8 @@ export class Trail implements Witness {
       omitted:
         allAsks.length - asks.length + allOfAnswer.length - answer.length,
       limits: this.#input?.limits ?? null,
+      profile: this.#input?.profile ? "restricted" : null,
+      hidden: [...this.#hidden].sort().slice(0, MAX_LISTED),
       responseCache: this.#responseCache,
       stagesMs: this.#stagesMs,
     };

@@ -1,5 +1,6 @@
 import {
   addPiece,
+  bytesField,
   decodeText,
   WireReader,
   wireType,
@@ -42,6 +43,19 @@ export function readMapEntry(bytes: Uint8Array, entry: WireRange): MapEntry {
   // Once and not for each: an entry may have millions.
   const key = decodeText(bytes, { start: keyStart, end: keyEnd });
   return { key, values };
+}
+
+/** One entry of the map field `fieldNumber`, on the wire. */
+export function mapEntryField(
+  fieldNumber: number,
+  key: string,
+  value: Uint8Array,
+): Uint8Array {
+  const entry = [
+    bytesField(entryKeyNumber, Buffer.from(key)),
+    bytesField(entryValueNumber, value),
+  ];
+  return bytesField(fieldNumber, Buffer.concat(entry));
 }
 
 /** What is left of the fields that may be looked at; those that share one take from one another. */

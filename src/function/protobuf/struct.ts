@@ -27,6 +27,19 @@ export interface StructRules {
 export const structFieldsNumber = 1;
 export const listValuesNumber = 1;
 
+/** The one-byte tags of the fields of Struct, Value and ListValue. */
+export const tag = {
+  entry: 0x0a,
+  key: 0x0a,
+  value: 0x12,
+  null: 0x08,
+  number: 0x11,
+  string: 0x1a,
+  bool: 0x20,
+  struct: 0x2a,
+  list: 0x32,
+} as const;
+
 /** How many values were decoded; Structs that share one share their rules' `maxValues`, too. */
 export interface ValueCount {
   values: number;

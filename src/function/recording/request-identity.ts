@@ -13,7 +13,7 @@ import {
   wireType,
   type WireRange,
 } from "../protobuf/wire.js";
-import { inputNumber, logXrOf, type ScannedRequest } from "../request.js";
+import { logXrOf, requestField, type ScannedRequest } from "../request.js";
 import type { RequestHeader } from "./format.js";
 
 export type RequestIdentity = Pick<RequestHeader, "generation" | "resource"> & {
@@ -36,7 +36,7 @@ export function hashInput(
   if (known !== undefined) return known;
   const pieces = input.map(({ start, end }) => bytes.subarray(start, end));
   const hashed = engine
-    .hashRequest(bytesField(inputNumber, Buffer.concat(pieces)), "")
+    .hashRequest(bytesField(requestField.input, Buffer.concat(pieces)), "")
     .then((hashes) =>
       hash("sha256", hashes?.input ?? stepId(step.input)).slice(0, 8),
     );

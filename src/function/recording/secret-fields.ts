@@ -35,7 +35,18 @@ export interface SecretValue {
 
 /** The type of the Secrets that Crossplane and functions write connection details to. */
 const CONNECTION_SECRET_TYPE = "connection.crossplane.io/v1alpha1";
-const SECRET_IN_JSON = /"kind"\s*:\s*"Secret/u;
+/** Each pattern starts at the word, which is rare, and looks behind. Quotes may be escaped. */
+const AFTER_KIND = String.raw`kind[\\"']*[ \t\r\n]*:[ \t\r\n\\"']*`;
+const SECRET_KIND_IN_TEXT = new RegExp(
+  String.raw`secret(?<=${AFTER_KIND}secret)(?:list)*\b`,
+  "i",
+);
+const SECRET_DATA_IN_TEXT = /\b(?:data|stringData)[\\"']*\s*:/u;
+/** As a string value, the word follows its length: 6, or a final 0 if that is padded. */
+const SECRET_KIND_ON_WIRE = new RegExp(
+  String.raw`secret(?:list|(?<=(?:[\0\x06]|${AFTER_KIND})secret))`,
+  "i",
+);
 
 const RESOURCE = { resource: "object", connectionDetails: "details" } as const;
 const STATE = { composite: RESOURCE, resources: { "*": RESOURCE } };
@@ -60,8 +71,37 @@ const maxAnnotationChars = 256 * 1024;
  * and with a `List` suffix, and may return objects under the spelling that was requested, so the kind
  * does not distinguish a list from an item. The apiVersion is ignored: it has several spellings, too.
  */
-export function isSecretKind(kind: JsonValue | undefined): boolean {
+export function isSecretKind(kind: unknown): boolean {
   return typeof kind === "string" && /^secret(?:list)*$/iu.test(kind);
+}
+
+/** Whether an object is a Secret or a list of Secrets, and not just a reference to one. */
+export function isSecretObject(
+  object: Readonly<Record<string, unknown>>,
+): boolean {
+  return (
+    isSecretKind(object["kind"]) &&
+    ["data", "stringData", "items", "metadata"].some((field) =>
+      Object.hasOwn(object, field),
+    )
+  );
+}
+
+/** Whether a string holds a Secret's values as JSON or YAML, as the last-applied annotation may. */
+export function embedsSecret(text: string): boolean {
+  return SECRET_KIND_IN_TEXT.test(text) && SECRET_DATA_IN_TEXT.test(text);
+}
+
+/**
+ * A quick test on protobuf bytes: false means that they have no {@link isSecretObject} and no
+ * {@link embedsSecret}.
+ */
+export function mayContainSecret(
+  bytes: Buffer,
+  start: number,
+  end: number,
+): boolean {
+  return SECRET_KIND_ON_WIRE.test(bytes.toString("latin1", start, end));
 }
 
 /**
@@ -108,7 +148,7 @@ function secretValue(
 
 /** Whether a text field may hold a whole Secret as JSON. */
 function mayBeSecretJson(text: string): boolean {
-  return text.length <= maxAnnotationChars && SECRET_IN_JSON.test(text);
+  return text.length <= maxAnnotationChars && embedsSecret(text);
 }
 
 /** Says what each member is; null = there is no secret in it. */

@@ -11,7 +11,7 @@ import { sameResource } from "./resource.js";
 import type { Part } from "./same-struct.js";
 
 /** Numbers of the fields of State. */
-const stateField = { composite: 1, resources: 2 } as const;
+export const stateField = { composite: 1, resources: 2 } as const;
 
 /** A desired or observed state of which only the names have been read. */
 export interface State {
@@ -85,6 +85,7 @@ export function changesBetween(
           name,
           old && identities.desired(name, old),
           now && identities.desired(name, now),
+          identities.observed(name),
         ),
       );
   }
@@ -106,16 +107,30 @@ function changesOf(
   name: string,
   old: ObjectIdentity | undefined,
   now: ObjectIdentity | undefined,
+  observed: ObjectIdentity | undefined,
 ): DesiredChange[] {
-  // A resource without a kind did not exist yet.
-  if (old === undefined || (old.kind === null && now && now.kind !== null))
-    return now ? [{ change: "add", name, object: now }] : [];
-  if (now === undefined) return [{ change: "remove", name, object: old }];
-  if (old.kind !== now.kind) {
-    return [
-      { change: "remove", name, object: old },
-      { change: "add", name, object: now },
-    ];
+  if (now === undefined)
+    return old ? [{ change: "remove", name, object: old }] : [];
+  if (old?.kind !== now.kind) {
+    const changes: DesiredChange[] = [];
+    // A resource without a kind did not exist yet.
+    if (old && old.kind !== null)
+      changes.push({ change: "remove", name, object: old });
+    changes.push({ change: "add", name, object: now });
+    // Crossplane tracks resources by pipeline name: it stops tracking this one and never deletes it.
+    if (
+      observed &&
+      now.kind !== null &&
+      observed.kind !== now.kind &&
+      observed.kind !== old?.kind
+    )
+      changes.push({
+        change: "remove",
+        name,
+        object: observed,
+        replacedBy: now.kind,
+      });
+    return changes;
   }
   // Renaming a resource before it exists affects both objects.
   const objects = isDeepStrictEqual(old, now) ? [now] : [old, now];

@@ -41,8 +41,10 @@ export class IdentityResolver {
     const name = this.#xrMetadata("name");
     this.#uid = this.#xrMetadata("uid");
     this.#defaultPrefix = `${this.#xrMetadata("labels", COMPOSITE_LABEL) || name}-`;
+    const apiVersion = textOf(xr.field(["apiVersion"]));
     this.composite = {
-      kind: resourceKindOf(textOf(xr.field(["apiVersion"])), xr.kind),
+      kind: resourceKindOf(apiVersion, xr.kind),
+      apiVersion,
       namespace: xr.namespace,
       name,
       isNamePending: false,
@@ -53,16 +55,16 @@ export class IdentityResolver {
   /** The object that a desired resource with this pipeline name is applied to. */
   desired(resourceName: string, resource: Part): ObjectIdentity {
     const header = this.#headers.read(resource);
-    const { kind } = header;
+    const { apiVersion, kind } = header;
     // Crossplane keeps the observed name and namespace, also when the kind changes.
-    const observed = this.#observedObject(resourceName);
-    if (observed)
-      return observed.kind === kind ? observed : { ...observed, kind };
+    const observed = this.observed(resourceName);
+    if (observed) return { ...observed, apiVersion, kind };
     // An Operation generates no names.
     const isNamePending = header.name === "" && this.#xr.exists;
     const prefix = header.generateName || this.#defaultPrefix;
     return {
       kind,
+      apiVersion,
       namespace: this.#xr.namespace || header.namespace,
       name: isNamePending
         ? generatedName(prefix, this.#uid, resourceName)
@@ -76,13 +78,14 @@ export class IdentityResolver {
   allObserved(): NamedObject[] {
     const objects: NamedObject[] = [];
     for (const name of this.#observed.keys()) {
-      const object = this.#observedObject(name);
+      const object = this.observed(name);
       if (object) objects.push({ name, object });
     }
     return objects;
   }
 
-  #observedObject(resourceName: string): ObjectIdentity | undefined {
+  /** The object that exists under a pipeline name. */
+  observed(resourceName: string): ObjectIdentity | undefined {
     const known = this.#observedObjects.get(resourceName);
     if (known) return known;
     const part = this.#observed.get(resourceName);
@@ -90,6 +93,7 @@ export class IdentityResolver {
     const header = this.#headers.read(part);
     const object = {
       kind: header.kind,
+      apiVersion: header.apiVersion,
       namespace: this.#xr.namespace || header.namespace,
       name: header.name,
       isNamePending: false,

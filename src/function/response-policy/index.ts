@@ -12,12 +12,13 @@ import { piecesOf } from "../protobuf/wire.js";
 import type { ScannedRequest } from "../request.js";
 import { maxScannedFields, responseField } from "../response-fields.js";
 import { asNoResponse } from "../response.js";
-import { changesBetween, readState } from "./changes.js";
+import { changesBetween, readState, type State } from "./changes.js";
 import { readConditions, statusConditionChanges } from "./conditions.js";
 import { contextChanges, readContext } from "./context.js";
 import { IdentityResolver } from "./identity.js";
-import type { Part } from "./same-struct.js";
-import { readRequired } from "./selectors.js";
+import { bodyOf } from "./resource.js";
+import { decodePart, type Part } from "./same-struct.js";
+import { readSelectors } from "./selectors.js";
 
 /** A module's response, to be held to the policies. */
 export interface FencedResponse {
@@ -32,15 +33,17 @@ export interface FencedResponse {
 /**
  * Refuses a response that asks for, or changes, what a policy does not permit.
  * @throws AdmissionError require-refused, condition-refused, compose-refused, context-refused,
- *   policy-unavailable
+ *   profile-refused, policy-unavailable
  * @throws FunctionError response-malformed; wire-malformed when the request is no message
  */
 export async function holdToFence(
   response: FencedResponse,
   fence: AnswerFence,
 ): Promise<void> {
-  if (fence.judges("requireResource"))
-    await fence.admitRequired(reading(response, readRequired));
+  if (fence.checksSelectors)
+    await fence.admitRequired(
+      reading(response, (bytes) => readSelectors(bytes, response.request)),
+    );
   if (fence.judges("setCondition"))
     await fence.admitConditions(reading(response, readConditions));
   if (response.isFatal) return;
@@ -68,8 +71,13 @@ async function checkDesired(
       readComposite(request),
       observed.resources,
     );
+    const bodyIn = ({ composite, resources }: State, name: string | null) => {
+      const resource = name === null ? composite : resources.get(name);
+      return resource ? decodePart(bodyOf(resource), "a desired resource") : {};
+    };
     await fence.admitChanges(
       reading(response, () => changesBetween(before, after, identities)),
+      (name) => ({ before: bodyIn(before, name), after: bodyIn(after, name) }),
     );
   }
   if (fence.judges("setCondition")) {

@@ -1,8 +1,9 @@
 import { resourceKindOf, type ResourceKind } from "../../admission/index.js";
+import { tag } from "../protobuf/struct.js";
 import { findValue } from "../protobuf/struct-path.js";
 import { contentOf } from "../protobuf/value-content.js";
 import { decodeText } from "../protobuf/wire.js";
-import { type Cursor, isSame, readLength, tag } from "./quick-compare.js";
+import { type Cursor, isSame, readLength } from "./quick-compare.js";
 import { bodyOf } from "./resource.js";
 import type { Part } from "./same-struct.js";
 
@@ -10,6 +11,9 @@ import type { Part } from "./same-struct.js";
 export interface ObjectHeader {
   /** Null = it has no valid `apiVersion` and `kind`. */
   readonly kind: ResourceKind | null;
+  readonly apiVersion: string;
+  /** The `kind` field as it is written. */
+  readonly kindName: string;
   readonly namespace: string;
   readonly name: string;
   readonly generateName: string;
@@ -56,21 +60,23 @@ export class HeaderReader {
       scan(bytes, body.start, body.end, this.#objectFields) &&
       scan(bytes, metadata.start, metadata.end, this.#metadataFields)
     ) {
+      const apiVersion = this.#apiVersion.text(bytes);
+      const kindName = this.#kind.text(bytes);
       return {
-        kind: this.#kindOf(
-          this.#apiVersion.text(bytes),
-          this.#kind.text(bytes),
-        ),
+        kind: this.#kindOf(apiVersion, kindName),
+        apiVersion,
+        kindName,
         namespace: this.#namespace.text(bytes),
         name: this.#name.text(bytes),
         generateName: this.#generateName.text(bytes),
       };
     }
+    const apiVersion = stringAt(resource, "apiVersion");
+    const kindName = stringAt(resource, "kind");
     return {
-      kind: this.#kindOf(
-        stringAt(resource, "apiVersion"),
-        stringAt(resource, "kind"),
-      ),
+      kind: this.#kindOf(apiVersion, kindName),
+      apiVersion,
+      kindName,
       namespace: stringAt(resource, "metadata", "namespace"),
       name: stringAt(resource, "metadata", "name"),
       generateName: stringAt(resource, "metadata", "generateName"),

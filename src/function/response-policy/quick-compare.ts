@@ -1,3 +1,4 @@
+import { tag } from "../protobuf/struct.js";
 import type { WireRange } from "../protobuf/wire.js";
 
 /** What a quick look at two values can say. */
@@ -8,19 +9,6 @@ const maxEntries = 64;
 
 /** Numbers that are kept of an entry: where key and value start and end, and the key's fingerprint. */
 const entryWidth = 5;
-
-/** Tags of what encoders write, in one byte. */
-export const tag = {
-  entry: 0x0a,
-  key: 0x0a,
-  value: 0x12,
-  null: 0x08,
-  number: 0x11,
-  string: 0x1a,
-  bool: 0x20,
-  struct: 0x2a,
-  list: 0x32,
-} as const;
 
 /** Bytes that are read from the front. */
 export interface Cursor {

@@ -1,6 +1,9 @@
+import { ReadySchema } from "../../gen/run_function_pb.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
 import {
+  bytesField,
   int32At,
+  varintField,
   WireReader,
   wireType,
   type WireRange,
@@ -9,7 +12,11 @@ import { isSame, type QuickCompare } from "./quick-compare.js";
 import { type Part, sameStruct } from "./same-struct.js";
 
 /** Numbers of the fields of Resource. */
-const resourceField = { resource: 1, connectionDetails: 2, ready: 3 } as const;
+export const resourceField = {
+  resource: 1,
+  connectionDetails: 2,
+  ready: 3,
+} as const;
 
 /** A Resource of a desired state, of which only the outermost fields have been looked at. */
 interface ReadResource {
@@ -50,7 +57,8 @@ export function bodyOf(resource: Part): Part {
   return readResource(resource).body;
 }
 
-function readResource({ bytes, pieces }: Part): ReadResource {
+/** @throws FunctionError wire-malformed */
+export function readResource({ bytes, pieces }: Part): ReadResource {
   const body: WireRange[] = [];
   const connectionDetails: WireRange[] = [];
   const unknown: WireRange[] = [];
@@ -76,6 +84,21 @@ function readResource({ bytes, pieces }: Part): ReadResource {
   return { body: { bytes, pieces: body }, connectionDetails, ready, unknown };
 }
 
+/**
+ * A Resource with only these two fields. A `ready` that this version does not know becomes "unspecified".
+ * @param body an encoded Struct
+ */
+export function encodeResource(
+  body: Uint8Array | null,
+  ready: number,
+): Uint8Array {
+  const field = body
+    ? bytesField(resourceField.resource, body)
+    : new Uint8Array();
+  if (ready === 0 || !(ready in ReadySchema.value)) return field;
+  return Buffer.concat([field, varintField(resourceField.ready, ready)]);
+}
+
 /** A map of bytes: the last value of a key counts, and none is an empty one. */
 function sameDetails(
   a: Uint8Array,
@@ -91,7 +114,8 @@ function sameDetails(
   return true;
 }
 
-function detailsOf(
+/** Connection details by key. @throws FunctionError wire-malformed */
+export function detailsOf(
   bytes: Uint8Array,
   entries: readonly WireRange[],
 ): Map<string, WireRange> {

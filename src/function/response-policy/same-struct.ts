@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 
+import type { JsonObject } from "../../admission/index.js";
 import { FunctionError } from "../error.js";
 import { decodeStruct } from "../protobuf/struct.js";
 import type { WireRange } from "../protobuf/wire.js";
@@ -33,14 +34,34 @@ export function sameStruct(a: Part, b: Part, quick: QuickCompare): boolean {
   return left !== null && isDeepStrictEqual(left, right);
 }
 
-function decoded({ bytes, pieces }: Part) {
-  const size = pieces.reduce((sum, { start, end }) => sum + end - start, 0);
+/** The bytes of a message: its pieces merge when they follow one another. */
+export function bytesOf({ bytes, pieces }: Part): Uint8Array {
+  const slices = pieces.map(({ start, end }) => bytes.subarray(start, end));
+  return (slices.length === 1 ? slices[0] : undefined) ?? Buffer.concat(slices);
+}
+
+/** The size of a message on the wire. */
+export function sizeOf({ pieces }: Part): number {
+  return pieces.reduce((sum, { start, end }) => sum + end - start, 0);
+}
+
+/**
+ * Decodes a `google.protobuf.Struct`, in time and memory proportional to its size.
+ * @param subject what an error calls it
+ * @throws FunctionError wire-malformed, input-unreadable
+ */
+export function decodePart(struct: Part, subject: string): JsonObject {
+  const maxValues = Math.floor(sizeOf(struct) / minValueBytes);
+  return decodeStruct(struct.bytes, struct.pieces, {
+    subject,
+    maxDepth,
+    maxValues,
+  });
+}
+
+function decoded(struct: Part): JsonObject | null {
   try {
-    return decodeStruct(bytes, pieces, {
-      subject: "a desired resource",
-      maxDepth,
-      maxValues: size / minValueBytes,
-    });
+    return decodePart(struct, "a desired resource");
   } catch (thrown) {
     if (thrown instanceof FunctionError) return null;
     throw thrown;

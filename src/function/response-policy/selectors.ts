@@ -1,8 +1,10 @@
 import {
   type RequiredResource,
   resourceKindOf,
+  type Selectors,
 } from "../../admission/index.js";
 import { FunctionError } from "../error.js";
+import { advertisesCapabilities, type ScannedRequest } from "../request.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
 import { maxScannedFields, responseField } from "../response-fields.js";
 import {
@@ -19,7 +21,9 @@ const maps = [
   { field: "extra_resources", number: 1 },
 ] as const;
 
-/** Numbers of the fields of ResourceSelector. */
+const schemasNumber = 3;
+
+/** Numbers of the fields of ResourceSelector. SchemaSelector has the first two. */
 const selectorField = {
   apiVersion: 1,
   kind: 2,
@@ -29,26 +33,37 @@ const selectorField = {
 } as const;
 
 /**
- * The resources that a response asks for, by key in each map.
+ * The selectors of a response, by key in each map.
  * @throws FunctionError wire-malformed, also when there are too many
  */
-export function readRequired(response: Uint8Array): RequiredResource[] {
+export function readSelectors(
+  response: Uint8Array,
+  request: ScannedRequest,
+): Selectors {
   const budget = { entries: maxScannedFields };
-  const pieces = [
-    ...bytesValues(
-      response,
-      { start: 0, end: response.length },
-      responseField.requirements,
+  const whole = { start: 0, end: response.length };
+  const pieces = [...bytesValues(response, whole, responseField.requirements)];
+  const entriesOf = (number: number) =>
+    [...readTextMap(response, pieces, number, budget)].sort(byKey);
+  return {
+    resources: maps.flatMap(({ field, number }) =>
+      entriesOf(number).map(([key, selector]) => ({
+        field,
+        key,
+        ...readSelector(response, selector, budget),
+        // Crossplane 1 reads only extra_resources, and its selector has no namespace.
+        isNamespaceHonoured:
+          field === "resources" || advertisesCapabilities(request),
+      })),
     ),
-  ];
-  return maps.flatMap(({ field, number }) => {
-    const entries = readTextMap(response, pieces, number, budget);
-    return [...entries].sort(byKey).map(([key, selector]) => ({
-      field,
+    schemas: entriesOf(schemasNumber).map(([key, selector]) => ({
+      field: "schemas",
       key,
       ...readSelector(response, selector, budget),
-    }));
-  });
+      ...{ name: null, labels: null, namespace: null },
+      isNamespaceHonoured: true,
+    })),
+  };
 }
 
 interface Budget {
@@ -90,7 +105,7 @@ function readSelector(
   bytes: Uint8Array,
   pieces: readonly WireRange[],
   budget: Budget,
-): Omit<RequiredResource, "field" | "key"> {
+): Omit<RequiredResource, "field" | "key" | "isNamespaceHonoured"> {
   const none = { start: 0, end: 0 };
   const texts = { apiVersion: none, kind: none, namespace: none };
   // Of the two ways to match the last counts, and labels that follow labels add to them.
@@ -122,10 +137,14 @@ function readSelector(
     }
   }
   const textOf = (range: WireRange) => decodeText(bytes, range);
+  const apiVersion = textOf(texts.apiVersion);
+  // Crossplane lists all objects for no match, and from 2.4 on for an empty name.
+  const matchName = (name && textOf(name)) || null;
   return {
-    kind: resourceKindOf(textOf(texts.apiVersion), textOf(texts.kind)),
-    name: name && textOf(name),
-    labels: labels && readLabels(bytes, labels, budget),
+    apiVersion,
+    kind: resourceKindOf(apiVersion, textOf(texts.kind)),
+    name: matchName,
+    labels: matchName === null ? readLabels(bytes, labels ?? [], budget) : null,
     // To Crossplane an empty one is none: it looks in every namespace.
     namespace: textOf(texts.namespace) || null,
   };

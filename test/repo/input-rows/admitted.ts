@@ -8,6 +8,7 @@ import {
   OTHER_DIGEST,
   pathModule,
   POLICY,
+  restricted,
   rowsOf,
   taggedModule,
   TYPES,
@@ -225,6 +226,22 @@ const VALUES: readonly InputRow[] = [
     "limits.concurrency",
     [1, 64, Number.MAX_SAFE_INTEGER],
     (concurrency) => limited({ concurrency }),
+  ),
+  ...rowsOf("profile", ["restricted", null], (profile) =>
+    restricted({ profile }),
+  ),
+  ...rowsOf(
+    "namePrefix",
+    ["x", "Team_a.hooks/-", "p".repeat(63), null],
+    (namePrefix) => restricted({ namePrefix }),
+  ),
+  ...["resources", "selectors"].flatMap((name) =>
+    rowsOf(`limits.${name}`, [0, 50, null], (count) =>
+      restricted({ limits: { [name]: count } }),
+    ),
+  ),
+  ...rowsOf("limits.addedData", [1, "1Mi", null], (addedData) =>
+    restricted({ limits: { addedData } }),
   ),
 ];
 

@@ -8,6 +8,7 @@ import {
   ociModule,
   pathModule,
   type RefusedRow,
+  restricted,
   rowsOf,
   taggedModule,
   MODULE_URL,
@@ -193,6 +194,26 @@ const LIMITS: readonly RefusedRow[] = [
     "limits.concurrency",
     [0, -1, 1.5, Number.MAX_SAFE_INTEGER + 1, "1", true, {}, [1]],
     (concurrency) => limited({ concurrency }),
+  ),
+  ...rowsOf("profile", ["", "Restricted", "baseline", true, {}], (profile) =>
+    restricted({ profile }),
+  ),
+  ...rowsOf(
+    "namePrefix",
+    ["", " ", "-a", "hook-*", "p".repeat(64), 1],
+    (namePrefix) => restricted({ namePrefix }),
+  ),
+  ...["resources", "selectors"].flatMap((name) =>
+    rowsOf(
+      `limits.${name}`,
+      [-1, 1.5, Number.MAX_SAFE_INTEGER + 1, "1"],
+      (count) => restricted({ limits: { [name]: count } }),
+    ),
+  ),
+  ...rowsOf(
+    "limits.addedData",
+    [0, "0", "1 MB", true, 1.5, "1".repeat(129)],
+    (addedData) => restricted({ limits: { addedData } }),
   ),
 ];
 

@@ -67,6 +67,11 @@ export function limited(limits: JsonValue): JsonObject {
   return { ...pathModule(), limits };
 }
 
+/** A step with the restricted profile. */
+export function restricted(fields: JsonObject = {}): JsonObject {
+  return { ...pathModule(), profile: "restricted", ...fields };
+}
+
 /** A row for each value of one field, which is also what the message names. */
 export function rowsOf<V extends JsonValue>(
   field: string,

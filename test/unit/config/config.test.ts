@@ -30,6 +30,7 @@ describe("config", () => {
       ttlNanos: 60_000_000_000n,
       minModuleTtlNanos: 10_000_000_000n,
       moduleDir: null,
+      moduleFromProfile: null,
       maxModuleBytes: 128 * mib,
       allowUnpinnedTags: false,
       tagResolveIntervalMs: 0,
@@ -209,6 +210,12 @@ describe("config", () => {
       text: "enforce",
       key: "signedManifests",
       want: "enforce",
+    },
+    {
+      flag: "module-from-profile",
+      text: "restricted",
+      key: "moduleFromProfile",
+      want: "restricted",
     },
     {
       flag: "host-coordinate",

@@ -24,6 +24,7 @@ import {
   type CompiledPolicy,
   type CompileResult,
   type Decision,
+  type DecisionMode,
   type PolicyEngine,
   type Principal,
 } from "../policy.js";
@@ -130,12 +131,13 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
     policy: CompiledPolicy,
     principal: Principal,
     question: Question,
+    mode: DecisionMode,
   ): Work<Answer> {
     const rules = rulesOf.get(policy);
     if (rules === undefined)
       throw unavailable("it did not compile this policy");
     const { hash, text } = policy;
-    const denyList = policy.responseRules.denyLists[question.action];
+    const denyList = policy.responseRules.denyLists[question.action] ?? [];
     const { outcome, drop } = decisionsAndOperator.run(
       { kind: "decide", hash, text, principal, question },
       0,
@@ -145,7 +147,7 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
         ? forEver({
             kind: "decision",
             decision: decisionOf(
-              denyList === undefined
+              mode === "allow-list"
                 ? outcome.verdict
                 : byDenyList(outcome.verdict, denyList),
               rules,
@@ -167,10 +169,16 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
         waiter,
       );
     },
-    async decide(policy, principal, question, waiter = null) {
+    async decide(
+      policy,
+      principal,
+      question,
+      waiter = null,
+      mode = "allow-list",
+    ) {
       const answer = await answers.recall(
-        decisionKey(policy, principal, question),
-        () => beginDecision(policy, principal, question),
+        decisionKey(policy, principal, question, mode),
+        () => beginDecision(policy, principal, question, mode),
         waiter,
       );
       if (answer.kind === "decision") return answer.decision;

@@ -45,6 +45,7 @@ export function explainedText(explained: Explained): string {
     manifest: manifestLines(explained),
     cache: cache === null ? [] : [CACHE[cache]],
     limits: limits === null ? [] : [limitsText(limits)],
+    profile: profileLines(explained),
     calls: calls.length === 0 ? [] : [`${listed(calls)}: not asked from here`],
     answer: answer.map(questionText),
     omitted: omitted === 0 ? [] : [`${omitted} more, none of them refused`],
@@ -68,6 +69,14 @@ function requestLines({ recorded, xr }: Explained): string[] {
   return [
     `${xr ?? ""}, recorded at ${time} as ${outcome}`,
     ...(leftOut.length === 0 ? [] : [`left out: ${pathsText(leftOut)}`]),
+  ];
+}
+
+function profileLines({ hidden, profile }: Explained): string[] {
+  if (profile === null) return [];
+  return [
+    profile,
+    ...hidden.map((path) => `hidden from the module: all or part of ${path}`),
   ];
 }
 

@@ -1,5 +1,6 @@
 import { create, type JsonObject, type JsonValue } from "@bufbuild/protobuf";
 
+import type { ProfileName } from "../../../admission/index.js";
 import { escaped, quoted } from "../../../common/errors.js";
 import {
   CredentialsSchema,
@@ -40,7 +41,15 @@ export interface RunRequestOptions extends RequestOptions {
   readonly config?: string;
   /** Of a whole request, recorded or not. */
   readonly request?: string;
+  readonly profile?: ProfileName;
+  readonly namePrefix?: string;
+  /** A file. */
+  readonly compositionPolicy?: string;
 }
+
+/** Under the restricted profile, a step without a policy could do nothing at all. */
+const ADD_ONLY_POLICY =
+  'permit (principal, action == Action::"composeResource", resource) when { context.change == "add" };';
 
 /**
  * The request that the options describe, and what the module may require in addition.
@@ -53,15 +62,29 @@ export async function readRequest(
   say: Say,
 ): Promise<{ request: RunFunctionRequest; pool: Pool }> {
   const files = await readRequestFiles(options, say);
+  const { compositionPolicy: policyFile, namePrefix, profile } = options;
   const input = {
     apiVersion: "wasm.fn.crossplane.io/v1",
     kind: "Input",
     module,
+    ...(profile !== undefined && { profile }),
+    ...(namePrefix !== undefined && { namePrefix }),
+    ...(policyFile !== undefined && {
+      compositionPolicy: await namingFlag("--composition-policy", () =>
+        readFileText(policyFile),
+      ),
+    }),
   };
   const request = await (options.request === undefined
     ? made(input, options, files)
     : recorded(options.request, say));
   request.input = { ...request.input, ...input };
+  if (profile !== undefined && !("compositionPolicy" in request.input)) {
+    request.input["compositionPolicy"] = ADD_ONLY_POLICY;
+    say(
+      "--profile: assuming a policy that permits only adding resources; pass the step's with --composition-policy",
+    );
+  }
   addCredentials(request, files.credentials);
   return { request, pool: { ...files.pool, keepsGiven: true } };
 }
@@ -69,7 +92,7 @@ export async function readRequest(
 /** As `render` builds it for a pipeline of one step. */
 async function made(
   input: JsonObject,
-  { config: configText, xr: file, xrName }: RunRequestOptions,
+  { config: configText, profile, xr: file, xrName }: RunRequestOptions,
   files: RequestFiles,
 ): Promise<RunFunctionRequest> {
   const { definition, pool } = files;
@@ -77,7 +100,7 @@ async function made(
     throw new FileError("file-invalid", "--xr-name and --xrd need --xr");
   const xr =
     file === undefined
-      ? withDefinition(someXr(), null)
+      ? withDefinition(someXr(profile !== undefined), null)
       : await namingFlag("--xr", () => readXr(file, xrName, definition));
   const config = await readConfig(configText);
   const step: Step = {
@@ -112,12 +135,16 @@ function addCredentials(
   }
 }
 
-function someXr(): KubernetesObject {
+/** @param isNamespaced a restricted module can add resources only in a namespace */
+function someXr(isNamespaced: boolean): KubernetesObject {
   return parseManifest({
     where: "the composite resource",
     value: {
       ...{ apiVersion: "example.org/v1", kind: "XExample" },
-      metadata: { name: "example" },
+      metadata: {
+        name: "example",
+        ...(isNamespaced && { namespace: "default" }),
+      },
       spec: {},
     },
   });

@@ -26,27 +26,71 @@ export function compositionPolicyFor(manifest: Manifest | null): string {
     .join("\n");
 }
 
-/** Permits the declared resources. Other kinds are refused once a rule names the action. */
-function resourceRules({
-  declares: { composes, resources },
-}: Manifest): readonly string[] {
+/**
+ * The compositionPolicy of a tenant hook. The restricted profile denies every other change, and a
+ * manifest that declares no kind gets the cookbook's ConfigMaps.
+ * @param repository from which tenants may choose modules
+ */
+export function hookPolicyFor(
+  manifest: Manifest | null,
+  repository: string,
+): string {
+  const known = manifest ?? EMPTY_MANIFEST;
+  const { composes, resources } = known.declares;
+  const composed =
+    composes.length > 0
+      ? composes
+      : [{ kind: "core/ConfigMap", changes: ["add"] }];
   return [
-    ...composes.map(({ kind, changes }) => {
-      const words = changes.map((change) => JSON.stringify(change)).join(", ");
-      return kindRule(
+    permitRule("pullModule", `Repository::${JSON.stringify(repository)}`),
+    ...composed.map(({ kind, changes }) => {
+      const group = kind.slice(0, kind.indexOf("/"));
+      const apiVersion = group === "core" ? "v1" : `${group}/v1`;
+      const rule = kindRule(
         "composeResource",
         kind,
-        `[${words}].contains(context.change)`,
+        `${changeCondition(changes)} && context.apiVersion == "${apiVersion}"`,
       );
+      // A manifest declares no version.
+      return group === "core"
+        ? rule
+        : `// Set the version that your cluster serves.\n${rule}`;
     }),
     ...resources.map(({ kind, by }) =>
       kindRule(
         "requireResource",
         kind,
-        by.map((way) => `context has ${way}`).join(" || "),
+        `(${matchCondition(by)})\n       && context has namespace && context.namespace == principal.namespace`,
       ),
     ),
+    ...grantRules(known),
+    forbidRules(known).join(""),
+  ]
+    .filter((text) => text !== "")
+    .join("\n");
+}
+
+/** Permits the declared resources. Other kinds are refused once a rule names the action. */
+function resourceRules({
+  declares: { composes, resources },
+}: Manifest): readonly string[] {
+  return [
+    ...composes.map(({ kind, changes }) =>
+      kindRule("composeResource", kind, changeCondition(changes)),
+    ),
+    ...resources.map(({ kind, by }) =>
+      kindRule("requireResource", kind, matchCondition(by)),
+    ),
   ];
+}
+
+function changeCondition(changes: readonly string[]): string {
+  const words = changes.map((change) => JSON.stringify(change)).join(", ");
+  return `[${words}].contains(context.change)`;
+}
+
+function matchCondition(by: readonly string[]): string {
+  return by.map((way) => `context has ${way}`).join(" || ");
 }
 
 /** A manifest's kinds have no character that ends a string. */

@@ -1,7 +1,10 @@
 import type { JsonObject } from "../../../admission/index.js";
 import type { OciReference } from "../../../common/ports.js";
 import { moduleObject } from "../shared/yaml-snippets.js";
-import { compositionPolicyFor } from "../shared/composition-policy.js";
+import {
+  compositionPolicyFor,
+  hookPolicyFor,
+} from "../shared/composition-policy.js";
 import { grantRules, requiredCredentials } from "../shared/grant-rules.js";
 import type { ArtifactOfModule } from "../shared/read-artifact.js";
 import { pinnedText } from "../../common/references.js";
@@ -17,6 +20,8 @@ export interface ModuleStep {
   readonly functionName: string;
   /** The module's reference, with its digest. */
   readonly ref: string;
+  /** The XR field that chooses the module, for a tenant hook; null = the step pins `ref`. */
+  readonly from: string | null;
   /** What the module may have and do in this step. */
   readonly compositionPolicy: string;
   /** What it requires of the operator's policy; null = nothing. */
@@ -49,6 +54,7 @@ export function stepFor(
   { artifact, configSchema, manifest }: ArtifactOfModule,
   functionName: string,
   cacheMaxAge: string | null = null,
+  from: string | null = null,
 ): ModuleStep {
   const granted = manifest === null ? [] : grantRules(manifest);
   const names = manifest === null ? [] : requiredCredentials(manifest);
@@ -62,7 +68,11 @@ export function stepFor(
     name: ref.location.split("/").at(-1) ?? "",
     functionName,
     ref: pinnedText(ref, artifact.digest),
-    compositionPolicy: compositionPolicyFor(manifest),
+    from,
+    compositionPolicy:
+      from === null
+        ? compositionPolicyFor(manifest)
+        : hookPolicyFor(manifest, ref.location),
     // A rule about what modules write would hold all others to it, too.
     operatorPolicy: granted.length === 0 ? null : granted.join("\n"),
     credentials: names.map((name) => credentialOf(name, keysOf(name))),
@@ -76,15 +86,27 @@ export function stepFor(
 
 /** The step as a Composition has it. */
 export function stepObject(step: ModuleStep) {
-  const { cacheMaxAge, compositionPolicy, config, credentials, name, ref } =
-    step;
+  const {
+    cacheMaxAge,
+    compositionPolicy,
+    config,
+    credentials,
+    from,
+    name,
+    ref,
+  } = step;
   return {
     step: name,
     functionRef: { name: step.functionName },
     input: {
       apiVersion: "wasm.fn.crossplane.io/v1",
       kind: "Input",
-      module: moduleObject(ref),
+      ...(from === null
+        ? { module: moduleObject(ref) }
+        : {
+            module: { type: "OCI", from, allowEmpty: true },
+            profile: "restricted",
+          }),
       compositionPolicy,
       ...(cacheMaxAge !== null && { responseCache: { maxAge: cacheMaxAge } }),
       ...(config !== null && { config }),

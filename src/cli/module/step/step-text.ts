@@ -21,9 +21,11 @@ export function stepText(step: ModuleStep): string {
     input: { apiVersion, kind, module },
   };
   const [first = "", ...more] = [
-    // It ends with the module's reference.
+    // It ends with the module.
     ...linesOf(writeYaml(start, "given")),
-    ...indented(6, pullLines(step.pullCredential)),
+    ...(step.from === null
+      ? indented(6, pullLines(step.pullCredential))
+      : indented(2, hookLines(step.from, step.ref))),
     ...indented(2, policyLines(step)),
     ...indented(2, responseCache ? linesOf(writeYaml({ responseCache })) : []),
     ...indented(2, fieldLines(step)),
@@ -37,6 +39,18 @@ function pullLines({ name }: StepCredential): readonly string[] {
   return commented([
     `credentials: ${name} # where the registry wants a login, with the credential below`,
   ]);
+}
+
+function hookLines(from: string, ref: string): readonly string[] {
+  return [
+    ...commented([
+      printable(
+        `The XR chooses this module with ${from}: { ref: "${ref}" }`,
+        2 * MAX_TEXT_CHARS,
+      ),
+    ]),
+    "profile: restricted",
+  ];
 }
 
 function policyLines({ compositionPolicy }: ModuleStep): readonly string[] {
@@ -64,14 +78,21 @@ function fieldLines({
 
 function credentialLines({
   credentials,
+  from,
   pullCredential,
 }: ModuleStep): readonly string[] {
-  const toPull = [
-    "# To pull the module with; it never sees this one.",
-    ...commented(itemLines(pullCredential)),
-  ];
+  // A hook's pull credential is chosen by the XR, and needs a spendCredential rule.
+  const toPull =
+    from !== null
+      ? []
+      : [
+          "# To pull the module with; it never sees this one.",
+          ...commented(itemLines(pullCredential)),
+        ];
   if (credentials.length === 0)
-    return [...commented(["credentials:"]), ...indented(2, toPull)];
+    return from !== null
+      ? []
+      : [...commented(["credentials:"]), ...indented(2, toPull)];
   const own = credentials.flatMap((credential) => {
     const { keys } = credential;
     const needs = `The module needs ${keys.length === 1 ? "this key" : "these keys"} of the Secret: ${keys.join(", ")}`;

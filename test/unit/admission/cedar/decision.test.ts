@@ -201,20 +201,17 @@ describe("admission/cedar/decision", () => {
       );
     });
 
-    it("takes nothing else from the principal", () => {
-      const principal = {
-        namespace: "n",
-        xrKind: "k",
-        claimKind: "c",
-        other: "x",
-      };
-      const key = keyOf([
-        { hash: "h" },
-        principal,
-        { action: "usePrivateTmp" },
-      ]);
+    it("differs for principals that differ only in a new attribute", () => {
+      const principal = { namespace: "n", xrKind: "k", claimKind: "c" };
+      const [a, b] = ["a", "b"].map((added) =>
+        keyOf([
+          { hash: "h" },
+          { ...principal, added },
+          { action: "usePrivateTmp" },
+        ]),
+      );
 
-      expect(key).toBe('["h","n","k","c","usePrivateTmp"]');
+      expect(a).not.toBe(b);
     });
   });
 });

@@ -34,13 +34,13 @@ describe("admission/policy/layer", () => {
 
     const answers = [
       await layer.permits(question),
-      await layer.permits(question),
+      await layer.permits(question, "deny-list"),
     ];
 
     expect(answers).toEqual([true, false]);
     expect(asked).toEqual([
-      [policy, principal, question, scope],
-      [policy, principal, question, scope],
+      [policy, principal, question, scope, undefined],
+      [policy, principal, question, scope, "deny-list"],
     ]);
     expect(lines.map(({ level, fields }) => [level, fields])).toEqual(
       [true, false].map((allowed) => [

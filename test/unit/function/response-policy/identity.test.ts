@@ -364,6 +364,8 @@ describe("function/response-policy object identity", () => {
           reader.read({ bytes, pieces: [{ start: 0, end: bytes.length }] }),
         ).toEqual({
           kind: resourceKindOf(string(json.apiVersion), string(json.kind)),
+          apiVersion: string(json.apiVersion),
+          kindName: string(json.kind),
           name: string(json.metadata?.name),
           namespace: string(json.metadata?.namespace),
           generateName: string(json.metadata?.generateName),

@@ -1,0 +1,95 @@
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+
+import { parse } from "@bytecodealliance/jco-transpile/wasm-tools";
+
+import { bytesField } from "../../src/function/protobuf/wire.js";
+import { requestFile, type Case } from "../bench.js";
+import { realisticStates } from "../realistic-state.js";
+import { smallState, stateEntry } from "../request.js";
+import { shuffleMaps } from "../shuffle-maps.js";
+import { formatUs, judge } from "../table.js";
+import { measure } from "./admission.js";
+
+const POLICY = `
+permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
+when { context.change == "add" && context.apiVersion == "v1" };`;
+
+const SECRET = {
+  apiVersion: "v1",
+  kind: "Secret",
+  metadata: { name: "orders-connection", namespace: "team-a" },
+  data: { password: "x".repeat(40) },
+};
+
+/** What the restricted profile adds to a call, compared with a step that has no checks at all. */
+export const restricted: Case = {
+  name: "restricted",
+  async run(bench) {
+    const details = {
+      endpoint: "orders.db.example.org",
+      password: "x".repeat(32),
+    };
+    const { observed, desired } = realisticStates(50, details);
+    const secret = stateEntry("connection", SECRET);
+    const added = stateEntry("hook-settings", {
+      apiVersion: "v1",
+      kind: "ConfigMap",
+      metadata: { labels: { "app.kubernetes.io/name": "orders" } },
+      data: { DATABASE: "orders-0.eu-central-1.db.example.org" },
+    });
+    // As an SDK returns it: with every map in another order.
+    const state = shuffleMaps(bytesField(3, Buffer.concat([desired, added])));
+    const wasm = await returning(
+      Buffer.concat([Uint8Array.of(0x12), state.subarray(1)]),
+    );
+    const hook = { name: "hook", path: "hook.wasm", sizeBytes: wasm.length };
+    await writeFile(join(bench.moduleDir, hook.path), wasm);
+    const policyFile = join(bench.workDir, "restricted.cedar");
+    await writeFile(policyFile, "// No grants.\n");
+    const parts = {
+      module: { from: "spec.hook" },
+      observed: Buffer.concat([
+        observed,
+        secret,
+        smallState({ hook: hook.path }),
+      ]),
+      desired: Buffer.concat([desired, secret]),
+    };
+    const [plain = NaN, withProfile = NaN] = await measure(
+      bench,
+      {
+        plain: await requestFile(bench, "unrestricted", hook, parts),
+        restricted: await requestFile(bench, "restricted", hook, {
+          ...parts,
+          profile: "restricted",
+          compositionPolicy: POLICY,
+        }),
+      },
+      policyFile,
+    );
+    return [
+      {
+        what: "restricted profile, 50 realistic resources, p50",
+        ours: formatUs(withProfile),
+        beside: `no checks ${formatUs(plain)}`,
+        ratio: `+${formatUs(withProfile - plain)}`,
+        target: judge((withProfile - plain) / 1_000, {
+          kind: "at-most",
+          limit: 2,
+          unit: "ms more",
+        }),
+      },
+    ];
+  },
+};
+
+/** An ABI v1 module with a fixed response. */
+function returning(response: Buffer): Promise<Uint8Array> {
+  const data = response.toString("hex").replace(/../gu, "\\$&");
+  return parse(`(module
+    (memory (export "memory") 8)
+    (data (i32.const 0) "${data}")
+    (func (export "wasmfn_alloc") (param i32) (result i32) (i32.const ${response.length}))
+    (func (export "wasmfn_run") (param i32 i32) (result i64) (i64.const ${response.length})))`);
+}

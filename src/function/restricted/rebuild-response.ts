@@ -1,0 +1,258 @@
+import {
+  type DescMessage,
+  type MessageShape,
+  toBinary,
+} from "@bufbuild/protobuf";
+
+import {
+  profileRefusal,
+  type RestrictedProfile,
+} from "../../admission/index.js";
+import {
+  ConditionSchema,
+  RequirementsSchema,
+  Status,
+  StatusSchema,
+  TargetSchema,
+} from "../../gen/run_function_pb.js";
+import { fromBinary } from "../../util/protobuf-decode.js";
+import { FunctionError } from "../error.js";
+import { encodeStruct } from "../protobuf/encode-struct.js";
+import {
+  addPiece,
+  bytesField,
+  maxPieces,
+  WireReader,
+  wireType,
+  type WireRange,
+} from "../protobuf/wire.js";
+import { type ScannedRequest, scanRequest } from "../request.js";
+import { maxScannedFields, responseField } from "../response-fields.js";
+import { readState, type State } from "../response-policy/changes.js";
+import { readContext } from "../response-policy/context.js";
+import { bytesOf, type Part, sizeOf } from "../response-policy/same-struct.js";
+import { readTtlNanos } from "../response-ttl.js";
+import { asNoResponse, copyState, encodeMeta } from "../response.js";
+import {
+  decodeReturned,
+  planContext,
+  planDesired,
+  type PlannedPart,
+  type Versions,
+} from "./restore-state.js";
+import { cutResults } from "./results.js";
+
+/** A call of a restricted module. */
+export interface RestrictedCall {
+  /** As Crossplane sent it. */
+  readonly request: ScannedRequest;
+  /** The request that the module received. */
+  readonly visible: Uint8Array;
+  readonly profile: RestrictedProfile;
+  /** What messages call the module. */
+  readonly module: string;
+}
+
+type FieldName = keyof typeof responseField;
+type ResponseFields = Record<FieldName, Part>;
+
+/**
+ * Builds the response that Crossplane receives from the fields of the module's response that the runtime
+ * has classified. Everything is either the request's bytes or newly encoded, so no unknown field gets
+ * through, at any depth. The limits are checked before anything is decoded.
+ * @throws AdmissionError profile-refused; FunctionError response-malformed
+ */
+export function rebuildResponse(
+  returned: Uint8Array,
+  call: RestrictedCall,
+): Uint8Array {
+  try {
+    const fields = readFields(returned);
+    const results = cutResults(returned, fields.results.pieces);
+    const parts = [
+      ...(results.isFatal ? [] : planState(fields, call)),
+      ...planOtherFields(fields),
+    ];
+    limitAddedData(parts, call);
+    return Buffer.concat([
+      ...rebuildMeta(fields.meta, call.request),
+      ...results.fields,
+      // Crossplane applies no state of a fatal response.
+      ...(results.isFatal ? copyState(call.request) : []),
+      ...parts.map((part) => part.encode()),
+    ]);
+  } catch (thrown) {
+    throw asNoResponse(thrown, call.module);
+  }
+}
+
+const FIELD_NAMES = new Map(
+  Object.entries(responseField).map(([name, number]) => [
+    number as number,
+    name as FieldName,
+  ]),
+);
+
+function readFields(bytes: Uint8Array): ResponseFields {
+  const fields = Object.fromEntries(
+    [...FIELD_NAMES.values()].map((name) => [
+      name,
+      { bytes, pieces: [] as WireRange[] },
+    ]),
+  ) as Record<FieldName, { bytes: Uint8Array; pieces: WireRange[] }>;
+  const reader = new WireReader(bytes);
+  for (let count = 1; reader.next(); count++) {
+    if (count > maxScannedFields)
+      throw new FunctionError(
+        "wire-malformed",
+        `it has more than ${maxScannedFields} fields`,
+      );
+    const name = FIELD_NAMES.get(reader.fieldNumber);
+    if (name === undefined || reader.wireType !== wireType.bytes) continue;
+    const isList = name === "results" || name === "conditions";
+    addPiece(
+      fields[name].pieces,
+      reader.value(),
+      name,
+      isList ? Infinity : maxPieces,
+    );
+  }
+  return fields;
+}
+
+/** The longest `google.protobuf.Duration` that Go converts without overflow. */
+const MAX_TTL_NANOS = 2n ** 63n - 1n;
+
+/** Nothing for a response without `meta`, to which the caller adds one. */
+function rebuildMeta(
+  { bytes, pieces }: Part,
+  { tag }: ScannedRequest,
+): Uint8Array[] {
+  if (pieces.length === 0) return [];
+  const ttl = readTtlNanos(bytes);
+  const ttlNanos = ttl < 0n ? 0n : ttl > MAX_TTL_NANOS ? MAX_TTL_NANOS : ttl;
+  return [encodeMeta({ tag, ttlNanos })];
+}
+
+function planState(
+  fields: ResponseFields,
+  call: RestrictedCall,
+): PlannedPart[] {
+  const { module, request } = call;
+  const visible = scanRequest(call.visible);
+  const versionsOf = <T>(
+    name: "desired" | "context",
+    read: (part: Part, max?: number) => T,
+  ): Versions<T> => ({
+    original: read({ bytes: request.bytes, pieces: request[name] }),
+    visible: read({ bytes: visible.bytes, pieces: visible[name] }),
+    returned: read(fields[name], maxScannedFields),
+  });
+  const desired = versionsOf("desired", readState);
+  limitResources(desired, call);
+  return (
+    [
+      ["desired", planDesired(desired, module)],
+      ["context", planContext(versionsOf("context", readContext), module)],
+    ] as const
+  ).map(([name, entries]) => ({
+    addedBytes: sumAddedBytes(entries),
+    encode() {
+      const content = Buffer.concat(entries.map((entry) => entry.encode()));
+      const isPresent = content.length > 0 || fields[name].pieces.length > 0;
+      return isPresent ? bytesField(responseField[name], content) : content;
+    },
+  }));
+}
+
+/** These are the module's own, so all of their bytes count as added. */
+function planOtherFields({
+  conditions,
+  output,
+  requirements,
+}: ResponseFields): PlannedPart[] {
+  const plan = (
+    name: FieldName,
+    part: Part,
+    encode: (part: Part) => Uint8Array,
+  ): PlannedPart[] =>
+    part.pieces.length === 0
+      ? []
+      : [
+          {
+            addedBytes: sizeOf(part),
+            encode: () => bytesField(responseField[name], encode(part)),
+          },
+        ];
+  return [
+    ...plan("requirements", requirements, (part) =>
+      toBinary(RequirementsSchema, decodeKnown(RequirementsSchema, part)),
+    ),
+    ...conditions.pieces.flatMap((piece) =>
+      plan(
+        "conditions",
+        { bytes: conditions.bytes, pieces: [piece] },
+        encodeCondition,
+      ),
+    ),
+    ...plan("output", output, (part) =>
+      encodeStruct(decodeReturned(part, "output")),
+    ),
+  ];
+}
+
+/** An enum value that this version does not know becomes "unspecified". */
+function encodeCondition(part: Part): Uint8Array {
+  const condition = decodeKnown(ConditionSchema, part);
+  if (!(condition.status in StatusSchema.value))
+    condition.status = Status.CONDITION_UNSPECIFIED;
+  if (!((condition.target ?? 0) in TargetSchema.value)) delete condition.target;
+  return toBinary(ConditionSchema, condition);
+}
+
+function decodeKnown<Schema extends DescMessage>(
+  schema: Schema,
+  part: Part,
+): MessageShape<Schema> {
+  try {
+    return fromBinary(schema, bytesOf(part), { readUnknownFields: false });
+  } catch (cause) {
+    throw new FunctionError(
+      "wire-malformed",
+      `its ${schema.name} message cannot be decoded`,
+      { cause },
+    );
+  }
+}
+
+function limitResources(
+  { original, returned }: Versions<State>,
+  { module, profile }: RestrictedCall,
+): void {
+  const { length } = [...returned.resources.keys()].filter(
+    (name) => !original.resources.has(name),
+  );
+  if (length <= profile.limits.resources) return;
+  throw profileRefusal(module, {
+    rule: "limits.resources",
+    what: `added ${length} composed resources`,
+    fix: `add at most ${profile.limits.resources}`,
+  });
+}
+
+function limitAddedData(
+  parts: readonly PlannedPart[],
+  { module, profile }: RestrictedCall,
+): void {
+  const addedBytes = sumAddedBytes(parts);
+  if (addedBytes <= profile.limits.addedBytes) return;
+  throw profileRefusal(module, {
+    rule: "limits.addedData",
+    what: `added ${addedBytes} bytes of data`,
+    fix: `add at most ${profile.limits.addedBytes} bytes`,
+  });
+}
+
+function sumAddedBytes(parts: readonly PlannedPart[]): number {
+  return parts.reduce((sum, { addedBytes }) => sum + addedBytes, 0);
+}

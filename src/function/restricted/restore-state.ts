@@ -1,0 +1,246 @@
+/** Rebuilds the desired state and context that a restricted module returns, with the hidden parts restored. */
+import { profileRefusal, type JsonObject } from "../../admission/index.js";
+import { quoted } from "../../common/errors.js";
+import { FunctionError } from "../error.js";
+import { encodeStruct } from "../protobuf/encode-struct.js";
+import { mapEntryField } from "../protobuf/map-entry.js";
+import { bytesField } from "../protobuf/wire.js";
+import { type State, stateField } from "../response-policy/changes.js";
+import type { ContextEntries } from "../response-policy/context.js";
+import { QuickCompare } from "../response-policy/quick-compare.js";
+import {
+  bodyOf,
+  detailsOf,
+  encodeResource,
+  readResource,
+  resourceField,
+  sameResource,
+} from "../response-policy/resource.js";
+import {
+  bytesOf,
+  decodePart,
+  type Part,
+  sameStruct,
+  sizeOf,
+} from "../response-policy/same-struct.js";
+import { hideInStruct, withSecrets } from "./secrets.js";
+
+/** One part of a request as Crossplane sent it, as the module saw it, and as the module returned it. */
+export type Versions<T> = Readonly<
+  Record<"original" | "visible" | "returned", T>
+>;
+
+/** A part of the response whose size is known before anything in it is decoded. */
+export interface PlannedPart {
+  /** By how much the module made it grow. */
+  readonly addedBytes: number;
+  /** @throws AdmissionError profile-refused; FunctionError wire-malformed, input-unreadable */
+  encode(): Uint8Array;
+}
+
+const NOTHING: Part = { bytes: new Uint8Array(), pieces: [] };
+
+/** The fields of the desired State. What the module left unchanged keeps the request's bytes. */
+export function planDesired(
+  { original, visible, returned }: Versions<State>,
+  module: string,
+): PlannedPart[] {
+  const quick = new QuickCompare();
+  const isSame = (a: Part, b: Part) => sameResource(a, b, quick);
+  const composite = planEntry(
+    {
+      original: original.composite,
+      visible: visible.composite,
+      returned: returned.composite,
+    },
+    isSame,
+    (before, after) => restoreResource(before, after, null, module),
+  );
+  const parts = [
+    framed(composite, (bytes) =>
+      bytes.length > 0 ? bytesField(stateField.composite, bytes) : bytes,
+    ),
+  ];
+  for (const [name, versions] of entriesOf({
+    original: original.resources,
+    visible: visible.resources,
+    returned: returned.resources,
+  })) {
+    const subject = () => `composed resource ${quoted(name, 253)}`;
+    const present = checkPresence(versions, bodyOf, subject, module);
+    if (present === null) continue;
+    const entry = planEntry(present, isSame, (before, after) =>
+      restoreResource(before, after, name, module),
+    );
+    const nameBytes = versions.original ? 0 : Buffer.byteLength(name);
+    parts.push(
+      framed(
+        entry,
+        (bytes) => mapEntryField(stateField.resources, name, bytes),
+        nameBytes,
+      ),
+    );
+  }
+  return parts;
+}
+
+/** The fields of the context Struct, likewise. */
+export function planContext(
+  context: Versions<ContextEntries>,
+  module: string,
+): PlannedPart[] {
+  const quick = new QuickCompare();
+  return entriesOf(context).flatMap(([key, versions]) => {
+    const subject = () => `context key ${quoted(key, 316)}`;
+    const present = checkPresence(versions, (entry) => entry, subject, module);
+    if (present === null) return [];
+    return planEntry(
+      present,
+      (a, b) => sameStruct(a, b, quick),
+      (before, after) =>
+        encodeStruct(restoreStruct(before, after, subject(), module)),
+    );
+  });
+}
+
+/** Sorted, so that the first refusal is always the same. */
+function entriesOf({
+  original,
+  visible,
+  returned,
+}: Versions<ReadonlyMap<string, Part>>) {
+  return [...new Set([...original.keys(), ...returned.keys()])]
+    .sort()
+    .map((key): [string, Versions<Part | undefined>] => [
+      key,
+      {
+        original: original.get(key),
+        visible: visible.get(key),
+        returned: returned.get(key),
+      },
+    ]);
+}
+
+/**
+ * The versions of a map entry that the response will have; null = the module removed it.
+ * @param structOf the Struct in an entry
+ */
+function checkPresence(
+  { original, visible, returned }: Versions<Part | undefined>,
+  structOf: (entry: Part) => Part,
+  subject: () => string,
+  module: string,
+): Versions<Part> | null {
+  if (original && !visible) {
+    if (returned) throw overwritten(subject(), module);
+    return { original, visible: NOTHING, returned: NOTHING };
+  }
+  if (returned)
+    return {
+      original: original ?? NOTHING,
+      visible: visible ?? NOTHING,
+      returned,
+    };
+  if (original && hideInStruct(structOf(original), "the request") !== null)
+    throw overwritten(subject(), module);
+  return null;
+}
+
+function planEntry(
+  { original, visible, returned }: Versions<Part>,
+  isSame: (a: Part, b: Part) => boolean,
+  restore: (original: Part, returned: Part) => Uint8Array,
+): PlannedPart {
+  // Comparing may decode the entry, so it is skipped for one that has clearly grown.
+  const mayBeSame =
+    visible !== NOTHING && sizeOf(returned) <= 2 * sizeOf(visible) + 1024;
+  if (visible === returned || (mayBeSame && isSame(visible, returned)))
+    return { addedBytes: 0, encode: () => bytesOf(original) };
+  return {
+    addedBytes: Math.max(0, sizeOf(returned) - sizeOf(visible)),
+    encode: () => restore(original, returned),
+  };
+}
+
+function framed(
+  part: PlannedPart,
+  frame: (bytes: Uint8Array) => Uint8Array,
+  moreBytes = 0,
+): PlannedPart {
+  return {
+    addedBytes: part.addedBytes + moreBytes,
+    encode: () => frame(part.encode()),
+  };
+}
+
+/** @param name null = the composite resource */
+function restoreResource(
+  original: Part,
+  returned: Part,
+  name: string | null,
+  module: string,
+): Uint8Array {
+  const subject =
+    name === null
+      ? "the composite resource"
+      : `composed resource ${quoted(name, 253)}`;
+  const [before, after] = [readResource(original), readResource(returned)];
+  const details = detailsOf(original.bytes, before.connectionDetails);
+  const newDetails = detailsOf(returned.bytes, after.connectionDetails);
+  if (name !== null && newDetails.size > 0) {
+    throw profileRefusal(module, {
+      rule: "secret-reference",
+      what: `set connection details of ${subject}`,
+      fix: "return none",
+    });
+  }
+  if ([...newDetails.keys()].some((key) => details.has(key)))
+    throw overwritten(`the connection details of ${subject}`, module);
+  const detailFields = (bytes: Uint8Array, entries: typeof details) =>
+    [...entries].map(([key, { start, end }]) =>
+      mapEntryField(
+        resourceField.connectionDetails,
+        key,
+        bytes.subarray(start, end),
+      ),
+    );
+  const body = restoreStruct(before.body, after.body, subject, module);
+  return Buffer.concat([
+    encodeResource(encodeStruct(body), after.ready),
+    ...detailFields(original.bytes, details),
+    ...detailFields(returned.bytes, newDetails),
+    bytesOf({ bytes: original.bytes, pieces: before.unknown }),
+  ]);
+}
+
+function restoreStruct(
+  original: Part,
+  returned: Part,
+  subject: string,
+  module: string,
+): JsonObject {
+  const restored = withSecrets(
+    decodePart(original, "the request"),
+    decodeReturned(returned, subject),
+  );
+  if (restored === null) throw overwritten(subject, module);
+  return restored;
+}
+
+/** @throws FunctionError wire-malformed, also for NaN or deep nesting: here they are the module's bug */
+export function decodeReturned(struct: Part, subject: string): JsonObject {
+  try {
+    return decodePart(struct, subject);
+  } catch (cause) {
+    if (!(cause instanceof FunctionError)) throw cause;
+    throw new FunctionError("wire-malformed", cause.message, { cause });
+  }
+}
+
+function overwritten(subject: string, module: string) {
+  return profileRefusal(module, {
+    rule: "hidden-secret",
+    what: `overwrote or removed a hidden secret in ${subject}`,
+    fix: "return the request's desired state and context unchanged, and use other names for your own",
+  });
+}

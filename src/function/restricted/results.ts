@@ -1,0 +1,111 @@
+import {
+  Severity,
+  SeveritySchema,
+  TargetSchema,
+} from "../../gen/run_function_pb.js";
+import {
+  bytesField,
+  int32At,
+  varintField,
+  WireReader,
+  wireType,
+  type WireRange,
+} from "../protobuf/wire.js";
+import { responseField } from "../response-fields.js";
+import { resultField, truncateUtf8 } from "../response.js";
+
+const MAX_RESULTS = 10;
+/** Of a result's reason and message together. */
+const MAX_RESULT_BYTES = 2048;
+/** Kubernetes' limit for an event's reason. */
+const MAX_REASON_BYTES = 128;
+
+/**
+ * The first results of a response as its fields, truncated. A fatal result is always kept, as the last
+ * one: Crossplane stops there, and without it would apply the desired state.
+ * @throws FunctionError wire-malformed
+ */
+export function cutResults(
+  bytes: Uint8Array,
+  results: readonly WireRange[],
+): { readonly fields: Uint8Array[]; readonly isFatal: boolean } {
+  const kept: Result[] = [];
+  for (const range of results) {
+    const result = readResult(bytes, range);
+    if (result.severity === Severity.FATAL) {
+      const fields = [...kept.slice(0, MAX_RESULTS - 1), result].map((one) =>
+        encodeResult(bytes, one),
+      );
+      return { fields, isFatal: true };
+    }
+    if (kept.length < MAX_RESULTS) kept.push(result);
+  }
+  return {
+    fields: kept.map((one) => encodeResult(bytes, one)),
+    isFatal: false,
+  };
+}
+
+interface Result {
+  severity: number;
+  target: number;
+  message: WireRange | null;
+  reason: WireRange | null;
+}
+
+function readResult(bytes: Uint8Array, range: WireRange): Result {
+  const result: Result = {
+    severity: 0,
+    target: 0,
+    message: null,
+    reason: null,
+  };
+  const reader = new WireReader(bytes, range);
+  while (reader.next()) {
+    switch (reader.fieldNumber * 8 + reader.wireType) {
+      case resultField.severity * 8 + wireType.varint:
+        result.severity = int32At(bytes, reader.value());
+        break;
+      case resultField.message * 8 + wireType.bytes:
+        result.message = reader.value();
+        break;
+      case resultField.reason * 8 + wireType.bytes:
+        result.reason = reader.value();
+        break;
+      case resultField.target * 8 + wireType.varint:
+        result.target = int32At(bytes, reader.value());
+    }
+  }
+  return result;
+}
+
+/** An enum value that this version does not know becomes "unspecified". */
+function encodeResult(
+  bytes: Uint8Array,
+  { severity, target, ...texts }: Result,
+): Uint8Array {
+  const cut = (range: WireRange | null, maxBytes: number): Uint8Array => {
+    const { start, end } = range ?? { start: 0, end: 0 };
+    // Four bytes more, so that a character at the limit is whole and truncation shows.
+    const head = Buffer.from(
+      bytes.subarray(start, Math.min(end, start + maxBytes + 4)),
+    );
+    return Buffer.from(truncateUtf8(head.toString(), maxBytes));
+  };
+  const reason = cut(texts.reason, MAX_REASON_BYTES);
+  const fields = [
+    varintField(
+      resultField.severity,
+      severity in SeveritySchema.value ? severity : 0,
+    ),
+    bytesField(
+      resultField.message,
+      cut(texts.message, MAX_RESULT_BYTES - reason.length),
+    ),
+    ...(reason.length > 0 ? [bytesField(resultField.reason, reason)] : []),
+    ...(target !== 0 && target in TargetSchema.value
+      ? [varintField(resultField.target, target)]
+      : []),
+  ];
+  return bytesField(responseField.results, Buffer.concat(fields));
+}

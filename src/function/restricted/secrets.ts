@@ -1,0 +1,91 @@
+/** Removes the Secrets inside a decoded object, and puts them back into what a module returns for it. */
+import { isDeepStrictEqual } from "node:util";
+
+import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+} from "../../util/json.js";
+import {
+  embedsSecret,
+  isSecretObject,
+  mayContainSecret,
+} from "../recording/secret-fields.js";
+import { decodePart, type Part } from "../response-policy/same-struct.js";
+
+/**
+ * A Struct without the Secrets inside it; null = it has none, which is usually known without decoding.
+ * @throws FunctionError wire-malformed, input-unreadable
+ */
+export function hideInStruct(struct: Part, subject: string): JsonObject | null {
+  const { buffer, byteOffset, length } = struct.bytes;
+  const bytes = Buffer.from(buffer, byteOffset, length);
+  if (
+    !struct.pieces.some(({ start, end }) => mayContainSecret(bytes, start, end))
+  )
+    return null;
+  const original = decodePart(struct, subject);
+  const visible = withoutSecrets(original);
+  return visible === original ? null : visible;
+}
+
+/**
+ * What a module returned for `original`, with the hidden Secrets back in their places; null = the
+ * module wrote to such a place, or removed or replaced the object or list around it.
+ */
+export function withSecrets(
+  original: JsonObject,
+  returned: JsonObject,
+): JsonObject | null {
+  return mergeObject(original, withoutSecrets(original), returned);
+}
+
+/** Returns the object itself if nothing in it is hidden. */
+function withoutSecrets(object: JsonObject): JsonObject {
+  const visible = emptyObject();
+  let isChanged = false;
+  for (const [key, value] of Object.entries(object)) {
+    const rest = visibleValue(value);
+    if (rest !== undefined) visible[key] = rest;
+    isChanged ||= rest !== value;
+  }
+  return isChanged ? visible : object;
+}
+
+/** Undefined = the whole value is hidden. */
+function visibleValue(value: JsonValue): JsonValue | undefined {
+  if (typeof value === "string") return embedsSecret(value) ? undefined : value;
+  if (typeof value !== "object" || value === null) return value;
+  if (isJsonObject(value))
+    return isSecretObject(value) ? undefined : withoutSecrets(value);
+  const items = value.map(visibleValue);
+  return items.every((item, at) => item === value[at])
+    ? value
+    : items.filter((item) => item !== undefined);
+}
+
+function mergeObject(
+  original: JsonObject,
+  visible: JsonObject,
+  returned: JsonObject,
+): JsonObject | null {
+  if (visible === original) return returned;
+  const merged = Object.assign(emptyObject(), returned);
+  for (const [key, value] of Object.entries(original)) {
+    const [shown, got] = [visible[key], returned[key]];
+    if (shown === value) continue;
+    let restored: JsonValue | null;
+    if (isJsonObject(value) && isJsonObject(shown) && isJsonObject(got))
+      restored = mergeObject(value, shown, got);
+    // A list has no stable place for a hidden item, so it must come back unchanged.
+    else restored = isDeepStrictEqual(shown, got) ? value : null;
+    if (restored === null) return null;
+    merged[key] = restored;
+  }
+  return merged;
+}
+
+/** Without a prototype, as decoded objects are: `__proto__` is an ordinary key. */
+function emptyObject(): Record<string, JsonValue> {
+  return Object.create(null) as Record<string, JsonValue>;
+}

@@ -1,0 +1,262 @@
+import { describe, expect, it } from "vitest";
+
+import { fakeLoader } from "../fixtures.js";
+import { adding, PERMIT_ALL, useHook } from "../restricted/hook.js";
+import { configMap, generated, namespacedXr, object } from "./pipeline.js";
+
+const hook = useHook();
+const call = async (step) =>
+  (await hook({ ...step, input: { profile: null, ...step.input } })).refusal;
+const permit = (action, condition) =>
+  `permit (principal, action == Action::"${action}", resource) when { ${condition} };`;
+const requiring = (requirements) => (response) => {
+  response.requirements = requirements;
+};
+const CONFIG_MAPS = { apiVersion: "v1", kind: "ConfigMap" };
+
+describe("function/response-policy composeResource", () => {
+  const ADD = permit("composeResource", 'context.change == "add"');
+  const observing = (kind) => ({
+    observed: {
+      composite: namespacedXr,
+      resources: { access: object("v1", kind, { name: generated("access") }) },
+    },
+  });
+  const module = adding({ access: configMap() });
+
+  it("evaluates an add over an observed resource of another kind as its removal too", async () => {
+    const REMOVE = permit(
+      "composeResource",
+      'resource == Kind::"core/Secret" && context.change == "remove"',
+    );
+
+    expect(
+      await call({ policy: ADD, module, request: observing("Secret") }),
+    ).toBe(
+      'composed core/Secret "access" (remove), which the compositionPolicy does not permit (composeResource): the response adds core/ConfigMap under the composition resource name of this observed resource',
+    );
+    expect(
+      await call({
+        policy: ADD + REMOVE,
+        module,
+        request: observing("Secret"),
+      }),
+    ).toBe("");
+    expect(
+      await call({ policy: ADD, module, request: observing("ConfigMap") }),
+    ).toBe("");
+  });
+
+  it.each(["core/v1", "v2"])(
+    "refuses apiVersion %s when the policy pins v1",
+    async (apiVersion) => {
+      const step = {
+        policy: permit("composeResource", 'context.apiVersion == "v1"'),
+        request: observing("ConfigMap"),
+      };
+
+      expect(await call({ ...step, module })).toBe("");
+      expect(
+        await call({
+          ...step,
+          module: adding({ access: object(apiVersion, "ConfigMap") }),
+        }),
+      ).toContain(
+        `does not permit (composeResource): the object has apiVersion "${apiVersion}"`,
+      );
+    },
+  );
+});
+
+describe("function/response-policy selectors", () => {
+  it.each([
+    ["an empty matchName", { case: "matchName", value: "" }],
+    ["no match", undefined],
+    ["empty labels", { case: "matchLabels", value: {} }],
+  ])("evaluates %s as a list with empty labels", async (_, match) => {
+    const module = requiring({ resources: { all: { ...CONFIG_MAPS, match } } });
+
+    expect(
+      await call({
+        module,
+        policy: permit("requireResource", "context has name"),
+      }),
+    ).toContain("(requireResource)");
+    expect(
+      await call({
+        module,
+        policy: permit("requireResource", "context has labels"),
+      }),
+    ).toBe("");
+  });
+
+  const OWN_NAMESPACE = permit(
+    "requireResource",
+    "context has namespace && context.namespace == principal.namespace",
+  );
+  const mayBeCrossplane1 = { meta: {} };
+  it.each([
+    {
+      field: "extraResources",
+      request: mayBeCrossplane1,
+      want: /Crossplane 1 ignores the namespace/u,
+    },
+    { field: "extraResources", request: {}, want: /^$/u },
+    { field: "resources", request: mayBeCrossplane1, want: /^$/u },
+  ])(
+    "trusts the namespace of $field only if the caller honours it: $request",
+    async ({ field, request, want }) => {
+      const module = requiring({
+        [field]: { a: { ...CONFIG_MAPS, namespace: "team-a" } },
+      });
+
+      expect(await call({ policy: OWN_NAMESPACE, module, request })).toMatch(
+        want,
+      );
+    },
+  );
+
+  it("still applies a forbid to a namespace that the caller may ignore", async () => {
+    const policy = PERMIT_ALL + OWN_NAMESPACE.replace("permit", "forbid");
+    const module = requiring({
+      extraResources: { a: { ...CONFIG_MAPS, namespace: "team-a" } },
+    });
+
+    expect(await call({ policy, module, request: mayBeCrossplane1 })).toContain(
+      'in namespace "team-a"',
+    );
+  });
+
+  const selectors = (count) =>
+    Object.fromEntries(
+      Array.from({ length: count }, (_, at) => [`s${at}`, CONFIG_MAPS]),
+    );
+  it.each([
+    { counts: [32, 50, 50], want: "" },
+    {
+      counts: [33, 0, 0],
+      want: "returned 33 schema selectors, expected at most 32 from a module that module.from chooses",
+    },
+    {
+      counts: [0, 51, 50],
+      want: "returned 101 resource selectors, expected at most 100 from a module that module.from chooses",
+    },
+  ])(
+    "limits a module.from step without a policy, and no static step: $counts",
+    async ({ counts, want }) => {
+      const [schemas, resources, extraResources] = counts.map(selectors);
+      const step = {
+        policy: null,
+        module: requiring({ schemas, resources, extraResources }),
+      };
+      const composite = {
+        resource: { ...namespacedXr.resource, spec: { hook: "greeter.wasm" } },
+      };
+
+      expect(
+        await call({
+          ...step,
+          input: { module: { type: "Path", from: "spec.hook" } },
+          request: { observed: { composite } },
+        }),
+      ).toBe(want);
+      expect(await call(step)).toBe("");
+    },
+  );
+
+  it("needs no permit for a schema without the restricted profile", async () => {
+    expect(
+      await call({
+        policy: OWN_NAMESPACE,
+        module: requiring({ schemas: { a: CONFIG_MAPS } }),
+      }),
+    ).toBe("");
+  });
+});
+
+describe("a forbid with an unconstrained action", () => {
+  const manifest = `abi: 1
+requires:
+  credentials: [db]
+  env: [{ name: TOKEN, fromCredential: { name: db, key: token } }]
+  filesystem: { privateTmp: true }
+  egress: { http: [{ host: api.example.com, methods: [GET] }] }
+`;
+  const step = {
+    request: {
+      credentials: {
+        db: {
+          source: {
+            case: "credentialData",
+            value: { data: { token: Uint8Array.of(97) } },
+          },
+        },
+      },
+    },
+    options: {
+      loader: fakeLoader({
+        form: "file",
+        bytes: Buffer.from(manifest),
+        digest: `sha256:${"2".repeat(64)}`,
+      }),
+    },
+  };
+
+  it.each([
+    ['resource == Credential::"db")', 'credential "db"'],
+    ["resource is Credential)", 'credential "db"'],
+    ['resource in HostPattern::"example.com")', "egress GET"],
+    [
+      'resource) when { resource has host && resource.host like "*.example.com" }',
+      "egress GET",
+    ],
+    ['resource == Capability::"privateTmp")', "a private /tmp"],
+    ['resource == Capability::"env")', "env [TOKEN]"],
+    ['resource) when { action == Action::"usePrivateTmp" }', "a private /tmp"],
+  ])("denies a capability in the compositionPolicy: %s", async (rest, what) => {
+    const refusal = await call({
+      ...step,
+      operator: PERMIT_ALL,
+      policy: `forbid (principal, action, ${rest};`,
+    });
+
+    expect(refusal).toContain(what);
+    expect(refusal).toContain("which the compositionPolicy does not permit");
+  });
+
+  const OTHERS = ['Credential::"other"', 'HostPattern::"example.org"']
+    .map((entity) => `forbid (principal, action, resource in ${entity});`)
+    .join("\n");
+
+  it("leaves other capabilities unrestricted", async () => {
+    expect(await call({ ...step, operator: PERMIT_ALL, policy: OTHERS })).toBe(
+      "",
+    );
+  });
+
+  it("does not make the operator policy allow capabilities by default", async () => {
+    const operator = `${OTHERS}\n${permit("usePrivateTmp", "true")}`;
+
+    expect(await call({ ...step, operator, policy: null })).toContain(
+      "egress GET",
+    );
+  });
+
+  it("does not let an XR choose a pull credential without a permit", async () => {
+    const hookRef = {
+      ref: `ghcr.io/acme/hook@sha256:${"0".repeat(64)}`,
+      credentials: "registry",
+    };
+    const composite = {
+      resource: { ...namespacedXr.resource, spec: { hook: hookRef } },
+    };
+
+    expect(
+      await call({
+        policy: `${OTHERS}\n${permit("pullModule", "true")}`,
+        input: { module: { type: "OCI", from: "spec.hook" } },
+        request: { observed: { composite } },
+      }),
+    ).toContain("does not permit (spendCredential)");
+  });
+});
