@@ -6,7 +6,7 @@ import {
   type JsonValue,
 } from "../admission/index.js";
 import { compositePieces } from "./composite.js";
-import { mapEntryField } from "./protobuf/map-entry.js";
+import { mapEntryChunks } from "./protobuf/map-entry.js";
 import { configKey, configRules, readConfig, requestField } from "./request.js";
 import type { ScannedRequest } from "./request.js";
 import { decodeValue, structFieldsNumber } from "./protobuf/struct.js";
@@ -95,7 +95,7 @@ function configEntry(
 ): Uint8Array {
   // Pieces of a message merge when they stand one after the other.
   const merged = value.map(({ start, end }) => bytes.subarray(start, end));
-  return mapEntryField(structFieldsNumber, configKey, Buffer.concat(merged));
+  return Buffer.concat(mapEntryChunks(structFieldsNumber, configKey, merged));
 }
 
 /**

@@ -277,8 +277,10 @@ async function runModule(
     try {
       trail?.begin("run");
       const visible = profile
-        ? await restrictRequest(forwarded(), openFence(), (path) =>
-            trail?.hid(path),
+        ? await restrictRequest(
+            forwarded(),
+            openFence(),
+            trail && ((path) => trail.hid(path)),
           )
         : forwarded();
       const hasSecrets = () =>

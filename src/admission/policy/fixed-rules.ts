@@ -325,7 +325,8 @@ function changedSecretReference(
       CONNECTION_SECRET_FIELDS.has(key) ||
       (isProviderField && PROVIDER_SECRET_FIELD.test(key))
     ) {
-      if (!isDeepStrictEqual(was, is)) return [key];
+      // Null is not absent here: Crossplane reads it as a Secret without a name, and fails for good.
+      if (!isDeepStrictEqual(old[key], now[key])) return [key];
     } else if (isContainer(was) || isContainer(is)) {
       const below = changedSecretReference(
         was,

@@ -1,7 +1,9 @@
 import {
   addPiece,
   bytesField,
+  type Chunks,
   decodeText,
+  fieldChunks,
   WireReader,
   wireType,
   type WireRange,
@@ -46,16 +48,15 @@ export function readMapEntry(bytes: Uint8Array, entry: WireRange): MapEntry {
 }
 
 /** One entry of the map field `fieldNumber`, on the wire. */
-export function mapEntryField(
+export function mapEntryChunks(
   fieldNumber: number,
   key: string,
-  value: Uint8Array,
-): Uint8Array {
-  const entry = [
+  value: Chunks,
+): Chunks {
+  return fieldChunks(fieldNumber, [
     bytesField(entryKeyNumber, Buffer.from(key)),
-    bytesField(entryValueNumber, value),
-  ];
-  return bytesField(fieldNumber, Buffer.concat(entry));
+    ...fieldChunks(entryValueNumber, value),
+  ]);
 }
 
 /** What is left of the fields that may be looked at; those that share one take from one another. */

@@ -260,6 +260,18 @@ export function bytesField(fieldNumber: number, value: Uint8Array): Uint8Array {
   return field;
 }
 
+/** Bytes in several parts, so that nested messages are copied only once, at the end. */
+export type Chunks = readonly Uint8Array[];
+
+/** As {@link bytesField}, without copying the value. */
+export function fieldChunks(fieldNumber: number, value: Chunks): Chunks {
+  const tag = fieldNumber * 8 + wireType.bytes;
+  const length = value.reduce((sum, chunk) => sum + chunk.length, 0);
+  const head = new Uint8Array(varintBytes(tag) + varintBytes(length));
+  writeVarint(length, head, writeVarint(tag, head, 0));
+  return [head, ...value];
+}
+
 /** A field of wire type `varint` on the wire; `value` is whole, 0 to 2^53-1. */
 export function varintField(fieldNumber: number, value: number): Uint8Array {
   const tag = fieldNumber * 8 + wireType.varint;

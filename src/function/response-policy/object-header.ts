@@ -12,8 +12,6 @@ export interface ObjectHeader {
   /** Null = it has no valid `apiVersion` and `kind`. */
   readonly kind: ResourceKind | null;
   readonly apiVersion: string;
-  /** The `kind` field as it is written. */
-  readonly kindName: string;
   readonly namespace: string;
   readonly name: string;
   readonly generateName: string;
@@ -61,22 +59,18 @@ export class HeaderReader {
       scan(bytes, metadata.start, metadata.end, this.#metadataFields)
     ) {
       const apiVersion = this.#apiVersion.text(bytes);
-      const kindName = this.#kind.text(bytes);
       return {
-        kind: this.#kindOf(apiVersion, kindName),
+        kind: this.#kindOf(apiVersion, this.#kind.text(bytes)),
         apiVersion,
-        kindName,
         namespace: this.#namespace.text(bytes),
         name: this.#name.text(bytes),
         generateName: this.#generateName.text(bytes),
       };
     }
     const apiVersion = stringAt(resource, "apiVersion");
-    const kindName = stringAt(resource, "kind");
     return {
-      kind: this.#kindOf(apiVersion, kindName),
+      kind: this.#kindOf(apiVersion, stringAt(resource, "kind")),
       apiVersion,
-      kindName,
       namespace: stringAt(resource, "metadata", "namespace"),
       name: stringAt(resource, "metadata", "name"),
       generateName: stringAt(resource, "metadata", "generateName"),

@@ -1,7 +1,8 @@
 import { ReadySchema } from "../../gen/run_function_pb.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
 import {
-  bytesField,
+  type Chunks,
+  fieldChunks,
   int32At,
   varintField,
   WireReader,
@@ -86,17 +87,13 @@ export function readResource({ bytes, pieces }: Part): ReadResource {
 
 /**
  * A Resource with only these two fields. A `ready` that this version does not know becomes "unspecified".
- * @param body an encoded Struct
+ * @param body an encoded Struct; no chunks = none
  */
-export function encodeResource(
-  body: Uint8Array | null,
-  ready: number,
-): Uint8Array {
-  const field = body
-    ? bytesField(resourceField.resource, body)
-    : new Uint8Array();
+export function encodeResource(body: Chunks, ready: number): Chunks {
+  const field =
+    body.length > 0 ? fieldChunks(resourceField.resource, body) : [];
   if (ready === 0 || !(ready in ReadySchema.value)) return field;
-  return Buffer.concat([field, varintField(resourceField.ready, ready)]);
+  return [...field, varintField(resourceField.ready, ready)];
 }
 
 /** A map of bytes: the last value of a key counts, and none is an empty one. */

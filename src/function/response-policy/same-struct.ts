@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { JsonObject } from "../../admission/index.js";
 import { FunctionError } from "../error.js";
 import { decodeStruct } from "../protobuf/struct.js";
-import type { WireRange } from "../protobuf/wire.js";
+import type { Chunks, WireRange } from "../protobuf/wire.js";
 import type { QuickCompare } from "./quick-compare.js";
 
 /** A message in some bytes, in one piece or in several that merge. */
@@ -35,9 +35,8 @@ export function sameStruct(a: Part, b: Part, quick: QuickCompare): boolean {
 }
 
 /** The bytes of a message: its pieces merge when they follow one another. */
-export function bytesOf({ bytes, pieces }: Part): Uint8Array {
-  const slices = pieces.map(({ start, end }) => bytes.subarray(start, end));
-  return (slices.length === 1 ? slices[0] : undefined) ?? Buffer.concat(slices);
+export function chunksOf({ bytes, pieces }: Part): Chunks {
+  return pieces.map(({ start, end }) => bytes.subarray(start, end));
 }
 
 /** The size of a message on the wire. */

@@ -20,7 +20,7 @@ import { FunctionError } from "../error.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
 import {
   addPiece,
-  bytesField,
+  fieldChunks,
   maxPieces,
   WireReader,
   wireType,
@@ -30,7 +30,7 @@ import { type ScannedRequest, scanRequest } from "../request.js";
 import { maxScannedFields, responseField } from "../response-fields.js";
 import { readState, type State } from "../response-policy/changes.js";
 import { readContext } from "../response-policy/context.js";
-import { bytesOf, type Part, sizeOf } from "../response-policy/same-struct.js";
+import { chunksOf, type Part, sizeOf } from "../response-policy/same-struct.js";
 import { readTtlNanos } from "../response-ttl.js";
 import { asNoResponse, copyState, encodeMeta } from "../response.js";
 import {
@@ -79,7 +79,7 @@ export function rebuildResponse(
       ...results.fields,
       // Crossplane applies no state of a fatal response.
       ...(results.isFatal ? copyState(call.request) : []),
-      ...parts.map((part) => part.encode()),
+      ...parts.flatMap((part) => part.encode()),
     ]);
   } catch (thrown) {
     throw asNoResponse(thrown, call.module);
@@ -158,9 +158,9 @@ function planState(
   ).map(([name, entries]) => ({
     addedBytes: sumAddedBytes(entries),
     encode() {
-      const content = Buffer.concat(entries.map((entry) => entry.encode()));
+      const content = entries.flatMap((entry) => entry.encode());
       const isPresent = content.length > 0 || fields[name].pieces.length > 0;
-      return isPresent ? bytesField(responseField[name], content) : content;
+      return isPresent ? fieldChunks(responseField[name], content) : content;
     },
   }));
 }
@@ -181,7 +181,7 @@ function planOtherFields({
       : [
           {
             addedBytes: sizeOf(part),
-            encode: () => bytesField(responseField[name], encode(part)),
+            encode: () => fieldChunks(responseField[name], [encode(part)]),
           },
         ];
   return [
@@ -215,7 +215,9 @@ function decodeKnown<Schema extends DescMessage>(
   part: Part,
 ): MessageShape<Schema> {
   try {
-    return fromBinary(schema, bytesOf(part), { readUnknownFields: false });
+    return fromBinary(schema, Buffer.concat(chunksOf(part)), {
+      readUnknownFields: false,
+    });
   } catch (cause) {
     throw new FunctionError(
       "wire-malformed",

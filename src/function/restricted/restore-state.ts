@@ -3,8 +3,8 @@ import { profileRefusal, type JsonObject } from "../../admission/index.js";
 import { quoted } from "../../common/errors.js";
 import { FunctionError } from "../error.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
-import { mapEntryField } from "../protobuf/map-entry.js";
-import { bytesField } from "../protobuf/wire.js";
+import { mapEntryChunks } from "../protobuf/map-entry.js";
+import { type Chunks, fieldChunks } from "../protobuf/wire.js";
 import { type State, stateField } from "../response-policy/changes.js";
 import type { ContextEntries } from "../response-policy/context.js";
 import { QuickCompare } from "../response-policy/quick-compare.js";
@@ -17,7 +17,7 @@ import {
   sameResource,
 } from "../response-policy/resource.js";
 import {
-  bytesOf,
+  chunksOf,
   decodePart,
   type Part,
   sameStruct,
@@ -35,7 +35,7 @@ export interface PlannedPart {
   /** By how much the module made it grow. */
   readonly addedBytes: number;
   /** @throws AdmissionError profile-refused; FunctionError wire-malformed, input-unreadable */
-  encode(): Uint8Array;
+  encode(): Chunks;
 }
 
 const NOTHING: Part = { bytes: new Uint8Array(), pieces: [] };
@@ -58,7 +58,7 @@ export function planDesired(
   );
   const parts = [
     framed(composite, (bytes) =>
-      bytes.length > 0 ? bytesField(stateField.composite, bytes) : bytes,
+      bytes.length > 0 ? fieldChunks(stateField.composite, bytes) : bytes,
     ),
   ];
   for (const [name, versions] of entriesOf({
@@ -76,7 +76,7 @@ export function planDesired(
     parts.push(
       framed(
         entry,
-        (bytes) => mapEntryField(stateField.resources, name, bytes),
+        (bytes) => mapEntryChunks(stateField.resources, name, bytes),
         nameBytes,
       ),
     );
@@ -97,8 +97,9 @@ export function planContext(
     return planEntry(
       present,
       (a, b) => sameStruct(a, b, quick),
-      (before, after) =>
+      (before, after) => [
         encodeStruct(restoreStruct(before, after, subject(), module)),
+      ],
     );
   });
 }
@@ -141,7 +142,7 @@ function checkPresence(
       visible: visible ?? NOTHING,
       returned,
     };
-  if (original && hideInStruct(structOf(original), "the request") !== null)
+  if (original && hideInStruct(structOf(original)) !== null)
     throw overwritten(subject(), module);
   return null;
 }
@@ -149,13 +150,13 @@ function checkPresence(
 function planEntry(
   { original, visible, returned }: Versions<Part>,
   isSame: (a: Part, b: Part) => boolean,
-  restore: (original: Part, returned: Part) => Uint8Array,
+  restore: (original: Part, returned: Part) => Chunks,
 ): PlannedPart {
   // Comparing may decode the entry, so it is skipped for one that has clearly grown.
   const mayBeSame =
     visible !== NOTHING && sizeOf(returned) <= 2 * sizeOf(visible) + 1024;
   if (visible === returned || (mayBeSame && isSame(visible, returned)))
-    return { addedBytes: 0, encode: () => bytesOf(original) };
+    return { addedBytes: 0, encode: () => chunksOf(original) };
   return {
     addedBytes: Math.max(0, sizeOf(returned) - sizeOf(visible)),
     encode: () => restore(original, returned),
@@ -164,7 +165,7 @@ function planEntry(
 
 function framed(
   part: PlannedPart,
-  frame: (bytes: Uint8Array) => Uint8Array,
+  frame: (bytes: Chunks) => Chunks,
   moreBytes = 0,
 ): PlannedPart {
   return {
@@ -179,7 +180,7 @@ function restoreResource(
   returned: Part,
   name: string | null,
   module: string,
-): Uint8Array {
+): Chunks {
   const subject =
     name === null
       ? "the composite resource"
@@ -197,20 +198,18 @@ function restoreResource(
   if ([...newDetails.keys()].some((key) => details.has(key)))
     throw overwritten(`the connection details of ${subject}`, module);
   const detailFields = (bytes: Uint8Array, entries: typeof details) =>
-    [...entries].map(([key, { start, end }]) =>
-      mapEntryField(
-        resourceField.connectionDetails,
-        key,
+    [...entries].flatMap(([key, { start, end }]) =>
+      mapEntryChunks(resourceField.connectionDetails, key, [
         bytes.subarray(start, end),
-      ),
+      ]),
     );
   const body = restoreStruct(before.body, after.body, subject, module);
-  return Buffer.concat([
-    encodeResource(encodeStruct(body), after.ready),
+  return [
+    ...encodeResource([encodeStruct(body)], after.ready),
     ...detailFields(original.bytes, details),
     ...detailFields(returned.bytes, newDetails),
-    bytesOf({ bytes: original.bytes, pieces: before.unknown }),
-  ]);
+    ...chunksOf({ bytes: original.bytes, pieces: before.unknown }),
+  ];
 }
 
 function restoreStruct(

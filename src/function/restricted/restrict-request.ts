@@ -6,12 +6,13 @@ import {
   type RequiredObject,
 } from "../../admission/index.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
-import { mapEntryField, readMapEntry } from "../protobuf/map-entry.js";
+import { mapEntryChunks, readMapEntry } from "../protobuf/map-entry.js";
 import { decodeValue } from "../protobuf/struct.js";
 import { findValue } from "../protobuf/struct-path.js";
 import {
-  bytesField,
   bytesValues,
+  type Chunks,
+  fieldChunks,
   WireReader,
   wireType,
 } from "../protobuf/wire.js";
@@ -19,10 +20,12 @@ import { isSecretKind } from "../recording/secret-fields.js";
 import { requestField, scanRequest } from "../request.js";
 import { maxScannedFields } from "../response-fields.js";
 import { readState, stateField } from "../response-policy/changes.js";
-import { HeaderReader } from "../response-policy/object-header.js";
+import { HeaderReader, stringAt } from "../response-policy/object-header.js";
 import { encodeResource, readResource } from "../response-policy/resource.js";
-import { bytesOf, type Part } from "../response-policy/same-struct.js";
-import { hideInStruct } from "./secrets.js";
+import { chunksOf, type Part } from "../response-policy/same-struct.js";
+import { hideInStruct, mayHaveSecrets } from "./secrets.js";
+
+type Requirer = Pick<AnswerFence, "mayRequire">;
 
 /** Receives the path of each part of the request from which something is hidden. */
 type OnHidden = (path: string) => void;
@@ -35,24 +38,28 @@ type OnHidden = (path: string) => void;
  */
 export async function restrictRequest(
   bytes: Uint8Array,
-  fence: Pick<AnswerFence, "mayRequire"> | null,
-  onHidden: OnHidden,
+  fence: Requirer | null,
+  onHidden?: OnHidden,
 ): Promise<Uint8Array> {
   const request = scanRequest(bytes);
   const filter = new RequestFilter(onHidden);
-  const fields: Uint8Array[] = [];
-  const add = (name: keyof typeof requestField, value: Uint8Array) =>
-    fields.push(bytesField(requestField[name], value));
-
-  if (request.meta.length > 0)
-    add("meta", bytesOf({ bytes, pieces: request.meta }));
-  for (const name of ["observed", "desired"] as const) {
-    const pieces = request[name];
-    if (pieces.length > 0) add(name, filter.state({ bytes, pieces }, name));
-  }
-  for (const name of ["input", "context"] as const) {
-    const pieces = request[name];
-    if (pieces.length > 0) add(name, filter.struct({ bytes, pieces }, [name]));
+  const fields: Chunks[] = [];
+  for (const name of [
+    "meta",
+    "observed",
+    "desired",
+    "input",
+    "context",
+  ] as const) {
+    const part = { bytes, pieces: request[name] };
+    if (part.pieces.length === 0) continue;
+    const visible =
+      name === "meta"
+        ? chunksOf(part)
+        : name === "observed" || name === "desired"
+          ? filter.state(part, name)
+          : filter.struct(part, [name]);
+    fields.push(fieldChunks(requestField[name], visible));
   }
 
   const reader = new WireReader(bytes);
@@ -68,14 +75,14 @@ export async function restrictRequest(
         fence,
       );
       // The key stays, so that the module knows that Crossplane has looked.
-      fields.push(mapEntryField(fieldNumber, key, items));
+      fields.push(mapEntryChunks(fieldNumber, key, items));
     } else if (
       fieldNumber === requestField.credentials ||
       fieldNumber === requestField.requiredSchemas
     )
-      fields.push(bytes.subarray(reader.start, reader.end));
+      fields.push([bytes.subarray(reader.start, reader.end)]);
   }
-  return Buffer.concat(fields);
+  return Buffer.concat(fields.flat());
 }
 
 const REQUIRED_FIELDS = new Map<number, string>([
@@ -88,79 +95,80 @@ const itemsNumber = 1;
 /** Each method returns the visible bytes of one message. */
 class RequestFilter {
   readonly #headers = new HeaderReader();
-  readonly #onHidden: OnHidden;
+  readonly #onHidden: OnHidden | undefined;
 
-  constructor(onHidden: OnHidden) {
+  constructor(onHidden: OnHidden | undefined) {
     this.#onHidden = onHidden;
   }
 
-  state(state: Part, name: string): Uint8Array {
+  state(state: Part, name: string): Chunks {
     const { composite, resources } = readState(state);
     const fields: Uint8Array[] = [];
     if (composite.pieces.length > 0)
       fields.push(
-        bytesField(
+        ...fieldChunks(
           stateField.composite,
-          this.#resource(composite, [name, "composite"]),
+          this.#resource(composite, [name, "composite"], false) ?? [],
         ),
       );
     for (const [key, resource] of resources) {
-      const path = [name, "resources", key];
-      if (isSecretKind(this.#headers.read(resource).kindName)) this.#hide(path);
-      else
-        fields.push(
-          mapEntryField(
-            stateField.resources,
-            key,
-            this.#resource(resource, path),
-          ),
-        );
+      const visible = this.#resource(resource, [name, "resources", key]);
+      if (visible)
+        fields.push(...mapEntryChunks(stateField.resources, key, visible));
     }
-    return Buffer.concat(fields);
+    return fields;
   }
 
-  struct(struct: Part, path: readonly PathSegment[]): Uint8Array {
-    const visible = hideInStruct(struct, "the request");
-    if (visible === null) return bytesOf(struct);
+  struct(struct: Part, path: readonly PathSegment[]): Chunks {
+    const visible = hideInStruct(struct);
+    if (visible === null) return chunksOf(struct);
     this.#hide(path);
-    return encodeStruct(visible);
+    return [encodeStruct(visible)];
   }
 
   async required(
     { bytes, pieces }: Part,
     path: readonly PathSegment[],
-    fence: Pick<AnswerFence, "mayRequire"> | null,
-  ): Promise<Uint8Array> {
+    fence: Requirer | null,
+  ): Promise<Chunks> {
     const fields: Uint8Array[] = [];
     for (const item of pieces.flatMap((piece) => [
       ...bytesValues(bytes, piece, itemsNumber),
     ])) {
       const resource = { bytes, pieces: [item] };
-      const { kind, kindName, name, namespace } = this.#headers.read(resource);
+      const { kind, name, namespace } = this.#headers.read(resource);
       const labels = () => labelsOf(resource);
-      const isVisible =
+      const isPermitted =
         kind !== null &&
-        !isSecretKind(kindName) &&
         (await fence?.mayRequire({ kind, name, namespace, labels }));
-      if (isVisible)
-        fields.push(bytesField(itemsNumber, this.#resource(resource, path)));
+      const visible = isPermitted ? this.#resource(resource, path) : null;
+      if (visible) fields.push(...fieldChunks(itemsNumber, visible));
       else this.#hide(path);
     }
-    return Buffer.concat(fields);
+    return fields;
   }
 
-  #resource(resource: Part, path: readonly PathSegment[]): Uint8Array {
+  /**
+   * Null = the resource is a Secret.
+   * @param mayBeSecret false for the composite resource, whatever its kind is called
+   */
+  #resource(
+    resource: Part,
+    path: readonly PathSegment[],
+    mayBeSecret = true,
+  ): Chunks | null {
     const { body, connectionDetails, ready } = readResource(resource);
     if (connectionDetails.length > 0)
       this.#hide([...path, "connectionDetails"]);
-    return encodeResource(
-      body.pieces.length > 0 ? this.struct(body, path) : null,
-      ready,
-    );
+    if (!mayHaveSecrets(body)) return encodeResource(chunksOf(body), ready);
+    if (!mayBeSecret || !isSecretKind(stringAt(resource, "kind")))
+      return encodeResource(this.struct(body, path), ready);
+    this.#hide(path);
+    return null;
   }
 
   #hide(path: readonly PathSegment[]): void {
-    this.#onHidden(formatFieldPath(path));
+    this.#onHidden?.(formatFieldPath(path));
   }
 }
 

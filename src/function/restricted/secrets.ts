@@ -13,18 +13,19 @@ import {
 } from "../recording/secret-fields.js";
 import { decodePart, type Part } from "../response-policy/same-struct.js";
 
+/** A quick test, without decoding: false means that a Struct is no Secret and has none inside. */
+export function mayHaveSecrets({ bytes, pieces }: Part): boolean {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  return pieces.some(({ start, end }) => mayContainSecret(buffer, start, end));
+}
+
 /**
- * A Struct without the Secrets inside it; null = it has none, which is usually known without decoding.
+ * A Struct without the Secrets inside it; null = it has none.
  * @throws FunctionError wire-malformed, input-unreadable
  */
-export function hideInStruct(struct: Part, subject: string): JsonObject | null {
-  const { buffer, byteOffset, length } = struct.bytes;
-  const bytes = Buffer.from(buffer, byteOffset, length);
-  if (
-    !struct.pieces.some(({ start, end }) => mayContainSecret(bytes, start, end))
-  )
-    return null;
-  const original = decodePart(struct, subject);
+export function hideInStruct(struct: Part): JsonObject | null {
+  if (!mayHaveSecrets(struct)) return null;
+  const original = decodePart(struct, "the request");
   const visible = withoutSecrets(original);
   return visible === original ? null : visible;
 }

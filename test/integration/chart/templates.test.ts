@@ -40,6 +40,19 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
     ).toContain("0 chart(s) failed");
   });
 
+  it("passes moduleFromProfile to the runtime, and refuses an unknown one", () => {
+    const argsOf = (values: object) =>
+      render(values).pod.containers[0].args.join(" ");
+
+    expect(argsOf({})).not.toContain("--module-from-profile");
+    expect(argsOf({ moduleFromProfile: "restricted" })).toContain(
+      "--module-from-profile=restricted",
+    );
+    expect(() => render({ moduleFromProfile: "baseline" })).toThrow(
+      /moduleFromProfile/u,
+    );
+  });
+
   it("selects the Function's pods for monitoring, the NetworkPolicy and the PodDisruptionBudget", () => {
     const enabled = { enabled: true };
 

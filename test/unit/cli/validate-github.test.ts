@@ -68,7 +68,7 @@ describe("cli/validate --output github", () => {
             line: "41",
             title: "Composition/things pipeline[1] step-1",
           },
-          data: "refused [field-unknown]: unknown field limits.cpu, expected one of timeout, memory, concurrency",
+          data: "refused [field-unknown]: unknown field limits.cpu, expected one of timeout, memory, concurrency, resources, addedData, selectors",
         },
         "1 admitted, 1 refused, 1 warning",
       ],

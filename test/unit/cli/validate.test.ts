@@ -91,6 +91,11 @@ async function xrFile(xr: JsonObject): Promise<string> {
 }
 
 /** The warning for a `module.from` step that restricts only where its module comes from. */
+const noProfile = {
+  code: "no-profile",
+  message:
+    "the composite resource chooses the module (module.from), and the step has no profile: add profile: restricted, or pass --module-from-profile if the server has it",
+};
 const unrestricted = {
   code: "unrestricted",
   message:
@@ -144,8 +149,9 @@ f.yaml:1: Composition/things pipeline[3] step-3: refused [field-unknown]: unknow
 f.yaml:1: Composition/things pipeline[3] step-3: refused [input-invalid]: module.type is required, expected OCI, HTTP or Path
 f.yaml: Composition/things pipeline[4] step-4: OK (HTTP https://example.com/m.wasm, limits timeout 30s memory 100000000, module not looked at: add --resolve)
 f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of the composite resource, limits timeout 30s memory 512Mi, compositionPolicy, module not looked at: add --resolve and --xr)
+  warning: ${noProfile.message}
   warning: ${unrestricted.message}
-4 admitted, 1 refused for 2 mistakes, 2 warnings
+4 admitted, 1 refused for 2 mistakes, 3 warnings
 `,
     });
   });
@@ -168,7 +174,13 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       composition: "things",
       line: 1,
     };
-    const nothing = { warnings: [], credentials: null, env: null, from: null };
+    const nothing = {
+      warnings: [],
+      credentials: null,
+      env: null,
+      from: null,
+      profile: null,
+    };
     expect({ code, stderr }).toEqual({ code: 1, stderr: "" });
     expect(stdout).toMatch(/^(?:\{.*\}\n){3}$/);
     expect(jsonLines(stdout)).toStrictEqual([
@@ -753,7 +765,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
 
       expect(await warningsOf([step(pathInput), step(from)])).toEqual({
         code: 0,
-        warnings: [pathSource, pathSource, unrestricted],
+        warnings: [pathSource, pathSource, noProfile, unrestricted],
       });
     });
 
@@ -818,6 +830,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
 
       expect(warnings.map(({ code }) => code)).toEqual([
         "path-source",
+        "no-profile",
         "unrestricted",
         "manifest-for-any-module",
       ]);
@@ -836,7 +849,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
         ),
       );
 
-      expect(warnings).toEqual([
+      expect(warnings.filter(({ code }) => code !== "no-profile")).toEqual([
         {
           code: "unrestricted",
           message:
@@ -908,6 +921,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       expect(await warningsOf([step(input)], xr)).toEqual({
         code: 0,
         warnings: [
+          noProfile,
           unrestricted,
           {
             code: "credential-undeclared",
@@ -1015,8 +1029,9 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       expect(stdout).toBe(`\
 f.yaml: Composition/things pipeline[0] step-0: OK (OCI named by spec.module of the composite resource, limits timeout 30s memory 512Mi, compositionPolicy, module not looked at: add --resolve and --xr)
   warning: checked as without --xr, which is example.org/v1 XOther: the Composition is for example.org/v1 XThing
+  warning: ${noProfile.message}
   warning: ${unrestricted.message}
-1 admitted, 0 refused, 2 warnings
+1 admitted, 0 refused, 3 warnings
 `);
     });
 
@@ -1239,6 +1254,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
 
       expect(code).toBe(0);
       expect(stdout.match(/(?<=^ {2}warning: ).*/gm)).toEqual([
+        noProfile.message,
         unrestricted.message,
         "not resolved: the composite resource chooses the module, give one with --xr",
       ]);

@@ -7,6 +7,8 @@ import {
   type ScriptedRegistry,
   startScriptedRegistry,
 } from "../../../support/scripted-registry.js";
+import { object } from "../../function/response-policy/pipeline.js";
+import { adding, RECIPE, useHook } from "../../function/restricted/hook.js";
 import { jsonLines, validate } from "../validate-fixtures.js";
 import { dirOf, runModule } from "./run-module.js";
 
@@ -16,6 +18,7 @@ beforeEach(async () => {
 });
 afterEach(() => registry.stop());
 
+const callHook = useHook();
 const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 
 /** Publishes a module with this manifest, and prints its step. */
@@ -69,6 +72,67 @@ describe("cli/module/step --function-name", () => {
     expect(parse(stdout)[0].functionRef).toEqual({
       name: "acme-function-wasm",
     });
+  });
+});
+
+describe("cli/module/step --from", () => {
+  it("prints the cookbook's tenant hook, which validate admits without a warning about its policy", async () => {
+    const text = await step(null, "--from=spec.hook");
+    const json = await step(null, "--from=spec.hook", "--output=json");
+
+    const { input } = parse(text.stdout)[0];
+    expect(input).toEqual(JSON.parse(json.stdout).step.input);
+    expect(input).toMatchObject({
+      module: RECIPE.module,
+      profile: RECIPE.profile,
+    });
+    expect(input.compositionPolicy).toContain(
+      `Repository::"${registry.authority}/team/greeter"`,
+    );
+    expect(input.compositionPolicy.match(/^permit/gmu)).toHaveLength(2);
+    expect(text.stdout).toContain(`spec.hook: { ref: "${text.ref}" }`);
+    expect(await judge(text.stdout)).toMatchObject({
+      code: 0,
+      verdict: { warnings: [{ code: "not-resolved" }] },
+    });
+  });
+
+  it("permits what the manifest declares, with a pinned version and in the tenant's namespace", async () => {
+    const manifest = {
+      composes: [{ kind: "apps/Deployment", changes: ["add"] }],
+      requires: { resources: [{ kind: "core/ConfigMap", by: ["labels"] }] },
+    };
+    const { stdout } = await step(manifest, "--from=spec.hook");
+    const policy = parse(stdout)[0].input.compositionPolicy;
+    const deployment = (apiVersion: string) =>
+      adding({ "hook-a": object(apiVersion, "Deployment") });
+    const listing = (namespace: string) => (response) => {
+      response.requirements = {
+        resources: { a: { apiVersion: "v1", kind: "ConfigMap", namespace } },
+      };
+    };
+
+    const calls = await Promise.all(
+      [
+        deployment("apps/v1"),
+        listing("team-a"),
+        deployment("apps/v2"),
+        listing("team-b"),
+      ].map((module) => callHook({ policy, module })),
+    );
+
+    expect(calls.map(({ refusal }) => refusal === "")).toEqual([
+      true,
+      true,
+      false,
+      false,
+    ]);
+  });
+
+  it("refuses a field outside spec and status", async () => {
+    await expect(step(null, "--from=metadata.name")).rejects.toThrow(
+      /--from.*expected spec/u,
+    );
   });
 });
 

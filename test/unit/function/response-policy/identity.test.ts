@@ -365,7 +365,6 @@ describe("function/response-policy object identity", () => {
         ).toEqual({
           kind: resourceKindOf(string(json.apiVersion), string(json.kind)),
           apiVersion: string(json.apiVersion),
-          kindName: string(json.kind),
           name: string(json.metadata?.name),
           namespace: string(json.metadata?.namespace),
           generateName: string(json.metadata?.generateName),

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { encodeStruct } from "../../../../src/function/protobuf/encode-struct.js";
-import { mapEntryField } from "../../../../src/function/protobuf/map-entry.js";
+import { mapEntryChunks } from "../../../../src/function/protobuf/map-entry.js";
 import { decodeStruct } from "../../../../src/function/protobuf/struct.js";
 import {
   bytesField,
@@ -114,7 +114,7 @@ describe("function/restricted response", () => {
     ]);
     const append = Buffer.concat([
       UNKNOWN,
-      bytesField(3, mapEntryField(2, "platform", resource)),
+      bytesField(3, Buffer.concat(mapEntryChunks(2, "platform", [resource]))),
     ]);
 
     const { bytes, refusal, seenBytes } = await call({

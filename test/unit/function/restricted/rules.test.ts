@@ -360,6 +360,7 @@ describe("function/restricted fixed rules", () => {
     },
     ...[
       { writeConnectionSecretToRef: secretRef },
+      { writeConnectionSecretToRef: null },
       { publishConnectionDetailsTo: secretRef },
       { crossplane: { writeConnectionSecretToRef: secretRef } },
       {
