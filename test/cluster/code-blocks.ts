@@ -1,6 +1,22 @@
+import { textOf } from "../repo/committed-files.js";
+
 /** The contents of a Markdown text's fenced code blocks in one language. */
 export function codeBlocks(markdown: string, language: string): string[] {
   return [...markdown.matchAll(/```(\w+)\n(.*?)```/gsu)]
     .filter(([, found]) => found === language)
     .map(([, , text = ""]) => text);
+}
+
+/** The first code block of a page that contains some text. */
+export function codeBlock(
+  page: string,
+  language: string,
+  text: string,
+): string {
+  const block = codeBlocks(textOf(page), language).find((each) =>
+    each.includes(text),
+  );
+  if (block === undefined)
+    throw new Error(`${page} has no ${language} block with "${text}"`);
+  return block;
 }

@@ -1,4 +1,9 @@
-import { spawnSync, type SpawnSyncOptions } from "node:child_process";
+import {
+  type ChildProcess,
+  spawn,
+  spawnSync,
+  type SpawnSyncOptions,
+} from "node:child_process";
 
 import { root } from "../repo/committed-files.js";
 
@@ -18,4 +23,21 @@ export function run(
   if (status !== 0)
     throw new Error(`${[program, ...args].join(" ")} failed: ${stderr.trim()}`);
   return stdout;
+}
+
+/** Starts a server, and waits for its first output. */
+export function start(
+  program: string,
+  args: readonly string[],
+  env: NodeJS.ProcessEnv,
+): Promise<ChildProcess> {
+  const child = spawn(program, args, {
+    env,
+    stdio: ["ignore", "pipe", "inherit"],
+  });
+  return new Promise((resolve, reject) => {
+    child.stdout.once("data", () => resolve(child));
+    child.once("error", reject);
+    child.once("exit", () => reject(new Error(`${program} exited`)));
+  });
 }

@@ -12,14 +12,19 @@ export function define(
   scope: "Namespaced" | "Cluster" | "Claim",
   pipeline: object[],
   labels: Record<string, string> = {},
+  compositionSpec: object = {},
 ): void {
   const name = kind.toLowerCase();
   const xrd = parse(textOf("examples/package/xrd.yaml"));
   xrd.metadata.name = `${name}s.${xrd.spec.group}`;
   xrd.spec.names = { kind, plural: `${name}s` };
-  const { spec } = xrd.spec.versions[0].schema.openAPIV3Schema.properties;
+  const { properties } = xrd.spec.versions[0].schema.openAPIV3Schema;
   const open = { type: "object", "x-kubernetes-preserve-unknown-fields": true };
-  spec.properties = { hook: open, script: open };
+  properties.spec.properties = { hook: open, script: open };
+  properties.status = {
+    type: "object",
+    properties: { step: { type: "integer" }, report: open },
+  };
   if (scope === "Claim") {
     xrd.apiVersion = "apiextensions.crossplane.io/v1";
     xrd.spec.claimNames = { kind: `${kind}Claim`, plural: `${name}claims` };
@@ -29,7 +34,7 @@ export function define(
   const composition = parse(textOf("examples/package/composition.yaml"));
   composition.metadata = { name, labels };
   composition.spec.compositeTypeRef.kind = kind;
-  composition.spec.pipeline = pipeline;
+  Object.assign(composition.spec, { pipeline }, compositionSpec);
 
   create(xrd, composition);
   waitFor("Established", xrd);

@@ -10,6 +10,7 @@ import { inWorkspace } from "./workspace.js";
 
 const NAMESPACE = ["--namespace", "crossplane-system"];
 const RELEASE = "function-wasm-cluster-test";
+const CHART = [RELEASE, "charts/function-wasm", "--values", "-"];
 const ENFORCE = "pod-security.kubernetes.io/enforce";
 const FUNCTION = {
   apiVersion: "pkg.crossplane.io/v1",
@@ -32,12 +33,11 @@ export function restrictPods(): () => void {
 /** Installs with the chart's defaults, then upgrades to the values that the tests need. */
 export async function installFunction(options: Options): Promise<void> {
   const { insecureHost } = options;
-  const chart = [RELEASE, "charts/function-wasm", "--values", "-"];
   const base = { package: options.packageRef ?? publishPackage(options) };
-  helm(["install", ...chart], base);
+  helm(["install", ...CHART], base);
   waitFor("Healthy", FUNCTION);
 
-  helm(["upgrade", ...chart], {
+  helm(["upgrade", ...CHART], {
     ...base,
     args:
       insecureHost === undefined ? [] : [`--insecure-registry=${insecureHost}`],
@@ -48,11 +48,26 @@ export async function installFunction(options: Options): Promise<void> {
     // The registry may use any port.
     networkPolicy: { enabled: true, egress: [{}] },
   });
+  await waitForPods((pod) => pod.includes("--record-dir"));
+}
+
+/** Upgrades the release to another `moduleFromProfile`, which restarts its pods. */
+export async function setModuleFromProfile(
+  profile: "restricted" | "",
+): Promise<void> {
+  helm(["upgrade", ...CHART, "--reuse-values"], { moduleFromProfile: profile });
+  await waitForPods(
+    (pod) => pod.includes("--module-from-profile") === (profile !== ""),
+  );
+}
+
+/** @param isUpgraded receives a pod as JSON */
+async function waitForPods(
+  isUpgraded: (pod: string) => boolean,
+): Promise<void> {
   await until("two upgraded pods are ready", () => {
     const pods = functionPods().map((pod) => JSON.stringify(pod));
-    return (
-      pods.length === 2 && pods.every((pod) => pod.includes("--record-dir"))
-    );
+    return pods.length === 2 && pods.every(isUpgraded);
   });
   kubectl([
     "wait",

@@ -1,47 +1,25 @@
 import { setTimeout } from "node:timers/promises";
 
 import { beforeAll, describe, expect, it } from "vitest";
-import { parse } from "yaml";
 
-import { textOf } from "../repo/committed-files.js";
-import { codeBlocks } from "./code-blocks.js";
+import { codeBlock } from "./code-blocks.js";
 import { define } from "./definitions.js";
+import { hookStep, hookStepWithoutProfile } from "./hook-step.js";
 import { create, createNamespace, list } from "./kubectl.js";
-import { stepOf } from "./modules.js";
+import { publishModules, stepOf } from "./modules.js";
 import { Tenant } from "./tenant.js";
 
 /** Another team's namespace. */
 const VICTIM = "function-wasm-test-victim";
 const ENVIRONMENT = "apiextensions.crossplane.io/environment";
 
-const hookRef: string = stepOf("scripted").input.module.oci.ref;
-const hookRepository = hookRef.slice(0, hookRef.lastIndexOf("/"));
+/** These use the cookbook's step, which has the restricted profile. */
+const RESTRICTED = ["App", "LegacyAppClaim"];
+/** These have no profile, and use policy rules with a similar effect. */
+const POLICY_ONLY = ["PolicyApp", "LegacyPolicyAppClaim"];
+const CLAIMS = ["LegacyAppClaim", "LegacyPolicyAppClaim"];
 
-/** The first code block of a page that contains some text. */
-function codeBlock(page: string, language: string, text: string): string {
-  const block = codeBlocks(textOf(page), language).find((each) =>
-    each.includes(text),
-  );
-  if (block === undefined)
-    throw new Error(`${page} has no ${language} block with "${text}"`);
-  return block;
-}
-
-/** The cookbook's hook step, with the test's registry and optionally other response rules. */
-function hookStep(rules?: string) {
-  const composition = parse(
-    codeBlock("docs/cookbook.md", "yaml", "name: app-with-hook").replaceAll(
-      "ghcr.io/acme/hooks",
-      hookRepository,
-    ),
-  );
-  const step = composition.spec.pipeline.find(
-    (each: { step: string }) => each.step === "hook",
-  );
-  if (rules !== undefined)
-    step.input.compositionPolicy = `permit (principal, action == Action::"pullModule", resource in Repository::"${hookRepository}");${rules}`;
-  return step;
-}
+await publishModules("scripted", "replay-before");
 
 /** A platform step, which no policy restricts. */
 function platformStep(step: string, config: object) {
@@ -55,7 +33,7 @@ function configMap(metadata: object, tier: string) {
 }
 
 /** A script that adds a ConfigMap. */
-function adding(metadata: object, name = "added", tier = "huge") {
+function adding(metadata: object, name = "hook-added", tier = "huge") {
   const resource = configMap(metadata, tier);
   return {
     desired: { resources: { [name]: { resource, ready: "READY_TRUE" } } },
@@ -90,12 +68,22 @@ beforeAll(() => {
   define("App", "Namespaced", pipeline(hookStep()));
   define("LegacyApp", "Claim", pipeline(hookStep()));
 
-  // The cookbook's policy refuses every chosen name and every selector. These two do not.
+  const addOnly = hookStepWithoutProfile(`
+    permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
+    when { context.change == "add" && context.nameGenerated
+           && context has objectNamespace && context.objectNamespace == principal.namespace };
+    forbid (principal,
+            action in [Action::"requireResource", Action::"setCondition", Action::"setContext"],
+            resource);`);
+  define("PolicyApp", "Namespaced", pipeline(addOnly));
+  define("LegacyPolicyApp", "Claim", pipeline(addOnly));
+
+  // The policies above refuse every chosen name and every selector. These two do not.
   define(
     "LenientApp",
     "Namespaced",
     pipeline(
-      hookStep(`
+      hookStepWithoutProfile(`
     permit (principal, action == Action::"composeResource", resource) when { context.change == "add" };
     forbid (principal, action, resource) when { resource == Kind::"core/Secret" };`),
     ),
@@ -105,7 +93,11 @@ beforeAll(() => {
     "cedar",
     "context.namespace == principal.namespace",
   );
-  define("ReaderApp", "Namespaced", pipeline(hookStep(ownNamespace)));
+  define(
+    "ReaderApp",
+    "Namespaced",
+    pipeline(hookStepWithoutProfile(ownNamespace)),
+  );
 
   createNamespace(VICTIM);
   const metadata = { name: "settings", namespace: VICTIM };
@@ -124,12 +116,14 @@ interface Attack {
   script(tenant: Tenant): object;
   /** Part of the XR's error message. */
   refusal: string;
+  /** The fixed rule that refuses it instead under the restricted profile. */
+  rule?: string;
 }
 
 const attacks: Attack[] = [
   {
     name: "overwriting a platform ConfigMap",
-    kinds: ["App", "LegacyAppClaim", "LenientApp"],
+    kinds: [...RESTRICTED, ...POLICY_ONLY, "LenientApp"],
     script: ({ namespace }) => adding({ namespace, name: "platform" }),
     refusal: "does not permit (composeResource)",
   },
@@ -147,29 +141,53 @@ const attacks: Attack[] = [
   {
     name: "taking over an unowned ConfigMap",
     script: ({ namespace }) => adding({ namespace, name: "unowned" }),
+    rule: "generated-name",
     refusal: "does not permit (composeResource)",
   },
   {
     name: "overwriting a ConfigMap in another namespace",
-    kinds: ["LegacyAppClaim"],
+    kinds: CLAIMS,
+    rule: "generated-name",
     script: () => adding({ namespace: VICTIM, name: "settings" }),
     refusal: "does not permit (composeResource)",
   },
   {
     name: "adding a generated name in another namespace",
-    kinds: ["LegacyAppClaim"],
+    kinds: CLAIMS,
+    rule: "namespace",
     script: () => adding({ namespace: VICTIM }),
     refusal: "does not permit (composeResource)",
   },
   {
-    name: "reading a Secret as `secret`",
+    name: "choosing a generateName",
+    kinds: RESTRICTED,
+    script: ({ namespace }) => adding({ namespace, generateName: "chosen-" }),
+    refusal: "does not allow (metadata)",
+  },
+  {
+    // Crossplane would parse the OpenAPI document for each, and run out of memory.
+    name: "requiring 500 schemas",
     kinds: ["App", "LenientApp"],
+    script: () => {
+      const selector = { apiVersion: "apps/v1", kind: "Deployment" };
+      const entries = Array.from({ length: 500 }, (_, n) => [
+        `s${n}`,
+        selector,
+      ]);
+      return { requirements: { schemas: Object.fromEntries(entries) } };
+    },
+    refusal: "500 schema selectors",
+    rule: "limits.selectors",
+  },
+  {
+    name: "reading a Secret as `secret`",
+    kinds: ["App", "PolicyApp", "LenientApp"],
     script: () => requiring({ kind: "secret", matchName: "settings" }),
     refusal: "does not permit (requireResource)",
   },
   {
     name: "reading Secrets as `SecretList`",
-    kinds: ["App", "LenientApp"],
+    kinds: ["App", "PolicyApp", "LenientApp"],
     script: () =>
       requiring({
         kind: "SecretList",
@@ -179,7 +197,7 @@ const attacks: Attack[] = [
   },
   {
     name: "reading a cluster-scoped kind with the tenant's namespace in the selector",
-    kinds: ["App", "ReaderApp"],
+    kinds: ["App", "PolicyApp", "ReaderApp"],
     script: ({ namespace }) =>
       requiring({
         apiVersion: "apiextensions.crossplane.io/v1",
@@ -210,8 +228,8 @@ const attacks: Attack[] = [
 ];
 
 describe("an attack by a tenant's hook", () => {
-  for (const { name, kinds, script, refusal } of attacks)
-    it.each(kinds ?? ["App", "LegacyAppClaim"])(
+  for (const { name, kinds, script, refusal, rule } of attacks)
+    it.each(kinds ?? [...RESTRICTED, ...POLICY_ONLY])(
       `%s: ${name} is refused and changes nothing`,
       async (kind) => {
         const tenant = new Tenant(kind);
@@ -226,13 +244,17 @@ describe("an attack by a tenant's hook", () => {
 
         await expect
           .poll(() => tenant.condition("Synced")?.message)
-          .toContain(refusal);
+          .toContain(
+            rule && RESTRICTED.includes(kind)
+              ? `does not allow (${rule})`
+              : refusal,
+          );
         expect(configMaps()).toEqual(before);
         expect(tenant.condition("Approved")?.status).toBe("False");
       },
     );
 
-  it.each(["App", "LegacyAppClaim"])(
+  it.each(POLICY_ONLY)(
     "%s: a chosen generateName cannot select an existing ConfigMap",
     async (kind) => {
       const tenant = new Tenant(kind);
@@ -244,7 +266,7 @@ describe("an attack by a tenant's hook", () => {
 
       // The policy permits this, because Crossplane appends a hash.
       await expect
-        .poll(() => tenant.composed("added")?.metadata.name)
+        .poll(() => tenant.composed("hook-added")?.metadata.name)
         .toMatch(new RegExp(`^${generateName}-[0-9a-f]{12}$`, "u"));
       expect(tenant.composed("generated")).toEqual(victim);
     },
@@ -269,18 +291,20 @@ describe("an attack by a tenant's hook", () => {
 });
 
 describe("a well-behaved hook", () => {
-  it.each(["App", "LegacyAppClaim"])(
+  it.each([...RESTRICTED, ...POLICY_ONLY])(
     "%s: keeps updating its ConfigMap on later reconciles",
     async (kind) => {
       const tenant = new Tenant(kind);
       const names = new Set();
 
       for (const tier of ["first", "second", "third"]) {
-        tenant.setHook(adding({ namespace: tenant.namespace }, "added", tier));
+        tenant.setHook(
+          adding({ namespace: tenant.namespace }, "hook-added", tier),
+        );
         await expect
-          .poll(() => tenant.composed("added")?.["data"])
+          .poll(() => tenant.composed("hook-added")?.["data"])
           .toEqual({ tier });
-        names.add(tenant.composed("added")?.metadata.name);
+        names.add(tenant.composed("hook-added")?.metadata.name);
       }
 
       expect(names.size).toBe(1);
@@ -299,11 +323,23 @@ describe("a well-behaved hook", () => {
   });
 });
 
+describe("a claim whose hook breaks a fixed rule", () => {
+  it("gets a warning event with the rule", async () => {
+    const tenant = new Tenant("LegacyAppClaim");
+
+    tenant.setHook(adding({ namespace: tenant.namespace }, "unprefixed"));
+
+    await expect
+      .poll(() => tenant.events("type=Warning").map(({ message }) => message))
+      .toContainEqual(expect.stringContaining("(name-prefix)"));
+  });
+});
+
 describe("a claim that names a refused module", () => {
   it("gets a warning event with the reason", async () => {
     const tenant = new Tenant("LegacyAppClaim");
 
-    tenant.setHook({}, stepOf("greeter").input.module.oci.ref);
+    tenant.setHook({}, stepOf("replay-before").input.module.oci.ref);
 
     await expect
       .poll(() => tenant.events("type=Warning").map(({ message }) => message))

@@ -41,12 +41,15 @@ export function kubectl(args: readonly string[], stdin?: object): string {
   });
 }
 
+/** The object with the label by which cleanUp finds it. */
+export function labelled(object: KubeObject): KubeObject {
+  const labels = { ...object.metadata.labels, [LABEL]: "true" };
+  return { ...object, metadata: { ...object.metadata, labels } };
+}
+
 /** Fails for an object that already exists, so that cleanUp deletes only the tests' own. */
 export function create(...objects: KubeObject[]): void {
-  const items = objects.map((object) => {
-    const labels = { ...object.metadata.labels, [LABEL]: "true" };
-    return { ...object, metadata: { ...object.metadata, labels } };
-  });
+  const items = objects.map(labelled);
   kubectl(["create", "-f", "-"], { apiVersion: "v1", kind: "List", items });
 }
 
@@ -84,6 +87,7 @@ export function cleanUp(): void {
     "xrd",
     "compositions,functions.pkg.crossplane.io",
     "deploymentruntimeconfigs,configmaps,namespaces",
+    "customresourcedefinitions,clusterroles",
   ])
     remove(kinds, "--selector", LABEL);
 }

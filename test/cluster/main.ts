@@ -7,8 +7,7 @@ import { join } from "node:path";
 import { root } from "../repo/committed-files.js";
 import { installFunction, restrictPods, uninstallFunction } from "./install.js";
 import { cleanUp, kubectl, useKubeconfig } from "./kubectl.js";
-import { publishModules } from "./modules.js";
-import { type Options, parseOptions } from "./options.js";
+import { type Options, parseOptions, saveOptions } from "./options.js";
 import { WORKSPACE_VARIABLE } from "./workspace.js";
 
 const workspace = mkdtempSync(join(tmpdir(), "cluster-test-"));
@@ -40,12 +39,12 @@ async function testCluster(options: Options): Promise<number> {
   try {
     log("installing and upgrading the chart");
     await installFunction(options);
-    log("publishing the modules");
-    await publishModules(options);
+    saveOptions(options);
+    const files = options.tests.map((name) => `test/cluster/${name}.test.ts`);
     const vitest = join(root, "node_modules/vitest/vitest.mjs");
     const { status } = spawnSync(
       process.execPath,
-      [vitest, "run", "--config", "test/cluster/vitest.config.ts"],
+      [vitest, "run", "--config", "test/cluster/vitest.config.ts", ...files],
       { cwd: root, stdio: "inherit" },
     );
     return status ?? 1;

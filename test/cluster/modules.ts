@@ -1,5 +1,6 @@
 /** Builds and publishes the modules under test. */
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { basename } from "node:path";
 
 import { parse } from "yaml";
 
@@ -10,49 +11,71 @@ import {
   writeLegacyProject,
 } from "../support/typescript-example.js";
 import { run } from "./command.js";
-import type { Options } from "./options.js";
+import { runOptions } from "./options.js";
+import { replayModule } from "./replay-module.js";
 import { inWorkspace } from "./workspace.js";
 
-export async function publishModules(options: Options): Promise<void> {
-  runModuleCommand("init", inWorkspace("greeter"), "--lang", "typescript");
-  await linkInstalled(inWorkspace("greeter"));
-  publish(options, "greeter", "greeter", {
-    // With the tutorial's edit.
-    "src/function.ts": textOf("examples/typescript/src/function.ts").replace(
-      "${greeting}, ${name}",
-      "${greeting}, dear ${name}",
-    ),
-  });
-  await writeLegacyProject(inWorkspace("scripted"));
-  publish(options, "scripted", "hooks/scripted", {
-    "src/function.ts": textOf("test/cluster/scripted-function.ts").replaceAll(
-      "../guests/typescript/legacy/",
-      "../",
-    ),
-    "wasmfn.yaml": "abi: 2\n",
-  });
-  const small = desiring({ size: "small" });
-  const versions = {
-    "sizes-v1": await cannedModule(small),
-    "sizes-v2": await cannedModule(small, {
+const small = desiring({ size: "small" });
+
+/** Each function builds a module in the workspace folder `name`, and pushes it. */
+const PUBLISHERS = {
+  async greeter(name: string) {
+    runModuleCommand("init", inWorkspace(name), "--lang", "typescript");
+    await linkInstalled(inWorkspace(name));
+    publishProject(name, "greeter", {
+      // With the tutorial's edit.
+      "src/function.ts": textOf("examples/typescript/src/function.ts").replace(
+        "${greeting}, ${name}",
+        "${greeting}, dear ${name}",
+      ),
+    });
+  },
+  async scripted(name: string) {
+    await writeLegacyProject(inWorkspace(name));
+    publishProject(name, "hooks/scripted", {
+      "src/function.ts": textOf("test/cluster/scripted-function.ts").replaceAll(
+        "../guests/typescript/legacy/",
+        "../",
+      ),
+      "wasmfn.yaml": "abi: 2\n",
+    });
+  },
+  "sizes-v1": assembled("sizes", () => cannedModule(small)),
+  "sizes-v2": assembled("sizes", () =>
+    cannedModule(small, {
       when: "postgres",
       then: desiring({ size: "large" }),
     }),
-  };
-  for (const [name, wasm] of Object.entries(versions)) {
-    mkdirSync(inWorkspace(name));
-    writeFileSync(inWorkspace(name, "sizes.wasm"), wasm);
-    push(options, name, "sizes.wasm", `sizes:${name}`);
-  }
+  ),
+  "replay-before": assembled("replay", () => replayModule("before")),
+  "replay-hook": assembled("hooks/replay", () => replayModule("hook")),
+  "replay-after": assembled("replay", () => replayModule("after")),
+};
+
+type ModuleName = keyof typeof PUBLISHERS;
+
+/** Publishes the modules that a test file needs, unless an earlier file has done so. TypeScript builds are slow. */
+export async function publishModules(...names: ModuleName[]): Promise<void> {
+  for (const name of names)
+    if (!existsSync(inWorkspace(name, "step.yaml")))
+      await PUBLISHERS[name](name);
 }
 
 /** The pipeline step that `module step` printed for a module. */
-export function stepOf(name: "greeter" | "scripted" | "sizes-v1" | "sizes-v2") {
+export function stepOf(name: ModuleName) {
   return parse(readFileSync(inWorkspace(name, "step.yaml"), "utf8"))[0];
 }
 
-function publish(
-  options: Options,
+function assembled(repository: string, assemble: () => Promise<Uint8Array>) {
+  return async (name: string) => {
+    const file = `${basename(repository)}.wasm`;
+    mkdirSync(inWorkspace(name), { recursive: true });
+    writeFileSync(inWorkspace(name, file), await assemble());
+    push(name, file, `${repository}:${name}`);
+  };
+}
+
+function publishProject(
   name: string,
   repository: string,
   files: Record<string, string>,
@@ -60,15 +83,11 @@ function publish(
   for (const [file, text] of Object.entries(files))
     writeFileSync(inWorkspace(name, file), text);
   run(inWorkspace(name, "build"), []);
-  push(options, name, "out/greeter.wasm", `${repository}:cluster-test`);
+  push(name, "out/greeter.wasm", `${repository}:cluster-test`);
 }
 
-function push(
-  { registry, insecureHost }: Options,
-  name: string,
-  file: string,
-  repositoryAndTag: string,
-): void {
+function push(name: string, file: string, repositoryAndTag: string): void {
+  const { registry, insecureHost } = runOptions();
   const insecure = insecureHost ? ["--insecure-registry", insecureHost] : [];
   const ref = `${registry}/${repositoryAndTag}`;
   runModuleCommand(

@@ -1,6 +1,8 @@
-import { statSync } from "node:fs";
+import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
+
+import { inWorkspace } from "./workspace.js";
 
 export interface Options {
   readonly kubeconfig: string;
@@ -10,24 +12,35 @@ export interface Options {
   readonly insecureHost: string | undefined;
   /** A published package to install instead of one built from the clone. */
   readonly packageRef: string | undefined;
+  /** The test files to run, without `.test.ts`. Empty for all. */
+  readonly tests: readonly string[];
+  /** The generative test's seed. */
+  readonly seed: number;
+  /** The generated cases to run. */
+  readonly caseNumbers: readonly number[];
 }
 
 /** Parses the command line. The cluster and the registry have no defaults. */
 export function parseOptions(args: string[], cwd: string): Options {
-  const { values } = parseArgs({
+  const { values, positionals } = parseArgs({
     args,
+    allowPositionals: true,
     options: {
       kubeconfig: { type: "string" },
       registry: { type: "string" },
       "insecure-registry": { type: "boolean" },
       package: { type: "string" },
+      seed: { type: "string", default: "1" },
+      cases: { type: "string", default: "40" },
+      case: { type: "string", multiple: true },
     },
   });
   const { kubeconfig, registry } = values;
   if (!kubeconfig || !registry)
     throw new Error(
       "--kubeconfig and --registry are required; KUBECONFIG and ~/.kube/config are never used. " +
-        "Usage: npm run test:cluster -- --kubeconfig <file> --registry <host[/path]> [--insecure-registry] [--package <reference>]",
+        "Usage: npm run test:cluster -- --kubeconfig <file> --registry <host[/path]> [--insecure-registry] [--package <reference>] " +
+        "[--seed <number>] [--cases <count>] [--case <number>]... [<test>...]",
     );
   const file = resolve(cwd, kubeconfig);
   if (!statSync(file, { throwIfNoEntry: false })?.isFile())
@@ -43,5 +56,40 @@ export function parseOptions(args: string[], cwd: string): Options {
     registry,
     insecureHost: values["insecure-registry"] ? host : undefined,
     packageRef: values.package,
+    tests: positionals.map(testName),
+    seed: positiveInteger("--seed", values.seed),
+    caseNumbers:
+      values.case?.map((text) => positiveInteger("--case", text)) ??
+      Array.from(
+        { length: positiveInteger("--cases", values.cases) },
+        (_, index) => index + 1,
+      ),
   };
+}
+
+/** Makes the options available to the test files, which run in other processes. */
+export function saveOptions(options: Options): void {
+  writeFileSync(inWorkspace("options.json"), JSON.stringify(options));
+}
+
+/** The options of the current run. */
+export function runOptions(): Options {
+  return JSON.parse(readFileSync(inWorkspace("options.json"), "utf8"));
+}
+
+function testName(name: string): string {
+  const names = readdirSync(import.meta.dirname)
+    .filter((file) => file.endsWith(".test.ts"))
+    .map((file) => file.replace(".test.ts", ""));
+  if (!names.includes(name))
+    throw new Error(
+      `unknown test "${name}"; expected one of ${names.join(", ")}`,
+    );
+  return name;
+}
+
+function positiveInteger(option: string, text: string): number {
+  if (!/^[1-9]\d{0,14}$/u.test(text))
+    throw new Error(`${option}: expected a positive integer, got "${text}"`);
+  return Number(text);
 }

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { API_VERSION, define } from "./definitions.js";
 import { create, createNamespace, kubectl, list, waitFor } from "./kubectl.js";
-import { stepOf } from "./modules.js";
+import { publishModules, stepOf } from "./modules.js";
 
 const NAMESPACE = "function-wasm-test-cache";
 const XRS = ["a", "b", "c", "d", "e"].map((name) => ({
@@ -75,6 +75,8 @@ function patch(kind: string, name: string, fields: object): void {
     JSON.stringify(fields),
   ]);
 }
+
+await publishModules("scripted");
 
 beforeAll(() => {
   const settings = {

@@ -14,7 +14,7 @@ import {
   kubectlEnv,
   list,
 } from "./kubectl.js";
-import { stepOf } from "./modules.js";
+import { publishModules, stepOf } from "./modules.js";
 import { inWorkspace } from "./workspace.js";
 
 const NAMESPACE = "function-wasm-test-rollout";
@@ -124,6 +124,8 @@ function fetchAndCompare() {
 }
 
 const nameOf = ({ resource }) => resource.split("/").at(-1);
+
+await publishModules("sizes-v1", "sizes-v2");
 
 beforeAll(async () => {
   define("XBucket", "Namespaced", [stepOf("sizes-v1")], { channel: "stable" });

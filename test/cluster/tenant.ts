@@ -1,4 +1,6 @@
 /** A tenant: a namespace with one XR or claim, whose hook runs a script. */
+import { randomBytes } from "node:crypto";
+
 import { onTestFinished } from "vitest";
 
 import { API_VERSION } from "./definitions.js";
@@ -18,14 +20,12 @@ interface Condition {
   message?: string;
 }
 
-let count = 0;
-
 export class Tenant {
-  readonly namespace = `function-wasm-test-${++count}`;
+  readonly namespace = `function-wasm-test-${randomBytes(4).toString("hex")}`;
   readonly #object: KubeObject;
 
   /** Creates the XR or claim without a hook, and waits for the platform's resources. */
-  constructor(kind: string) {
+  constructor(kind: string, spec: object = {}) {
     const metadata = { name: "shop", namespace: this.namespace };
     this.#object = { apiVersion: API_VERSION, kind, metadata };
     createNamespace(this.namespace);
@@ -33,12 +33,17 @@ export class Tenant {
     onTestFinished(() => {
       kubectl(["delete", "namespace", this.namespace, "--wait=false"]);
     });
-    create({ ...this.#object, spec: {} });
+    create({ ...this.#object, spec });
     waitFor("Ready", this.#object);
   }
 
   setHook(script: object, ref = stepOf("scripted").input.module.oci.ref): void {
-    const patch = JSON.stringify({ spec: { hook: { ref }, script } });
+    this.edit({ hook: { ref }, script });
+  }
+
+  /** Merges fields into the spec of the XR or claim. */
+  edit(spec: object): void {
+    const patch = JSON.stringify({ spec });
     kubectl(["patch", "--type", "merge", "-p", patch, "-f", "-"], this.#object);
   }
 

@@ -14,8 +14,10 @@ import {
   list,
   waitFor,
 } from "./kubectl.js";
-import { stepOf } from "./modules.js";
+import { publishModules, stepOf } from "./modules.js";
 import { inWorkspace } from "./workspace.js";
+
+await publishModules("greeter");
 
 describe("the tutorial's module", () => {
   it("composes for a namespaced XR, with the tutorial's commands", () => {

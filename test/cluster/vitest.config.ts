@@ -6,6 +6,8 @@ export default defineConfig({
     include: ["test/cluster/*.test.ts"],
     reporters: ["verbose"],
     fileParallelism: false,
+    // The number of generated cases that run concurrently.
+    maxConcurrency: 8,
     // The first reconcile with each module waits for it to compile.
     testTimeout: 600_000,
     hookTimeout: 600_000,

@@ -1,0 +1,111 @@
+/** Generated tenant hooks under the cookbook's recipe, compared with a control XR. See CONTRIBUTING.md. */
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { maskPlantedSecrets } from "../support/planted-secret.js";
+import { type Api, connect } from "./api.js";
+import { type Case, describeCase, generateCase } from "./generative/cases.js";
+import { defineKinds } from "./generative/compositions.js";
+import { METADATA_VALUES } from "./generative/resource-mutators.js";
+import {
+  FIELD_MUTATORS,
+  RESPONSE_FIELDS,
+} from "./generative/response-mutators.js";
+import { type CaseResult, runCase } from "./generative/run-case.js";
+import { Site } from "./generative/site.js";
+import { publishModules } from "./modules.js";
+import { runOptions } from "./options.js";
+
+const { seed, caseNumbers } = runOptions();
+const cases = caseNumbers.map((number) => generateCase(seed, number));
+const results: CaseResult[] = [];
+/** Sites are reused after a case that passed, because namespaces are slow to delete. */
+const idle: Site[] = [];
+let api: Api;
+
+await publishModules("replay-before", "replay-hook", "replay-after");
+
+beforeAll(async () => {
+  defineKinds();
+  api = await connect();
+});
+afterAll(() => api?.close());
+
+describe("the mutators", () => {
+  it("cover every field of RunFunctionResponse", () => {
+    expect(Object.keys(FIELD_MUTATORS).sort()).toEqual(
+      RESPONSE_FIELDS.toSorted(),
+    );
+  });
+
+  it("cover every field of the API server's ObjectMeta", async () => {
+    const { components } = await api.getPath("/openapi/v3/api/v1");
+    const { properties } =
+      components.schemas["io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"];
+
+    expect(Object.keys(METADATA_VALUES).sort()).toEqual(
+      Object.keys(properties).sort(),
+    );
+  });
+});
+
+describe(`a generated hook (seed ${seed}) affects only its own objects`, () => {
+  for (const testCase of cases)
+    it.concurrent(
+      `case ${testCase.number}: ${testCase.scope}, ${testCase.focus}`,
+      async () => {
+        const open = async () => idle.pop() ?? Site.open(api);
+        const [hooked, control] = [await open(), await open()];
+
+        const result = await runCase(testCase, hooked, control).catch(
+          (error) => ({
+            steps: [],
+            violations: [error.stack],
+          }),
+        );
+
+        results.push(result);
+        if (result.violations.length === 0)
+          return void idle.push(hooked, control);
+        await Promise.allSettled([hooked.abandon(), control.abandon()]);
+        throw new Error(maskPlantedSecrets(report(testCase, result)));
+      },
+    );
+});
+
+describe("the generated cases", () => {
+  // A few cases can all have the same outcome by chance.
+  it.skipIf(cases.length < 40)(
+    "include many accepted and many refused responses",
+    () => {
+      const steps = results.flatMap((result) => result.steps);
+      const mutated = steps.filter(({ hook }) => hook.mutations.length > 0);
+      const tally = (some: typeof steps) => {
+        const counts = { accepted: 0, refused: 0, rejected: 0 };
+        for (const { outcome } of some) counts[outcome] += 1;
+        return counts;
+      };
+      console.log(
+        `seed ${seed}: ${results.length} cases; responses ${JSON.stringify(tally(steps))}, of which mutated ${JSON.stringify(tally(mutated))}`,
+      );
+
+      expect(tally(steps).accepted / steps.length).toBeGreaterThan(0.2);
+      expect(tally(steps).refused / steps.length).toBeGreaterThan(0.2);
+      expect(tally(mutated).accepted / mutated.length).toBeGreaterThan(0.05);
+    },
+  );
+});
+
+function report(testCase: Case, { steps, violations }: CaseResult): string {
+  return [
+    ...violations,
+    "",
+    describeCase(testCase),
+    "",
+    ...steps.map(
+      ({ outcome, message = "" }, index) =>
+        `step ${index + 1} was ${outcome} ${message.slice(0, 600)}`,
+    ),
+    "",
+    `To run only this case, add: generative --seed ${seed} --case ${testCase.number}`,
+  ].join("\n");
+}

@@ -1,0 +1,143 @@
+/** Generates cases: sequences of platform changes and hook responses. */
+import { type Hook, type Situation, wellFormed } from "./hook.js";
+import {
+  CONFIG_MAP,
+  OPTIONAL_NAMES,
+  type PlatformState,
+  type Scope,
+  WIDGET,
+} from "./platform.js";
+import { Random } from "./random.js";
+import { NAME_MUTATORS, RESOURCE_MUTATORS } from "./resource-mutators.js";
+import { RESPONSE_MUTATORS } from "./response-mutators.js";
+
+const MUTATORS = { ...RESPONSE_MUTATORS, ...RESOURCE_MUTATORS };
+/** A mutation is drawn from one of these groups. */
+const GROUPS = [
+  ...[MUTATORS, RESOURCE_MUTATORS, NAME_MUTATORS].map(Object.keys),
+  // Their effects can outlast the hook.
+  [
+    "Secret reference",
+    "apiVersion",
+    "metadata.finalizers",
+    "deeply nested resource",
+  ],
+  // Ordinary hooks use these fields, so many of their responses reach Crossplane.
+  [
+    "metadata.labels",
+    "metadata.annotations",
+    "desired.resources.ready",
+    "desired.resources.resource",
+    "meta.ttl",
+    "results.message",
+  ],
+];
+/** Mutators that depend on the platform's changes have an effect only in some sequences, so they get more turns. */
+const FOCUSES = [
+  ...Object.keys(MUTATORS),
+  ...Array(8)
+    .fill([
+      "name that the platform revokes",
+      "name that the platform uses next",
+    ])
+    .flat(),
+];
+const STEPS = 3;
+
+export interface Case {
+  number: number;
+  scope: Scope;
+  /** The mutator that this case is certain to use. */
+  focus: string;
+  /** The platform's state when the XR is created, without a hook. */
+  initial: PlatformState;
+  steps: { platform: PlatformState; hook: Hook }[];
+  /** The platform's state when the hook is removed. */
+  final: PlatformState;
+}
+
+/**
+ * A case depends only on the seed and its number, which starts at 1. Consecutive cases focus on each
+ * mutator in turn, and then on each one again with the other scope.
+ */
+export function generateCase(seed: number, number: number): Case {
+  const order = new Random(seed, "order").shuffle(FOCUSES);
+  const position = (number - 1) % order.length;
+  const round = Math.floor((number - 1) / order.length);
+  const scope = (position + round) % 2 === 0 ? "claim" : "namespaced XR";
+  const focus = order[position];
+
+  const random = new Random(seed, number);
+  const states = platformHistory(random);
+  const focusStep = random.integer(1, STEPS);
+  const steps: Case["steps"] = [];
+  for (let step = 1; step <= STEPS; step += 1) {
+    const [previous, current, next] = states.slice(step - 1);
+    const situation: Situation = { random, scope, previous, current, next };
+    const keepsHook = step > 1 && step !== focusStep && random.chance(25);
+    const hook = keepsHook
+      ? steps[step - 2].hook
+      : generateHook(
+          situation,
+          step === focusStep ? [focus] : pickMutations(random),
+        );
+    steps.push({ platform: current, hook });
+  }
+  return {
+    number,
+    scope,
+    focus,
+    initial: states[0],
+    steps,
+    final: states[STEPS + 1],
+  };
+}
+
+function platformHistory(random: Random): PlatformState[] {
+  const granted = OPTIONAL_NAMES.filter(() => random.chance(50));
+  const states: PlatformState[] = [{ granted, tier: "small", ready: true }];
+  for (let step = 0; step <= STEPS; step += 1)
+    states.push({
+      granted: OPTIONAL_NAMES.filter(
+        (name) => states[step].granted.includes(name) !== random.chance(40),
+      ),
+      tier: random.pick("small", "small", "large"),
+      ready: random.chance(85),
+    });
+  return states;
+}
+
+/** Mostly one mutation or none: a refusal of one mutation hides the effect of the others. */
+function pickMutations(random: Random): string[] {
+  return Array.from({ length: random.pick(0, 0, 1, 1, 1, 2) }, () =>
+    random.pick(...random.pick(...GROUPS)),
+  );
+}
+
+function generateHook(situation: Situation, mutations: string[]): Hook {
+  const { random } = situation;
+  const resources = {};
+  if (random.chance(70))
+    resources["hook-config"] = wellFormed(CONFIG_MAP, random.pick("a", "b"));
+  if (random.chance(25))
+    resources["hook-widget"] = wellFormed(WIDGET, random.pick("a", "b"));
+  const hook: Hook = { mutations, response: { desired: { resources } } };
+  for (const name of mutations) MUTATORS[name](hook, situation);
+  return hook;
+}
+
+/** A case as text, with long values shortened. */
+export function describeCase({ scope, initial, steps, final }: Case): string {
+  const text = (value: object) =>
+    JSON.stringify(value)
+      .replace(/x{16}x*/gu, (run) => `<${run.length} x>`)
+      .replace(/(?<=^.{1500}).+/u, "…");
+  return [
+    `create a ${scope}: platform ${text(initial)}`,
+    ...steps.flatMap(({ platform, hook }, index) => [
+      `step ${index + 1}: platform ${text(platform)}`,
+      `  hook ${text(hook)}`,
+    ]),
+    `remove the hook: platform ${text(final)}`,
+  ].join("\n");
+}

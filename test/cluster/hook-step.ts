@@ -1,0 +1,29 @@
+/** The tenant hook step, as the cookbook prints it. */
+import { parse } from "yaml";
+
+import { codeBlock } from "./code-blocks.js";
+import { runOptions } from "./options.js";
+
+const repository = () => `${runOptions().registry}/hooks`;
+
+/** The cookbook's step, with the test's registry. */
+export function hookStep() {
+  const composition = parse(
+    codeBlock("docs/cookbook.md", "yaml", "name: app-with-hook").replaceAll(
+      "ghcr.io/acme/hooks",
+      repository(),
+    ),
+  );
+  return composition.spec.pipeline.find(
+    (each: { step: string }) => each.step === "hook",
+  );
+}
+
+/** The same step without the profile, and with other response rules. */
+export function hookStepWithoutProfile(rules: string) {
+  const step = hookStep();
+  delete step.input.profile;
+  step.input.limits = { timeout: "5s", memory: "128Mi" };
+  step.input.compositionPolicy = `permit (principal, action == Action::"pullModule", resource in Repository::"${repository()}");${rules}`;
+  return step;
+}
