@@ -51,9 +51,8 @@ export {
   type AnswerFence,
   type ConditionChange,
   type ContextChange,
-  type DesiredChange,
-  type ObjectIdentity,
 } from "./policy/response-policy.js";
+export type { DesiredChange, ObjectIdentity } from "./policy/desired-change.js";
 export type {
   RequiredObject,
   RequiredResource,

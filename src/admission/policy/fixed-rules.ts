@@ -13,7 +13,7 @@ import { AdmissionError } from "../error.js";
 import { formatFieldPath } from "../field-path.js";
 import type { RestrictedProfile } from "../profile.js";
 import type { Selectors } from "./required-resources.js";
-import type { DesiredChange, ObjectIdentity } from "./response-policy.js";
+import type { DesiredChange, ObjectIdentity } from "./desired-change.js";
 
 /** The name of a rule, in refusals and in the manual. */
 type Rule =

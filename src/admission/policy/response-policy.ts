@@ -4,12 +4,12 @@ import {
   type ComposeQuestion,
   type ConditionQuestion,
   type ContextQuestion,
-  type ResourceKind,
 } from "../cedar/actions.js";
 import type { CompiledPolicy } from "../cedar/policy.js";
 import type { ResponseAction } from "../cedar/response-rules.js";
 import { AdmissionError, type AdmissionErrorCode } from "../error.js";
 import type { RestrictedProfile } from "../profile.js";
+import type { DesiredChange } from "./desired-change.js";
 import {
   enforceFixedRules,
   enforceSelectorRules,
@@ -27,32 +27,6 @@ import {
   type ResponseLayers,
   type ResponseQuestion,
 } from "./response-layer.js";
-
-/** An object in the cluster, as Crossplane will address it. */
-export interface ObjectIdentity {
-  /** Null = the resource does not specify one. */
-  readonly kind: ResourceKind | null;
-  /** "" when there is none; the namespace and name likewise. */
-  readonly apiVersion: string;
-  readonly namespace: string;
-  readonly name: string;
-  /** Whether `name` is only a prediction of the one that Crossplane will generate. */
-  readonly isNamePending: boolean;
-  /** Whether Crossplane generated or will generate the name. */
-  readonly nameGenerated: boolean;
-}
-
-/** One thing in the desired state that a module's answer changes. */
-export interface DesiredChange {
-  readonly change: ComposeQuestion["change"];
-  /** The composition resource name; null = the composite resource itself. */
-  readonly name: string | null;
-  readonly object: ObjectIdentity;
-  /** The composition resource name under which the response writes this object, if it is another. */
-  readonly through?: string;
-  /** For the removal of an observed resource: the kind that the response adds under its name. */
-  readonly replacedBy?: ResourceKind;
-}
 
 /** A status condition that a response sets. */
 export type ConditionChange = Omit<ConditionQuestion, "action">;

@@ -29,7 +29,7 @@ export const RECIPE = parse(
 
 export const PERMIT_ALL = "permit (principal, action, resource);";
 
-export const CEILINGS = {
+const CEILINGS = {
   timeoutMs: 30_000,
   timeoutText: "30s",
   memoryBytes: 512 * 1024 * 1024,
