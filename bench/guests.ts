@@ -124,7 +124,7 @@ async function write(
 }
 
 /** An empty custom section; `name` is shorter than 127 bytes. */
-function customSection(name: string): Uint8Array {
+export function customSection(name: string): Uint8Array {
   const text = Buffer.from(name, "utf8");
   return Buffer.from([0, text.length + 1, text.length, ...text]);
 }

@@ -17,7 +17,7 @@ export interface BenchRegistry {
 
 const REPOSITORY = "bench/module";
 const LOGIN = { username: "bench", password: "bench-password" };
-const MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json";
+export const MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json";
 
 /**
  * Serves a module with a manifest of its own.
@@ -82,10 +82,13 @@ export async function startRegistry(
   };
 }
 
-function descriptor(mediaType: string, bytes: Uint8Array) {
+export function descriptor(
+  mediaType: string,
+  bytes: Uint8Array,
+): { mediaType: string; digest: string; size: number } {
   return { mediaType, digest: digestOf(bytes), size: bytes.length };
 }
 
-function digestOf(bytes: Uint8Array): string {
+export function digestOf(bytes: Uint8Array): string {
   return `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
 }

@@ -12,6 +12,8 @@ export interface ServerProcess {
   readonly ended: Promise<number | null>;
   /** The fields of the first line that it logs, or has logged, with this message. */
   logged(message: string): Promise<LoggedFields>;
+  /** How often it has logged this message. */
+  count(message: string): number;
   /** SIGTERM, and SIGKILL after 30 s. Resolves as `ended` does. */
   stop(): Promise<number | null>;
 }
@@ -83,6 +85,7 @@ async function startServer(args: readonly string[]): Promise<ServerProcess> {
   const lastLines: string[] = [];
   const lines = new EventEmitter();
   const firsts = new Map<unknown, LoggedFields>();
+  const counts = new Map<unknown, number>();
 
   const address = await new Promise<string>((resolve, reject) => {
     const timer = setTimeout(() => {
@@ -98,6 +101,7 @@ async function startServer(args: readonly string[]): Promise<ServerProcess> {
       if (lastLines.length > 10) lastLines.shift();
       const fields = fieldsOf(line);
       const { msg } = fields;
+      counts.set(msg, (counts.get(msg) ?? 0) + 1);
       if (typeof msg === "string" && !firsts.has(msg)) {
         firsts.set(msg, fields);
         lines.emit(msg);
@@ -126,6 +130,7 @@ async function startServer(args: readonly string[]): Promise<ServerProcess> {
       if (!firsts.has(message)) await once(lines, message);
       return firsts.get(message) ?? {};
     },
+    count: (message) => counts.get(message) ?? 0,
     async stop() {
       if (child.exitCode !== null || child.signalCode !== null)
         return child.exitCode;

@@ -19,6 +19,7 @@ import { load } from "./load.js";
 import { fence } from "./fence.js";
 import { loader } from "./loader.js";
 import { memory } from "./memory.js";
+import { neighbours } from "./neighbours.js";
 import { perMegabyte } from "./per-megabyte.js";
 import { presence } from "./presence.js";
 import { publishedCode } from "./published-code.js";
@@ -58,6 +59,7 @@ export function casesFor(guests: Guests): readonly Case[] {
     ...built.filter(({ name }) => name === "go-sdk").map(compare),
     deadline,
     besideSpinners,
+    ...neighbours,
     hostile,
     memory,
     hostMemory,

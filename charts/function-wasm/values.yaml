@@ -25,20 +25,25 @@ args: []
 files: {}
 
 replicas: 2
-# The memory of all concurrent runs, in MB. Keep it well below resources.limits.memory.
-maxTotalRunMemory: 1024
+# Sizes are in MB. These defaults hold six Go functions of 105 MB. If you change one, check the memory
+# budget in docs/operating.md against resources.limits.memory.
+maxTotalRunMemory: 1536
+maxTotalCompileMemory: 3400
+maxCachedCodeSize: 1536
+maxRequestMemory: 128
+maxConcurrentRuns: 64
 resources:
   requests:
     cpu: 500m
     memory: 1Gi
   limits:
-    memory: 2Gi
+    memory: 9Gi
 
 cache:
-  # In MB. Keep it below sizeLimit, or the claim's capacity.
-  maxSize: 1536
+  # Keep it below sizeLimit, or the claim's capacity.
+  maxSize: 3072
   # The size of the emptyDir. Kubernetes evicts a pod that exceeds it.
-  sizeLimit: 2Gi
+  sizeLimit: 5Gi
   # A cache that outlives the pod:
   #   existingClaim: function-wasm-cache  # ReadWriteMany for more than one replica
   #   artifactKeySecret: function-wasm-artifact-key  # 32 or more random bytes in artifact.key

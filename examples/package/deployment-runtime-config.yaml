@@ -35,7 +35,7 @@ spec:
                   }
               resources:
                 limits:
-                  memory: 2Gi
+                  memory: 9Gi
                 requests:
                   cpu: 500m
                   memory: 1Gi
@@ -56,10 +56,14 @@ spec:
             - name: package-runtime
               args:
                 - --cache-dir=/cache
-                - --max-cache-size=1536
+                - --max-cache-size=3072
                 - --artifact-key-file=/artifact-key/artifact.key
                 - --sandbox-policy-file=/policy/policy.cedar
-                - --max-total-run-memory=1024
+                - --max-total-run-memory=1536
+                - --max-total-compile-memory=3400
+                - --max-cached-code-size=1536
+                - --max-request-memory=128
+                - --max-concurrent-runs=64
               readinessProbe:
                 httpGet:
                   path: /readyz
@@ -73,7 +77,7 @@ spec:
                 failureThreshold: 3
               resources:
                 limits:
-                  memory: 2Gi
+                  memory: 9Gi
                 requests:
                   cpu: 500m
                   memory: 1Gi
@@ -96,7 +100,7 @@ spec:
                 - { name: policy, mountPath: /policy, readOnly: true }
           volumes:
             - name: cache
-              emptyDir: { sizeLimit: "2Gi" }
+              emptyDir: { sizeLimit: "5Gi" }
             - name: artifact-key
               emptyDir: { medium: Memory, sizeLimit: 1Mi }
             - name: tmp

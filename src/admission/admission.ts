@@ -14,7 +14,11 @@ import type {
   Principal,
 } from "./cedar/policy.js";
 import { type Exposure, exposures } from "./cedar/response-rules.js";
-import { type CompositeResource, textOf } from "./composite.js";
+import {
+  type CompositeResource,
+  tenantNamespaceOf,
+  textOf,
+} from "./composite.js";
 import { AdmissionError } from "./error.js";
 import {
   admitInput,
@@ -329,7 +333,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
       return createAnswerFence(module, layers, {
         isTenantStep: isTenantStep(input),
         profile: input.profile ?? null,
-        namespace: () => principalOf(xr).namespace,
+        namespace: () => tenantNamespaceOf(xr),
       });
     },
 
@@ -339,7 +343,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
       const { input, manifest, module, xr } = request;
       const step = {
         xrKind: kindOf(xr),
-        namespace: principalOf(xr).namespace,
+        namespace: tenantNamespaceOf(xr),
         namePrefix: input.profile?.namePrefix ?? "",
       };
       return await declaredRefusals(manifest.declares, module, step, layers);
@@ -383,10 +387,10 @@ function layerFor(
   return createLayer(name, policy, principalOf(xr), asker);
 }
 
-function principalOf({ namespace, kind, claim }: CompositeResource): Principal {
+function principalOf(xr: CompositeResource): Principal {
   return {
-    namespace: namespace === "" ? claim.namespace : namespace,
-    xrKind: kind,
-    claimKind: claim.kind,
+    namespace: tenantNamespaceOf(xr),
+    xrKind: xr.kind,
+    claimKind: xr.claim.kind,
   };
 }

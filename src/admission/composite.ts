@@ -41,6 +41,11 @@ export function claimOf(
   return { namespace: read("namespace"), kind: read("kind") };
 }
 
+/** The namespace of a composite resource or else of its claim; "" when there is none. */
+export function tenantNamespaceOf(xr: CompositeResource): string {
+  return xr.namespace || xr.claim.namespace;
+}
+
 /** A composite resource that is in memory as a whole; undefined = there is none. */
 export function compositeFromJson(
   xr: JsonObject | undefined,

@@ -21,6 +21,7 @@ export type { Exposure } from "./cedar/response-rules.js";
 export {
   claimOf,
   compositeFromJson,
+  tenantNamespaceOf,
   textOf,
   type CompositeResource,
   type FieldLookup,

@@ -24,6 +24,10 @@ export abstract class WasmFunctionError<C extends string> extends Error {
   }
 }
 
+/** Why a download or a compile is refused. */
+export const CACHE_FULL =
+  "the module does not fit into the runtime's cache, and nothing more can be evicted: use a smaller module, or have the operator raise --max-cache-size";
+
 /** The text of anything that was thrown, on one line. Never throws. */
 export function errorText(thrown: unknown): string {
   const text = thrown instanceof Error ? thrown.message : String(thrown);

@@ -110,12 +110,42 @@ export interface Witness {
   loaded(from: CacheTier): void;
 }
 
+/** The unit of scheduling: `principal.namespace` of a `module.from` step. Null is the platform. */
+export type Tenant = string | null;
+
+/** Who needs a piece of work, and until when. */
+export interface Demand {
+  /** Who needed it first. */
+  readonly tenant: Tenant;
+  /** Everyone who has needed it; may repeat. */
+  tenants(): Iterable<Tenant>;
+  /** When the last request that needed it ended, on `Clock.monotonicMs`; Infinity while one waits. */
+  neededUntilMs(): number;
+}
+
+/** Keeps the cache directory within `--max-cache-size`. */
+export interface CacheQuota {
+  /**
+   * Makes room for a file of the module `digest`, by evicting others. Never rejects.
+   * @returns a function to call once the file is written or abandoned; null = there is no room
+   */
+  reserve(
+    bytes: number,
+    digest: Digest,
+    tenant: Tenant,
+  ): Promise<(() => void) | null>;
+  /** Counts a small file that was written without a reservation. */
+  wrote(bytes: number): void;
+}
+
 /** When work must have ended, whether its caller has gone, and who he is. */
 export interface RequestScope {
   /** Whose work it is, for each line of the log about it. */
   readonly logFields: LogFields;
   /** Most requests have none. */
   readonly witness?: Witness | undefined;
+  /** Absent for a command, and for the server's own work. */
+  readonly demand?: Demand | undefined;
   /** On `Clock.monotonicMs`; `Infinity` when the caller set no deadline. */
   readonly deadlineAtMs: number;
   /** Made when first asked for, which costs more than all the rest here. */
@@ -465,7 +495,19 @@ export interface Metrics {
   /** After a miss, the response was not stored. */
   responseNotCached(reason: UncacheableReason): void;
   responseCacheBytes(bytes: number): void;
+  /** A call, download or compile was refused in order to protect other tenants. */
+  tenantThrottled(reason: ThrottleReason): void;
 }
+
+/** Why a tenant's work is refused; `docs/tenants.md` describes each. */
+export const THROTTLE_REASONS = [
+  "slow-load",
+  "slow-run",
+  "timeouts",
+  "queue-full",
+  "cache-full",
+] as const;
+export type ThrottleReason = (typeof THROTTLE_REASONS)[number];
 
 /** Why a run did not begin with a snapshot; `docs/sandbox.md` describes each. */
 export const SNAPSHOT_MISSES = [

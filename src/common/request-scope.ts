@@ -1,4 +1,10 @@
-import type { Clock, LogFields, RequestScope, Witness } from "./ports.js";
+import type {
+  Clock,
+  Demand,
+  LogFields,
+  RequestScope,
+  Witness,
+} from "./ports.js";
 
 /** A scope, and how to say that its caller has gone. */
 export interface CancellableScope extends RequestScope {
@@ -11,8 +17,13 @@ export function createRequestScope(options: {
   readonly deadlineAtMs: number;
   /** None by default. */
   readonly logFields?: LogFields;
+  readonly demand?: Demand | undefined;
 }): CancellableScope {
-  return new Scope(options.deadlineAtMs, options.logFields ?? {});
+  return new Scope(
+    options.deadlineAtMs,
+    options.logFields ?? {},
+    options.demand,
+  );
 }
 
 /** `scope`, once it is known whose work it is; `logFields` is called when somebody wants to say so. */
@@ -20,16 +31,20 @@ export function withLogFields(
   scope: RequestScope,
   logFields: () => LogFields,
   witness?: Witness,
+  demand?: Demand,
 ): RequestScope {
-  return new NamedScope(scope, logFields, witness);
+  return new NamedScope(scope, logFields, witness, demand);
 }
 
 /**
  * The scope of work that a request asked for and does not end: neither its deadline nor its caller does.
- * It keeps the request's log fields. Only for work that has a time limit of its own.
+ * It keeps the request's log fields and demand. Only for work that has a time limit of its own.
  */
-export function detachedScope({ logFields }: RequestScope): RequestScope {
-  return createRequestScope({ deadlineAtMs: Infinity, logFields });
+export function detachedScope({
+  demand,
+  logFields,
+}: RequestScope): RequestScope {
+  return createRequestScope({ deadlineAtMs: Infinity, logFields, demand });
 }
 
 /** The scope of work whose caller goes away when `signal` is aborted. */
@@ -111,16 +126,41 @@ export function untilOver<T>(
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const stopWatching = whenOver(scope, clock, (why) => {
+      unsubscribe();
       // What is thrown in there rejects it.
       resolve(new Promise((settle) => settle(over(why))));
     });
-    work.then(resolve, reject).finally(stopWatching);
+    const unsubscribe = onSettled(work, () => {
+      stopWatching();
+      work.then(resolve, reject);
+    });
   });
+}
+
+const listenersOf = new WeakMap<Promise<unknown>, Set<() => void>>();
+
+/** Unlike `then`, it can be undone: a long download must not keep every request that has given up on it. */
+function onSettled(work: Promise<unknown>, listener: () => void): () => void {
+  const listeners = listenersOf.get(work) ?? listenTo(work);
+  listeners.add(listener);
+  return () => listeners.delete(listener);
+}
+
+function listenTo(work: Promise<unknown>): Set<() => void> {
+  const listeners = new Set<() => void>();
+  listenersOf.set(work, listeners);
+  const notify = (): void => {
+    listenersOf.delete(work);
+    for (const listener of listeners) listener();
+  };
+  work.then(notify, notify);
+  return listeners;
 }
 
 /** A class, as are others that every request has: getters of an object literal cost a microsecond. */
 class NamedScope implements RequestScope {
   readonly witness: Witness | undefined;
+  readonly demand: Demand | undefined;
   readonly #scope: RequestScope;
   readonly #logFields: () => LogFields;
 
@@ -128,7 +168,9 @@ class NamedScope implements RequestScope {
     scope: RequestScope,
     logFields: () => LogFields,
     witness?: Witness,
+    demand?: Demand,
   ) {
+    this.demand = demand;
     this.witness = witness;
     this.#scope = scope;
     this.#logFields = logFields;
@@ -158,12 +200,14 @@ class NamedScope implements RequestScope {
 class Scope implements CancellableScope {
   readonly deadlineAtMs: number;
   readonly logFields: LogFields;
+  readonly demand: Demand | undefined;
   cancelled = false;
   /** One entry per subscription, so that a function subscribed twice is two. */
   #subscriptions: Set<{ readonly listener: () => void }> | undefined;
   #controller: AbortController | undefined;
 
-  constructor(deadlineAtMs: number, logFields: LogFields) {
+  constructor(deadlineAtMs: number, logFields: LogFields, demand?: Demand) {
+    this.demand = demand;
     this.deadlineAtMs = deadlineAtMs;
     this.logFields = logFields;
   }

@@ -107,6 +107,8 @@ export interface Config {
   /** 0 = unbounded. */
   readonly maxTotalRunMemoryBytes: number;
   readonly maxConcurrentCompiles: number;
+  /** 0 = unbounded. */
+  readonly maxTotalCompileMemoryBytes: number;
   readonly fastFirstCompile: boolean;
   /** Whether a new version of a module reuses compiled code of earlier ones. */
   readonly incrementalCompile: boolean;
@@ -124,6 +126,8 @@ export interface Config {
   readonly enableMemoryCache: boolean;
   /** 0 = unbounded. */
   readonly maxCachedModules: number;
+  /** 0 = unbounded. */
+  readonly maxCachedCodeBytes: number;
   /** Absolute. */
   readonly cacheDir: string;
   /** 0 = unbounded. */
@@ -322,6 +326,10 @@ export function configFrom(command: Command, env: Environment): Config {
     maxConcurrentRuns: required("max-concurrent-runs", parseWholeNumber(0)),
     maxTotalRunMemoryBytes: required("max-total-run-memory", unboundedOrSize)
       .bytes,
+    maxTotalCompileMemoryBytes: required(
+      "max-total-compile-memory",
+      unboundedOrSize,
+    ).bytes,
     maxConcurrentCompiles: required(
       "max-concurrent-compiles",
       parseWholeNumber(1),
@@ -334,6 +342,7 @@ export function configFrom(command: Command, env: Environment): Config {
       Math.max(1, availableParallelism() - 1),
     enableMemoryCache: required("enable-memory-cache", parseBoolean),
     maxCachedModules: required("max-cached-modules", parseWholeNumber(0)),
+    maxCachedCodeBytes: required("max-cached-code-size", unboundedOrSize).bytes,
     cacheDir: required("cache-dir", parsePath),
     maxCacheBytes: required("max-cache-size", unboundedOrSize).bytes,
     artifactKeyFile: optional("artifact-key-file", parsePath),

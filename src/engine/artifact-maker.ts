@@ -6,7 +6,7 @@ import type {
   ModuleKind,
 } from "../common/ports.js";
 import type { ArtifactStore } from "./artifact-store.js";
-import type { Compiler, TakenSnapshot } from "./compiler.js";
+import type { CompileExtras, Compiler, TakenSnapshot } from "./compiler.js";
 import type { CompileFailure } from "./compiler-process.js";
 import { type IncrementalCompile, scopedOf } from "./incremental-cache.js";
 import { type ArtifactRef, nativeError, type NativeEngine } from "./native.js";
@@ -23,7 +23,10 @@ export interface ArtifactMaker {
 }
 
 /** What an artifact is for. */
-export interface ArtifactWishes {
+export interface ArtifactWishes extends Pick<
+  CompileExtras,
+  "demand" | "isForSnapshot"
+> {
   /** To be had soon, and run slowly. It is sealed as {@link quickOf} says. */
   readonly quick?: boolean;
   /** False: whoever has loaded it discards it. */
@@ -77,12 +80,12 @@ export function createArtifactMaker(
     kind: ModuleKind,
     { quick = false, isKept = true, ...wishes }: ArtifactWishes,
   ): Promise<MadeArtifact | Unsealed | CompileFailure> {
-    const { onSnapshot, incremental, logFields } = wishes;
+    const { incremental } = wishes;
     const { digest } = module;
     const temporaryPath = artifacts.temporaryPath();
     const sparePath = artifacts.sparePath();
     try {
-      const extras = { sparePath, quick, onSnapshot, incremental, logFields };
+      const extras = { ...wishes, sparePath, quick };
       const outcome = await compiler.compile(
         ...[module, kind, temporaryPath, extras],
       );

@@ -1,8 +1,12 @@
+import { statSync } from "node:fs";
+
 import { LRUCache } from "lru-cache";
 
+import { demandOf, lastingDemand, SharedDemand } from "../common/demand.js";
 import type {
   CacheTier,
   Clock,
+  Demand,
   Digest,
   FoundModule,
   LogFields,
@@ -132,7 +136,7 @@ export function createCompiledModules(
   /** For modules that a step with `snapshot: off` loaded: how to attach the snapshot when another step wants it. */
   const deferredSnapshots = new WeakMap<
     NativeModule,
-    (found: FoundModule, logFields: LogFields) => void
+    (found: FoundModule, scope: RequestScope) => void
   >();
   const copyWarning = createLogOnce();
   const failures = new LRUCache<Digest, Unloadable>({
@@ -144,22 +148,29 @@ export function createCompiledModules(
 
   return {
     async load(module, scope, maySnapshot) {
-      const inMemory = leaseFor(module);
+      const inMemory = leaseFor(module, scope);
       metrics.compiledLookedUp(inMemory === null ? "miss" : "hit");
       if (inMemory !== null) scope.witness?.loaded("memory");
       const lease = inMemory ?? (await bring(module, scope, maySnapshot));
       const attachSnapshot = deferredSnapshots.get(lease.module);
       if (maySnapshot && attachSnapshot !== undefined) {
         deferredSnapshots.delete(lease.module);
-        attachSnapshot(module, scope.logFields);
+        attachSnapshot(module, scope);
       }
       return lease;
     },
   };
 
   /** Scoped code first: the shared code may be another scope's quick code. */
-  function leaseFor(module: FoundModule): StoredLease | null {
-    return store.lease(scopedKey(module)) ?? store.lease(module.digest);
+  function leaseFor(
+    module: FoundModule,
+    scope: RequestScope,
+  ): StoredLease | null {
+    const { tenant } = demandOf(scope);
+    return (
+      store.lease(scopedKey(module), tenant) ??
+      store.lease(module.digest, tenant)
+    );
   }
 
   async function bring(
@@ -171,7 +182,8 @@ export function createCompiledModules(
       failures.get(module.digest) ?? failures.get(scopedKey(module));
     if (failed !== undefined) throw loadError(module, failed);
     const flight =
-      flights.get(module.digest) ?? start(module, scope.logFields, maySnapshot);
+      flights.get(module.digest) ?? start(module, scope, maySnapshot);
+    flight.demand.join(demandOf(scope));
     flight.race.join(module);
     const failure = await waitFor(flight, module, scope);
     // Another scope's cache entries may have caused the failure.
@@ -184,14 +196,16 @@ export function createCompiledModules(
     if (failure?.kind === "unfetched" && own !== undefined) throw own.thrown;
     if (failure === null && applies)
       scope.witness?.loaded(flight.progress.tier);
-    return leaseFor(module) ?? (await bring(module, scope, maySnapshot));
+    return leaseFor(module, scope) ?? (await bring(module, scope, maySnapshot));
   }
 
   function start(
     module: FoundModule,
-    logFields: LogFields,
+    scope: RequestScope,
     maySnapshot: boolean,
   ): Flight {
+    const { logFields } = scope;
+    const demand = new SharedDemand(demandOf(scope));
     const progress: Progress = {
       key: module.digest,
       tier: "disk",
@@ -202,7 +216,7 @@ export function createCompiledModules(
     const snapshots = maySnapshot ? parts.snapshots : null;
     const { digest } = module;
     const work = {
-      ...{ module, digest, race, progress, logFields, snapshots },
+      ...{ module, digest, race, progress, logFields, demand, snapshots },
       runsAlready: false,
     };
     const done = loadOnce(work)
@@ -213,7 +227,7 @@ export function createCompiledModules(
           failures.set(progress.key, failure);
         return failure;
       });
-    const flight = { race, done, progress };
+    const flight = { race, done, progress, demand };
     flights.set(digest, flight);
     return flight;
   }
@@ -292,7 +306,12 @@ export function createCompiledModules(
     const { digest, logFields } = work;
     const quickKey = work.progress.key;
     const progress = { ...work.progress };
-    const improved = make({ ...work, progress, runsAlready: true })
+    const improved = make({
+      ...work,
+      demand: lastingDemand(work.demand),
+      progress,
+      runsAlready: true,
+    })
       .catch(unexpected)
       .then((failure) => {
         improving.delete(digest);
@@ -360,7 +379,7 @@ export function createCompiledModules(
   /** Whether the key still counts by which it came. */
   function usePublished(
     { module, ref, snapshot }: FetchedModule,
-    { digest, logFields, progress, snapshots }: Work,
+    { demand, digest, logFields, progress, snapshots }: Work,
   ): boolean {
     if (published?.isTrusted(ref) !== true) {
       module.dispose();
@@ -372,7 +391,12 @@ export function createCompiledModules(
     );
     metrics.moduleLoaded(module.abi === 1 ? 1 : 2);
     progress.key = digest;
-    const lease = store.add(digest, module, ref.signedBy);
+    const lease = store.add(
+      digest,
+      module,
+      ref.signedBy,
+      shareOf(ref, module, demand),
+    );
     const ready =
       snapshots === null
         ? Promise.resolve()
@@ -395,7 +419,7 @@ export function createCompiledModules(
     if (module === null) return { kind: "unfetched" };
     progress.compiling = true;
     progress.sinceMs = clock.monotonicMs();
-    const checked = await compiler.check(module);
+    const checked = await compiler.check(module, work.demand);
     if (checked.kind !== "done") return checkError(checked);
     const make = (next = work) => makeAndLoad(module, checked, next);
     const isQuickFirst =
@@ -431,11 +455,12 @@ export function createCompiledModules(
     work: Work,
     wishes: Pick<ArtifactWishes, "isKept" | "onSnapshot" | "quick">,
   ): Promise<(MadeArtifact & { readonly key: Digest }) | LoadFailure> {
-    const { digest, logFields, progress } = work;
+    const { demand, digest, logFields, progress } = work;
     const cache = cacheFor(module, checked, work, wishes.quick === true);
     const made = await maker.make(module, checked.moduleKind, {
       ...wishes,
       incremental: cache,
+      demand,
       logFields,
     });
     const key = cache?.isScoped === true ? scopedKey(work.module) : digest;
@@ -468,7 +493,7 @@ export function createCompiledModules(
     const { moduleKind, fromGo = false } = checked;
     const { logFields, snapshots } = work;
     const onSnapshot = snapshots?.keeperFor(
-      ...[module, moduleKind, fromGo, logFields],
+      ...[module, moduleKind, fromGo, logFields, work.demand],
     );
     for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
       const made = await compile(module, checked, work, { onSnapshot });
@@ -506,7 +531,7 @@ export function createCompiledModules(
   async function loadArtifact(
     artifact: ArtifactRef,
     key: Digest,
-    { digest, logFields, snapshots: wanted }: Work,
+    { demand, digest, logFields, snapshots: wanted }: Work,
     source: SnapshotSource,
   ): Promise<Unloadable | Unusable | null> {
     const startedMs = clock.monotonicMs();
@@ -529,17 +554,29 @@ export function createCompiledModules(
     metrics.moduleLoaded(mapped.abi === 1 ? 1 : 2);
     const { snapshots, locate } = source;
     if (wanted === null && source !== NO_SNAPSHOT && mapped.isGo)
-      deferredSnapshots.set(mapped, (found, fields) => {
+      deferredSnapshots.set(mapped, (found, scope) => {
         void parts.snapshots?.attach(
           digest,
           mapped,
           () => found.locate(),
-          fields,
+          scope.logFields,
+          scope.demand,
         );
       });
-    const attached = snapshots?.attach(digest, mapped, locate, logFields);
+    const attached = snapshots?.attach(
+      digest,
+      mapped,
+      locate,
+      logFields,
+      demand,
+    );
     if (parts.awaitsSnapshots) await attached;
-    const lease = store.add(key, mapped);
+    const lease = store.add(
+      key,
+      mapped,
+      null,
+      shareOf(artifact, mapped, demand),
+    );
     // Whoever waits takes a lease in this turn of the loop. Without this one, a store that is full
     // of leased modules would drop it before, and they would load it again and again.
     setImmediate(() => {
@@ -589,6 +626,16 @@ function scopedKey({
   return `${digest} ${repository}`;
 }
 
+/** Who a loaded module counts for, and how much. A Go module's snapshot is about as large as its code. */
+function shareOf(
+  { filePath }: ArtifactRef,
+  { isGo }: NativeModule,
+  { tenant }: Demand,
+) {
+  const sizeBytes = statSync(filePath, { throwIfNoEntry: false })?.size ?? 0;
+  return { user: tenant, sizeBytes: isGo ? 2 * sizeBytes : sizeBytes };
+}
+
 function progressOf({ progress }: Flight): string {
   return progress.compiling
     ? "is still compiling: the request's deadline passed, compilation continues in the background"
@@ -604,6 +651,7 @@ interface Work {
   readonly progress: Progress;
   /** Of the request that began it. */
   readonly logFields: LogFields;
+  readonly demand: Demand;
   readonly snapshots: Snapshots | null;
   /** Whether it is for better code of a module that is in memory. */
   readonly runsAlready: boolean;
@@ -622,6 +670,7 @@ const NO_SNAPSHOT: SnapshotSource = { snapshots: null, locate: null };
 type CheckedModule = Extract<CompilerOutcome, { kind: "done" }>;
 
 interface Flight {
+  readonly demand: SharedDemand;
   readonly race: FileRace;
   readonly done: Promise<LoadFailure | null>;
   readonly progress: Progress;

@@ -1,9 +1,14 @@
 import { availableParallelism } from "node:os";
 
-import pLimit from "p-limit";
-
+import { lastingDemand, PLATFORM_DEMAND } from "../common/demand.js";
+import { CACHE_FULL } from "../common/errors.js";
+import type { WorkQueue } from "../util/work-queue.js";
+import { createCompileQueue, type QueuedJob } from "./compile-queue.js";
 import type {
+  CacheQuota,
   Clock,
+  Demand,
+  Digest,
   LogFields,
   Logger,
   Metrics,
@@ -29,7 +34,6 @@ import type { IncrementalCompile } from "./incremental-cache.js";
 export const SMALL_MODULE_BYTES = 2 * 1024 * 1024;
 /** Checks take milliseconds and wait for no compile; each holds a module's bytes meanwhile. */
 const MAX_CONCURRENT_CHECKS = 2;
-const MAX_QUEUED = 256;
 const MEBIBYTE = 1024 * 1024;
 /**
  * 77 MB take 1.8 GB of address space and 90 CPU seconds with their snapshot; a bomb gets what its size
@@ -37,16 +41,20 @@ const MEBIBYTE = 1024 * 1024;
  */
 const BASE_ADDRESS_SPACE_BYTES = 320 * MEBIBYTE;
 const ADDRESS_SPACE_PER_BYTE = 24;
+/** What the child adds to that for a snapshot, in `native/wasmtime-compile/src/limits.rs`. */
+const SNAPSHOT_ADDRESS_SPACE_BYTES = 512 * MEBIBYTE;
+/** The usual size of compiled code with its snapshot. The quota measures the actual size afterwards. */
+const CODE_BYTES_PER_BYTE = 4;
 const BASE_CPU_SECONDS = 20;
 const CPU_SECONDS_PER_MEBIBYTE = 3;
 /** The address space must hold every thread's stack and heap: more threads need more of it. */
 const MAX_THREADS = 4;
 const PROGRESS_EVERY_MS = 5_000;
 
-/** Checks and compiles modules in child processes; compiles in two lanes by size. */
+/** Checks and compiles modules in child processes; compiles in two lanes by size, fairly by tenant. */
 export interface Compiler {
   /** Runs the structural pre-check. */
-  check(module: ModuleFile): Promise<CompilerOutcome>;
+  check(module: ModuleFile, demand?: Demand): Promise<CompilerOutcome>;
   /**
    * Writes the artifact to `artifactPath`, which must not exist. Resolves to `null` when it is there and
    * whole.
@@ -91,6 +99,10 @@ export interface CompileExtras {
   readonly incremental?: IncrementalCompile | undefined;
   /** Of the request that began it. */
   readonly logFields?: LogFields;
+  /** By default it is the platform's. */
+  readonly demand?: Demand | undefined;
+  /** Whether it is only for the snapshot: the module has its code already. */
+  readonly isForSnapshot?: boolean | undefined;
 }
 
 /** What was packed, if it was. */
@@ -106,7 +118,9 @@ export type TakenSnapshot =
       readonly path: string;
       readonly warmUpSkipped?: string | undefined;
     }
-  | { readonly kind: "none"; readonly reason: string };
+  | { readonly kind: "none"; readonly reason: string }
+  /** A compile would have waited for it. Part of a file may be at `path`. */
+  | { readonly kind: "preempted"; readonly path: string };
 
 /** The artifact is whole and at the spare path; `text` says why. */
 export interface Spared {
@@ -124,6 +138,22 @@ export interface CompilerOptions {
   readonly maxResponseBytes: number;
   /** Large modules compiled at once. */
   readonly maxConcurrentCompiles: number;
+  /** These three are as in `EngineOptions`. */
+  readonly maxTotalCompileMemoryBytes?: number;
+  readonly preemptsSnapshots?: boolean;
+  readonly quota?: CacheQuota | null;
+}
+
+/** The most memory that the compiler's process can use for a module, by its address space limit. */
+export function compileMemoryBytes(
+  moduleBytes: number,
+  withSnapshot: boolean,
+): number {
+  return (
+    BASE_ADDRESS_SPACE_BYTES +
+    ADDRESS_SPACE_PER_BYTE * moduleBytes +
+    (withSnapshot ? SNAPSHOT_ADDRESS_SPACE_BYTES : 0)
+  );
 }
 
 /** Makes the compiler; nothing is started before the first check. */
@@ -131,13 +161,18 @@ export function createCompiler(
   options: CompilerOptions,
   clock: Clock,
   logger: Logger,
-  metrics: Pick<Metrics, "compileEnded">,
+  metrics: Pick<Metrics, "compileEnded" | "tenantThrottled">,
 ): Compiler {
-  const checks = pLimit(MAX_CONCURRENT_CHECKS);
-  const small = pLimit(1);
-  const large = pLimit(options.maxConcurrentCompiles);
-  const quickly = pLimit(options.maxConcurrentCompiles);
-  const unpacking = pLimit(1);
+  const { preemptsSnapshots = false, quota = null } = options;
+  const maxMemoryBytes = (options.maxTotalCompileMemoryBytes ?? 0) || Infinity;
+  const checks = createCompileQueue(MAX_CONCURRENT_CHECKS, Infinity, clock);
+  const small = createCompileQueue(1, Infinity, clock);
+  const large = createCompileQueue(
+    options.maxConcurrentCompiles,
+    maxMemoryBytes,
+    clock,
+  );
+  const unpacking = createCompileQueue(1, Infinity, clock);
   const jobs = new Set<Promise<void>>();
   const closing = new AbortController();
   const snapshotBounds: SnapshotBounds = {
@@ -147,37 +182,67 @@ export function createCompiler(
   };
 
   return {
-    async check(module) {
+    async check(module, demand) {
       const { memoryLimitBytes } = options;
-      return await inLane(checks, () =>
-        perform(module, { check: { memoryLimitBytes } }),
+      return await inLane({ lane: checks, demand }, (signal) =>
+        perform(module, { check: { memoryLimitBytes } }, signal),
       );
     },
     async compile(module, kind, artifactPath, extras = {}) {
       const { sparePath = null, quick = false, onSnapshot, logFields } = extras;
-      const snapshot = onSnapshot === undefined ? null : snapshotBounds;
+      const {
+        demand = PLATFORM_DEMAND,
+        incremental,
+        isForSnapshot = false,
+      } = extras;
+      const fits = (withSnapshot: boolean) =>
+        isSmall(module) ||
+        compileMemoryBytes(module.sizeBytes, withSnapshot) <= maxMemoryBytes;
+      if (!fits(false)) return tooLargeToCompile(module, maxMemoryBytes);
+      const withSnapshot = onSnapshot !== undefined && fits(true);
       const task = {
-        ...{ kind, artifactPath, sparePath, quick, snapshot },
-        cpu: null,
+        ...{ kind, artifactPath, sparePath, quick, cpu: null },
+        snapshot: withSnapshot ? snapshotBounds : null,
       };
       const outcome = await inLane(
-        laneOf(module, quick),
-        () =>
-          extras.incremental === undefined
-            ? compileLogged(module, task, logFields)
-            : compileIncrementally(module, task, extras.incremental, logFields),
-        (done, taken) => {
-          const written =
-            done.spared === undefined ? artifactPath : (sparePath ?? "");
-          onSnapshot?.(
-            taken.kind === "taken"
-              ? {
-                  kind: "taken",
-                  path: written + SNAPSHOT_SUFFIX,
-                  warmUpSkipped: taken.warmUpSkipped,
-                }
-              : taken,
-          );
+        {
+          lane: isSmall(module) ? small : large,
+          demand: isForSnapshot ? lastingDemand(demand) : demand,
+          isQuick: quick && !isSmall(module),
+          memoryBytes: compileMemoryBytes(module.sizeBytes, withSnapshot),
+          disk: {
+            digest: module.digest,
+            bytes: CODE_BYTES_PER_BYTE * module.sizeBytes,
+          },
+          isBackground: preemptsSnapshots && isForSnapshot,
+          isPreemptible: preemptsSnapshots && withSnapshot,
+        },
+        (signal) =>
+          incremental === undefined
+            ? compileLogged(module, task, logFields, signal)
+            : compileIncrementally(
+                module,
+                task,
+                incremental,
+                logFields,
+                signal,
+              ),
+        (ended, taken) => {
+          const isSpared = ended.kind === "done" && ended.spared !== undefined;
+          const path =
+            (isSpared ? (sparePath ?? "") : artifactPath) + SNAPSHOT_SUFFIX;
+          if (taken === "preempted") onSnapshot?.({ kind: taken, path });
+          else if (!withSnapshot)
+            onSnapshot?.({
+              kind: "none",
+              reason: "it needs more than --max-total-compile-memory",
+            });
+          else
+            onSnapshot(
+              taken.kind === "taken"
+                ? { kind: "taken", path, warmUpSkipped: taken.warmUpSkipped }
+                : taken,
+            );
         },
       );
       if (outcome.kind !== "done") return outcome;
@@ -191,11 +256,12 @@ export function createCompiler(
       };
       return await new Promise((resolve) => {
         void inLane(
-          laneOf(module, false),
-          () => compileLogged(module, task, undefined),
-          ({ code }, taken) => {
+          { lane: isSmall(module) ? small : large },
+          (signal) => compileLogged(module, task, undefined, signal),
+          (ended, taken) => {
+            if (ended.kind !== "done" || taken === "preempted") return;
             resolve({
-              plain: code ?? null,
+              plain: ended.code ?? null,
               snapshot: taken.kind === "taken" ? taken.code : null,
             });
           },
@@ -209,8 +275,9 @@ export function createCompiler(
         ...{ digest, sizeBytes, filePath: packedPath },
         description: "published code",
       };
-      const outcome = await inLane(unpacking, () =>
-        perform(packed, { unpack: { kind, artifactPath } }),
+      const outcome = await inLane(
+        { lane: unpacking, disk: { digest, bytes: sizeBytes } },
+        (signal) => perform(packed, { unpack: { kind, artifactPath } }, signal),
       );
       return outcome.kind === "done" ? null : outcome;
     },
@@ -226,34 +293,75 @@ export function createCompiler(
     return closing.signal.aborted;
   }
 
-  function laneOf(module: ModuleFile, quick: boolean): Lane {
-    if (module.sizeBytes <= SMALL_MODULE_BYTES) return small;
-    return quick ? quickly : large;
-  }
-
   /** Resolves as soon as the work has its outcome; the lane is free, and `onEnd` called, when it has ended. */
-  async function inLane(
-    lane: Lane,
-    work: () => CompilerRun | Promise<CompilerRun>,
-    onEnd?: (done: CompileDone, snapshot: SnapshotOutcome) => void,
+  function inLane(
+    placement: Placement,
+    work: Work,
+    onEnd?: OnEnd,
   ): Promise<CompilerOutcome> {
-    if (lane.pendingCount >= MAX_QUEUED) {
-      return unavailable("too many modules are waiting to be compiled");
-    }
-    return await new Promise((resolve) => {
-      const job = lane(async () => {
-        if (isClosed()) {
-          resolve(unavailable("the runtime is shutting down"));
-          return;
-        }
-        const run = await work();
-        const outcome = await run.outcome;
-        resolve(outcome);
-        const snapshot = await run.snapshot;
-        if (outcome.kind === "done" && !isClosed()) onEnd?.(outcome, snapshot);
-      }).finally(() => jobs.delete(job));
+    return new Promise((resolve, reject) => {
+      const job = runInTurn(placement, work, resolve, onEnd)
+        .catch(reject)
+        .finally(() => jobs.delete(job));
       jobs.add(job);
     });
+  }
+
+  async function runInTurn(
+    {
+      lane,
+      demand = PLATFORM_DEMAND,
+      disk,
+      isPreemptible = false,
+      ...needs
+    }: Placement,
+    work: Work,
+    onOutcome: (outcome: CompilerOutcome) => void,
+    onEnd: OnEnd | undefined,
+  ): Promise<void> {
+    const killed = new AbortController();
+    const kill = () => killed.abort();
+    const { isBackground = false, isQuick = false, memoryBytes = 0 } = needs;
+    const job: QueuedJob = {
+      isBackground,
+      isQuick,
+      memoryBytes,
+      preempt: isBackground ? kill : null,
+    };
+    const turn = await lane.enter(job, demand);
+    if (turn.kind !== "started") {
+      if (turn.kind === "full") metrics.tenantThrottled("queue-full");
+      onOutcome(unavailable(NOT_STARTED[turn.kind]));
+      return;
+    }
+    let release: (() => void) | null | undefined;
+    try {
+      if (quota && disk)
+        release = await quota.reserve(disk.bytes, disk.digest, demand.tenant);
+      if (release === null || isClosed()) {
+        onOutcome(
+          unavailable(isClosed() ? "the runtime is shutting down" : CACHE_FULL),
+        );
+        return;
+      }
+      closing.signal.addEventListener("abort", kill);
+      const run = await work(killed.signal);
+      const outcome = await run.outcome;
+      onOutcome(outcome);
+      if (isPreemptible) {
+        job.preempt = kill;
+        lane.advance();
+      }
+      const snapshot = await run.snapshot;
+      if (isClosed()) return;
+      if (killed.signal.aborted && snapshot.kind !== "taken")
+        onEnd?.(outcome, "preempted");
+      else if (outcome.kind === "done") onEnd?.(outcome, snapshot);
+    } finally {
+      closing.signal.removeEventListener("abort", kill);
+      release?.();
+      turn.end();
+    }
   }
 
   /** Runs in the lane, so that a compile that waited finds the entries of the one before it. */
@@ -262,9 +370,15 @@ export function createCompiler(
     task: CompileTask,
     cache: IncrementalCompile,
     logFields: LogFields | undefined,
+    signal: AbortSignal,
   ): Promise<CompilerRun> {
     const incremental = await cache.begin();
-    const run = compileLogged(module, { ...task, incremental }, logFields);
+    const run = compileLogged(
+      module,
+      { ...task, incremental },
+      logFields,
+      signal,
+    );
     const outcome = run.outcome.then(async (ended) => {
       await cache.end(ended);
       return ended;
@@ -276,6 +390,7 @@ export function createCompiler(
     module: ModuleFile,
     task: CompileTask,
     logFields: LogFields | undefined,
+    signal: AbortSignal,
   ): CompilerRun {
     const startedMs = clock.monotonicMs();
     const elapsedMs = () => clock.monotonicMs() - startedMs;
@@ -289,7 +404,7 @@ export function createCompiler(
     const progress = setInterval(() => {
       logger.info(fieldsNow(), "still compiling");
     }, PROGRESS_EVERY_MS);
-    const run = perform(module, { compile: task });
+    const run = perform(module, { compile: task }, signal);
     const outcome = run.outcome.then((ended) => {
       clearInterval(progress);
       metrics.compileEnded(elapsedMs() / 1000);
@@ -299,7 +414,7 @@ export function createCompiler(
           incrementalMisses: ended.incremental.misses,
         };
         logger.info({ ...fieldsNow(), ...counts }, "compiled");
-      } else {
+      } else if (!signal.aborted || isClosed()) {
         logger.warn({ ...fieldsNow(), failure: ended }, "compile failed");
       }
       return ended;
@@ -307,7 +422,11 @@ export function createCompiler(
     return { ...run, outcome };
   }
 
-  function perform(module: ModuleFile, task: CompilerJob["task"]): CompilerRun {
+  function perform(
+    module: ModuleFile,
+    task: CompilerJob["task"],
+    signal: AbortSignal,
+  ): CompilerRun {
     const mebibytes = Math.ceil(module.sizeBytes / MEBIBYTE);
     const job = {
       task,
@@ -316,16 +435,48 @@ export function createCompiler(
       sizeBytes: module.sizeBytes,
       stackLimitBytes: options.stackLimitBytes,
       cpuLimitSeconds: BASE_CPU_SECONDS + CPU_SECONDS_PER_MEBIBYTE * mebibytes,
-      addressSpaceBytes:
-        BASE_ADDRESS_SPACE_BYTES + ADDRESS_SPACE_PER_BYTE * module.sizeBytes,
+      addressSpaceBytes: compileMemoryBytes(module.sizeBytes, false),
       threads: Math.min(MAX_THREADS, availableParallelism()),
     };
-    return runCompiler(job, closing.signal);
+    return runCompiler(job, signal);
   }
 }
 
-type Lane = ReturnType<typeof pLimit>;
-type CompileDone = Extract<CompilerOutcome, { kind: "done" }>;
+/** Where a job waits, and what it needs in order to start. */
+interface Placement extends Partial<Omit<QueuedJob, "preempt">> {
+  readonly lane: WorkQueue<QueuedJob>;
+  readonly demand?: Demand | undefined;
+  /** The room that it needs in the cache. */
+  readonly disk?: { readonly digest: Digest; readonly bytes: number };
+  /** Whether another job may kill it once only its snapshot is left. */
+  readonly isPreemptible?: boolean;
+}
+
+type Work = (signal: AbortSignal) => CompilerRun | Promise<CompilerRun>;
+type OnEnd = (
+  outcome: CompilerOutcome,
+  snapshot: SnapshotOutcome | "preempted",
+) => void;
+
+const NOT_STARTED = {
+  full: "too many modules are waiting to be compiled",
+  dropped: "no request has needed it for two minutes",
+} as const;
+
+function isSmall({ sizeBytes }: ModuleFile): boolean {
+  return sizeBytes <= SMALL_MODULE_BYTES;
+}
+
+function tooLargeToCompile(
+  { sizeBytes }: ModuleFile,
+  maxBytes: number,
+): CompileFailure {
+  const mebibytes = (bytes: number) => Math.ceil(bytes / MEBIBYTE);
+  return {
+    kind: "exhausted",
+    text: `its compile may need ${mebibytes(compileMemoryBytes(sizeBytes, false))} MiB, more than the runtime's --max-total-compile-memory of ${mebibytes(maxBytes)} MiB`,
+  };
+}
 
 function unavailable(text: string): CompileFailure {
   return { kind: "unavailable", text };

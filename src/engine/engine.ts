@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 
 import { errorText } from "../common/errors.js";
 import type {
+  CacheQuota,
   Clock,
   Digest,
   FoundModule,
@@ -30,12 +31,19 @@ import {
 import { returnMemory } from "./process.js";
 import { createPublishedModules } from "./published-code.js";
 import { createNativeRuns, type NativeRuns } from "./native-runs.js";
-import { run, type BoundedRunRequest, type RunRequest } from "./run.js";
+import { MemoryTiers } from "./memory-tiers.js";
+import {
+  MoreMemoryNeeded,
+  run,
+  type BoundedRunRequest,
+  type RunRequest,
+} from "./run.js";
 import { createSlots, createTurnEnd } from "./slots.js";
 import { createSnapshots } from "./snapshots.js";
 
 /** Runs at once where the operator set no bound; also the size of the pool. */
 const DEFAULT_CONCURRENT_RUNS = 256;
+const MIN_TENANT_RUNS = 4;
 const SMALL_LIMIT_BYTES = 128 * 1024 * 1024;
 const ARTIFACT_KEY_BYTES = 32;
 /** Cancelled runs end within a tick; a bulk instruction may take longer. */
@@ -65,6 +73,14 @@ export interface EngineOptions {
   readonly keepsIdleModules: boolean;
   /** Compiled modules kept in memory; 0 = unbounded. */
   readonly maxCachedModules: number;
+  /** The size of their code; 0 = unbounded, the default. */
+  readonly maxCachedCodeBytes?: number;
+  /** What the compiles of large modules may use together; 0 = unbounded, the default. */
+  readonly maxTotalCompileMemoryBytes?: number;
+  /** Whether a snapshot is abandoned, and taken later, when a compile would wait for it. Default false. */
+  readonly preemptsSnapshots?: boolean;
+  /** Null = compiled code may fill the cache between sweeps, the default. */
+  readonly quota?: CacheQuota | null;
   /** Large modules compiled at once, at least 1. Small ones have a lane of their own. */
   readonly maxConcurrentCompiles: number;
   /** Ceiling of `limits.timeout`. */
@@ -227,6 +243,7 @@ export function createEngine(
     {
       keepsIdle: options.keepsIdleModules,
       maxModules: options.maxCachedModules,
+      maxBytes: options.maxCachedCodeBytes ?? 0,
     },
     clock,
   );
@@ -265,13 +282,70 @@ export function createEngine(
     {
       maxConcurrentRuns,
       maxTotalRunMemoryBytes: options.maxTotalRunMemoryBytes,
+      maxRunMemoryBytes: options.memoryLimitBytes,
+      maxTenantRuns: Math.max(MIN_TENANT_RUNS, options.engineWorkers),
     },
     clock,
     metrics,
   );
   const egressAllowanceBytes = addon.egressAllowanceBytes();
   const turnEnd = createTurnEnd();
+  const tiers = new MemoryTiers(clock);
   let closed = false;
+
+  async function runInSlot(
+    lease: EngineLease,
+    bounded: BoundedRunRequest,
+    scope: RequestScope,
+  ): Promise<Uint8Array> {
+    const { limits } = bounded;
+    const askedAtMs = clock.monotonicMs();
+    const release = await slots.acquire(
+      {
+        module: lease.digest,
+        hasEgress: bounded.egress !== null,
+        stepKey: bounded.stepKey,
+        stepConcurrency: limits.concurrency,
+        memoryBytes: reservedBytes(bounded, egressAllowanceBytes),
+      },
+      scope,
+    );
+    bounded.progress?.started();
+    await turnEnd();
+    if (closed) {
+      release();
+      throw new EngineError(
+        "run-cancelled",
+        `module ${lease.description}: the runtime is shutting down`,
+      );
+    }
+    const startedAtMs = clock.monotonicMs();
+    try {
+      return await run(
+        { native, runs, clock, metrics },
+        lease.module,
+        lease.description,
+        bounded,
+        scope,
+        // The slot stays taken until the sandbox is done, even when the caller was told.
+        release,
+      );
+    } finally {
+      // Not in the request's own logger, where a module's lines go. Few ask for this one, and its
+      // fields take a tenth of a small request's time.
+      logger
+        .child(() => scope.logFields)
+        .debug(
+          {
+            digest: lease.digest,
+            module: lease.description,
+            waitMs: Math.round(startedAtMs - askedAtMs),
+            runMs: Math.round(clock.monotonicMs() - startedAtMs),
+          },
+          "run ended",
+        );
+    }
+  }
 
   return {
     get compiledDir() {
@@ -312,51 +386,30 @@ export function createEngine(
         ...boundedBy(options.maxTotalRunMemoryBytes, request),
         maySnapshot: lease.maySnapshot,
       };
-      const { limits } = bounded;
-      const askedAtMs = clock.monotonicMs();
-      const release = await slots.acquire(
-        {
-          module: lease.digest,
-          stepKey: request.stepKey,
-          stepConcurrency: limits.concurrency,
-          memoryBytes: reservedBytes(bounded, egressAllowanceBytes),
-        },
-        scope,
-      );
-      await turnEnd();
-      if (closed) {
-        release();
-        throw new EngineError(
-          "run-cancelled",
-          `module ${lease.description}: the runtime is shutting down`,
-        );
-      }
-      const startedAtMs = clock.monotonicMs();
-      try {
-        return await run(
-          { native, runs, clock, metrics },
-          lease.module,
-          lease.description,
-          bounded,
-          scope,
-          // The slot stays taken until the sandbox is done, even when the caller was told.
-          release,
-        );
-      } finally {
-        // Not in the request's own logger, where a module's lines go. Few ask for this one, and its
-        // fields take a tenth of a small request's time.
-        logger
-          .child(() => scope.logFields)
-          .debug(
-            {
-              digest: lease.digest,
-              module: lease.description,
-              waitMs: Math.round(startedAtMs - askedAtMs),
-              runMs: Math.round(clock.monotonicMs() - startedAtMs),
-            },
-            "run ended",
+      const tenant = scope.demand?.tenant ?? null;
+      // HTTP requests must not be repeated, and the size of /tmp follows from the limit.
+      const isRepeatable = request.egress === null && !request.privateTmp;
+      while (
+        tenant !== null &&
+        isRepeatable &&
+        options.maxTotalRunMemoryBytes > 0
+      ) {
+        const memoryBytes = tiers.current(tenant, lease.digest);
+        if (memoryBytes >= bounded.limits.memoryBytes) break;
+        const limits = { ...bounded.limits, memoryBytes };
+        try {
+          return await runInSlot(
+            lease,
+            { ...bounded, limits, isProvisional: true },
+            scope,
           );
+        } catch (thrown) {
+          if (!(thrown instanceof MoreMemoryNeeded)) throw thrown;
+          tiers.raise(tenant, lease.digest, memoryBytes);
+          request.progress?.requeued();
+        }
       }
+      return await runInSlot(lease, bounded, scope);
     },
 
     async close() {

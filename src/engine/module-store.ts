@@ -1,4 +1,5 @@
-import type { Clock, Digest } from "../common/ports.js";
+import type { Clock, Digest, Tenant } from "../common/ports.js";
+import { evictionOrder } from "../util/fair-share.js";
 import type { NativeModule } from "./native.js";
 
 const IDLE_MS = 600_000;
@@ -6,8 +7,11 @@ const SWEEP_EVERY_MS = 60_000;
 
 /** Compiled modules in memory, each for as long as somebody leases it or it was used lately. */
 export interface ModuleStore {
-  /** A lease of a module that is in memory, or `null`. */
-  lease(digest: Digest): StoredLease | null;
+  /**
+   * A lease of a module that is in memory, or `null`.
+   * @param user from then on the module counts towards its share
+   */
+  lease(digest: Digest, user?: Tenant): StoredLease | null;
   /**
    * Adds a module, in the place of one that is there already, and leases it. The store disposes of both,
    * of the other one as soon as nobody leases it.
@@ -17,6 +21,7 @@ export interface ModuleStore {
     digest: Digest,
     module: NativeModule,
     signedBy?: string | null,
+    share?: { readonly user: Tenant; readonly sizeBytes: number },
   ): StoredLease;
   /** Lets nobody lease these any more; those that run are freed when they end. */
   dropWhere(isUnwanted: (module: StoredModule, key: Digest) => boolean): void;
@@ -44,18 +49,21 @@ export interface ModuleStoreBounds {
   readonly keepsIdle: boolean;
   /** 0 = unbounded. */
   readonly maxModules: number;
+  /** Of their code; 0 = unbounded, the default. */
+  readonly maxBytes?: number;
 }
 
 /**
- * Makes the memory tier: idle modules go after ten minutes, and the least recently used idle one
- * as soon as there are more than `maxModules`; without `keepsIdle`, each as soon as it is idle.
+ * Makes the memory tier: idle modules go after ten minutes, and the least recently used idle one of the
+ * largest user as soon as a bound is exceeded; without `keepsIdle`, each as soon as it is idle.
  */
 export function createModuleStore(
-  { keepsIdle, maxModules }: ModuleStoreBounds,
+  { keepsIdle, maxBytes = 0, maxModules }: ModuleStoreBounds,
   clock: Clock,
 ): ModuleStore {
   /** Insertion order is the order of use. */
   const entries = new Map<Digest, Entry>();
+  let totalBytes = 0;
   const sweeper = setInterval(dropIdle, SWEEP_EVERY_MS);
   sweeper.unref();
 
@@ -63,21 +71,30 @@ export function createModuleStore(
     get size() {
       return entries.size;
     },
-    lease(digest) {
+    lease(digest, user) {
       const entry = entries.get(digest);
+      if (user !== undefined) entry?.users.add(user);
       return entry === undefined ? null : leaseOf(digest, entry);
     },
-    add(digest, module, signedBy = null) {
+    add(
+      digest,
+      module,
+      signedBy = null,
+      { user, sizeBytes } = { user: null, sizeBytes: 0 },
+    ) {
       const known = entries.get(digest);
       if (known?.leases === 0) known.module.dispose();
       else if (known !== undefined) known.isReplaced = true;
       const entry: Entry = {
         module,
         signedBy,
+        sizeBytes,
+        users: new Set([user, ...(known?.users ?? [])]),
         leases: 0,
         usedAtMs: 0,
         isReplaced: false,
       };
+      totalBytes += sizeBytes - (known?.sizeBytes ?? 0);
       entries.set(digest, entry);
       const lease = leaseOf(digest, entry);
       dropSurplus();
@@ -87,6 +104,7 @@ export function createModuleStore(
       for (const [digest, entry] of entries) {
         if (!isUnwanted(entry, digest)) continue;
         entries.delete(digest);
+        totalBytes -= entry.sizeBytes;
         if (entry.leases === 0) entry.module.dispose();
         else entry.isReplaced = true;
       }
@@ -127,10 +145,31 @@ export function createModuleStore(
   }
 
   function dropSurplus(): void {
-    if (maxModules === 0) return;
-    for (const [digest, entry] of entries) {
-      if (entries.size <= maxModules) return;
-      if (entry.leases === 0) drop(digest, entry);
+    if (maxModules > 0)
+      dropUntil(
+        () => entries.size <= maxModules,
+        () => 1,
+      );
+    if (maxBytes > 0)
+      dropUntil(
+        () => totalBytes <= maxBytes,
+        ({ sizeBytes }) => sizeBytes,
+      );
+  }
+
+  function dropUntil(
+    fits: () => boolean,
+    sizeOf: (entry: Entry) => number,
+  ): void {
+    if (fits()) return;
+    const shared = Array.from(entries, ([digest, entry]) => ({
+      ...{ digest, entry, users: entry.users },
+      size: sizeOf(entry),
+      isEvictable: entry.leases === 0,
+    }));
+    for (const { digest, entry } of evictionOrder(shared)) {
+      drop(digest, entry);
+      if (fits()) return;
     }
   }
 
@@ -144,12 +183,15 @@ export function createModuleStore(
 
   function drop(digest: Digest, entry: Entry): void {
     entries.delete(digest);
+    totalBytes -= entry.sizeBytes;
     entry.module.dispose();
   }
 }
 
 interface Entry extends StoredModule {
   readonly module: NativeModule;
+  readonly sizeBytes: number;
+  readonly users: Set<Tenant>;
   leases: number;
   usedAtMs: number;
   /** By another module with its digest, or by none: the last lease takes it along. */

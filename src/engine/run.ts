@@ -53,6 +53,8 @@ export interface RunRequest {
   readonly onEgressFailures?: (failures: readonly RequestFailure[]) => void;
   /** Called before a run ends, if it started an HTTP request, granted or not. */
   readonly onEgressAttempt?: () => void;
+  /** Follows the run's progress; it is queued again if it needs more memory. */
+  readonly progress?: { started(): void; requeued(): void } | undefined;
   /** Where the module is from, which metrics may name it by. */
   readonly source: ModuleSource;
   /** Runs with equal keys share `limits.concurrency`. */
@@ -66,7 +68,12 @@ export interface BoundedRunRequest extends RunRequest {
   /** What decided `limits.memoryBytes`. */
   readonly memoryBoundBy: "limits.memory" | "--max-total-run-memory";
   readonly maySnapshot: boolean;
+  /** Whether it has less memory than its limit allows, and is repeated if that is too little. */
+  readonly isProvisional?: boolean;
 }
+
+/** Thrown by a provisional run. It has left no trace: no log lines, metrics or HTTP requests. */
+export class MoreMemoryNeeded extends Error {}
 
 /** What {@link run} works with. */
 export interface RunParts {
@@ -112,6 +119,15 @@ export function run(
     const ended: RunEnded = (response, report) => {
       stopTimer();
       stopListening();
+      if (
+        request.isProvisional === true &&
+        report !== null &&
+        lackedMemory(report)
+      ) {
+        onEnded();
+        reject(new MoreMemoryNeeded());
+        return;
+      }
       try {
         metrics.runEnded(
           outcomeOf(report?.failure),
@@ -177,6 +193,16 @@ export function run(
 
 /** A guest's response may be empty. */
 const EMPTY = new Uint8Array(0);
+
+function lackedMemory({
+  failure,
+  memoryDenials,
+  snapshotMiss,
+}: RunReport): boolean {
+  return (
+    memoryDenials > 0 || failure?.kind === "memory" || snapshotMiss === "memory"
+  );
+}
 
 function outcomeOf(failure: RunFailure | undefined): RunOutcome {
   switch (failure?.kind) {

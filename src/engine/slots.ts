@@ -1,11 +1,21 @@
-import type { Clock, Digest, Metrics, RequestScope } from "../common/ports.js";
+import type {
+  Clock,
+  Digest,
+  Metrics,
+  RequestScope,
+  Tenant,
+} from "../common/ports.js";
+import { type Admittance, FairQueue } from "../util/fair-queue.js";
+import { type RunResources, TenantShare } from "./tenant-share.js";
 import { EngineError } from "./error.js";
 import { whenOver } from "../common/request-scope.js";
 
 /** What a run needs before it may start. */
 export interface SlotRequest {
-  /** Fairness is by module: each module in turn. */
+  /** The platform's runs take turns by module, beside the tenants. */
   readonly module: Digest;
+  /** Whether it may mostly wait for servers, and so is exempt from `maxTenantRuns`. Default false. */
+  readonly hasEgress?: boolean;
   /** Runs with equal keys share `stepConcurrency`. */
   readonly stepKey: string;
   /** `null` = no bound of its own. */
@@ -18,6 +28,10 @@ export interface SlotRequest {
 export interface SlotOptions {
   readonly maxConcurrentRuns: number;
   readonly maxTotalRunMemoryBytes: number;
+  /** The largest memory limit of a run, which tenants leave free for the platform. */
+  readonly maxRunMemoryBytes: number;
+  /** Concurrent runs of one tenant. Runs share the workers in time slices, so this bounds its CPU share. */
+  readonly maxTenantRuns: number;
 }
 
 /** Decides which waiting run goes next. */
@@ -37,9 +51,9 @@ export interface Slots {
 type SlotMetrics = Pick<Metrics, "memoryDenied" | "runQueued" | "runsInFlight">;
 
 /**
- * Makes the run slots: round-robin over modules, first come first served within one. A run that
- * waits for its own step's concurrency lets others pass; one that waits for memory does not, or a
- * large run would starve behind small ones.
+ * Makes the run slots: round-robin over the tenants and the platform's modules, and first come first served
+ * within each. A run that waits for its own step's concurrency or its tenant's share lets others pass; one that
+ * waits for memory does not, or a large run would starve behind small ones.
  */
 export function createSlots(
   options: SlotOptions,
@@ -48,8 +62,11 @@ export function createSlots(
 ): Slots {
   const maxRuns = options.maxConcurrentRuns || Infinity;
   const maxMemoryBytes = options.maxTotalRunMemoryBytes || Infinity;
-  /** Insertion order is the order of turns. */
-  const queues = new Map<Digest, Waiter[]>();
+  const share = new TenantShare(
+    { runs: maxRuns, memoryBytes: maxMemoryBytes },
+    options.maxRunMemoryBytes,
+  );
+  const queue = new FairQueue<string, Waiter>();
   const waiters = new Set<(error: EngineError) => void>();
   const stepRuns = new Map<string, number>();
   let running = 0;
@@ -62,15 +79,19 @@ export function createSlots(
     },
     async acquire(request, scope) {
       if (closed) throw shuttingDown();
-      // More than there is would never fit: alone, such a run gets all there is.
+      const tenant = scope.demand?.tenant ?? null;
       const waiter: Waiter = {
-        request: {
-          ...request,
+        request,
+        tenant,
+        group: tenant === null ? request.module : `tenant ${tenant}`,
+        // More than there is would never fit: alone, such a run gets all there is.
+        need: {
+          runs: 1,
           memoryBytes: Math.min(request.memoryBytes, maxMemoryBytes),
         },
         start: () => undefined,
       };
-      if (queues.size === 0 && blockedBy(waiter) === null) {
+      if (queue.size === 0 && blockedBy(waiter) === null) {
         metrics.runQueued(0);
         return take(waiter);
       }
@@ -82,10 +103,14 @@ export function createSlots(
     },
   };
 
-  function blockedBy({ request }: Waiter): Blocker | null {
+  function blockedBy(waiter: Waiter): Blocker | null {
     if (running >= maxRuns) return "a run slot";
-    if (stepIsFull(request)) return "the step's own runs (limits.concurrency)";
-    if (memoryBytes + request.memoryBytes > maxMemoryBytes) return "run memory";
+    if (stepIsFull(waiter.request))
+      return "the step's own runs (limits.concurrency)";
+    if (!isWithinShare(waiter))
+      return "the tenant's share of run slots and memory";
+    if (memoryBytes + waiter.need.memoryBytes > maxMemoryBytes)
+      return "run memory";
     return null;
   }
 
@@ -96,10 +121,19 @@ export function createSlots(
     );
   }
 
-  function take({ request }: Waiter): () => void {
+  function isWithinShare({ need, request, tenant }: Waiter): boolean {
+    if (tenant === null) return true;
+    const hasCpu =
+      request.hasEgress === true ||
+      share.runsOf(tenant) < options.maxTenantRuns;
+    return hasCpu && share.admits(tenant, need);
+  }
+
+  function take({ group, need, request, tenant }: Waiter): () => void {
     running += 1;
     metrics.runsInFlight(running);
-    memoryBytes += request.memoryBytes;
+    memoryBytes += need.memoryBytes;
+    if (tenant !== null) share.count(tenant, need, 1);
     stepRuns.set(request.stepKey, (stepRuns.get(request.stepKey) ?? 0) + 1);
     let held = true;
     return () => {
@@ -107,43 +141,42 @@ export function createSlots(
       held = false;
       running -= 1;
       metrics.runsInFlight(running);
-      memoryBytes -= request.memoryBytes;
+      memoryBytes -= need.memoryBytes;
       const left = (stepRuns.get(request.stepKey) ?? 1) - 1;
       if (left === 0) stepRuns.delete(request.stepKey);
       else stepRuns.set(request.stepKey, left);
+      if (tenant !== null) {
+        share.count(tenant, need, -1);
+        // Whoever arrived during this run goes before the tenant's next.
+        queue.endTurn(group);
+      }
       startWaiters();
     };
   }
 
   function startWaiters(): void {
-    for (let next = nextWaiter(); next !== null; next = nextWaiter()) {
-      remove(next);
-      // The module's next turn comes after all others'.
-      const rest = queues.get(next.request.module);
-      if (rest !== undefined) {
-        queues.delete(next.request.module);
-        queues.set(next.request.module, rest);
-      }
+    while (!closed && running < maxRuns && queue.size > 0) {
+      const [next] = queue.take(createAdmitter()) ?? [];
+      if (next === undefined) return;
       next.start(take(next));
     }
   }
 
-  function nextWaiter(): Waiter | null {
-    if (closed || running >= maxRuns) return null;
-    for (const queue of queues.values()) {
-      const waiter = queue.find(({ request }) => !stepIsFull(request));
-      if (waiter !== undefined)
-        return blockedBy(waiter) === null ? waiter : null;
-    }
-    return null;
-  }
-
-  function remove(waiter: Waiter): void {
-    const queue = queues.get(waiter.request.module);
-    const at = queue?.indexOf(waiter) ?? -1;
-    if (queue === undefined || at < 0) return;
-    queue.splice(at, 1);
-    if (queue.length === 0) queues.delete(waiter.request.module);
+  /** For one pass over the queue. */
+  function createAdmitter(): (waiter: Waiter) => Admittance {
+    // While a tenant's only run waits for room, the others shrink to one small run each.
+    let isDraining = false;
+    return (waiter) => {
+      const { need, tenant } = waiter;
+      const isFirst = tenant !== null && share.runsOf(tenant) === 0;
+      if (isDraining && tenant !== null && (!isFirst || share.isLarge(need)))
+        return "skip";
+      const blocker = blockedBy(waiter);
+      if (blocker === null) return "start";
+      isDraining ||=
+        isFirst && blocker === "the tenant's share of run slots and memory";
+      return blocker === "run memory" ? "block" : "skip";
+    };
   }
 
   function waitFor(waiter: Waiter, scope: RequestScope): Promise<() => void> {
@@ -156,7 +189,7 @@ export function createSlots(
       };
       const giveUp = (error: EngineError) => {
         stopWaiting();
-        remove(waiter);
+        queue.delete(waiter);
         reject(error);
         // It may have been the one that kept others from their memory.
         startWaiters();
@@ -185,9 +218,7 @@ export function createSlots(
         resolve(release);
       };
       waiters.add(giveUp);
-      const queue = queues.get(waiter.request.module);
-      if (queue === undefined) queues.set(waiter.request.module, [waiter]);
-      else queue.push(waiter);
+      queue.add(waiter, waiter.group);
       startWaiters();
     });
   }
@@ -201,10 +232,17 @@ function shuttingDown(): EngineError {
 }
 
 type Blocker =
-  "a run slot" | "the step's own runs (limits.concurrency)" | "run memory";
+  | "a run slot"
+  | "the step's own runs (limits.concurrency)"
+  | "the tenant's share of run slots and memory"
+  | "run memory";
 
 interface Waiter {
   readonly request: SlotRequest;
+  readonly tenant: Tenant;
+  /** Whose turn it takes. */
+  readonly group: string;
+  readonly need: RunResources;
   start: (release: () => void) => void;
 }
 

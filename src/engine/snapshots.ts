@@ -1,8 +1,10 @@
 import pLimit from "p-limit";
 
+import { lastingDemand, PLATFORM_DEMAND } from "../common/demand.js";
 import { errorText } from "../common/errors.js";
 import type {
   Clock,
+  Demand,
   Digest,
   LogFields,
   Logger,
@@ -36,6 +38,7 @@ export interface Snapshots {
     kind: ModuleKind,
     fromGo: boolean,
     logFields: LogFields,
+    demand?: Demand,
   ): ((taken: TakenSnapshot) => void) | undefined;
   /**
    * Looks for the snapshot of a module in memory, and resolves when runs begin with it, or there is none.
@@ -47,6 +50,7 @@ export interface Snapshots {
     module: NativeModule,
     locate: (() => Promise<ModuleFile | null>) | null,
     logFields: LogFields,
+    demand?: Demand,
   ): Promise<void>;
   /** Resolves when none is being looked for or taken. */
   settled(): Promise<void>;
@@ -79,17 +83,27 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
   }
 
   function keeperFor(
-    { digest }: ModuleFile,
+    module: ModuleFile,
     kind: ModuleKind,
     fromGo: boolean,
     logFields: LogFields,
+    demand = PLATFORM_DEMAND,
   ): ((taken: TakenSnapshot) => void) | undefined {
+    const { digest } = module;
     if (!fromGo || kind === "component") {
       void track(markAsNone(digest));
       return undefined;
     }
     const startedMs = clock.monotonicMs();
     return (taken) => {
+      if (taken.kind === "preempted") {
+        logger.info(
+          { ...logFields, digest },
+          "snapshot postponed for another compile",
+        );
+        void track(retake(module, taken.path, logFields, demand));
+        return;
+      }
       const kept = keep(digest, kind, taken).then((reason) => {
         const elapsedMs = Math.round(clock.monotonicMs() - startedMs);
         const fields = { ...logFields, digest, elapsedMs };
@@ -112,7 +126,7 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
   async function keep(
     digest: Digest,
     kind: ModuleKind,
-    taken: TakenSnapshot,
+    taken: Exclude<TakenSnapshot, { kind: "preempted" }>,
   ): Promise<string | null> {
     if (taken.kind === "none") {
       await markAsNone(digest);
@@ -187,26 +201,50 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
   async function takeLater(
     locate: () => Promise<ModuleFile | null>,
     logFields: LogFields,
+    demand: Demand,
   ): Promise<void> {
     const module = await locate();
     if (module === null) return;
-    const checked = await compiler.check(module);
+    const checked = await compiler.check(module, lastingDemand(demand));
     if (checked.kind !== "done") return;
     const { moduleKind, fromGo = false } = checked;
-    const onSnapshot = keeperFor(module, moduleKind, fromGo, logFields);
+    const onSnapshot = keeperFor(module, moduleKind, fromGo, logFields, demand);
     if (onSnapshot === undefined) return;
-    await maker.make(module, moduleKind, { onSnapshot, logFields });
+    await maker.make(module, moduleKind, {
+      onSnapshot,
+      logFields,
+      demand,
+      isForSnapshot: true,
+    });
+  }
+
+  /** Not through `waiting`, which still has the digest if it is a background compile that was preempted. */
+  async function retake(
+    module: ModuleFile,
+    leftover: string,
+    logFields: LogFields,
+    demand: Demand,
+  ): Promise<void> {
+    try {
+      await maker.discard(leftover);
+      await turns(() =>
+        takeLater(() => Promise.resolve(module), logFields, demand),
+      );
+    } catch (thrown) {
+      tellOfNone(module.digest, thrown);
+    }
   }
 
   async function takeInTurn(
     digest: Digest,
     locate: () => Promise<ModuleFile | null>,
     logFields: LogFields,
+    demand: Demand,
   ): Promise<void> {
     if (waiting.has(digest)) return;
     waiting.add(digest);
     try {
-      await turns(() => takeLater(locate, logFields));
+      await turns(() => takeLater(locate, logFields, demand));
     } catch (thrown) {
       tellOfNone(digest, thrown);
     } finally {
@@ -222,11 +260,17 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
   }
 
   async function attach(
-    ...[digest, module, locate, logFields]: Parameters<Snapshots["attach"]>
+    ...[
+      digest,
+      module,
+      locate,
+      logFields,
+      demand = PLATFORM_DEMAND,
+    ]: Parameters<Snapshots["attach"]>
   ): Promise<void> {
     try {
       if ((await attachStored(digest, module)) || locate === null) return;
-      void track(takeInTurn(digest, locate, logFields));
+      void track(takeInTurn(digest, locate, logFields, demand));
     } catch (thrown) {
       tellOfNone(digest, thrown);
     }

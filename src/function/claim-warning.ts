@@ -38,6 +38,8 @@ const MODULE_FAILURES: ReadonlySet<Code> = new Set([
   "module-not-regular",
   "module-too-large",
   "module-empty",
+  "cache-full",
+  "download-queue-full",
   "registry-unreachable",
   "tls-failed",
   "plain-http-refused",
@@ -68,6 +70,7 @@ const MODULE_FAILURES: ReadonlySet<Code> = new Set([
   // The run and its response
   "module-invalid",
   "compile-failed",
+  "tenant-throttled",
   "run-timeout",
   "run-memory",
   "run-trap",

@@ -12,6 +12,8 @@ export type FunctionErrorCode =
   | "response-too-large"
   /** The module's response is no protobuf message. */
   | "response-malformed"
+  /** The call was refused so that its tenant does not delay others. */
+  | "tenant-throttled"
   /** The server cannot start: an address it cannot listen on, or certificates it cannot use. */
   | "start-refused";
 

@@ -118,6 +118,8 @@ const permanenceByCode = {
   "signature-unchecked": "transient",
   "signature-trust-invalid": "transient",
   "cache-unwritable": "transient",
+  "cache-full": "transient",
+  "download-queue-full": "transient",
 
   "module-invalid": "permanent",
   "compile-failed": "transient",
@@ -138,6 +140,7 @@ const permanenceByCode = {
   "input-unreadable": "permanent",
   "response-too-large": "transient",
   "response-malformed": "transient",
+  "tenant-throttled": "transient",
   "start-refused": "permanent",
 } as const satisfies Record<ErrorCode, Fatal["permanence"]>;
 

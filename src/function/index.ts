@@ -46,4 +46,5 @@ export {
   type ListenAddress,
   type ServerOptions,
 } from "./server/index.js";
+export { createTenantThrottle } from "./tenants/throttle.js";
 export { warmModules } from "./warm-modules.js";

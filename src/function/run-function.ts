@@ -2,6 +2,7 @@ import {
   AdmissionError,
   checkSuitability,
   isTenantStep,
+  tenantNamespaceOf,
   textOf,
   type Admission,
   type CompositeResource,
@@ -16,7 +17,8 @@ import {
   type RunRequest,
 } from "../engine/index.js";
 import type { Loader, PullContext } from "../loader/index.js";
-import { WasmFunctionError } from "../common/errors.js";
+import { RequestDemand } from "../common/demand.js";
+import { escaped, WasmFunctionError } from "../common/errors.js";
 import type {
   Clock,
   Digest,
@@ -57,6 +59,7 @@ import {
   withLeadingWarning,
 } from "./response.js";
 import { rebuildResponse, restrictRequest } from "./restricted/index.js";
+import type { TenantCall, TenantThrottle } from "./tenants/throttle.js";
 import { createStepWarnings, type StepWarnings } from "./step-warnings.js";
 
 /** What the pipeline works with. */
@@ -69,6 +72,8 @@ export interface RunFunctionOptions {
   readonly recorder: Recorder | null;
   /** By default every call runs its module. */
   readonly responseCache?: ResponseCache | null;
+  /** By default there are no tenants: every call is the platform's, as in a command. */
+  readonly throttle?: TenantThrottle;
   /** By default no request is explained. */
   readonly explainer?: Explainer;
   /** TTL of the host's own responses; those of transient failures have none. */
@@ -100,7 +105,7 @@ export type RunFunction = (
  * {@link runModule}, in this order.
  */
 export function createRunFunction(options: RunFunctionOptions): RunFunction {
-  const { admission, clock, explainer, metrics } = options;
+  const { admission, clock, explainer, metrics, throttle } = options;
   const readStep = createInputCache((input) => admission.readInput(input));
   const warnings = createStepWarnings(admission);
   return async (bytes, caller) => {
@@ -108,27 +113,46 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
     let request: ScannedRequest | undefined;
     let call: StepCall | undefined;
     let trail: Trail | undefined;
-    let scope = caller;
+    let demand: RequestDemand | undefined;
+    let tenantCall: TenantCall | undefined;
+    let logFields = () => caller.logFields;
     let { logger } = options;
     try {
       request = scanRequest(bytes);
       const xr = readComposite(request);
-      const logFields = requestFields(request, xr);
+      logFields = requestFields(request, xr);
       if (explainer?.wants(request, xr)) trail = new Trail(clock);
-      scope = withLogFields(caller, logFields, trail);
       logger = logger.child(logFields);
       const step = readStep(request);
       trail?.admitted(step.input);
-      call = { step, request, xr, scope, logger, trail, warnings };
+      const tenant =
+        throttle && step.input.module.kind === "from"
+          ? tenantNamespaceOf(xr)
+          : null;
+      demand = new RequestDemand(tenant);
+      if (tenant !== null) tenantCall = throttle?.enter(tenant, caller);
+      const scope = withLogFields(
+        tenantCall?.scope ?? caller,
+        logFields,
+        trail,
+        demand,
+      );
+      call = { step, request, xr, scope, logger, trail, warnings, tenantCall };
       const { outcome, reason, bytes: response } = await runStep(call, options);
+      tenantCall?.end();
       metrics.requestEnded(outcome);
       if (trail)
         explainer?.tell(
           trail.end({ outcome, code: null, reason }),
-          scope.logFields,
+          logFields(),
         );
       return { kind: "response", bytes: response };
-    } catch (thrown) {
+    } catch (caught) {
+      tenantCall?.end(caught);
+      // Throttling cancels whatever the call waits for, which then fails in its own words.
+      const thrown = tenantCall?.throttled() ?? caught;
+      if (tenantCall)
+        logger = logger.child({ tenant: escaped(demand?.tenant ?? "", 63) });
       const fatal = fatalFrom(thrown);
       metrics.requestEnded(fatal.outcome);
       const elapsedMs = Math.round(clock.monotonicMs() - startedAtMs);
@@ -136,7 +160,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       if (trail)
         explainer?.tell(
           trail.end({ ...fatal, reason: fatal.message }),
-          scope.logFields,
+          logFields(),
         );
       if (caller.cancelled) return { kind: "cancelled" };
       if (request === undefined || fatal.code === "wire-malformed") {
@@ -147,6 +171,8 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       if (call && concernsClaim(fatal.code, call.step.input, call.xr))
         response = withLeadingWarning(response, fatal.message, "claim");
       return { kind: "response", bytes: response };
+    } finally {
+      demand?.end(clock.monotonicMs());
     }
   };
 }
@@ -156,8 +182,15 @@ function requestFields(
   request: ScannedRequest,
   xr: CompositeResource,
 ): () => LogFields {
-  let fields: LogFields | undefined;
-  return () => (fields ??= { tag: logTagOf(request), xr: describeXr(xr) });
+  let fields: LogFields = {};
+  // Dropped once it is read: a load that outlives a failed call keeps this function, but not the request.
+  let unread: [ScannedRequest, CompositeResource] | null = [request, xr];
+  return () => {
+    if (unread)
+      fields = { tag: logTagOf(unread[0]), xr: describeXr(unread[1]) };
+    unread = null;
+    return fields;
+  };
 }
 
 /** undefined for what cannot be read, too. */
@@ -181,6 +214,8 @@ interface StepCall {
   /** Of a request that is to be explained. */
   readonly trail: Trail | undefined;
   readonly warnings: StepWarnings;
+  /** Undefined for the platform's calls. */
+  readonly tenantCall: TenantCall | undefined;
 }
 
 /** What a step returns, and how it is counted. */
@@ -220,7 +255,7 @@ async function runModule(
   options: RunFunctionOptions,
 ): Promise<StepOutcome> {
   const { loader, engine, responseCache, ttlNanos } = options;
-  const { step, request, scope, trail, xr } = call;
+  const { step, request, scope, tenantCall, trail, xr } = call;
   const { profile } = step.input;
   const minTtlNanos = isTenantStep(step.input)
     ? (options.minModuleTtlNanos ?? 0n)
@@ -294,9 +329,11 @@ async function runModule(
         hasSecrets,
         onEgressFailures: (failures) => (egressFailures = failures),
         source: chosen.source,
+        progress: tenantCall,
         stepKey: step.key,
         logger,
       };
+      tenantCall?.enqueue(module.digest);
       const caching = step.input.responseCache;
       const returned = await (caching && responseCache
         ? responseCache.run(lease, runRequest, scope, {
@@ -419,11 +456,18 @@ function openEgress(
 
 /** What the request has for pulling its module, and where it may be led to. */
 function pullContext(
-  { redirectFence, signature }: ChosenModule,
+  { redirectFence, signature, source }: ChosenModule,
   { request }: StepCall,
 ): PullContext {
+  const name = source.type === "OCI" ? source.credentials : null;
+  const data =
+    name === null ? undefined : readCredentials(request, [name]).get(name);
+  // A copy, so that a download that outlives the call does not keep the whole request.
+  const copy =
+    data &&
+    new Map(Array.from(data, ([key, value]) => [key, Buffer.from(value)]));
   return {
-    credentialOf: (name) => readCredentials(request, [name]).get(name) ?? null,
+    credentialOf: (asked) => (asked === name ? (copy ?? null) : null),
     redirectFence,
     signature,
   };

@@ -72,6 +72,10 @@ export type LoaderErrorCode =
   | "signature-trust-invalid"
   /** Nothing on this machine can be written. */
   | "cache-unwritable"
+  /** The module does not fit into --max-cache-size, after all possible evictions. */
+  | "cache-full"
+  /** Too many downloads of one tenant are queued. */
+  | "download-queue-full"
   /** The process that decompresses zstd layers could not start, crashed or was killed. */
   | "load-failed";
 

@@ -55,3 +55,4 @@ export {
   type Sweeper,
   type SweeperOptions,
 } from "./store/sweeper.js";
+export { createCacheQuota } from "./store/cache-quota.js";

@@ -1,4 +1,5 @@
 import type {
+  CacheQuota,
   Clock,
   Digest,
   FoundModule,
@@ -15,6 +16,7 @@ import type {
 import type { Followed } from "../util/watched-file.js";
 import { createProofs } from "./cache/access-checks.js";
 import { createBlobs } from "./cache/blobs.js";
+import { createDownloads } from "./cache/downloads.js";
 import { createHttpModules } from "./sources/http.js";
 import { type Proxies, readProxies, type Way } from "../util/proxies.js";
 import { RESOLVE_BUDGET_MS } from "./limits.js";
@@ -45,7 +47,7 @@ import { createPointerStore } from "./store/pointer-store.js";
 import type { SweptDirectory } from "./store/sweep-cache.js";
 import { createSignatures } from "./signatures/signatures.js";
 import type { Trust } from "./signatures/evidence.js";
-import { createUseLog } from "./cache/use-log.js";
+import { createUseLog, type DigestUse } from "./cache/use-log.js";
 import { startTimer } from "../common/request-scope.js";
 import { refuse, namingSource } from "./error.js";
 
@@ -81,6 +83,8 @@ export interface LoaderParts {
   readonly trust?: Pick<Followed<Trust>, "current"> | null;
   /** The keys whose compiled code is run; null = nobody's, the default. */
   readonly codeKeys?: Pick<Followed<readonly CodeKey[]>, "current"> | null;
+  /** Null = the cache may grow without limit between sweeps, the default. */
+  readonly quota?: CacheQuota | null;
 }
 
 /** What a request brings along for finding its module. */
@@ -121,6 +125,8 @@ export interface Loader {
   ): Promise<ResolvedModule>;
   /** The digests of everything that was used since a time of the monotonic clock. */
   usedSince(atMs: number): Iterable<Digest>;
+  /** The same, once for each tenant that used it. */
+  usesSince(atMs: number): Iterable<DigestUse>;
   /** Where blobs and manifests lie at the moment. */
   directories(): readonly SweptDirectory[];
   close(): Promise<void>;
@@ -135,7 +141,14 @@ export function createLoader(
   parts: LoaderParts,
 ): Loader {
   const { cacheDir, fileDigestKey, maxModuleBytes, moduleDir } = options;
-  const { clock, logger, metrics, codeKeys = null, trust = null } = parts;
+  const {
+    clock,
+    logger,
+    metrics,
+    codeKeys = null,
+    quota = null,
+    trust = null,
+  } = parts;
   const used = createUseLog(clock);
   const blobStore = createBlobStore(
     { cacheDir, kind: "blobs", onStale: () => metrics.blobLookedUp("stale") },
@@ -143,7 +156,7 @@ export function createLoader(
     logger,
   );
   const manifestStore = createBlobStore(
-    { cacheDir, kind: "manifests" },
+    { cacheDir, kind: "manifests", onStored: (bytes) => quota?.wrote(bytes) },
     clock,
     logger,
   );
@@ -160,7 +173,8 @@ export function createLoader(
     options.accessRecheckIntervalMs,
     clock,
   );
-  const blobs = createBlobs(blobStore, clock, logger, metrics);
+  const downloads = createDownloads(quota, used, clock, metrics);
+  const blobs = createBlobs(blobStore, downloads, clock, logger, metrics);
   const manifests = createModuleManifestBlobs(
     manifestStore,
     resolveBudgetMs,
@@ -169,7 +183,13 @@ export function createLoader(
   );
 
   const registry = createRegistry(network.authorizer, network.isPlainHttp);
-  const packed = createPackedModules(blobStore, blobs, maxModuleBytes, clock);
+  const packed = createPackedModules(
+    blobStore,
+    blobs,
+    downloads,
+    maxModuleBytes,
+    clock,
+  );
   const images = createImages({
     registry,
     proofs,
@@ -289,7 +309,8 @@ export function createLoader(
           description,
           scope,
         );
-        if (source.manifest !== null) used.used(source.manifest.digest);
+        if (source.manifest !== null)
+          used.used(source.manifest.digest, scope.demand?.tenant);
         return { ...found, imageDigest: null, warning: null };
       }
     }
@@ -322,10 +343,11 @@ export function createLoader(
         source.type === "Path"
           ? await findFile(source, scope)
           : await findNamed(source, context, scope);
-      used.used(found.module.digest);
+      used.used(found.module.digest, scope.demand?.tenant);
       return found;
     },
     usedSince: (atMs) => used.since(atMs),
+    usesSince: (atMs) => used.usesSince(atMs),
     directories: () => [
       ...placesOf("blob", blobStore),
       ...placesOf("manifest", manifestStore),

@@ -1,3 +1,4 @@
+import { demandOf, SharedDemand } from "../common/demand.js";
 import { WasmFunctionError } from "../common/errors.js";
 import type { Clock, RequestScope } from "../common/ports.js";
 import { createRequestScope, untilOver } from "../common/request-scope.js";
@@ -28,6 +29,7 @@ export interface FlightsOptions {
 
 interface Flight<T> {
   readonly done: Promise<T>;
+  readonly demand: SharedDemand;
   readonly startedAtMs: number;
   /** When its failure is forgotten; null = it has not failed. */
   failedUntilMs: number | null;
@@ -49,15 +51,18 @@ export function createFlights<T>(
   function start(
     key: string,
     work: (scope: RequestScope) => Promise<T>,
-    { logFields }: RequestScope,
+    scope: RequestScope,
   ): Flight<T> {
+    const demand = new SharedDemand(demandOf(scope));
     const startedAtMs = clock.monotonicMs();
     const own = createRequestScope({
       deadlineAtMs: startedAtMs + budgetMs,
-      logFields,
+      logFields: scope.logFields,
+      demand,
     });
     const flight: Flight<T> = {
       done: work(own),
+      demand,
       startedAtMs,
       failedUntilMs: null,
     };
@@ -95,7 +100,9 @@ export function createFlights<T>(
 
   return {
     async share(key, work, scope) {
-      const { done, startedAtMs } = find(key) ?? start(key, work, scope);
+      const { demand, done, startedAtMs } =
+        find(key) ?? start(key, work, scope);
+      demand.join(demandOf(scope));
       return await untilOver(done, scope, clock, (why) => {
         const seconds = Math.round((clock.monotonicMs() - startedAtMs) / 1000);
         throw why === "cancelled"

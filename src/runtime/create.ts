@@ -9,6 +9,7 @@ import {
   type RunFunctionOptions,
 } from "../function/index.js";
 import {
+  createCacheQuota,
   createLoader,
   createSourceParsers,
   fingerprintsOf,
@@ -79,6 +80,20 @@ export async function createRuntime(
     ],
   });
 
+  const { cacheDir, maxCacheBytes } = settings;
+  const quota =
+    profile.watcher === null || maxCacheBytes === 0
+      ? null
+      : createCacheQuota(
+          maxCacheBytes,
+          () => ({
+            ...cacheUse(),
+            cacheDir,
+            usesSince: (atMs) => started.loader?.usesSince(atMs) ?? [],
+          }),
+          ...([clock, logger, metrics] as const),
+        );
+
   async function close(alsoUsed?: readonly Digest[]): Promise<void> {
     await policies.close();
     // A snapshot that is dropped half done keeps the process alive; the server exits by force.
@@ -107,6 +122,8 @@ export async function createRuntime(
       (options ??= {
         ...engineOptions(settings),
         trustedCodeKeys: codeKeys && (() => fingerprintsOf(codeKeys.current())),
+        // Outside a cluster, compiled code goes to the user's cache instead.
+        quota: profile.engine.cacheDir === undefined ? quota : null,
         ...profile.engine,
       });
     const engine = (): Engine =>
@@ -125,7 +142,7 @@ export async function createRuntime(
           fileDigestKey: fileDigestKey(),
           ...profile.loader,
         },
-        { clock, logger, metrics, codeKeys, trust },
+        { clock, logger, metrics, codeKeys, quota, trust },
       ));
 
     return {

@@ -37,4 +37,5 @@ export const noMetrics: Metrics = {
   responseLookedUp: () => undefined,
   responseNotCached: () => undefined,
   responseCacheBytes: () => undefined,
+  tenantThrottled: () => undefined,
 };

@@ -51,7 +51,10 @@ export function serverProfile(
     watcher,
     audit: createAuditLog(clock),
     grantsAll: false,
-    engine: sharedCache ? { ...sharedCache, quickCodeOnDisk: "improved" } : {},
+    engine: {
+      preemptsSnapshots: true,
+      ...(sharedCache && { ...sharedCache, quickCodeOnDisk: "improved" }),
+    },
     loader: {},
   };
 }

@@ -119,6 +119,8 @@ export function engineOptions(config: Settings): EngineOptions {
     maxTotalRunMemoryBytes: config.maxTotalRunMemoryBytes,
     keepsIdleModules: config.enableMemoryCache,
     maxCachedModules: config.maxCachedModules,
+    maxCachedCodeBytes: config.maxCachedCodeBytes,
+    maxTotalCompileMemoryBytes: config.maxTotalCompileMemoryBytes,
     maxConcurrentCompiles: config.maxConcurrentCompiles,
     timeoutLimitMs: config.moduleTimeoutMs,
     snapshots: config.snapshots,

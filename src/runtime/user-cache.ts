@@ -61,11 +61,12 @@ export async function openUserCache(
   if (cache === null) return await openPassingCache();
   return {
     ...cache,
-    close: (use) =>
-      sweepOnce(
+    async close(use) {
+      await sweepOnce(
         { ...use, cacheDir: cache.cacheDir, maxBytes: MAX_BYTES },
         ...([clock, silentLogger, noMetrics, KEEP_MS] as const),
-      ),
+      );
+    },
   };
 }
 

@@ -146,13 +146,17 @@ export function temporaryName(): string {
   return PREFIX + randomBytes(12).toString("hex");
 }
 
+export function isTemporary(name: string): boolean {
+  return name.startsWith(PREFIX);
+}
+
 /** Whether a file is a temporary file that a killed process left behind. */
 export function isLeftover(
   name: string,
   mtimeMs: number,
   nowMs: number,
 ): boolean {
-  return name.startsWith(PREFIX) && nowMs - mtimeMs > LEFTOVER_AGE_MS;
+  return isTemporary(name) && nowMs - mtimeMs > LEFTOVER_AGE_MS;
 }
 
 async function syncDirectory(directory: string): Promise<void> {

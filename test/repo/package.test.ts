@@ -259,8 +259,8 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
       capabilities: { drop: ["ALL"] },
     });
     expect(mount?.readOnly).toBeUndefined();
-    expect(volume?.emptyDir?.sizeLimit).toBe("2Gi");
-    expect(Number(valueOf("max-cache-size")) * 2 ** 20).toBeLessThan(2 ** 31);
+    expect(volume?.emptyDir?.sizeLimit).toBe("5Gi");
+    expect(Number(valueOf("max-cache-size")) * 2 ** 20).toBeLessThan(2 ** 32);
     expect(Number(valueOf("max-cache-size"))).toBeGreaterThan(0);
   });
 
@@ -288,7 +288,7 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
       port,
     });
     expect(container?.livenessProbe.httpGet).toEqual({ path: "/livez", port });
-    expect(container?.resources.limits).toEqual({ memory: "2Gi" });
+    expect(container?.resources.limits).toEqual({ memory: "9Gi" });
     expect(Number(valueOf("max-total-run-memory"))).toBeLessThan(2048);
   });
 

@@ -65,6 +65,7 @@ const healthy: Series = {
   [`${QUEUE_SECONDS}{job="fn",le="+Inf"}`]: `0+600x${MINUTES}`,
   'function_wasm_module_memory_denials_total{job="fn",reason="limit"}': `0+5x${MINUTES}`,
   'function_wasm_module_memory_denials_total{job="fn",reason="pool"}': `3x${MINUTES}`,
+  'function_wasm_throttled_total{job="fn",reason="slow-load"}': `3x${MINUTES}`,
   'function_wasm_module_tag_resolutions_total{job="fn",source="registry"}': `0+5x${MINUTES}`,
   'function_wasm_module_tag_resolutions_total{job="fn",source="pointer"}': `3x${MINUTES}`,
   'function_wasm_module_cache_events_total{job="fn",cache="blob",event="hit"}': `0+5x${MINUTES}`,
@@ -145,6 +146,17 @@ const firings: readonly Firing[] = [
     summary: "Runs of fn get no memory",
     description:
       "30 runs in 15 minutes waited for --max-total-run-memory until their deadlines.",
+  },
+  {
+    alert: "FunctionWasmTenantThrottled",
+    series: {
+      'function_wasm_throttled_total{job="fn",reason="timeouts"}': `0+5x${MINUTES}`,
+    },
+    at: "16m",
+    labels: { severity: "warning", job: "fn", reason: "timeouts" },
+    summary: "fn throttles a tenant",
+    description:
+      "Calls have been refused for 15 minutes (timeouts). The log names the tenant.",
   },
   {
     alert: "FunctionWasmTagsUnanswered",

@@ -28,9 +28,14 @@ import type {
   Metrics,
   ModuleFile,
   RequestScope,
+  Tenant,
   RunEgress,
 } from "../../src/common/ports.js";
-import { scopeFromSignal } from "../../src/common/request-scope.js";
+import { RequestDemand } from "../../src/common/demand.js";
+import {
+  scopeFromSignal,
+  withLogFields,
+} from "../../src/common/request-scope.js";
 import { guest } from "./guests.js";
 import {
   recordingLogger as createLogCollector,
@@ -67,6 +72,8 @@ export interface CallOptions {
   readonly deadlineMs?: number;
   readonly signal?: AbortSignal;
   readonly logger?: Logger;
+  /** By default the call is the platform's. */
+  readonly tenant?: string;
 }
 
 /** A real engine with a cache and modules of its own, under one temporary directory. */
@@ -169,7 +176,9 @@ export async function startEngine({
           onEgressFailures: call.onEgressFailures,
           logger: call.logger ?? logger,
         },
-        scope(call.deadlineMs, call.signal),
+        call.tenant === undefined
+          ? scope(call.deadlineMs, call.signal)
+          : tenantScope(call.tenant, scope(call.deadlineMs, call.signal)),
       );
     },
     async call(module, call) {
@@ -332,4 +341,9 @@ export async function artifactPaths(cacheDir: string): Promise<string[]> {
       .filter((path) => !path.endsWith(".snapshot") || statSync(path).size > 0)
       .sort()
   );
+}
+
+/** The scope of a tenant's request. */
+export function tenantScope(tenant: Tenant, base = scope()): RequestScope {
+  return withLogFields(base, () => ({}), undefined, new RequestDemand(tenant));
 }

@@ -71,6 +71,16 @@ groups:
           description: "{{ $value | humanize }} runs in 15 minutes waited for --max-total-run-memory until their deadlines."
           runbook: docs/metrics.md#functionwasmrunmemoryexhausted
 
+      - alert: FunctionWasmTenantThrottled
+        expr: sum by (job, reason) (increase(function_wasm_throttled_total[5m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} throttles a tenant"
+          description: "Calls have been refused for 15 minutes ({{ $labels.reason }}). The log names the tenant."
+          runbook: docs/metrics.md#functionwasmtenantthrottled
+
       - alert: FunctionWasmTagsUnanswered
         expr: sum by (job) (rate(function_wasm_module_tag_resolutions_total{source="pointer"}[10m])) > 0
         for: 30m

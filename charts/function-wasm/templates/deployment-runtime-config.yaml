@@ -81,6 +81,10 @@ spec:
                 - --artifact-key-file=/artifact-key/artifact.key
                 - --sandbox-policy-file=/policy/policy.cedar
                 - --max-total-run-memory={{ int $v.maxTotalRunMemory }}
+                - --max-total-compile-memory={{ int $v.maxTotalCompileMemory }}
+                - --max-cached-code-size={{ int $v.maxCachedCodeSize }}
+                - --max-request-memory={{ int $v.maxRequestMemory }}
+                - --max-concurrent-runs={{ int $v.maxConcurrentRuns }}
                 {{- with $v.moduleFromProfile }}
                 - --module-from-profile={{ . }}
                 {{- end }}

@@ -5,6 +5,7 @@ import {
   type Metrics,
   RECORD_OUTCOMES,
   SNAPSHOT_MISSES,
+  THROTTLE_REASONS,
   UNCACHEABLE_REASONS,
 } from "../../common/ports.js";
 import { addGrpcMetrics, type GrpcMetrics } from "./grpc-metrics.js";
@@ -220,7 +221,15 @@ function addOwnMetrics(
     help: "Memory used by the response cache.",
     labels: [],
   });
+  const throttled = make.counter({
+    name: "function_wasm_throttled_total",
+    help: "Calls, downloads and compiles that were refused to protect other tenants, by reason.",
+    labels: ["reason"],
+  });
   return {
+    tenantThrottled: seriesOf(THROTTLE_REASONS, (reason) =>
+      throttled({ reason }),
+    ),
     responseLookedUp: seriesOf(["hit", "miss"], (result) =>
       responseLookups({ result }),
     ),

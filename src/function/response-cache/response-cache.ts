@@ -70,7 +70,13 @@ export function createResponseCache(
         if (hashes === null) return "request";
         const response = cacheable(bytes);
         if (typeof response === "string") return response;
-        const isStored = store.set(call.xr, hashes, response, expiresAtMs);
+        const isStored = store.set(
+          call.xr,
+          hashes,
+          response,
+          expiresAtMs,
+          scope.demand?.tenant,
+        );
         return isStored ? "stored" : "full";
       };
       let outcome: MissOutcome = "failed";

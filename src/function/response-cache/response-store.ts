@@ -2,9 +2,11 @@
  * The entries of the response cache, and their eviction.
  *
  * Crossplane polls in a cycle, so LRU would evict each entry just before it is needed. This store instead
- * evicts only entries that are unlikely to be used again, and refuses new ones when there are none.
+ * evicts only entries that are unlikely to be used again, and refuses new ones when there are none. The exception
+ * keeps it fair: a tenant takes room from whoever holds more than it would.
  */
-import type { Clock, RequestHashes } from "../../common/ports.js";
+import type { Clock, RequestHashes, Tenant } from "../../common/ports.js";
+import { largestUser } from "../../util/fair-share.js";
 
 export interface CachedResponse {
   readonly bytes: Uint8Array;
@@ -15,6 +17,7 @@ export interface CachedResponse {
 interface Entry extends CachedResponse {
   readonly hashes: RequestHashes;
   readonly xr: string;
+  readonly tenant: Tenant;
   readonly sizeBytes: number;
   readonly expiresAtMs: number;
   usedAtMs: number;
@@ -44,6 +47,11 @@ export class ResponseStore {
   readonly #current = new Map<string, Current>();
   /** Superseded and idle entries, oldest first. They still hit until their space is needed. */
   readonly #evictable = new Set<Entry>();
+  /** The entries in {@link #current} again, by tenant. */
+  readonly #shares = new Map<
+    Tenant,
+    { bytes: number; readonly entries: Set<Entry> }
+  >();
   #bytes = 0;
   #evictableBytes = 0;
   #sweeper: NodeJS.Timeout | undefined;
@@ -75,12 +83,16 @@ export class ResponseStore {
     hashes: RequestHashes,
     { bytes, ttlMs }: CachedResponse,
     expiresAtMs: number,
+    tenant: Tenant = null,
   ): boolean {
     // Two concurrent misses of one request.
     if (this.#entries.has(hashes.key)) return true;
     const sizeBytes = bytes.length + 2 * xr.length + ENTRY_OVERHEAD_BYTES;
-    if (this.#bytes - this.#evictableBytes + sizeBytes > this.#maxBytes)
-      return false;
+    while (this.#bytes - this.#evictableBytes + sizeBytes > this.#maxBytes) {
+      const surplus = this.#entryOfLargerUser(tenant, sizeBytes);
+      if (surplus === undefined) return false;
+      this.#makeEvictable(surplus);
+    }
     for (const entry of this.#evictable) {
       if (this.#bytes + sizeBytes <= this.#maxBytes) break;
       this.#delete(entry);
@@ -91,6 +103,7 @@ export class ResponseStore {
       ttlMs,
       hashes,
       xr,
+      tenant,
       sizeBytes,
       expiresAtMs,
       usedAtMs: this.#clock.monotonicMs(),
@@ -99,6 +112,18 @@ export class ResponseStore {
     this.#makeCurrent(entry);
     this.#resize(sizeBytes);
     return true;
+  }
+
+  /** The least recently used entry of the largest user, unless that would be `tenant` with its new entry. */
+  #entryOfLargerUser(tenant: Tenant, sizeBytes: number): Entry | undefined {
+    const usage = new Map(
+      Array.from(this.#shares, ([user, { bytes }]) => [user, bytes]),
+    );
+    usage.set(tenant, (usage.get(tenant) ?? 0) + sizeBytes);
+    const largest = largestUser(usage);
+    if (largest === undefined || largest === tenant) return undefined;
+    const [oldest] = this.#shares.get(largest)?.entries ?? [];
+    return oldest;
   }
 
   /** Observed state includes resource versions, so an earlier one does not come back. */
@@ -117,6 +142,13 @@ export class ResponseStore {
     };
     this.#current.set(entry.xr, current);
     current.entries.add(entry);
+    const share = this.#shares.get(entry.tenant) ?? {
+      bytes: 0,
+      entries: new Set(),
+    };
+    this.#shares.set(entry.tenant, share);
+    share.entries.add(entry);
+    share.bytes += entry.sizeBytes;
     if (current.entries.size <= MAX_ENTRIES_PER_STEP) return;
     // Context and required resources can change while the observed state does not.
     const ofStep = [...current.entries].filter(
@@ -140,6 +172,9 @@ export class ResponseStore {
     const entries = this.#current.get(entry.xr)?.entries;
     entries?.delete(entry);
     if (entries?.size === 0) this.#current.delete(entry.xr);
+    const share = this.#shares.get(entry.tenant);
+    if (share?.entries.delete(entry)) share.bytes -= entry.sizeBytes;
+    if (share?.entries.size === 0) this.#shares.delete(entry.tenant);
   }
 
   #delete(entry: Entry): void {

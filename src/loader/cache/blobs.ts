@@ -18,6 +18,7 @@ import {
 } from "../error.js";
 import { createFlights, FAILURE_HOLDS_MS } from "../single-flight.js";
 import type { BlobStore, StoredBlob } from "../store/blob-store.js";
+import type { Downloads, WithinQuota } from "./downloads.js";
 import type { Received } from "../transport/delivered-bytes.js";
 
 /** How bytes that are not here can be had. */
@@ -25,6 +26,8 @@ export interface BlobOrigin {
   readonly type: Lowercase<RemoteSource["type"]>;
   /** Tells origins apart: the place and who asks. */
   readonly key: string;
+  /** Absent when the source does not state it. */
+  readonly sizeBytes?: number;
   /**
    * Whether the bytes must come from there even when they are here already, because nothing shows
    * yet that they can be had from there. Looked at again where the fetch is shared.
@@ -66,6 +69,7 @@ const FETCH_BUDGET_MS = 600_000;
 
 export function createBlobs(
   store: BlobStore,
+  downloads: Downloads,
   clock: Clock,
   logger: Logger,
   metrics: Metrics,
@@ -86,8 +90,22 @@ export function createBlobs(
       : await store.find(digest, scope.signal);
     metrics.blobLookedUp(found === null ? "miss" : "hit");
     if (found !== null) return found;
+    return await downloads.run(
+      digest,
+      origin.sizeBytes ?? 0,
+      scope,
+      (withinQuota) => download(digest, origin, scope, withinQuota),
+    );
+  }
+
+  async function download(
+    digest: Digest,
+    origin: BlobOrigin,
+    scope: RequestScope,
+    withinQuota: WithinQuota,
+  ): Promise<StoredBlob> {
     const startedAtMs = clock.monotonicMs();
-    const blob = await fetchTwice(digest, origin, scope);
+    const blob = await fetchTwice(digest, origin, scope, withinQuota);
     const elapsedMs = clock.monotonicMs() - startedAtMs;
     metrics.moduleFetched(origin.type, elapsedMs / 1000);
     logger.info(
@@ -108,10 +126,11 @@ export function createBlobs(
     digest: Digest,
     origin: BlobOrigin,
     scope: RequestScope,
+    withinQuota: WithinQuota,
   ): Promise<StoredBlob> {
     const first = await origin.fetch(scope);
     try {
-      return await take(digest, first);
+      return await take(digest, first, withinQuota);
     } catch (thrown) {
       if (!isUnreachable(thrown) && !isUnwritable(thrown)) throw thrown;
       if (scope.deadlineAtMs <= clock.monotonicMs()) throw thrown;
@@ -119,14 +138,18 @@ export function createBlobs(
         { ...scope.logFields, digest, reason: textWithDetail(thrown) },
         "fetching a blob again",
       );
-      return await take(digest, await origin.fetch(scope));
+      return await take(digest, await origin.fetch(scope), withinQuota);
     }
   }
 
-  async function take(digest: Digest, delivery: Delivery): Promise<StoredBlob> {
+  async function take(
+    digest: Digest,
+    delivery: Delivery,
+    withinQuota: WithinQuota,
+  ): Promise<StoredBlob> {
     let blob: StoredBlob;
     try {
-      blob = await store.write(digest, delivery.chunks);
+      blob = await store.write(digest, withinQuota(delivery.chunks));
     } catch (thrown) {
       throw explained(thrown, delivery);
     } finally {

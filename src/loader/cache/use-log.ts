@@ -1,27 +1,44 @@
 import { LRUCache } from "lru-cache";
-import type { Clock, Digest } from "../../common/ports.js";
+import type { Clock, Digest, Tenant } from "../../common/ports.js";
 
-/** Which content was used lately, so that a sweep does not take it from under a running step. */
+/** The last time that a tenant, or the platform, used some content. */
+export interface DigestUse {
+  readonly digest: Digest;
+  readonly tenant: Tenant;
+  /** By the monotonic clock. */
+  readonly atMs: number;
+}
+
+/** Which content was used lately and by whom, so that a sweep does not take it from under a running step. */
 export interface UseLog {
-  used(digest: Digest): void;
+  /** @param tenant default: the platform */
+  used(digest: Digest, tenant?: Tenant): void;
   /** What was used at or after that time, by the monotonic clock. */
   since(atMs: number): Iterable<Digest>;
+  /** The same, once for each user. */
+  usesSince(atMs: number): Iterable<DigestUse>;
 }
 
 const MAX_REMEMBERED = 10_000;
-/** Every request uses four digests, and a write costs five times a look. */
-const EXACT_TO_MS = 10_000;
 
 export function createUseLog(clock: Clock): UseLog {
-  const usedAtMs = new LRUCache<Digest, number>({ max: MAX_REMEMBERED });
+  const uses = new LRUCache<Digest, Map<Tenant, number>>({
+    max: MAX_REMEMBERED,
+  });
+  function* usesSince(sinceMs: number): Iterable<DigestUse> {
+    for (const [digest, users] of uses)
+      for (const [tenant, atMs] of users)
+        if (atMs >= sinceMs) yield { digest, tenant, atMs };
+  }
   return {
-    used(digest) {
-      const nowMs = clock.monotonicMs();
-      const knownMs = usedAtMs.get(digest) ?? -Infinity;
-      if (nowMs - knownMs >= EXACT_TO_MS) usedAtMs.set(digest, nowMs);
+    used(digest, tenant = null) {
+      const users = uses.get(digest);
+      if (users === undefined)
+        uses.set(digest, new Map([[tenant, clock.monotonicMs()]]));
+      else users.set(tenant, clock.monotonicMs());
     },
-    *since(atMs) {
-      for (const [digest, usedMs] of usedAtMs) if (usedMs >= atMs) yield digest;
-    },
+    since: (atMs) =>
+      new Set(Array.from(usesSince(atMs), ({ digest }) => digest)),
+    usesSince,
   };
 }

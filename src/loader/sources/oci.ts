@@ -224,7 +224,7 @@ export function createOciModules(parts: OciModulesParts): OciModules {
         layer.digest,
         manifestLayer?.digest,
       ])
-        if (each) parts.used.used(each);
+        if (each) parts.used.used(each, scope.demand?.tenant);
       const description = describeImage(source, image);
       return {
         module: {

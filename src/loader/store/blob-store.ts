@@ -62,6 +62,8 @@ export interface BlobStoreOptions {
   readonly kind: "blobs" | "manifests";
   /** Called when a file did not hold what its name says. */
   readonly onStale?: () => void;
+  /** Called with the size of each file that was stored. */
+  readonly onStored?: (sizeBytes: number) => void;
   /** Called at each step of a write, which waits for it; tests stop there. */
   readonly onStep?: OnStep;
 }
@@ -79,7 +81,7 @@ const OUT_OF_HANDLES: ReadonlySet<string> = new Set(["EMFILE", "ENFILE"]);
  * @throws LoaderError cache-unwritable when it cannot be opened
  */
 export function createBlobStore(
-  { cacheDir, kind, onStale, onStep }: BlobStoreOptions,
+  { cacheDir, kind, onStale, onStep, onStored }: BlobStoreOptions,
   clock: Clock,
   logger: Logger,
 ): BlobStore {
@@ -198,6 +200,7 @@ export function createBlobStore(
           throw refuse("module-empty", "the module has no bytes");
         const filePath = path.join(where, fileNameOf(digest));
         await written(where, file.publish(filePath));
+        onStored?.(sizeBytes);
         return { digest, filePath, sizeBytes };
       } finally {
         await file.discard();

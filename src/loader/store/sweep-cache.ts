@@ -4,7 +4,7 @@ import path from "node:path";
 import type { Clock, Logger } from "../../common/ports.js";
 import { INCREMENTAL_SUFFIX } from "../../common/cache-names.js";
 import { errnoOf } from "../../common/errors.js";
-import { isLeftover } from "../../util/atomic-file.js";
+import { isLeftover, isTemporary } from "../../util/atomic-file.js";
 
 /** A directory of files that can be fetched or compiled again. */
 export interface SweptDirectory {
@@ -29,11 +29,21 @@ export interface SweepOptions {
    * nothing was written to them for a day. `null` = unknown, and all of them stay.
    */
   readonly currentCompiledDir: string | null;
+  readonly room?: Room | undefined;
+}
+
+/** Space that a sweep has to leave free below `maxBytes`, even if it must evict files that are in use. */
+export interface Room {
+  readonly bytes: number;
+  /** Which of the remaining files may be evicted, in order. */
+  readonly evictInUse: (files: readonly FoundFile[]) => readonly FoundFile[];
 }
 
 export interface SweepReport {
   /** What is left, by kind. */
   readonly bytesByKind: Readonly<Record<string, number>>;
+  /** Of all kinds, and of temporary files. */
+  readonly totalBytes: number;
   readonly removedFiles: number;
   readonly removedBytes: number;
 }
@@ -41,7 +51,7 @@ export interface SweepReport {
 const CACHED_PREFIX = "sha256-";
 const DAY_MS = 86_400_000;
 
-interface FoundFile {
+export interface FoundFile {
   readonly kind: string;
   readonly name: string;
   readonly filePath: string;
@@ -72,6 +82,7 @@ export async function sweepCache(
   const nowMs = clock.nowMs();
   let removedFiles = 0;
   let removedBytes = 0;
+  let temporaryBytes = 0;
 
   /** Whether it is gone. */
   async function remove(file: FoundFile): Promise<boolean> {
@@ -95,7 +106,9 @@ export async function sweepCache(
     await lutimes(file.filePath, nowS, nowS).catch((error: unknown) =>
       isGone(error, file.filePath, logger),
     );
-    return { ...file, mtimeMs: nowMs };
+    // As the file system stores it, or `remove` would take it for a later use.
+    const stats = await statsOf(file.filePath, logger);
+    return { ...file, mtimeMs: stats?.mtimeMs ?? nowMs };
   }
 
   /** The files of `directory` that are to be counted, without the leftovers, which it removes. */
@@ -116,6 +129,7 @@ export async function sweepCache(
       if (isLeftover(name, mtimeMs, nowMs)) await remove(file);
       else if (name.startsWith(CACHED_PREFIX))
         files.push(isOfOthers ? file : await touched(file));
+      else if (isTemporary(name)) temporaryBytes += sizeBytes;
     }
     return { files, subdirectories };
   }
@@ -146,22 +160,44 @@ export async function sweepCache(
   async function makeRoom(
     files: readonly FoundFile[],
   ): Promise<readonly FoundFile[]> {
-    const { keepMs, maxBytes } = options;
-    let totalBytes = sizeOf(files);
+    const { keepMs, maxBytes, room } = options;
+    let totalBytes = sizeOf(files) + (room ? room.bytes + temporaryBytes : 0);
     if (maxBytes === 0 || totalBytes <= maxBytes) return files;
     const left: FoundFile[] = [];
     for (const file of files.toSorted(inEvictionOrder)) {
-      const isKept = !isIncremental(file) && nowMs - file.mtimeMs < keepMs;
+      const isKept =
+        !isIncremental(file) &&
+        (options.inUse(file.name) || nowMs - file.mtimeMs < keepMs);
       const stays = totalBytes <= maxBytes * 0.9 || isKept;
       if (stays || !(await remove(file))) left.push(file);
       else totalBytes -= file.sizeBytes;
     }
+    if (room) return await evictInUse(left, totalBytes - maxBytes, room);
     if (totalBytes > maxBytes)
       logger.warn(
         { bytes: totalBytes, maxBytes },
         "what is in use and what is new in the cache has more bytes than --max-cache-size",
       );
     return left;
+  }
+
+  /** Returns what is left of `files`. Evicts nothing for a file that would not fit anyway. */
+  async function evictInUse(
+    files: readonly FoundFile[],
+    surplusBytes: number,
+    room: Room,
+  ): Promise<readonly FoundFile[]> {
+    if (surplusBytes <= 0) return files;
+    const candidates = room.evictInUse(files);
+    if (sizeOf(candidates) < surplusBytes) return files;
+    const left = new Set(files);
+    for (const file of candidates) {
+      if (surplusBytes <= 0) break;
+      if (!(await remove(file))) continue;
+      left.delete(file);
+      surplusBytes -= file.sizeBytes;
+    }
+    return [...left];
   }
 
   const files: FoundFile[] = [];
@@ -178,7 +214,8 @@ export async function sweepCache(
       sizeOf(left.filter((file) => file.kind === kind)),
     ]),
   );
-  return { bytesByKind, removedFiles, removedBytes };
+  const totalBytes = sizeOf(left) + temporaryBytes;
+  return { bytesByKind, totalBytes, removedFiles, removedBytes };
 }
 
 function isIncremental({ name }: FoundFile): boolean {

@@ -2,7 +2,7 @@ import path from "node:path";
 import { lstat, readdir, unlink } from "node:fs/promises";
 import { errorText, errnoOf } from "../../common/errors.js";
 import type { Clock, Digest, Logger, Metrics } from "../../common/ports.js";
-import { sweepCache, type SweptDirectory } from "./sweep-cache.js";
+import { type Room, sweepCache, type SweptDirectory } from "./sweep-cache.js";
 
 /** What is kept on disk, and how much of it may be. */
 export interface SweeperOptions {
@@ -15,6 +15,8 @@ export interface SweeperOptions {
   readonly compiledDir: string | null;
   /** What was used since a time of the monotonic clock. */
   readonly usedSince: (atMs: number) => Iterable<Digest>;
+  /** By default a sweep makes no room, and keeps everything that is in use. */
+  readonly room?: Room;
 }
 
 /** Sweeps the caches now and then. */
@@ -27,8 +29,8 @@ export interface Sweeper {
 }
 
 const EVERY_MS = 600_000;
-/** What was used within this time is never removed: a step that is pinned to it may go on offline. */
-const KEEP_MS = 3_600_000;
+/** What was used within this time counts as in use: a step that is pinned to it may go on offline. */
+export const KEEP_MS = 3_600_000;
 
 /** Sweeps at once, and then every ten minutes. Nothing waits for it. */
 export function startSweeper(
@@ -53,39 +55,48 @@ export function startSweeper(
 /**
  * Sweeps the caches. Never rejects.
  * @param keepMs what was used within this time stays
+ * @returns the bytes that are left, with temporary files; null = the sweep failed
  */
 export async function sweepOnce(
-  { cacheDir, compiledDir, directories, maxBytes, usedSince }: SweeperOptions,
+  {
+    cacheDir,
+    compiledDir,
+    directories,
+    maxBytes,
+    room,
+    usedSince,
+  }: SweeperOptions,
   clock: Clock,
   logger: Logger,
   metrics: Pick<Metrics, "cacheSwept">,
   keepMs = KEEP_MS,
-): Promise<void> {
+): Promise<number | null> {
   try {
     const used = new Set(
-      [...usedSince(clock.monotonicMs() - keepMs)].map((digest) =>
-        digest.replace(":", "-"),
-      ),
+      [...usedSince(clock.monotonicMs() - keepMs)].map(namePrefixOf),
     );
-    const { bytesByKind, removedBytes, removedFiles } = await sweepCache(
-      {
-        directories: [
-          ...directories(),
-          {
-            kind: "compiled-disk",
-            directory: path.join(cacheDir, "compiled"),
-            recursive: true,
-          },
-        ],
-        maxBytes,
-        inUse: (fileName) => used.has(fileName.slice(0, NAME_CHARS)),
-        keepMs,
-        currentCompiledDir: compiledDir,
-      },
-      clock,
-      logger,
-    );
-    for (const name of ["access", "refs"])
+    const { bytesByKind, removedBytes, removedFiles, totalBytes } =
+      await sweepCache(
+        {
+          directories: [
+            ...directories(),
+            {
+              kind: "compiled-disk",
+              directory: path.join(cacheDir, "compiled"),
+              recursive: true,
+            },
+          ],
+          maxBytes,
+          inUse: (fileName) => used.has(namePrefixOf(fileName)),
+          keepMs,
+          currentCompiledDir: compiledDir,
+          room,
+        },
+        clock,
+        logger,
+      );
+    // A download waits for a sweep that makes room, and these do not count towards the limit.
+    for (const name of room ? [] : ["access", "refs"])
       await sweepRecords(path.join(cacheDir, name), logger);
     for (const kind of ["blob", "compiled-disk"] as const) {
       const bytes = bytesByKind[kind];
@@ -93,9 +104,16 @@ export async function sweepOnce(
     }
     if (removedFiles > 0)
       logger.info({ removedBytes, removedFiles }, "cache swept");
+    return totalBytes;
   } catch (thrown) {
     logger.error({ reason: errorText(thrown) }, "cannot sweep the cache");
+    return null;
   }
+}
+
+/** What the names of all files of one module start with, from its digest or from such a name. */
+export function namePrefixOf(digestOrName: string): string {
+  return digestOrName.slice(0, NAME_CHARS).replace(":", "-");
 }
 
 const UNBOUNDED = 0;

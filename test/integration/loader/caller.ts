@@ -19,6 +19,9 @@ export interface Step {
   readonly compositionPolicy?: string;
   /** The composite resource's. */
   readonly spec?: JsonObject;
+  /** Default team-a. */
+  readonly namespace?: string;
+  readonly limits?: JsonObject;
   /** Step credentials: texts by their keys, by name. */
   readonly credentials?: Readonly<
     Record<string, Readonly<Record<string, string>>>
@@ -73,7 +76,9 @@ export function connect(address: string): Caller {
 function requestOf({
   module,
   compositionPolicy,
+  limits,
   spec = {},
+  namespace = "team-a",
   credentials = {},
 }: Step): Buffer {
   const request = create(RunFunctionRequestSchema, {
@@ -82,6 +87,7 @@ function requestOf({
       apiVersion: "wasm.fn.crossplane.io/v1",
       kind: "Input",
       module,
+      ...(limits && { limits }),
       ...(compositionPolicy === undefined ? {} : { compositionPolicy }),
     },
     observed: {
@@ -89,7 +95,7 @@ function requestOf({
         resource: {
           apiVersion: "example.org/v1",
           kind: "XApp",
-          metadata: { name: "app", namespace: "team-a" },
+          metadata: { name: "app", namespace },
           spec,
         },
       },

@@ -31,6 +31,8 @@ describe("config", () => {
       minModuleTtlNanos: 10_000_000_000n,
       moduleDir: null,
       moduleFromProfile: null,
+      maxTotalCompileMemoryBytes: 0,
+      maxCachedCodeBytes: 0,
       maxModuleBytes: 128 * mib,
       allowUnpinnedTags: false,
       tagResolveIntervalMs: 0,
@@ -210,6 +212,18 @@ describe("config", () => {
       text: "enforce",
       key: "signedManifests",
       want: "enforce",
+    },
+    {
+      flag: "max-total-compile-memory",
+      text: "3400",
+      key: "maxTotalCompileMemoryBytes",
+      want: 3400 * mib,
+    },
+    {
+      flag: "max-cached-code-size",
+      text: "1Gi",
+      key: "maxCachedCodeBytes",
+      want: 1024 * mib,
     },
     {
       flag: "module-from-profile",

@@ -188,11 +188,12 @@ describe("engine/compiled-modules tiers", () => {
     const artifact = { filePath: `/cache/${digest}`, digest };
     expect(lease.module.abi).toBe(1);
     const file = await m1.locate();
-    expect(parts.check.mock.calls).toEqual([[file]]);
+    const demand: unknown = expect.objectContaining({ tenant: null });
+    expect(parts.check.mock.calls).toEqual([[file, demand]]);
     expect(parts.compile.mock.calls).toEqual([
       [
         ...[file, "core", "/cache/tmp-0"],
-        { sparePath: "/spare/tmp", quick: false, logFields: {} },
+        { sparePath: "/spare/tmp", quick: false, logFields: {}, demand },
       ],
     ]);
     expect(parts.seal.mock.calls).toEqual([["/cache/tmp-0", "core", artifact]]);

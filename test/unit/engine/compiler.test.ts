@@ -1,6 +1,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
@@ -9,6 +10,7 @@ import {
   type Compiler,
   type CompilerOptions,
 } from "../../../src/engine/compiler.js";
+import { RequestDemand } from "../../../src/common/demand.js";
 import type * as Native from "../../../src/engine/native.js";
 import type { ModuleFile } from "../../../src/common/ports.js";
 import {
@@ -447,5 +449,107 @@ describe("engine/compiler close", () => {
       shuttingDown,
     );
     expect(existsSync(artifact())).toBe(false);
+  });
+});
+
+describe("engine/compiler tenants", () => {
+  const LARGE_BYTES = 10 * MiB;
+  function start(compiler, name, tenant, extras = {}) {
+    const demand = new RequestDemand(tenant);
+    return compiler.compile(
+      moduleOfSize(name, LARGE_BYTES),
+      "core",
+      artifact(name),
+      { demand, ...extras },
+    );
+  }
+  async function finish(name) {
+    await until(() => hasStarted(artifact(name)));
+    process.kill(pidOf(artifact(name)));
+  }
+
+  it("a new module waits for one compile of each other tenant", async () => {
+    standIn(scriptThatWaits());
+    const { compiler } = open();
+    for (const name of ["a1", "a2", "a3", "b1", "b2", "v1"])
+      void start(compiler, name, name[0]);
+
+    await finish("a1");
+    await finish("b1");
+
+    await until(() => hasStarted(artifact("v1")));
+    expect(["a2", "b2"].filter((name) => hasStarted(artifact(name)))).toEqual(
+      [],
+    );
+  });
+
+  it("starts a compile only when its memory is free", async () => {
+    standIn(scriptThatWaits());
+    // Each may use 320 + 24 × 10 MiB.
+    const { compiler } = open({
+      maxConcurrentCompiles: 3,
+      maxTotalCompileMemoryBytes: 1200 * MiB,
+    });
+    for (const name of ["a", "b", "c"]) void start(compiler, name, name);
+    await until(() => hasStarted(artifact("a")) && hasStarted(artifact("b")));
+    await delay(100);
+    expect(hasStarted(artifact("c"))).toBe(false);
+
+    await finish("a");
+
+    await until(() => hasStarted(artifact("c")));
+  });
+
+  it("refuses a module whose compile can never fit", async () => {
+    const { compiler } = open({ maxTotalCompileMemoryBytes: 500 * MiB });
+
+    expect(await start(compiler, "a", "a")).toEqual({
+      kind: "exhausted",
+      text: "its compile may need 560 MiB, more than the runtime's --max-total-compile-memory of 500 MiB",
+    });
+  });
+
+  it("refuses a compile for which the cache has no room", async () => {
+    const reserve = vi.fn(() => Promise.resolve(null));
+    const { compiler } = open({ quota: { reserve, wrote: vi.fn() } });
+
+    expect(await start(compiler, "a", "team-a")).toMatchObject({
+      kind: "unavailable",
+      text: expect.stringContaining("--max-cache-size"),
+    });
+    expect(reserve).toHaveBeenCalledWith(4 * LARGE_BYTES, "sha256:a", "team-a");
+  });
+
+  it("kills a snapshot that another module's compile would wait for", async () => {
+    // The first line says that the artifact is written; the snapshot then takes for ever.
+    standIn(`echo '{"done":true,"kind":"core"}'; ${scriptThatWaits()}`);
+    const { compiler } = open({ preemptsSnapshots: true });
+    const onSnapshot = vi.fn();
+    expect(await start(compiler, "go", "a", { onSnapshot })).toBeNull();
+
+    expect(await start(compiler, "next", "b")).toBeNull();
+
+    expect(onSnapshot).toHaveBeenCalledExactlyOnceWith({
+      kind: "preempted",
+      path: `${artifact("go")}.snapshot`,
+    });
+  });
+
+  it("takes a postponed snapshot only when no compile waits", async () => {
+    standIn(scriptThatWaits());
+    const { compiler } = open({ preemptsSnapshots: true });
+    void start(compiler, "first", "a");
+    void start(compiler, "snapshot", "b", {
+      onSnapshot: vi.fn(),
+      isForSnapshot: true,
+    });
+    void start(compiler, "second", "a");
+
+    await finish("first");
+    await until(() => hasStarted(artifact("second")));
+    expect(hasStarted(artifact("snapshot"))).toBe(false);
+    await finish("second");
+
+    await until(() => hasStarted(artifact("snapshot")));
   });
 });

@@ -259,3 +259,33 @@ describe("engine/module-store close", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 });
+
+describe("engine/module-store tenants", () => {
+  function add(index, user, sizeBytes = 10) {
+    store
+      .add(digestOf(index), fakeModule(), null, { user, sizeBytes })
+      .release();
+  }
+  const kept = (...indexes) =>
+    indexes.filter((index) => store.lease(digestOf(index)) !== null);
+
+  it.each([
+    { bound: "--max-cached-modules", maxModules: 4, maxBytes: 0 },
+    { bound: "--max-cached-code-size", maxModules: 0, maxBytes: 40 },
+  ])(
+    "a tenant that exceeds $bound evicts its own modules",
+    ({ maxModules, maxBytes }) => {
+      store = createModuleStore(
+        { keepsIdle: true, maxModules, maxBytes },
+        clock,
+      );
+      add(1, null);
+      add(2, "victim");
+
+      for (let index = 10; index < 20; index++) add(index, "hostile");
+
+      expect(store.size).toBe(4);
+      expect(kept(1, 2, 17, 18, 19)).toEqual([1, 2, 18, 19]);
+    },
+  );
+});

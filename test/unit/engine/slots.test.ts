@@ -12,7 +12,7 @@ import {
   createTurnEnd,
 } from "../../../src/engine/slots.js";
 import type { RequestScope } from "../../../src/common/ports.js";
-import { clock, scope } from "../../support/engine.js";
+import { clock, scope, tenantScope } from "../../support/engine.js";
 import { recordingMetrics } from "../function/fixtures.js";
 import { digestOf, settle, useFakeTime } from "./fixtures.js";
 
@@ -32,7 +32,13 @@ interface Asker {
 function open(options: Partial<SlotOptions> = {}) {
   const metrics = recordingMetrics();
   const slots = createSlots(
-    { maxConcurrentRuns: 0, maxTotalRunMemoryBytes: 0, ...options },
+    {
+      maxConcurrentRuns: 0,
+      maxTotalRunMemoryBytes: 0,
+      maxRunMemoryBytes: 512,
+      maxTenantRuns: 4,
+      ...options,
+    },
     clock,
     metrics,
   );
@@ -707,5 +713,162 @@ describe("engine/slots createTurnEnd", () => {
 
     expect(second).not.toBe(first);
     await second;
+  });
+});
+
+describe("engine/slots tenants", () => {
+  /** Queues `count` runs of a tenant, each with another digest. */
+  function flood(ask, tenant, count, request = {}) {
+    return Array.from({ length: count }, (_, index) =>
+      ask(
+        `${tenant}${index}`,
+        { module: digestOf(index), ...request },
+        tenantScope(tenant),
+      ),
+    );
+  }
+  const running = (askers) =>
+    askers.filter(({ outcome }) => outcome === "runs").length;
+
+  it("takes turns by tenant, not by digest", async () => {
+    const { slots, order, ask } = open({ maxConcurrentRuns: 1 });
+    const askers = [...flood(ask, "a", 4), ...flood(ask, "b", 2)];
+    await settle();
+
+    await drain(slots, askers);
+
+    expect(order).toEqual(["a0", "b0", "a1", "b1", "a2", "a3"]);
+  });
+
+  it("takes turns by tenant within limits.concurrency", async () => {
+    const { slots, order, ask } = open();
+    const step = { stepKey: "hook", stepConcurrency: 1 };
+    const askers = [...flood(ask, "a", 3, step), ...flood(ask, "b", 1, step)];
+    await settle();
+    expect(order).toEqual(["a0"]);
+
+    await drain(slots, askers);
+
+    expect(order).toEqual(["a0", "b0", "a1", "a2"]);
+  });
+
+  it.each([
+    { name: "slots", options: { maxConcurrentRuns: 16 }, memoryBytes: 1 },
+    {
+      name: "memory",
+      options: { maxTotalRunMemoryBytes: 1536 },
+      memoryBytes: 128,
+    },
+    {
+      name: "memory without limits",
+      options: { maxTotalRunMemoryBytes: 1536 },
+      memoryBytes: 512,
+    },
+  ])(
+    "three tenants leave $name for a fourth and for the platform",
+    async ({ options, memoryBytes }) => {
+      const { ask } = open({ ...options, maxTenantRuns: 100 });
+      const hostile = ["a", "b", "c"].flatMap((tenant) =>
+        flood(ask, tenant, 50, { memoryBytes }),
+      );
+      await settle();
+
+      const victim = ask("victim", { memoryBytes: 32 }, tenantScope("victim"));
+      const platform = ask("platform", { memoryBytes: 512 });
+      await settle();
+
+      expect(running(hostile)).toBeGreaterThan(0);
+      expect(outcomes(victim, platform)).toEqual(["runs", "runs"]);
+    },
+  );
+
+  it("any number of tenants leaves the platform its largest run", async () => {
+    const { ask } = open({
+      maxConcurrentRuns: 64,
+      maxTotalRunMemoryBytes: 1536,
+    });
+    for (let index = 0; index < 200; index++)
+      flood(ask, `t${index}-`, 2, { memoryBytes: 32 });
+
+    const platform = ask("platform", { memoryBytes: 512 });
+    await settle();
+
+    expect(platform.outcome).toBe("runs");
+  });
+
+  it("a tenant's large run is not starved by small ones", async () => {
+    const { ask } = open({ maxTotalRunMemoryBytes: 1536 });
+    const small = ["a", "b", "c"].flatMap((tenant) =>
+      flood(ask, tenant, 30, { memoryBytes: 128 }),
+    );
+    const large = ask("large", { memoryBytes: 512 }, tenantScope("large"));
+    await settle();
+    expect(large.outcome).toBe("waits");
+
+    for (const asker of small.filter(({ outcome }) => outcome === "runs"))
+      asker.release();
+    await settle();
+
+    expect(large.outcome).toBe("runs");
+  });
+
+  it("bounds a tenant's concurrent runs, unless they have egress", async () => {
+    const { ask } = open();
+    const computing = flood(ask, "a", 10);
+    const fetching = flood(ask, "b", 10, { hasEgress: true });
+    await settle();
+
+    expect([running(computing), running(fetching)]).toEqual([4, 10]);
+  });
+
+  it("names the tenant's share when a deadline passes", async () => {
+    const { ask } = open();
+    flood(ask, "a", 4);
+    const late = ask("late", {}, tenantScope("a", scope(100)));
+
+    await vi.advanceTimersByTimeAsync(100);
+
+    expect(outcomes(late)).toEqual([
+      "slot-wait: waiting for the tenant's share of run slots and memory: deadline exceeded",
+    ]);
+  });
+
+  it("every run starts eventually, within the bounds", async () => {
+    const runs = fc.array(
+      fc.tuple(
+        fc.constantFrom("a", "b", "c", null),
+        fc.integer({ min: 1, max: 30 }),
+      ),
+      { maxLength: 25 },
+    );
+    await fc.assert(
+      fc.asyncProperty(
+        fc.integer({ min: 1, max: 6 }),
+        fc.integer({ min: 30, max: 90 }),
+        runs,
+        async (maxConcurrentRuns, maxTotalRunMemoryBytes, wanted) => {
+          const { ask } = open({
+            maxConcurrentRuns,
+            maxTotalRunMemoryBytes,
+            maxRunMemoryBytes: 30,
+          });
+          let left = wanted.map(([tenant, memoryBytes]) => ({
+            memoryBytes,
+            asker: ask("run", { memoryBytes }, tenantScope(tenant)),
+          }));
+          while (left.length > 0) {
+            await settle();
+            const active = left.filter(({ asker }) => asker.outcome === "runs");
+            expect(active.length).toBeGreaterThan(0);
+            expect(active.length).toBeLessThanOrEqual(maxConcurrentRuns);
+            expect(
+              active.reduce((sum, one) => sum + one.memoryBytes, 0),
+            ).toBeLessThanOrEqual(maxTotalRunMemoryBytes);
+            active[0].asker.release();
+            left = left.filter((one) => one !== active[0]);
+          }
+        },
+      ),
+    );
   });
 });

@@ -166,6 +166,7 @@ export function recordingMetrics(): Metrics & { readonly counted: string[] } {
     responseLookedUp: (result) => counted.push(`response ${result}`),
     responseNotCached: (reason) => counted.push(`uncacheable ${reason}`),
     responseCacheBytes: () => undefined,
+    tenantThrottled: (reason) => counted.push(`throttled ${reason}`),
   };
 }
 

@@ -156,3 +156,43 @@ describe("ResponseStore", () => {
     expect(call("xr", { observed: "old" })).toBe(true);
   });
 });
+
+describe("ResponseStore tenants", () => {
+  /** Returns the number of hits. */
+  function poll(tenant, count) {
+    return Array.from(
+      { length: count },
+      (_, index) => `${tenant}/${index}`,
+    ).filter((xr) => {
+      const hashes = { key: xr, observed: "", input: "" };
+      if (store.get(xr, hashes) !== null) return true;
+      store.set(
+        xr,
+        hashes,
+        { bytes: BYTES, ttlMs: MINUTE_MS },
+        Date.now() + HOUR_MS,
+        tenant,
+      );
+      return false;
+    }).length;
+  }
+
+  it.each(["victim", null])(
+    "a tenant that filled the cache yields room to %s",
+    (victim) => {
+      poll("hostile", 500);
+      poll(victim, 30);
+      poll("hostile", 500);
+
+      expect(poll(victim, 30)).toBe(30);
+      expect(Math.max(...sizes)).toBeLessThanOrEqual(MAX_BYTES);
+    },
+  );
+
+  it("two large tenants settle at half each", () => {
+    for (let round = 0; round < 3; round++)
+      for (const tenant of ["a", "b"]) poll(tenant, 200);
+
+    expect([poll("a", 200), poll("b", 200)]).toEqual([50, 50]);
+  });
+});

@@ -175,7 +175,18 @@ describe("function/run-function what the loader says", () => {
 });
 
 describe("function/run-function what the loader is given", () => {
-  it("is the data of the request's own step credentials, and nothing for a name it lacks", async () => {
+  const pulledWith = (credentials: string) => ({
+    ...greeterInput,
+    module: {
+      type: "OCI",
+      oci: {
+        ref: `registry.example.com/fn@sha256:${"a".repeat(64)}`,
+        credentials,
+      },
+    },
+  });
+
+  it("is the data of the step credential that the source names, and no other", async () => {
     const loader = watchedLoader();
     const run = pipelineAround(okEngine(), { loader });
     const data = (key: string, value: string) => ({
@@ -186,7 +197,7 @@ describe("function/run-function what the loader is given", () => {
     });
     const request = (password: string) =>
       requestBytes({
-        input: greeterInput,
+        input: pulledWith("pull"),
         credentials: {
           pull: data("password", password),
           other: data("token", "hunter2-other"),
@@ -211,7 +222,7 @@ describe("function/run-function what the loader is given", () => {
       [["password", "hunter2-first"]],
       [["password", "hunter2-second"]],
     ]);
-    expect(read("other")[0]).toEqual([["token", "hunter2-other"]]);
+    expect(read("other")).toEqual([null, null]);
     expect(read("gone")).toEqual([null, null]);
     expect(read("")).toEqual([null, null]);
   });
@@ -222,7 +233,10 @@ describe("function/run-function what the loader is given", () => {
     const source = { case: "credentialData", value: {} } as const;
 
     await run(
-      requestBytes({ input: greeterInput, credentials: { empty: { source } } }),
+      requestBytes({
+        input: pulledWith("empty"),
+        credentials: { empty: { source } },
+      }),
       openScope(),
     );
 

@@ -101,6 +101,7 @@ export function createLayerAccess(
         type: "oci",
         // The size is in the key because a manifest may have a wrong one, and the next the right one.
         key: `${puller.identity} ${layer.sizeBytes} ${puller.at.location}`,
+        sizeBytes: layer.sizeBytes,
         mustDeliver: async () => !(await isProved()),
         fetch: (own) => fetch(layer, puller, own),
       };

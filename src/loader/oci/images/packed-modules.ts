@@ -2,6 +2,7 @@ import { createReadStream } from "node:fs";
 import { LRUCache } from "lru-cache";
 import type { Clock, Digest, RequestScope } from "../../../common/ports.js";
 import type { BlobOrigin, Blobs } from "../../cache/blobs.js";
+import type { Downloads, WithinQuota } from "../../cache/downloads.js";
 import { isUnwritable } from "../../error.js";
 import { createFlights, FAILURE_HOLDS_MS } from "../../single-flight.js";
 import type { BlobStore, StoredBlob } from "../../store/blob-store.js";
@@ -37,6 +38,7 @@ const MAX_REMEMBERED = 2_000;
 export function createPackedModules(
   store: BlobStore,
   blobs: Blobs,
+  downloads: Downloads,
   maxModuleBytes: number,
   clock: Clock,
 ): PackedModules {
@@ -58,12 +60,14 @@ export function createPackedModules(
       if (found !== null) return found;
     }
     const packed = await blobs.obtain(file.layer, origin, scope);
-    const module = await writeTwice(packed, {
-      maxModuleBytes,
-      maxExpandedBytes,
-      path: file.path,
-      signal: AbortSignal.timeout(UNPACK_BUDGET_MS),
-    });
+    const module = await downloads.run(file.layer, 0, scope, (withinQuota) =>
+      writeTwice(packed, withinQuota, {
+        maxModuleBytes,
+        maxExpandedBytes,
+        path: file.path,
+        signal: AbortSignal.timeout(UNPACK_BUDGET_MS),
+      }),
+    );
     modules.set(keyOf(file), module);
     return module;
   }
@@ -71,11 +75,12 @@ export function createPackedModules(
   /** After a disk that failed in the middle the store writes elsewhere. */
   async function writeTwice(
     { filePath }: StoredBlob,
+    withinQuota: WithinQuota,
     options: Parameters<typeof moduleInLayer>[1],
   ): Promise<StoredBlob> {
     const write = (): Promise<StoredBlob> => {
       const chunks = createReadStream(filePath);
-      return store.write(null, moduleInLayer(chunks, options));
+      return store.write(null, withinQuota(moduleInLayer(chunks, options)));
     };
     try {
       return await write();

@@ -43,6 +43,16 @@ const list: Readonly<Record<string, Listed>> = {
     by("reason", "egress", "failed", "fatal", "zero-ttl", "request", "full"),
   ),
   function_wasm_response_cache_bytes: gauge([{}]),
+  function_wasm_throttled_total: counter(
+    by(
+      "reason",
+      "slow-load",
+      "slow-run",
+      "timeouts",
+      "queue-full",
+      "cache-full",
+    ),
+  ),
   function_wasm_published_code_total: counter(
     by("outcome", "published", "compiled", "refused"),
   ),

@@ -6,6 +6,8 @@ import {
   createBlobs,
   type Delivery,
 } from "../../../../src/loader/cache/blobs.js";
+import { createDownloads } from "../../../../src/loader/cache/downloads.js";
+import { createUseLog } from "../../../../src/loader/cache/use-log.js";
 import { refuse } from "../../../../src/loader/error.js";
 import {
   type BlobStore,
@@ -29,6 +31,9 @@ let blobs: Blobs;
 
 let discards: number;
 
+const downloads = () =>
+  createDownloads(null, createUseLog(clock), clock, metrics);
+
 beforeEach(() => {
   discards = 0;
   clock = handClock();
@@ -36,7 +41,7 @@ beforeEach(() => {
   metrics = recordingMetrics();
   const options = { cacheDir: makeDir(), kind: "blobs" } as const;
   store = createBlobStore(options, clock, log.logger);
-  blobs = createBlobs(store, clock, log.logger, metrics);
+  blobs = createBlobs(store, downloads(), clock, log.logger, metrics);
 });
 
 /** What {@link origin} does for one fetch: gives these chunks, and then, or before, throws. */
@@ -283,7 +288,7 @@ describe("loader/cache/blobs", () => {
     const from = origin([{}, {}]);
 
     await expect(
-      createBlobs(failing, clock, log.logger, metrics).obtain(
+      createBlobs(failing, downloads(), clock, log.logger, metrics).obtain(
         DIGEST,
         from,
         openScope(),

@@ -20,8 +20,6 @@ describe("loader/cache/use-log", () => {
     expect(new Set(log.since(0))).toEqual(new Set([a, b, c]));
     expect(new Set(log.since(1))).toEqual(new Set([a, c]));
     expect(new Set(log.since(10_000))).toEqual(new Set([a, c]));
-    clock.advance(9_999);
-    log.used(a);
     expect([...log.since(10_001)]).toEqual([]);
     clock.advance(1);
     log.used(a);

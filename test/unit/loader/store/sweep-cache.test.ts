@@ -94,6 +94,7 @@ describe("loader/store/sweep-cache by size", () => {
     };
     expect(report).toEqual({
       bytesByKind,
+      totalBytes: bytesByKind.blobs + bytesByKind.compiled,
       removedFiles: 4 - left.length,
       removedBytes: 100 - bytesByKind.blobs - bytesByKind.compiled,
     });
@@ -152,7 +153,8 @@ describe("loader/store/sweep-cache by size", () => {
       maxBytes: 90,
       inUse: (name) => {
         if (name === "sha256-oldest") setTime(at(`blobs/${name}`), 1_000);
-        if (name === "sha256-older") rmSync(at(`compiled/current/${name}`));
+        if (name === "sha256-older")
+          rmSync(at(`compiled/current/${name}`), { force: true });
         return false;
       },
     });
@@ -160,6 +162,7 @@ describe("loader/store/sweep-cache by size", () => {
     expect(readdirSync(at("blobs"))).toEqual(["sha256-old", "sha256-oldest"]);
     expect(report).toEqual({
       bytesByKind: { blobs: 60, compiled: 10 },
+      totalBytes: 70,
       removedFiles: 0,
       removedBytes: 0,
     });
@@ -189,6 +192,7 @@ describe("loader/store/sweep-cache by size", () => {
 
     expect(report).toEqual({
       bytesByKind: { blobs: 0, compiled: 0, manifests: 0, missing: 0 },
+      totalBytes: 0,
       removedFiles: 4,
       removedBytes: 100,
     });
@@ -258,6 +262,7 @@ describe("loader/store/sweep-cache of leftovers", () => {
     expect(readdirSync(at("compiled/current"))).toEqual(["sha256-a"]);
     expect(report).toEqual({
       bytesByKind: { blobs: 0, compiled: 5 },
+      totalBytes: 5,
       removedFiles: 2,
       removedBytes: 20,
     });

@@ -1,0 +1,120 @@
+import { demandOf } from "../../common/demand.js";
+import { CACHE_FULL } from "../../common/errors.js";
+import type {
+  CacheQuota,
+  Clock,
+  Digest,
+  Metrics,
+  RequestScope,
+  Tenant,
+} from "../../common/ports.js";
+import { WorkQueue } from "../../util/work-queue.js";
+import { refuse } from "../error.js";
+import type { StoredBlob } from "../store/blob-store.js";
+import type { UseLog } from "./use-log.js";
+
+const MAX_PER_TENANT = 2;
+/** Beyond this many in total, a tenant gets only its first. Slow downloads thus never block another tenant. */
+const MAX_BUSY = 16;
+const MAX_RESERVATION_STEP_BYTES = 8 * 1024 * 1024;
+
+/** Passes chunks on, once there is room for them in the cache. Throws LoaderError cache-full. */
+export type WithinQuota = (
+  chunks: AsyncIterable<Uint8Array>,
+) => AsyncIterable<Uint8Array>;
+
+/** Schedules what writes a module to the cache: downloading it, and unpacking it from a layer. */
+export interface Downloads {
+  /**
+   * Calls `write` in the tenant's turn.
+   * @param expectedBytes reserved in the cache before it starts; 0 = unknown
+   * @throws LoaderError cache-full, download-queue-full, resolve-cancelled; what `write` throws
+   */
+  run(
+    digest: Digest,
+    expectedBytes: number,
+    scope: RequestScope,
+    write: (withinQuota: WithinQuota) => Promise<StoredBlob>,
+  ): Promise<StoredBlob>;
+}
+
+export function createDownloads(
+  quota: CacheQuota | null,
+  uses: Pick<UseLog, "used">,
+  clock: Clock,
+  metrics: Pick<Metrics, "tenantThrottled">,
+): Downloads {
+  const queue = new WorkQueue<null>(({ tenant }, running) => {
+    if (tenant === null) return "start";
+    const own = running.filter((other) => other.tenant === tenant).length;
+    return own < (running.length < MAX_BUSY ? MAX_PER_TENANT : 1)
+      ? "start"
+      : "skip";
+  }, clock);
+  return {
+    async run(digest, expectedBytes, scope, write) {
+      const demand = demandOf(scope);
+      const turn = await queue.enter(null, demand);
+      if (turn.kind !== "started") {
+        if (turn.kind === "dropped")
+          throw refuse(
+            "resolve-cancelled",
+            "no request has needed it for two minutes",
+          );
+        metrics.tenantThrottled("queue-full");
+        throw refuse(
+          "download-queue-full",
+          "too many of the tenant's modules are waiting to be downloaded",
+        );
+      }
+      const room = quota && new Room(quota, digest, demand.tenant);
+      try {
+        await room?.reserve(expectedBytes);
+        const blob = await write((chunks) => room?.meter(chunks) ?? chunks);
+        // The request that wanted it may have ended, and the file is the tenant's all the same.
+        uses.used(blob.digest, demand.tenant);
+        return blob;
+      } finally {
+        room?.release();
+        turn.end();
+      }
+    },
+  };
+}
+
+/** The room in the cache for one file, which grows with the file. */
+class Room {
+  readonly #reserve: (bytes: number) => ReturnType<CacheQuota["reserve"]>;
+  readonly #releases: (() => void)[] = [];
+  #bytes = 0;
+
+  constructor(quota: CacheQuota, digest: Digest, tenant: Tenant) {
+    this.#reserve = (bytes) => quota.reserve(bytes, digest, tenant);
+  }
+
+  async reserve(bytes: number): Promise<void> {
+    const release = await this.#reserve(bytes);
+    if (release === null) throw refuse("cache-full", CACHE_FULL);
+    this.#releases.push(release);
+    this.#bytes += bytes;
+  }
+
+  async *meter(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+    let writtenBytes = 0;
+    for await (const chunk of chunks) {
+      writtenBytes += chunk.length;
+      if (writtenBytes > this.#bytes)
+        await this.reserve(
+          Math.max(
+            chunk.length,
+            Math.min(this.#bytes / 4, MAX_RESERVATION_STEP_BYTES),
+          ),
+        );
+      yield chunk;
+    }
+  }
+
+  release(): void {
+    for (const release of this.#releases) release();
+  }
+}

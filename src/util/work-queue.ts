@@ -1,0 +1,103 @@
+import type { Clock, Demand, Tenant } from "../common/ports.js";
+import { type Admittance, FairQueue } from "./fair-queue.js";
+
+/** Queued work that no request has needed for this long is dropped. */
+const UNNEEDED_MS = 120_000;
+const CHECK_INTERVAL_MS = 1_000;
+const MAX_QUEUED = { platform: 256, tenant: 64 };
+
+/** Work that has started, in a tenant's turn. */
+export interface Running<Work> {
+  readonly work: Work;
+  readonly tenant: Tenant;
+}
+
+/** Leave to start, or why there is none. */
+export type Turn =
+  /** `end` is idempotent. */
+  | { readonly kind: "started"; readonly end: () => void }
+  | { readonly kind: "full" | "dropped" };
+
+/** Decides whether work may start now. */
+export type Admits<Work> = (
+  next: Running<Work>,
+  running: readonly Running<Work>[],
+) => Admittance;
+
+interface Waiter<Work> {
+  readonly work: Work;
+  readonly demand: Demand;
+  readonly resolve: (turn: Turn) => void;
+}
+
+/** Schedules work that outlives requests, such as compiles and downloads, fairly by tenant. */
+export class WorkQueue<Work> {
+  readonly #waiters = new FairQueue<Tenant, Waiter<Work>>();
+  readonly #admits: Admits<Work>;
+  readonly #clock: Clock;
+  #running: readonly Running<Work>[] = [];
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(admits: Admits<Work>, clock: Clock) {
+    this.#admits = admits;
+    this.#clock = clock;
+  }
+
+  waiting(): Work[] {
+    return this.#waiters.items().map(({ work }) => work);
+  }
+
+  /** Waits for the turn of any tenant that needs the work. Never rejects. */
+  enter(work: Work, demand: Demand): Promise<Turn> {
+    const { tenant } = demand;
+    const maxQueued = MAX_QUEUED[tenant === null ? "platform" : "tenant"];
+    if (this.#waiters.sizeOf(tenant) >= maxQueued)
+      return Promise.resolve({ kind: "full" });
+    return new Promise((resolve) => {
+      this.#waiters.add({ work, demand, resolve }, tenant);
+      this.advance();
+    });
+  }
+
+  /** Starts what can start. Call it when something that `admits` depends on has changed. */
+  advance(): void {
+    const nowMs = this.#clock.monotonicMs();
+    for (const waiter of this.#waiters.items()) {
+      // Otherwise a tenant could delay another's module by naming its digest first.
+      for (const tenant of waiter.demand.tenants())
+        this.#waiters.add(waiter, tenant);
+      if (nowMs - waiter.demand.neededUntilMs() < UNNEEDED_MS) continue;
+      this.#waiters.delete(waiter);
+      waiter.resolve({ kind: "dropped" });
+    }
+    for (;;) {
+      const next = this.#waiters.take(({ work }, tenant) =>
+        this.#admits({ work, tenant }, this.#running),
+      );
+      if (next === null) break;
+      this.#start(...next);
+    }
+    if (this.#waiters.size > 0) {
+      this.#timer ??= setInterval(
+        () => this.advance(),
+        CHECK_INTERVAL_MS,
+      ).unref();
+    } else {
+      clearInterval(this.#timer);
+      this.#timer = undefined;
+    }
+  }
+
+  #start({ work, resolve }: Waiter<Work>, tenant: Tenant): void {
+    const started = { work, tenant };
+    this.#running = [...this.#running, started];
+    const end = () => {
+      if (!this.#running.includes(started)) return;
+      this.#running = this.#running.filter((other) => other !== started);
+      // A tenant that arrived meanwhile waits for this one job, and not for the next as well.
+      this.#waiters.endTurn(tenant);
+      this.advance();
+    };
+    resolve({ kind: "started", end });
+  }
+}

@@ -1,0 +1,100 @@
+import { readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { describe, expect, it } from "vitest";
+
+import { createUseLog } from "../../../../src/loader/cache/use-log.js";
+import { createCacheQuota } from "../../../../src/loader/store/cache-quota.js";
+import { digestOf } from "../../engine/fixtures.js";
+import { recordingMetrics } from "../../function/fixtures.js";
+import { handClock, makeDir, recordingLogger } from "./fixtures.js";
+
+/** A cache of 100 bytes, whose files are known by number. */
+function open() {
+  const [cacheDir, clock, metrics] = [
+    makeDir(),
+    handClock(),
+    recordingMetrics(),
+  ];
+  const uses = createUseLog(clock);
+  const options = () => ({
+    cacheDir,
+    compiledDir: null,
+    directories: () => [
+      { kind: "blob", directory: cacheDir, recursive: false },
+    ],
+    usedSince: (atMs) => uses.since(atMs),
+    usesSince: (atMs) => uses.usesSince(atMs),
+  });
+  const quota = createCacheQuota(
+    100,
+    options,
+    clock,
+    recordingLogger().logger,
+    metrics,
+  );
+  return {
+    clock,
+    quota,
+    counted: metrics.counted,
+    files: () =>
+      readdirSync(cacheDir).map((name) => parseInt(name.slice(7), 16)),
+    async store(index, tenant, bytes) {
+      clock.advance(1_000);
+      const digest = digestOf(index);
+      const release = await quota.reserve(bytes, digest, tenant);
+      if (release === null) return false;
+      writeFileSync(
+        join(cacheDir, digest.replace(":", "-")),
+        Buffer.alloc(bytes),
+      );
+      uses.used(digest, tenant);
+      release();
+      return true;
+    },
+  };
+}
+
+describe("cache quota", () => {
+  it("a tenant that names 30 modules in turn evicts only its own", async () => {
+    const { files, store } = open();
+    await store(1, null, 20);
+    await store(2, "victim", 20);
+
+    for (let index = 10; index < 40; index++)
+      expect(await store(index, "hostile", 25)).toBe(true);
+
+    expect(files()).toEqual([1, 2, 38, 39]);
+  });
+
+  it("a new tenant gets room from the largest user", async () => {
+    const { files, store } = open();
+    await store(1, "small", 10);
+    for (const index of [2, 3, 4]) await store(index, "large", 30);
+
+    expect(await store(5, "new", 25)).toBe(true);
+
+    expect(files()).toEqual([1, 3, 4, 5]);
+  });
+
+  it("refuses, and evicts nothing, if the platform's files leave no room", async () => {
+    const { counted, files, store } = open();
+    await store(1, null, 60);
+    await store(2, "victim", 20);
+
+    expect(await store(3, "hostile", 50)).toBe(false);
+
+    expect(files()).toEqual([1, 2]);
+    expect(counted).toContain("throttled cache-full");
+  });
+
+  it("counts files that are still being written", async () => {
+    const { quota } = open();
+
+    const release = await quota.reserve(60, digestOf(1), "a");
+    expect(await quota.reserve(60, digestOf(2), "b")).toBeNull();
+    release();
+
+    expect(await quota.reserve(60, digestOf(2), "b")).not.toBeNull();
+  });
+});
