@@ -1,14 +1,10 @@
 import { availableParallelism } from "node:os";
 
 import { lastingDemand, PLATFORM_DEMAND } from "../common/demand.js";
-import { CACHE_FULL } from "../common/errors.js";
-import type { WorkQueue } from "../util/work-queue.js";
-import { createCompileQueue, type QueuedJob } from "./compile-queue.js";
 import type {
   CacheQuota,
   Clock,
   Demand,
-  Digest,
   LogFields,
   Logger,
   Metrics,
@@ -16,6 +12,8 @@ import type {
   ModuleKind,
   PublishedCode,
 } from "../common/ports.js";
+import { createCompileJobs } from "./compile-jobs.js";
+import { createCompileQueue } from "./compile-queue.js";
 import {
   runCompiler,
   SNAPSHOT_SUFFIX,
@@ -26,7 +24,6 @@ import {
   type CompileTask,
   type PackedCode,
   type SnapshotBounds,
-  type SnapshotOutcome,
 } from "./compiler-process.js";
 import type { IncrementalCompile } from "./incremental-cache.js";
 
@@ -173,8 +170,7 @@ export function createCompiler(
     clock,
   );
   const unpacking = createCompileQueue(1, Infinity, clock);
-  const jobs = new Set<Promise<void>>();
-  const closing = new AbortController();
+  const jobs = createCompileJobs(quota, metrics);
   const snapshotBounds: SnapshotBounds = {
     timeoutMs: options.timeoutLimitMs,
     memoryLimitBytes: options.memoryLimitBytes,
@@ -184,7 +180,7 @@ export function createCompiler(
   return {
     async check(module, demand) {
       const { memoryLimitBytes } = options;
-      return await inLane({ lane: checks, demand }, (signal) =>
+      return await jobs.run({ lane: checks, demand }, (signal) =>
         perform(module, { check: { memoryLimitBytes } }, signal),
       );
     },
@@ -204,7 +200,7 @@ export function createCompiler(
         ...{ kind, artifactPath, sparePath, quick, cpu: null },
         snapshot: withSnapshot ? snapshotBounds : null,
       };
-      const outcome = await inLane(
+      const outcome = await jobs.run(
         {
           lane: isSmall(module) ? small : large,
           demand: isForSnapshot ? lastingDemand(demand) : demand,
@@ -255,19 +251,21 @@ export function createCompiler(
         ...{ cpu, snapshot: wantsSnapshot ? snapshotBounds : null },
       };
       return await new Promise((resolve) => {
-        void inLane(
-          { lane: isSmall(module) ? small : large },
-          (signal) => compileLogged(module, task, undefined, signal),
-          (ended, taken) => {
-            if (ended.kind !== "done" || taken === "preempted") return;
-            resolve({
-              plain: ended.code ?? null,
-              snapshot: taken.kind === "taken" ? taken.code : null,
-            });
-          },
-        ).then((outcome) => {
-          if (outcome.kind !== "done") resolve(outcome);
-        });
+        void jobs
+          .run(
+            { lane: isSmall(module) ? small : large },
+            (signal) => compileLogged(module, task, undefined, signal),
+            (ended, taken) => {
+              if (ended.kind !== "done" || taken === "preempted") return;
+              resolve({
+                plain: ended.code ?? null,
+                snapshot: taken.kind === "taken" ? taken.code : null,
+              });
+            },
+          )
+          .then((outcome) => {
+            if (outcome.kind !== "done") resolve(outcome);
+          });
       });
     },
     async unpack({ digest, kind, sizeBytes }, packedPath, artifactPath) {
@@ -275,94 +273,15 @@ export function createCompiler(
         ...{ digest, sizeBytes, filePath: packedPath },
         description: "published code",
       };
-      const outcome = await inLane(
+      const outcome = await jobs.run(
         { lane: unpacking, disk: { digest, bytes: sizeBytes } },
         (signal) => perform(packed, { unpack: { kind, artifactPath } }, signal),
       );
       return outcome.kind === "done" ? null : outcome;
     },
-    async idle() {
-      await Promise.all(jobs);
-    },
-    close() {
-      closing.abort();
-    },
+    idle: () => jobs.idle(),
+    close: () => jobs.close(),
   };
-
-  function isClosed(): boolean {
-    return closing.signal.aborted;
-  }
-
-  /** Resolves as soon as the work has its outcome; the lane is free, and `onEnd` called, when it has ended. */
-  function inLane(
-    placement: Placement,
-    work: Work,
-    onEnd?: OnEnd,
-  ): Promise<CompilerOutcome> {
-    return new Promise((resolve, reject) => {
-      const job = runInTurn(placement, work, resolve, onEnd)
-        .catch(reject)
-        .finally(() => jobs.delete(job));
-      jobs.add(job);
-    });
-  }
-
-  async function runInTurn(
-    {
-      lane,
-      demand = PLATFORM_DEMAND,
-      disk,
-      isPreemptible = false,
-      ...needs
-    }: Placement,
-    work: Work,
-    onOutcome: (outcome: CompilerOutcome) => void,
-    onEnd: OnEnd | undefined,
-  ): Promise<void> {
-    const killed = new AbortController();
-    const kill = () => killed.abort();
-    const { isBackground = false, isQuick = false, memoryBytes = 0 } = needs;
-    const job: QueuedJob = {
-      isBackground,
-      isQuick,
-      memoryBytes,
-      preempt: isBackground ? kill : null,
-    };
-    const turn = await lane.enter(job, demand);
-    if (turn.kind !== "started") {
-      if (turn.kind === "full") metrics.tenantThrottled("queue-full");
-      onOutcome(unavailable(NOT_STARTED[turn.kind]));
-      return;
-    }
-    let release: (() => void) | null | undefined;
-    try {
-      if (quota && disk)
-        release = await quota.reserve(disk.bytes, disk.digest, demand.tenant);
-      if (release === null || isClosed()) {
-        onOutcome(
-          unavailable(isClosed() ? "the runtime is shutting down" : CACHE_FULL),
-        );
-        return;
-      }
-      closing.signal.addEventListener("abort", kill);
-      const run = await work(killed.signal);
-      const outcome = await run.outcome;
-      onOutcome(outcome);
-      if (isPreemptible) {
-        job.preempt = kill;
-        lane.advance();
-      }
-      const snapshot = await run.snapshot;
-      if (isClosed()) return;
-      if (killed.signal.aborted && snapshot.kind !== "taken")
-        onEnd?.(outcome, "preempted");
-      else if (outcome.kind === "done") onEnd?.(outcome, snapshot);
-    } finally {
-      closing.signal.removeEventListener("abort", kill);
-      release?.();
-      turn.end();
-    }
-  }
 
   /** Runs in the lane, so that a compile that waited finds the entries of the one before it. */
   async function compileIncrementally(
@@ -414,7 +333,7 @@ export function createCompiler(
           incrementalMisses: ended.incremental.misses,
         };
         logger.info({ ...fieldsNow(), ...counts }, "compiled");
-      } else if (!signal.aborted || isClosed()) {
+      } else if (!signal.aborted || jobs.isClosed) {
         logger.warn({ ...fieldsNow(), failure: ended }, "compile failed");
       }
       return ended;
@@ -442,27 +361,6 @@ export function createCompiler(
   }
 }
 
-/** Where a job waits, and what it needs in order to start. */
-interface Placement extends Partial<Omit<QueuedJob, "preempt">> {
-  readonly lane: WorkQueue<QueuedJob>;
-  readonly demand?: Demand | undefined;
-  /** The room that it needs in the cache. */
-  readonly disk?: { readonly digest: Digest; readonly bytes: number };
-  /** Whether another job may kill it once only its snapshot is left. */
-  readonly isPreemptible?: boolean;
-}
-
-type Work = (signal: AbortSignal) => CompilerRun | Promise<CompilerRun>;
-type OnEnd = (
-  outcome: CompilerOutcome,
-  snapshot: SnapshotOutcome | "preempted",
-) => void;
-
-const NOT_STARTED = {
-  full: "too many modules are waiting to be compiled",
-  dropped: "no request has needed it for two minutes",
-} as const;
-
 function isSmall({ sizeBytes }: ModuleFile): boolean {
   return sizeBytes <= SMALL_MODULE_BYTES;
 }
@@ -476,8 +374,4 @@ function tooLargeToCompile(
     kind: "exhausted",
     text: `its compile may need ${mebibytes(compileMemoryBytes(sizeBytes, false))} MiB, more than the runtime's --max-total-compile-memory of ${mebibytes(maxBytes)} MiB`,
   };
-}
-
-function unavailable(text: string): CompileFailure {
-  return { kind: "unavailable", text };
 }

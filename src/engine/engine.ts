@@ -32,12 +32,7 @@ import { returnMemory } from "./process.js";
 import { createPublishedModules } from "./published-code.js";
 import { createNativeRuns, type NativeRuns } from "./native-runs.js";
 import { MemoryTiers } from "./memory-tiers.js";
-import {
-  MoreMemoryNeeded,
-  run,
-  type BoundedRunRequest,
-  type RunRequest,
-} from "./run.js";
+import { run, type BoundedRunRequest, type RunRequest } from "./run.js";
 import { createSlots, createTurnEnd } from "./slots.js";
 import { createSnapshots } from "./snapshots.js";
 
@@ -387,29 +382,11 @@ export function createEngine(
         maySnapshot: lease.maySnapshot,
       };
       const tenant = scope.demand?.tenant ?? null;
-      // HTTP requests must not be repeated, and the size of /tmp follows from the limit.
-      const isRepeatable = request.egress === null && !request.privateTmp;
-      while (
-        tenant !== null &&
-        isRepeatable &&
-        options.maxTotalRunMemoryBytes > 0
-      ) {
-        const memoryBytes = tiers.current(tenant, lease.digest);
-        if (memoryBytes >= bounded.limits.memoryBytes) break;
-        const limits = { ...bounded.limits, memoryBytes };
-        try {
-          return await runInSlot(
-            lease,
-            { ...bounded, limits, isProvisional: true },
-            scope,
-          );
-        } catch (thrown) {
-          if (!(thrown instanceof MoreMemoryNeeded)) throw thrown;
-          tiers.raise(tenant, lease.digest, memoryBytes);
-          request.progress?.requeued();
-        }
-      }
-      return await runInSlot(lease, bounded, scope);
+      if (tenant === null || options.maxTotalRunMemoryBytes === 0)
+        return await runInSlot(lease, bounded, scope);
+      return await tiers.run(tenant, lease.digest, bounded, (attempt) =>
+        runInSlot(lease, attempt, scope),
+      );
     },
 
     async close() {

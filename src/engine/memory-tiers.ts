@@ -1,6 +1,7 @@
 import { LRUCache } from "lru-cache";
 
 import type { Clock, Digest } from "../common/ports.js";
+import { type BoundedRunRequest, MoreMemoryNeeded } from "./run.js";
 
 const FIRST_TIER_BYTES = 32 * 1024 * 1024;
 const GROWTH = 4;
@@ -22,13 +23,29 @@ export class MemoryTiers {
     });
   }
 
-  current(tenant: string, digest: Digest): number {
-    return this.#tiers.get(`${digest} ${tenant}`) ?? FIRST_TIER_BYTES;
-  }
-
-  /** A run with `deniedBytes` needed more. */
-  raise(tenant: string, digest: Digest, deniedBytes: number): void {
-    const bytes = Math.max(deniedBytes * GROWTH, this.current(tenant, digest));
-    this.#tiers.set(`${digest} ${tenant}`, bytes);
+  /** Calls `attempt` with growing memory limits, until the run has enough or has its own limit. */
+  async run(
+    tenant: string,
+    digest: Digest,
+    request: BoundedRunRequest,
+    attempt: (request: BoundedRunRequest) => Promise<Uint8Array>,
+  ): Promise<Uint8Array> {
+    const key = `${digest} ${tenant}`;
+    const current = () => this.#tiers.get(key) ?? FIRST_TIER_BYTES;
+    // HTTP requests must not be repeated, and the size of /tmp follows from the limit.
+    const isRepeatable = request.egress === null && !request.privateTmp;
+    while (isRepeatable) {
+      const memoryBytes = current();
+      if (memoryBytes >= request.limits.memoryBytes) break;
+      const limits = { ...request.limits, memoryBytes };
+      try {
+        return await attempt({ ...request, limits, isProvisional: true });
+      } catch (thrown) {
+        if (!(thrown instanceof MoreMemoryNeeded)) throw thrown;
+        this.#tiers.set(key, Math.max(memoryBytes * GROWTH, current()));
+        request.progress?.requeued();
+      }
+    }
+    return await attempt(request);
   }
 }
