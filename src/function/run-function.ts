@@ -311,13 +311,14 @@ async function runModule(
     let egressFailures: readonly RequestFailure[] = [];
     try {
       trail?.begin("run");
+      const sent = forwarded();
       const visible = profile
         ? await restrictRequest(
-            forwarded(),
+            sent === request.bytes ? request : scanRequest(sent),
             openFence(),
             trail && ((path) => trail.hid(path)),
           )
-        : forwarded();
+        : sent;
       const hasSecrets = () =>
         grants.carried.size > 0 || containsSecrets(visible);
       const runRequest: RunRequest = {

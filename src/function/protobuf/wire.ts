@@ -272,6 +272,13 @@ export function fieldChunks(fieldNumber: number, value: Chunks): Chunks {
   return [head, ...value];
 }
 
+/** Joins messages or fields. `Array.prototype.flat` would take longer than the copy. */
+export function concatChunks(parts: readonly Chunks[]): Buffer {
+  const chunks: Uint8Array[] = [];
+  for (const part of parts) for (const chunk of part) chunks.push(chunk);
+  return Buffer.concat(chunks);
+}
+
 /** A field of wire type `varint` on the wire; `value` is whole, 0 to 2^53-1. */
 export function varintField(fieldNumber: number, value: number): Uint8Array {
   const tag = fieldNumber * 8 + wireType.varint;

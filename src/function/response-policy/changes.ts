@@ -3,7 +3,13 @@ import { isDeepStrictEqual } from "node:util";
 import type { DesiredChange, ObjectIdentity } from "../../admission/index.js";
 import { FunctionError } from "../error.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
-import { piecesOf, bytesValues } from "../protobuf/wire.js";
+import {
+  piecesOf,
+  WireReader,
+  wireType,
+  type WireRange,
+} from "../protobuf/wire.js";
+import type { ScannedRequest } from "../request.js";
 import { aliasedChanges, type NamedObject } from "./aliases.js";
 import type { IdentityResolver } from "./identity.js";
 import { QuickCompare } from "./quick-compare.js";
@@ -16,7 +22,17 @@ export const stateField = { composite: 1, resources: 2 } as const;
 /** A desired or observed state of which only the names have been read. */
 export interface State {
   readonly composite: Part;
-  readonly resources: ReadonlyMap<string, Part>;
+  readonly resources: ReadonlyMap<string, StateResource>;
+}
+
+export interface StateResource extends Part {
+  /** Its whole field of the State, with tag and name. Copying that is faster than encoding it again. */
+  readonly field: WireRange;
+}
+
+/** The bytes of {@link StateResource.field}. */
+export function fieldOf({ bytes, field }: StateResource): Uint8Array {
+  return bytes.subarray(field.start, field.end);
 }
 
 /**
@@ -28,18 +44,25 @@ export function readState(
   { bytes, pieces: state }: Part,
   maxResources = Infinity,
 ): State {
-  const resources = new Map<string, Part>();
+  const resources = new Map<string, StateResource>();
   let count = 0;
   for (const piece of state) {
-    for (const entry of bytesValues(bytes, piece, stateField.resources)) {
+    const reader = new WireReader(bytes, piece);
+    while (reader.next()) {
+      if (
+        reader.fieldNumber !== stateField.resources ||
+        reader.wireType !== wireType.bytes
+      )
+        continue;
       if (++count > maxResources) {
         throw new FunctionError(
           "wire-malformed",
           `it has more than ${maxResources} desired resources`,
         );
       }
-      const { key, values } = readMapEntry(bytes, entry);
-      resources.set(key, { bytes, pieces: values });
+      const { key, values } = readMapEntry(bytes, reader.value());
+      const field = { start: reader.start, end: reader.end };
+      resources.set(key, { bytes, pieces: values, field });
     }
   }
   const composite = piecesOf(
@@ -49,6 +72,27 @@ export function readState(
     "desired.composite",
   );
   return { composite: { bytes, pieces: composite }, resources };
+}
+
+const requestStates = new WeakMap<
+  ScannedRequest,
+  { observed?: State; desired?: State }
+>();
+
+/**
+ * A state of a request, read once for the restricted profile and the response policy.
+ * @throws FunctionError wire-malformed
+ */
+export function stateOf(
+  request: ScannedRequest,
+  name: "desired" | "observed",
+): State {
+  const states = requestStates.get(request) ?? {};
+  requestStates.set(request, states);
+  return (states[name] ??= readState({
+    bytes: request.bytes,
+    pieces: request[name],
+  }));
 }
 
 /**
@@ -90,13 +134,19 @@ export function changesBetween(
       );
   }
   if (changes.length === 0) return changes;
+  // Resolving an identity takes a hash, so only those that may be a changed object are resolved.
+  const observed = identities.observedNamed(
+    new Set(changes.map(({ object }) => object.name)),
+  );
   const objects: NamedObject[] = [
     { name: null, object: identities.composite },
-    ...identities.allObserved(),
-    ...unchanged.map(([name, part]) => ({
-      name,
-      object: identities.desired(name, part),
-    })),
+    ...Array.from(observed, ([name, object]) => ({ name, object })),
+    ...unchanged
+      .filter(([name]) => observed.has(name) || !identities.isObserved(name))
+      .map(([name, part]) => ({
+        name,
+        object: identities.desired(name, part),
+      })),
     ...changes,
   ];
   return [...changes, ...aliasedChanges(changes, objects)];

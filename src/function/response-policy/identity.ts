@@ -10,7 +10,6 @@ import {
   isRandomName,
 } from "../generated-name.js";
 import { advertisesCapabilities, type ScannedRequest } from "../request.js";
-import type { NamedObject } from "./aliases.js";
 import { HeaderReader, type ObjectHeader, stringAt } from "./object-header.js";
 import type { Part } from "./same-struct.js";
 
@@ -74,14 +73,19 @@ export class IdentityResolver {
     };
   }
 
-  /** Every object that exists, with its pipeline name. */
-  allObserved(): NamedObject[] {
-    const objects: NamedObject[] = [];
-    for (const name of this.#observed.keys()) {
-      const object = this.observed(name);
-      if (object) objects.push({ name, object });
+  /** The objects that exist with one of these object names, by pipeline name. */
+  observedNamed(objectNames: ReadonlySet<string>): Map<string, ObjectIdentity> {
+    const objects = new Map<string, ObjectIdentity>();
+    for (const [name, part] of this.#observed) {
+      const object =
+        objectNames.has(this.#headers.read(part).name) && this.observed(name);
+      if (object) objects.set(name, object);
     }
     return objects;
+  }
+
+  isObserved(resourceName: string): boolean {
+    return this.#observed.has(resourceName);
   }
 
   /** The object that exists under a pipeline name. */

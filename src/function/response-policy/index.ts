@@ -12,7 +12,7 @@ import { piecesOf } from "../protobuf/wire.js";
 import type { ScannedRequest } from "../request.js";
 import { maxScannedFields, responseField } from "../response-fields.js";
 import { asNoResponse } from "../response.js";
-import { changesBetween, readState, type State } from "./changes.js";
+import { changesBetween, readState, stateOf, type State } from "./changes.js";
 import { readConditions, statusConditionChanges } from "./conditions.js";
 import { contextChanges, readContext } from "./context.js";
 import { IdentityResolver } from "./identity.js";
@@ -57,15 +57,12 @@ async function checkDesired(
   fence: AnswerFence,
 ): Promise<void> {
   const { request } = response;
-  const before = readState({ bytes: request.bytes, pieces: request.desired });
+  const before = stateOf(request, "desired");
   const after = reading(response, (bytes) =>
     readState(fieldOf(bytes, "desired"), maxScannedFields),
   );
   if (fence.judges("composeResource")) {
-    const observed = readState({
-      bytes: request.bytes,
-      pieces: request.observed,
-    });
+    const observed = stateOf(request, "observed");
     const identities = new IdentityResolver(
       request,
       readComposite(request),

@@ -20,6 +20,7 @@ import { FunctionError } from "../error.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
 import {
   addPiece,
+  concatChunks,
   fieldChunks,
   maxPieces,
   WireReader,
@@ -28,7 +29,7 @@ import {
 } from "../protobuf/wire.js";
 import { type ScannedRequest, scanRequest } from "../request.js";
 import { maxScannedFields, responseField } from "../response-fields.js";
-import { readState, type State } from "../response-policy/changes.js";
+import { readState, stateOf, type State } from "../response-policy/changes.js";
 import { readContext } from "../response-policy/context.js";
 import { chunksOf, type Part, sizeOf } from "../response-policy/same-struct.js";
 import { readTtlNanos } from "../response-ttl.js";
@@ -74,12 +75,12 @@ export function rebuildResponse(
       ...planOtherFields(fields),
     ];
     limitAddedData(parts, call);
-    return Buffer.concat([
-      ...rebuildMeta(fields.meta, call.request),
-      ...results.fields,
+    return concatChunks([
+      rebuildMeta(fields.meta, call.request),
+      results.fields,
       // Crossplane applies no state of a fatal response.
-      ...(results.isFatal ? copyState(call.request) : []),
-      ...parts.flatMap((part) => part.encode()),
+      results.isFatal ? copyState(call.request) : [],
+      ...parts.map((part) => part.encode()),
     ]);
   } catch (thrown) {
     throw asNoResponse(thrown, call.module);
@@ -140,20 +141,21 @@ function planState(
 ): PlannedPart[] {
   const { module, request } = call;
   const visible = scanRequest(call.visible);
-  const versionsOf = <T>(
-    name: "desired" | "context",
-    read: (part: Part, max?: number) => T,
-  ): Versions<T> => ({
-    original: read({ bytes: request.bytes, pieces: request[name] }),
-    visible: read({ bytes: visible.bytes, pieces: visible[name] }),
-    returned: read(fields[name], maxScannedFields),
-  });
-  const desired = versionsOf("desired", readState);
+  const desired = {
+    original: stateOf(request, "desired"),
+    visible: stateOf(visible, "desired"),
+    returned: readState(fields.desired, maxScannedFields),
+  };
+  const context = {
+    original: readContext({ bytes: request.bytes, pieces: request.context }),
+    visible: readContext({ bytes: visible.bytes, pieces: visible.context }),
+    returned: readContext(fields.context, maxScannedFields),
+  };
   limitResources(desired, call);
   return (
     [
       ["desired", planDesired(desired, module)],
-      ["context", planContext(versionsOf("context", readContext), module)],
+      ["context", planContext(context, module)],
     ] as const
   ).map(([name, entries]) => ({
     addedBytes: sumAddedBytes(entries),

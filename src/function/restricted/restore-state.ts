@@ -5,7 +5,7 @@ import { FunctionError } from "../error.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
 import { mapEntryChunks } from "../protobuf/map-entry.js";
 import { type Chunks, fieldChunks } from "../protobuf/wire.js";
-import { type State, stateField } from "../response-policy/changes.js";
+import { fieldOf, type State, stateField } from "../response-policy/changes.js";
 import type { ContextEntries } from "../response-policy/context.js";
 import { QuickCompare } from "../response-policy/quick-compare.js";
 import {
@@ -56,10 +56,16 @@ export function planDesired(
     isSame,
     (before, after) => restoreResource(before, after, null, module),
   );
-  const parts = [
-    framed(composite, (bytes) =>
-      bytes.length > 0 ? fieldChunks(stateField.composite, bytes) : bytes,
-    ),
+  const parts: PlannedPart[] = [
+    {
+      addedBytes: composite.addedBytes,
+      encode() {
+        const bytes = composite.encode();
+        return bytes.length > 0
+          ? fieldChunks(stateField.composite, bytes)
+          : bytes;
+      },
+    },
   ];
   for (const [name, versions] of entriesOf({
     original: original.resources,
@@ -69,17 +75,20 @@ export function planDesired(
     const subject = () => `composed resource ${quoted(name, 253)}`;
     const present = checkPresence(versions, bodyOf, subject, module);
     if (present === null) continue;
-    const entry = planEntry(present, isSame, (before, after) =>
-      restoreResource(before, after, name, module),
-    );
-    const nameBytes = versions.original ? 0 : Buffer.byteLength(name);
-    parts.push(
-      framed(
-        entry,
-        (bytes) => mapEntryChunks(stateField.resources, name, bytes),
-        nameBytes,
-      ),
-    );
+    const kept = original.resources.get(name);
+    if (kept && isUnchanged(present, isSame)) {
+      parts.push({ addedBytes: 0, encode: () => [fieldOf(kept)] });
+      continue;
+    }
+    parts.push({
+      addedBytes: growthOf(present) + (kept ? 0 : Buffer.byteLength(name)),
+      encode: () =>
+        mapEntryChunks(
+          stateField.resources,
+          name,
+          restoreResource(present.original, present.returned, name, module),
+        ),
+    });
   }
   return parts;
 }
@@ -148,30 +157,31 @@ function checkPresence(
 }
 
 function planEntry(
-  { original, visible, returned }: Versions<Part>,
+  versions: Versions<Part>,
   isSame: (a: Part, b: Part) => boolean,
   restore: (original: Part, returned: Part) => Chunks,
 ): PlannedPart {
+  const { original, returned } = versions;
+  return isUnchanged(versions, isSame)
+    ? { addedBytes: 0, encode: () => chunksOf(original) }
+    : {
+        addedBytes: growthOf(versions),
+        encode: () => restore(original, returned),
+      };
+}
+
+function isUnchanged(
+  { visible, returned }: Versions<Part>,
+  isSame: (a: Part, b: Part) => boolean,
+): boolean {
   // Comparing may decode the entry, so it is skipped for one that has clearly grown.
   const mayBeSame =
     visible !== NOTHING && sizeOf(returned) <= 2 * sizeOf(visible) + 1024;
-  if (visible === returned || (mayBeSame && isSame(visible, returned)))
-    return { addedBytes: 0, encode: () => chunksOf(original) };
-  return {
-    addedBytes: Math.max(0, sizeOf(returned) - sizeOf(visible)),
-    encode: () => restore(original, returned),
-  };
+  return visible === returned || (mayBeSame && isSame(visible, returned));
 }
 
-function framed(
-  part: PlannedPart,
-  frame: (bytes: Chunks) => Chunks,
-  moreBytes = 0,
-): PlannedPart {
-  return {
-    addedBytes: part.addedBytes + moreBytes,
-    encode: () => frame(part.encode()),
-  };
+function growthOf({ visible, returned }: Versions<Part>): number {
+  return Math.max(0, sizeOf(returned) - sizeOf(visible));
 }
 
 /** @param name null = the composite resource */

@@ -12,14 +12,20 @@ import { findValue } from "../protobuf/struct-path.js";
 import {
   bytesValues,
   type Chunks,
+  concatChunks,
   fieldChunks,
   WireReader,
   wireType,
 } from "../protobuf/wire.js";
 import { isSecretKind } from "../recording/secret-fields.js";
-import { requestField, scanRequest } from "../request.js";
+import { requestField, type ScannedRequest } from "../request.js";
 import { maxScannedFields } from "../response-fields.js";
-import { readState, stateField } from "../response-policy/changes.js";
+import {
+  fieldOf,
+  type State,
+  stateField,
+  stateOf,
+} from "../response-policy/changes.js";
 import { HeaderReader, stringAt } from "../response-policy/object-header.js";
 import { encodeResource, readResource } from "../response-policy/resource.js";
 import { chunksOf, type Part } from "../response-policy/same-struct.js";
@@ -33,15 +39,15 @@ type OnHidden = (path: string) => void;
 /**
  * The request as a restricted module sees it: without connection details, Secrets, required resources
  * that the policies would not let it require, and fields that this version does not know.
- * @param bytes a request that carries only the granted credentials
+ * @param request carries only the granted credentials
  * @throws FunctionError wire-malformed, input-unreadable; AdmissionError policy-unavailable
  */
 export async function restrictRequest(
-  bytes: Uint8Array,
+  request: ScannedRequest,
   fence: Requirer | null,
   onHidden?: OnHidden,
 ): Promise<Uint8Array> {
-  const request = scanRequest(bytes);
+  const { bytes } = request;
   const filter = new RequestFilter(onHidden);
   const fields: Chunks[] = [];
   for (const name of [
@@ -57,7 +63,7 @@ export async function restrictRequest(
       name === "meta"
         ? chunksOf(part)
         : name === "observed" || name === "desired"
-          ? filter.state(part, name)
+          ? filter.state(stateOf(request, name), name)
           : filter.struct(part, [name]);
     fields.push(fieldChunks(requestField[name], visible));
   }
@@ -82,7 +88,7 @@ export async function restrictRequest(
     )
       fields.push([bytes.subarray(reader.start, reader.end)]);
   }
-  return Buffer.concat(fields.flat());
+  return concatChunks(fields);
 }
 
 const REQUIRED_FIELDS = new Map<number, string>([
@@ -101,8 +107,7 @@ class RequestFilter {
     this.#onHidden = onHidden;
   }
 
-  state(state: Part, name: string): Chunks {
-    const { composite, resources } = readState(state);
+  state({ composite, resources }: State, name: string): Chunks {
     const fields: Uint8Array[] = [];
     if (composite.pieces.length > 0)
       fields.push(
@@ -112,6 +117,10 @@ class RequestFilter {
         ),
       );
     for (const [key, resource] of resources) {
+      if (isFullyVisible(resource)) {
+        fields.push(fieldOf(resource));
+        continue;
+      }
       const visible = this.#resource(resource, [name, "resources", key]);
       if (visible)
         fields.push(...mapEntryChunks(stateField.resources, key, visible));
@@ -170,6 +179,16 @@ class RequestFilter {
   #hide(path: readonly PathSegment[]): void {
     this.#onHidden?.(formatFieldPath(path));
   }
+}
+
+/** True for most resources. A map entry has no fields but its key and value, in any version of the protocol. */
+function isFullyVisible(resource: Part): boolean {
+  const { body, connectionDetails, unknown } = readResource(resource);
+  return (
+    connectionDetails.length === 0 &&
+    unknown.length === 0 &&
+    !mayHaveSecrets(body)
+  );
 }
 
 function labelsOf(resource: Part): ReturnType<RequiredObject["labels"]> {
