@@ -22,6 +22,7 @@ import {
   snapshotEnded,
   startEngine,
 } from "../../support/engine.js";
+import { largeCustomSection } from "../../support/hostile-modules.js";
 import { moduleRun } from "../../support/module-run.js";
 import { missingTool } from "../../support/tools.js";
 
@@ -88,6 +89,35 @@ describe.skipIf(missingTool("go"))(
         warmUpSkipped: taken && taken.fields["warmUpSkipped"],
       };
     }
+
+    it("postpones its snapshot for another compile, and then serves a tenant from it", async () => {
+      const engine = await startEngine({
+        preemptsSnapshots: true,
+        maxTotalRunMemoryBytes: 1024 * MiB,
+      });
+      onTestFinished(() => engine.close());
+      const wasm = await readFile(await build("plain"));
+      const lease = await engine.load(wasm);
+
+      await engine.load(largeCustomSection(wasm.length));
+
+      await snapshotEnded(engine, "snapshot taken", 2);
+      expect(engine.lines.map(({ message }) => message)).toContain(
+        "snapshot postponed for another compile",
+      );
+      const ask = async (request: string) =>
+        messages(
+          await engine.run(lease, {
+            request: Buffer.from(request),
+            tenant: "a",
+            memoryBytes: 512 * MiB,
+          }),
+        ).join();
+      expect(await ask("warm")).toBe("true");
+      // It keeps 140 MiB, which takes more than the first two memory tiers.
+      expect(await ask("allocate 0 140")).toMatch(/^\d+ after/u);
+      expect(await ask("warm")).toBe("true");
+    });
 
     describe("with a snapshot", () => {
       let module: Awaited<ReturnType<typeof load>>;
