@@ -89,7 +89,7 @@ export interface GrantRequest {
 }
 
 /** A module that has answered. */
-export interface AnsweredRequest extends Omit<
+export interface ResponsePolicyRequest extends Omit<
   GrantRequest,
   "source" | "manifest"
 > {
@@ -159,13 +159,13 @@ export interface Admission {
    * restricted profile, where no policy has a rule about responses.
    */
   fenceAnswer(
-    request: AnsweredRequest,
+    request: ResponsePolicyRequest,
     logger: Logger,
     scope?: RequestScope,
   ): AnswerFence | null;
   /** What a layer would refuse of what the module's manifest declares, a line each. */
   declaredRefusals(
-    request: AnsweredRequest & Pick<GrantRequest, "manifest">,
+    request: ResponsePolicyRequest & Pick<GrantRequest, "manifest">,
     logger: Logger,
   ): Promise<readonly string[]>;
 }
@@ -213,7 +213,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
 
   /** Null when the step's responses are not checked. */
   function responseLayers(
-    { compositionPolicy: composition, input, xr }: AnsweredRequest,
+    { compositionPolicy: composition, input, xr }: ResponsePolicyRequest,
     asker: Asker,
   ): ResponseLayers | null {
     const operator = options.operatorPolicy();

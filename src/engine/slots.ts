@@ -147,7 +147,7 @@ export function createSlots(
       else stepRuns.set(request.stepKey, left);
       if (tenant !== null) {
         share.count(tenant, need, -1);
-        // Whoever arrived during this run goes before the tenant's next.
+        // Runs that were queued during this one start before the tenant's next.
         queue.endTurn(group);
       }
       startWaiters();

@@ -149,7 +149,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       return { kind: "response", bytes: response };
     } catch (caught) {
       tenantCall?.end(caught);
-      // Throttling cancels whatever the call waits for, which then fails in its own words.
+      // Throttling cancels the wait, so the error it threw is only a cancellation.
       const thrown = tenantCall?.throttled() ?? caught;
       if (tenantCall)
         logger = logger.child({ tenant: escaped(demand?.tenant ?? "", 63) });

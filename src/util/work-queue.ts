@@ -12,7 +12,7 @@ export interface Running<Work> {
   readonly tenant: Tenant;
 }
 
-/** Leave to start, or why there is none. */
+/** Whether queued work has started, or was rejected or dropped. */
 export type Turn =
   /** `end` is idempotent. */
   | { readonly kind: "started"; readonly end: () => void }

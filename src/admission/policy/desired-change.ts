@@ -14,7 +14,7 @@ export interface ObjectIdentity {
   readonly nameGenerated: boolean;
 }
 
-/** One thing in the desired state that a module's answer changes. */
+/** One change that a module's response makes to the desired state. */
 export interface DesiredChange {
   readonly change: ComposeQuestion["change"];
   /** The composition resource name; null = the composite resource itself. */

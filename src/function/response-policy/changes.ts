@@ -31,7 +31,7 @@ export interface StateResource extends Part {
 }
 
 /** The bytes of {@link StateResource.field}. */
-export function fieldOf({ bytes, field }: StateResource): Uint8Array {
+export function entryBytesOf({ bytes, field }: StateResource): Uint8Array {
   return bytes.subarray(field.start, field.end);
 }
 

@@ -5,7 +5,11 @@ import { FunctionError } from "../error.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
 import { mapEntryChunks } from "../protobuf/map-entry.js";
 import { type Chunks, fieldChunks } from "../protobuf/wire.js";
-import { fieldOf, type State, stateField } from "../response-policy/changes.js";
+import {
+  entryBytesOf,
+  type State,
+  stateField,
+} from "../response-policy/changes.js";
 import type { ContextEntries } from "../response-policy/context.js";
 import { QuickCompare } from "../response-policy/quick-compare.js";
 import {
@@ -77,7 +81,7 @@ export function planDesired(
     if (present === null) continue;
     const kept = original.resources.get(name);
     if (kept && isUnchanged(present, isSame)) {
-      parts.push({ addedBytes: 0, encode: () => [fieldOf(kept)] });
+      parts.push({ addedBytes: 0, encode: () => [entryBytesOf(kept)] });
       continue;
     }
     parts.push({

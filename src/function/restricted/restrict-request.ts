@@ -21,7 +21,7 @@ import { isSecretKind } from "../recording/secret-fields.js";
 import { requestField, type ScannedRequest } from "../request.js";
 import { maxScannedFields } from "../response-fields.js";
 import {
-  fieldOf,
+  entryBytesOf,
   type State,
   stateField,
   stateOf,
@@ -118,7 +118,7 @@ class RequestFilter {
       );
     for (const [key, resource] of resources) {
       if (isFullyVisible(resource)) {
-        fields.push(fieldOf(resource));
+        fields.push(entryBytesOf(resource));
         continue;
       }
       const visible = this.#resource(resource, [name, "resources", key]);
