@@ -16,8 +16,13 @@ const unitAlone = [
   "test/unit/support/tools.test.ts",
 ];
 
-/** These measure the whole machine, so they have it to themselves. */
-const integrationAlone = ["test/integration/soak.test.ts"];
+/** These have the machine to themselves. */
+const integrationAlone = [
+  // It measures the whole machine.
+  "test/integration/soak.test.ts",
+  // It waits for a long compile, which has the lowest priority and is the OOM killer's first choice.
+  "test/integration/examples-go.test.ts",
+];
 const integration = { testTimeout: 300_000, hookTimeout: 600_000 };
 
 /** A file for a report in JSON, as .ci/run wants it. */

@@ -10,7 +10,10 @@ export interface ServerProcess {
   readonly address: string;
   /** Resolves to the exit code, however it comes to its end; `null` when a signal ended it. */
   readonly ended: Promise<number | null>;
-  /** The fields of the first line that it logs, or has logged, with this message. */
+  /**
+   * The fields of the first line that it logs, or has logged, with this message.
+   * @throws Error if the process exits first
+   */
   logged(message: string): Promise<LoggedFields>;
   /** How often it has logged this message. */
   count(message: string): number;
@@ -75,6 +78,24 @@ export async function withServers<T>(
   }
 }
 
+/**
+ * Waits for the server's first snapshot, and returns its log line.
+ * @throws Error with the server's reason if there will be none
+ */
+export async function snapshotTaken(
+  server: ServerProcess,
+): Promise<LoggedFields> {
+  const outcomes = [
+    "snapshot taken",
+    "no snapshot: each run starts the module anew",
+    "a module goes on with the code that was made quickly",
+    "compile failed",
+  ];
+  const line = await Promise.race(outcomes.map((one) => server.logged(one)));
+  if (line["msg"] === outcomes[0]) return line;
+  throw new Error(`expected a snapshot, got ${JSON.stringify(line)}`);
+}
+
 async function startServer(args: readonly string[]): Promise<ServerProcess> {
   const child = spawn(process.execPath, args, {
     stdio: ["ignore", "ignore", "pipe"],
@@ -82,6 +103,7 @@ async function startServer(args: readonly string[]): Promise<ServerProcess> {
   const ended = new Promise<number | null>((resolve) => {
     child.once("exit", resolve);
   });
+  const closed = new Promise((resolve) => child.once("close", resolve));
   const lastLines: string[] = [];
   const lines = new EventEmitter();
   const firsts = new Map<unknown, LoggedFields>();
@@ -127,8 +149,13 @@ async function startServer(args: readonly string[]): Promise<ServerProcess> {
     address,
     ended,
     async logged(message) {
-      if (!firsts.has(message)) await once(lines, message);
-      return firsts.get(message) ?? {};
+      if (!firsts.has(message))
+        await Promise.race([once(lines, message), closed]);
+      const fields = firsts.get(message);
+      if (fields !== undefined) return fields;
+      throw new Error(
+        `exited without logging "${message}": ${lastLines.join(" | ")}`,
+      );
     },
     count: (message) => counts.get(message) ?? 0,
     async stop() {

@@ -7,7 +7,7 @@ import { cpuPerCall, type Side } from "../cpu-per-call.js";
 import { connectFunction } from "../function-client.js";
 import { memoryOf } from "../process-usage.js";
 import { type RequestParts, runFunctionRequest } from "../request.js";
-import { startFunction } from "../server-process.js";
+import { snapshotTaken, startFunction } from "../server-process.js";
 import { formatRatio, formatUs, judge, type Row } from "../table.js";
 import { buildTemplate, startNative, templateDir } from "../templates.js";
 
@@ -100,7 +100,7 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
     const ours = sideOf(server, step);
     await ours.client.call(runFunctionRequest(step));
     const compiledUs = (performance.now() - startedAtMs) * 1000;
-    if (language === "go") await server.logged("snapshot taken");
+    if (language === "go") await snapshotTaken(server);
 
     const rows: Row[] = [];
     const perResourceUs = new Map<number, number>();

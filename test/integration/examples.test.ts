@@ -1,21 +1,23 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { copyFile, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { parseAllDocuments } from "yaml";
 
 import {
   startFunction,
   type ServerProcess,
 } from "../../bench/server-process.js";
+import { root } from "../repo/committed-files.js";
+import {
+  buildExample,
+  documents,
+  expectedDocuments,
+  renderExample,
+  type RenderOptions,
+  run,
+} from "../support/examples.js";
 import { missingTool, type Tool } from "../support/tools.js";
-
-const root = fileURLToPath(new URL("../..", import.meta.url));
-const xrFile = join(root, "examples/go/xr.yaml");
 
 /** Every example is built from source, served by the program and rendered by the program. */
 describe("integration/examples", () => {
@@ -95,34 +97,6 @@ describe("integration/examples", () => {
     );
   }
 
-  it.skipIf(missingTool("go")).each(["go-raw", "go"])(
-    "%s greets like every other example, from quick code and from its snapshot",
-    async (example) => {
-      await build(example);
-      const quick = await startFunction({
-        moduleDir: join(dir, "modules"),
-        cacheDir: join(dir, `quick-cache-${example}`),
-        flags: ["--fast-first-compile"],
-      });
-      const greet = async () => {
-        const { address: target } = quick;
-        const { code, output } = await render(example, { target });
-        expect(code, output).toBe(0);
-        expect(documents(output)).toEqual(expectedDocuments);
-      };
-      try {
-        await greet();
-        expect(await quick.logged("snapshot taken")).not.toHaveProperty(
-          "warmUpSkipped",
-        );
-        await greet();
-      } finally {
-        await quick.stop();
-      }
-    },
-    900_000,
-  );
-
   it.skipIf(missingTool("go"))(
     "go passes its own tests, without WebAssembly",
     async () => {
@@ -162,111 +136,11 @@ describe("integration/examples", () => {
 
   /** Builds `<example>.wasm`, once. */
   async function build(example: string): Promise<void> {
-    const building = built.get(example) ?? buildOnce(example);
+    const building = built.get(example) ?? buildExample(example, dir);
     built.set(example, building);
     await building;
   }
 
-  async function buildOnce(example: string): Promise<void> {
-    const { code, output } = await run("bash", [
-      join(root, "examples", example, "build"),
-    ]);
-    expect(code, output).toBe(0);
-    const file = example === "wat" ? "echo-v1.wasm" : "greeter.wasm";
-    await copyFile(
-      join(root, "examples", example, "out", file),
-      join(dir, "modules", `${example}.wasm`),
-    );
-  }
-
-  async function render(
-    example: string,
-    options: { greeting?: unknown; thenStep?: string; target?: string } = {},
-  ): Promise<{ code: number | null; output: string }> {
-    const step = (name: string, module: string) => ({
-      step: name,
-      functionRef: { name: "function-wasm" },
-      input: {
-        apiVersion: "wasm.fn.crossplane.io/v1",
-        kind: "Input",
-        module: { type: "Path", path: `${module}.wasm` },
-        config: {
-          greeting: options.greeting ?? "hello",
-          labels: { team: "platform" },
-        },
-      },
-    });
-    const composition = join(dir, "composition.json");
-    await writeFile(
-      composition,
-      JSON.stringify({
-        apiVersion: "apiextensions.crossplane.io/v1",
-        kind: "Composition",
-        metadata: { name: "greeting" },
-        spec: {
-          compositeTypeRef: {
-            apiVersion: "example.crossplane.io/v1",
-            kind: "Greeting",
-          },
-          mode: "Pipeline",
-          pipeline: [
-            step("greet", example),
-            ...(options.thenStep === undefined
-              ? []
-              : [step("echo", options.thenStep)]),
-          ],
-        },
-      }),
-    );
-    return await run(process.execPath, [
-      join(root, "dist/main.js"),
-      "render",
-      ...[xrFile, composition, "--timeout", "3m"],
-      ...["--target", options.target ?? server.address],
-    ]);
-  }
+  const render = (example: string, options: RenderOptions = {}) =>
+    renderExample(example, dir, server.address, options);
 });
-
-const expectedDocuments = [
-  expect.objectContaining({
-    apiVersion: "example.crossplane.io/v1",
-    kind: "Greeting",
-  }) as unknown,
-  {
-    apiVersion: "v1",
-    kind: "ConfigMap",
-    metadata: expect.objectContaining({
-      labels: {
-        "app.kubernetes.io/managed-by": "function-wasm",
-        "crossplane.io/composite": "world",
-        team: "platform",
-      },
-    }) as unknown,
-    data: { greeting: "hello, world" },
-  },
-];
-
-function documents(output: string): unknown[] {
-  return parseAllDocuments(output).map(
-    (document) => document.toJS() as unknown,
-  );
-}
-
-async function run(
-  command: string,
-  args: string[],
-  env: NodeJS.ProcessEnv = {},
-): Promise<{ code: number | null; output: string }> {
-  const child = spawn(command, args, {
-    stdio: ["ignore", "pipe", "pipe"],
-    env: { ...process.env, ...env },
-  });
-  let output = "";
-  for (const stream of [child.stdout, child.stderr]) {
-    stream.setEncoding("utf8").on("data", (chunk: string) => {
-      output += chunk;
-    });
-  }
-  const [code] = (await once(child, "close")) as [number | null];
-  return { code, output };
-}

@@ -57,6 +57,8 @@ const CONVERSIONS: Readonly<Record<string, Conversion>> = {
 };
 
 async function init(path: string, lang: string, say: Say): Promise<void> {
+  // `resolve` would turn an unset shell variable into the current directory.
+  if (path === "") requireName(path);
   const folder = resolve(path);
   const conversion = CONVERSIONS[lang];
   if (conversion && (await conversion.applies(folder))) {

@@ -1,0 +1,127 @@
+/** Builds the examples from source, and renders them with the built program. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { copyFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+
+import { expect } from "vitest";
+import { parseAllDocuments } from "yaml";
+
+import { root } from "../repo/committed-files.js";
+
+const xrFile = join(root, "examples/go/xr.yaml");
+
+/** Builds an example into `<dir>/modules`. */
+export async function buildExample(
+  example: string,
+  dir: string,
+): Promise<void> {
+  const { code, output } = await run("bash", [
+    join(root, "examples", example, "build"),
+  ]);
+  expect(code, output).toBe(0);
+  const file = example === "wat" ? "echo-v1.wasm" : "greeter.wasm";
+  await copyFile(
+    join(root, "examples", example, "out", file),
+    join(dir, "modules", `${example}.wasm`),
+  );
+}
+
+export interface RenderOptions {
+  readonly greeting?: unknown;
+  readonly thenStep?: string;
+}
+
+/** Renders a built example with the server at `target`. */
+export async function renderExample(
+  example: string,
+  dir: string,
+  target: string,
+  options: RenderOptions = {},
+): Promise<{ code: number | null; output: string }> {
+  const step = (name: string, module: string) => ({
+    step: name,
+    functionRef: { name: "function-wasm" },
+    input: {
+      apiVersion: "wasm.fn.crossplane.io/v1",
+      kind: "Input",
+      module: { type: "Path", path: `${module}.wasm` },
+      config: {
+        greeting: options.greeting ?? "hello",
+        labels: { team: "platform" },
+      },
+    },
+  });
+  const composition = join(dir, "composition.json");
+  await writeFile(
+    composition,
+    JSON.stringify({
+      apiVersion: "apiextensions.crossplane.io/v1",
+      kind: "Composition",
+      metadata: { name: "greeting" },
+      spec: {
+        compositeTypeRef: {
+          apiVersion: "example.crossplane.io/v1",
+          kind: "Greeting",
+        },
+        mode: "Pipeline",
+        pipeline: [
+          step("greet", example),
+          ...(options.thenStep === undefined
+            ? []
+            : [step("echo", options.thenStep)]),
+        ],
+      },
+    }),
+  );
+  return await run(process.execPath, [
+    join(root, "dist/main.js"),
+    "render",
+    ...[xrFile, composition, "--timeout", "3m"],
+    ...["--target", target],
+  ]);
+}
+
+export const expectedDocuments = [
+  expect.objectContaining({
+    apiVersion: "example.crossplane.io/v1",
+    kind: "Greeting",
+  }) as unknown,
+  {
+    apiVersion: "v1",
+    kind: "ConfigMap",
+    metadata: expect.objectContaining({
+      labels: {
+        "app.kubernetes.io/managed-by": "function-wasm",
+        "crossplane.io/composite": "world",
+        team: "platform",
+      },
+    }) as unknown,
+    data: { greeting: "hello, world" },
+  },
+];
+
+export function documents(output: string): unknown[] {
+  return parseAllDocuments(output).map(
+    (document) => document.toJS() as unknown,
+  );
+}
+
+export async function run(
+  command: string,
+  args: string[],
+  env: NodeJS.ProcessEnv = {},
+): Promise<{ code: number | null; output: string }> {
+  const child = spawn(command, args, {
+    stdio: ["ignore", "pipe", "pipe"],
+    env: { ...process.env, ...env },
+  });
+  let output = "";
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.setEncoding("utf8").on("data", (chunk: string) => {
+      output += chunk;
+    });
+  }
+  const [code] = (await once(child, "close")) as [number | null];
+  return { code, output };
+}
