@@ -49,6 +49,11 @@ cache:
   #   artifactKeySecret: function-wasm-artifact-key  # 32 or more random bytes in artifact.key
   persistence: {}
 
+# A new pod copies compiled code from a running replica before it becomes ready; see
+# docs/restarts.md. A persistent cache replaces this.
+peers:
+  enabled: true
+
 # Cosign signatures; see docs/signatures.md. Set at least one of the first two:
 #   publicKeys: <PEM>
 #   trustedRoot: <trusted_root.json>
@@ -93,7 +98,7 @@ monitoring:
   # Labels that your Prometheus selects them by.
   labels: {}
 
-# Admits Crossplane and Prometheus, and allows DNS and the egress rules below.
+# Admits Crossplane, Prometheus and replicas, and allows DNS, replicas and the egress rules below.
 networkPolicy:
   enabled: false
   crossplaneFrom:

@@ -21,7 +21,7 @@ spec:
             seccompProfile:
               type: RuntimeDefault
           initContainers:
-            # One random key per pod, so that a restarted container trusts the code that it compiled.
+            # Derives a key that only the pods of this package revision share.
             - name: artifact-key
               image: "registry.example.org/function-wasm:v0.1.0"
               command:
@@ -30,9 +30,17 @@ spec:
                 - |
                   const key = "/artifact-key/artifact.key";
                   if (!fs.existsSync(key)) {
-                    fs.writeFileSync(key + ".new", require("node:crypto").randomBytes(32), { mode: 0o600 });
+                    const [secret, revision] = [fs.readFileSync("/tls/tls.key"), process.env.REVISION];
+                    if (secret.length === 0 || !revision) throw new Error("expected a TLS key and a package revision");
+                    const bytes = Buffer.from(require("node:crypto").hkdfSync("sha256", secret, revision, "function-wasm artifact key", 32));
+                    fs.writeFileSync(key + ".new", bytes, { mode: 0o600 });
                     fs.renameSync(key + ".new", key);
                   }
+              env:
+                - name: REVISION
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: metadata.labels['pkg.crossplane.io/revision']
               resources:
                 limits:
                   memory: 9Gi
@@ -51,6 +59,8 @@ spec:
               volumeMounts:
                 - name: artifact-key
                   mountPath: /artifact-key
+                # Crossplane adds this volume.
+                - { name: tls-server-certs, mountPath: /tls, readOnly: true }
           containers:
             # Crossplane looks for this name, and adds the image, the TLS certificates and the ports.
             - name: package-runtime
@@ -64,6 +74,9 @@ spec:
                 - --max-cached-code-size=1536
                 - --max-request-memory=128
                 - --max-concurrent-runs=64
+                - --peer-address=:9444
+                # Crossplane's headless Service, which resolves to the ready pods of the active revision.
+                - --peers=function-wasm.crossplane-system.svc:9444
               readinessProbe:
                 httpGet:
                   path: /readyz

@@ -34,7 +34,7 @@ const commands: Readonly<Record<string, AddCommand>> = {
   },
   async module(program, start) {
     const { addModuleCommand } = await import("./module.js");
-    addModuleCommand(program, await hostOf(start));
+    addModuleCommand(program, { ...(await hostOf(start)), stdin });
   },
   async manifest(program, { env }) {
     const { addManifestCommand } = await import("./manifest.js");

@@ -27,6 +27,7 @@ import {
 } from "../runtime/settings.js";
 import { declare } from "./outline.js";
 import { pageAddressesOf, sharedCacheOf } from "./serve/outside-cluster.js";
+import { readPeerKey, startPeers } from "./serve/peers.js";
 import { sweepUserCache } from "../runtime/user-cache.js";
 
 /** The outside world, as far as serving needs it. */
@@ -76,6 +77,7 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
   const { clock } = host;
   const tlsCertsDir = tlsCertsDirOf(config);
   requireModuleDir(config);
+  const peerKey = readPeerKey(config, host.env);
   host.tuneGarbageCollector();
   const logger = host.createLogger(config.debug);
   // Now: a process with the number 1 is not ended by a signal that it does not listen to.
@@ -122,6 +124,8 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
   const healthServer =
     pages.health &&
     (await startHealthServer(pages.health, () => isReady, logger));
+  const peers =
+    peerKey && (await startPeers(peerKey, config, runtime, metrics));
   const server = await startServer(
     {
       ...config,
@@ -144,6 +148,7 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
       address: server.address,
       metricsAddress: metricsServer?.address,
       healthAddress: healthServer?.address,
+      peerAddress: peers?.address,
       insecure: tlsCertsDir === null,
     },
     "listening",
@@ -164,7 +169,11 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
     loader: runtime.loader(),
     engine,
   };
-  void warmModules(warm.sources, parts, clock, logger).then(() => {
+  const fillCache = async (): Promise<void> => {
+    await peers?.copy();
+    if (!isStopping) await warmModules(warm.sources, parts, clock, logger);
+  };
+  void fillCache().then(() => {
     if (isStopping) return;
     isReady = true;
     server.setServing();
@@ -192,6 +201,7 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
     await server.drain(drainMs);
     const leftMs = drainMs - (clock.monotonicMs() - startedMs);
     await within(Math.max(leftMs, closeMs), async () => {
+      await peers?.close();
       for (const sweeper of sweepers) await sweeper.close();
       await runtime.close();
       await recorder?.close();

@@ -134,7 +134,9 @@ export interface CacheQuota {
     digest: Digest,
     tenant: Tenant,
   ): Promise<(() => void) | null>;
-  /** Counts a small file that was written without a reservation. */
+  /** How much can be written without evicting anything. Never rejects. */
+  freeBytes(): Promise<number>;
+  /** Counts a file that was written without a reservation. */
   wrote(bytes: number): void;
 }
 
@@ -460,6 +462,8 @@ export interface Metrics {
   snapshotMissed(reason: SnapshotMiss): void;
   /** What came of the search for published code; counted only where somebody's would be believed. */
   codeObtained(outcome: CodeOutcome): void;
+  /** A peer offered the code of a module that this process lacks. */
+  peerCopyEnded(outcome: "copied" | "failed" | "skipped"): void;
   /** A compiled module was brought into memory. */
   moduleLoaded(abi: 1 | 2): void;
   /** A run has its slot, or has given up waiting for one. */

@@ -22,6 +22,7 @@ import {
   parseOnOff,
   parsePageAddress,
   parsePath,
+  parsePeers,
   parseProfile,
   parseSize,
   parseTimeoutMs,
@@ -134,6 +135,10 @@ export interface Config {
   readonly maxCacheBytes: number;
   readonly artifactKeyFile: string | null;
   readonly trustCacheDir: boolean;
+  /** Null = compiled code is not served. */
+  readonly peerAddress: Config["address"] | null;
+  readonly peers: readonly { readonly host: string; readonly port: number }[];
+  readonly peerTimeoutMs: number;
   /** Absolute; null = no request is recorded. */
   readonly recordDir: string | null;
   /** Composite resources of one module. */
@@ -347,6 +352,9 @@ export function configFrom(command: Command, env: Environment): Config {
     maxCacheBytes: required("max-cache-size", unboundedOrSize).bytes,
     artifactKeyFile: optional("artifact-key-file", parsePath),
     trustCacheDir: required("trust-cache-dir", parseBoolean),
+    peerAddress: Object.freeze(optional("peer-address", parsePageAddress)),
+    peers: Object.freeze(optional("peers", parsePeers) ?? []),
+    peerTimeoutMs: required("peer-timeout", parseTimeoutMs).ms,
     recordDir: optional("record-dir", parsePath),
     recordMax: required("record-max", parseWholeNumber(1)),
     recordMaxBytes: required(

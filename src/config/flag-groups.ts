@@ -76,7 +76,7 @@ export const commandFlags = {
     commandLineOnly: MIRROR,
   },
   "module compile": {
-    names: [...REGISTRY, ...LIMITS],
+    names: [...REGISTRY, ...LIMITS, "compiled-code-public-key"],
     commandLineOnly: MIRROR,
   },
   "module push": { names: [...REGISTRY, ...COMPILE] },

@@ -200,6 +200,24 @@ export const parsePageAddress: FlagParser<
   } | null
 > = (text) => (text === "" ? ok(null) : parseAddress(text));
 
+/** Comma-separated `name:port`. Empty text is no peers, so that a later flag can override an earlier one. */
+export const parsePeers: FlagParser<
+  readonly { host: string; port: number }[]
+> = (text) => {
+  const peers = [];
+  for (const item of text === "" ? [] : text.split(",")) {
+    const address = parseAddress(item.trim());
+    const { host = null, port = 0 } =
+      address.kind === "ok" ? address.value : {};
+    if (host === null || port === 0)
+      return expected(
+        "name:port or [ipv6]:port with a port from 1 to 65535, comma-separated",
+      );
+    peers.push({ host, port });
+  }
+  return ok(peers);
+};
+
 /** Hosts, `host[:port]`, with commas between. */
 export const parseHosts: FlagParser<readonly string[]> = (text) => {
   const hosts = parseInsecureHosts(text);

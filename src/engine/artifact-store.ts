@@ -29,6 +29,8 @@ const FALLBACK_PREFIX = "function-wasm-artifacts-";
 export interface ArtifactStore {
   /** Where artifacts are written to at the moment, absolute. */
   readonly directory: string;
+  /** Every directory that may hold artifacts, the current one first. */
+  directories(): readonly string[];
   /** Where an artifact may lie: what was written before the store moved on is still of use. */
   pathsOf(digest: Digest): readonly string[];
   /** The final path of an artifact that was written to `path`; it may not exist. */
@@ -69,6 +71,7 @@ export function openArtifactStore(
   const home = openPrivateDir(cacheDir, compatibilityHash, trustCacheDir);
   /** The latest first. */
   const fallbacks: string[] = [];
+  const directories = () => [...fallbacks, home];
   let directory = home;
   sweep(home, clock.nowMs(), logger);
 
@@ -76,14 +79,15 @@ export function openArtifactStore(
     get directory() {
       return directory;
     },
+    directories,
     pathsOf: (digest) =>
-      [...fallbacks, home].map((place) => join(place, fileNameOf(digest))),
+      directories().map((place) => join(place, fileNameOf(digest))),
     pathBeside: (path, digest) => join(dirname(path), fileNameOf(digest)),
     temporaryPath: () => join(directory, temporaryName()),
     sparePath: () =>
       join(tmpdir(), FALLBACK_PREFIX + randomName(), temporaryName()),
     async discard(path) {
-      const isSpare = ![...fallbacks, home].includes(dirname(path));
+      const isSpare = !directories().includes(dirname(path));
       await rm(isSpare ? dirname(path) : path, {
         recursive: true,
         force: true,

@@ -36,8 +36,6 @@ export interface CodeForOthers {
 
 /** Compiles modules for others, and takes their snapshots. */
 export interface CodeMaker {
-  /** The kinds of processors that it makes code for, the quickest first. */
-  readonly cpus: readonly CpuCode[];
   /**
    * Writes code to new files in a directory.
    * @param directory exists, and is closed to others
@@ -70,7 +68,6 @@ export function createCodeMaker(
   const wasmtime = addon.wasmtimeVersion();
   const compiler = createCompiler(options, clock, logger, metrics);
   return {
-    cpus: codeKinds(options.stackLimitBytes),
     async make(module, { compatibilityHash, cpu }, directory, maySnapshot) {
       const refusal = (failure: Unloadable): EngineError =>
         loadError(module, failure);

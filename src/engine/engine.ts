@@ -11,6 +11,7 @@ import type {
   RequestHashes,
   RequestScope,
 } from "../common/ports.js";
+import { type ArtifactFiles, createArtifactFiles } from "./artifact-files.js";
 import { openArtifactStore, whyUntrusted } from "./artifact-store.js";
 import { createCompiler } from "./compiler.js";
 import { EngineError } from "./error.js";
@@ -152,6 +153,7 @@ export interface Engine {
   snapshotsSettled(): Promise<void>;
   /** Where artifacts are written to, absolute. */
   readonly compiledDir: string;
+  readonly artifactFiles: ArtifactFiles;
   /** Whether those of earlier processes need no key: the operator says so, and nothing speaks against it. */
   readonly trustsCacheDir: boolean;
   /**
@@ -346,6 +348,7 @@ export function createEngine(
     get compiledDir() {
       return artifacts.directory;
     },
+    artifactFiles: createArtifactFiles(native, artifacts),
     trustsCacheDir,
     snapshotsSettled: async () => await snapshots?.settled(),
     forgetUntrustedCode: () => published.forgetUntrusted(),

@@ -6,6 +6,11 @@
  * or what a caller is told (src/function).
  */
 export {
+  type ArtifactFile,
+  type ArtifactFiles,
+  digestOfArtifact,
+} from "./artifact-files.js";
+export {
   type CodeForOthers,
   codeKinds,
   type CodeMaker,

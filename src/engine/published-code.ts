@@ -1,5 +1,5 @@
 import { readdir, rm } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 
 import { errorText } from "../common/errors.js";
 import type {
@@ -81,7 +81,6 @@ export interface PublishedModulesParts {
   readonly metrics: Pick<Metrics, "codeObtained">;
 }
 
-const ANY: Digest = "sha256:";
 const BY = ".by-";
 const NAME = /^sha256-[0-9a-f]{64}\.by-(?<key>[0-9a-f]{64})/u;
 
@@ -206,8 +205,7 @@ export function createPublishedModules(
       store.dropWhere(
         ({ signedBy }) => signedBy !== null && !trusted.has(signedBy),
       );
-      const places = artifacts.pathsOf(ANY).map((path) => dirname(path));
-      for (const directory of places) {
+      for (const directory of artifacts.directories()) {
         try {
           for (const name of await readdir(directory)) {
             const key = NAME.exec(name)?.groups?.["key"];

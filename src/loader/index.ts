@@ -39,9 +39,9 @@ export type { InspectedArtifact } from "./oci/images/inspect-artifact.js";
 export type { PushProgress } from "./oci/push/upload.js";
 export type { SchemeOptions } from "./reference/registry-scheme.js";
 export {
+  codeKeyOf,
   fingerprintsOf,
   followCodeKeys,
-  publicFingerprintOf,
   readCodeKeys,
   readSigningKey,
 } from "./precompiled/code-keys.js";
@@ -49,7 +49,9 @@ export type { CodeKey, CodeStatement } from "./precompiled/statement.js";
 export type { FlagFile } from "./signatures/key-file.js";
 export type { Trust } from "./signatures/evidence.js";
 export { followTrust, readTrust, type TrustFiles } from "./signatures/trust.js";
+export type { DigestUse } from "./cache/use-log.js";
 export {
+  KEEP_MS,
   startSweeper,
   sweepOnce,
   type Sweeper,

@@ -96,14 +96,14 @@ export interface Publisher {
    */
   digestOf(ref: TaggedReference, scope: RequestScope): Promise<Digest>;
   /**
-   * Which kinds of code the owner of a key has not published for a module yet.
+   * The wanted kinds of code that none of the keys has signed for a module.
    * @throws LoaderError whose message begins with `cannot inspect`
    */
   missingCode<T extends Pick<CodeStatement, "compatibilityHash">>(
     ref: OciReference,
     subject: CodeSubject,
     wanted: readonly T[],
-    signingKey: KeyObject,
+    keys: readonly CodeKey[],
     scope: RequestScope,
   ): Promise<readonly T[]>;
   /**
@@ -257,10 +257,10 @@ export function createPublisher(
         ),
       ),
 
-    missingCode: (ref, subject, wanted, signingKey, scope) =>
+    missingCode: (ref, subject, wanted, keys, scope) =>
       naming(`cannot inspect ${ref.text}`, async () => {
         const place = await placeOf(ref, scope);
-        return await missingCode(wanted, subject, signingKey, place);
+        return await missingCode(wanted, subject, keys, place);
       }),
 
     pushCode: ({ files, onProgress, ref, signingKey, subject }, scope) =>

@@ -1,5 +1,5 @@
 import type { Admission, PolicyEngine } from "../admission/index.js";
-import type { Clock, Digest, Logger } from "../common/ports.js";
+import type { CacheQuota, Clock, Digest, Logger } from "../common/ports.js";
 import type { Environment } from "../config/config.js";
 import type { createEgress, Egress } from "../egress/index.js";
 import type { createEngine, Engine, EngineOptions } from "../engine/index.js";
@@ -43,6 +43,8 @@ export interface Runtime {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly warm: WarmModules;
+  /** Null for a command, and without `--max-cache-size`. */
+  readonly quota: CacheQuota | null;
   /** @throws LoaderError cache-unwritable; ConfigError */
   readonly loader: () => Loader;
   /** @throws EngineError load-failed, engine-fault; ConfigError */
@@ -150,6 +152,7 @@ export async function createRuntime(
       clock,
       logger,
       warm,
+      quota,
       loader,
       engine,
       createFunction: (overrides) =>

@@ -22,6 +22,7 @@ export const noMetrics: Metrics = {
   snapshotEnded: () => undefined,
   snapshotMissed: () => undefined,
   codeObtained: () => undefined,
+  peerCopyEnded: () => undefined,
   moduleLoaded: () => undefined,
   runQueued: () => undefined,
   runsInFlight: () => undefined,

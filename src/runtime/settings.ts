@@ -355,7 +355,8 @@ const certificatePattern =
 const minKeyBytes = 32;
 const maxKeyBytes = 64 * 1024;
 
-function readArtifactKey({
+/** @throws ConfigError flag-invalid */
+export function readArtifactKey({
   artifactKeyFile: file,
   origin,
 }: Settings): Uint8Array | null {

@@ -92,8 +92,20 @@ export async function uninstallFunction(): Promise<void> {
 
 const SELECTOR = "--selector=pkg.crossplane.io/function=function-wasm";
 
-function functionPods() {
+export function functionPods() {
   return list("pods", ...NAMESPACE, SELECTOR);
+}
+
+/**
+ * The value of one series on a pod's metrics page.
+ * @param series its name and labels, as the page writes them
+ */
+export function metricOf(pod: string, series: string): number {
+  const path = `/api/v1/namespaces/crossplane-system/pods/${pod}:8080/proxy/metrics`;
+  const lines = kubectl(["get", "--raw", path]).split("\n");
+  const line = lines.find((one) => one.startsWith(`${series} `));
+  if (line === undefined) throw new Error(`${pod} has no series ${series}`);
+  return Number(line.slice(series.length));
 }
 
 function helm(args: readonly string[], values?: object): string {

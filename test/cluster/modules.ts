@@ -1,6 +1,6 @@
 /** Builds and publishes the modules under test. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { basename } from "node:path";
+import { basename, join } from "node:path";
 
 import { parse } from "yaml";
 
@@ -29,6 +29,12 @@ const PUBLISHERS = {
         "${greeting}, dear ${name}",
       ),
     });
+  },
+  "go-greeter"(name: string) {
+    const dir = inWorkspace(name, "greeter");
+    runModuleCommand("init", dir, "--lang", "go");
+    run(join(dir, "build"), []);
+    push(name, "greeter/out/greeter.wasm", "go-greeter:cluster-test");
   },
   async scripted(name: string) {
     await writeLegacyProject(inWorkspace(name));

@@ -3,6 +3,7 @@ import { setTimeout } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { API_VERSION, define } from "./definitions.js";
+import { functionPods, metricOf } from "./install.js";
 import { create, createNamespace, kubectl, list, waitFor } from "./kubectl.js";
 import { publishModules, stepOf } from "./modules.js";
 
@@ -28,24 +29,14 @@ function step(name: string, config: object) {
 
 /** The hits and misses of each replica. */
 function lookups() {
-  const pods = "/api/v1/namespaces/crossplane-system/pods";
-  const selector = "pkg.crossplane.io/function=function-wasm";
-  return list("pods", "-n", "crossplane-system", "-l", selector).map(
-    ({ metadata }) => {
-      const page = kubectl([
-        "get",
-        "--raw",
-        `${pods}/${metadata.name}:8080/proxy/metrics`,
-      ]);
-      const count = (result: string) =>
-        Number(
-          new RegExp(
-            `_response_cache_lookups_total\\{result="${result}"\\} (\\d+)`,
-          ).exec(page)?.[1],
-        );
-      return { hits: count("hit"), misses: count("miss") };
-    },
-  );
+  return functionPods().map(({ metadata }) => {
+    const count = (result: string) =>
+      metricOf(
+        metadata.name,
+        `function_wasm_response_cache_lookups_total{result="${result}"}`,
+      );
+    return { hits: count("hit"), misses: count("miss") };
+  });
 }
 
 /** A ConfigMap that the XR `a` composes. */

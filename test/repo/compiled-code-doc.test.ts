@@ -30,12 +30,14 @@ describe("docs/compiled-code.md", () => {
     const own = optionsOf("compile").filter((name) => !ofPush.includes(name));
 
     expect(own).toEqual([
+      "--check",
       "--registry-mirror",
       "--registry-mirror-only",
+      "--compiled-code-public-key",
       "--module-timeout",
     ]);
     for (const name of own) expect(CLI).toContain(name);
-    for (const name of ["--compiled-code-key", "--cpu"]) {
+    for (const name of ["--compiled-code-key", "--cpu", "--check"]) {
       expect(optionsOf("compile")).toContain(name);
       expect(DOC).toContain(name);
     }

@@ -73,9 +73,18 @@ function container() {
       args: { type: "array", items: { type: "string" } },
       env: {
         type: "array",
-        items: object({ name: { type: "string" }, value: { type: "string" } }, [
-          "name",
-        ]),
+        items: object(
+          {
+            name: { type: "string" },
+            value: { type: "string" },
+            valueFrom: object({
+              fieldRef: object({ fieldPath: { type: "string" } }, [
+                "fieldPath",
+              ]),
+            }),
+          },
+          ["name"],
+        ),
       },
       readinessProbe: probe,
       livenessProbe: probe,

@@ -25,6 +25,11 @@ capabilities:
 {{- if or .Values.serviceAccount.annotations .Values.credentialHelper }}true{{ end }}
 {{- end }}
 
+{{/* The port on which replicas copy compiled code, or nothing. A persistent cache is shared already. */}}
+{{- define "function-wasm.peerPort" -}}
+{{- if and (dig "enabled" true (.Values.peers | default dict)) (not .Values.cache.persistence) }}9444{{ end }}
+{{- end }}
+
 {{/* The files in /keys, as YAML. The runtime reloads them, so they need no checksum annotation. */}}
 {{- define "function-wasm.keys" -}}
 {{- $files := dict }}

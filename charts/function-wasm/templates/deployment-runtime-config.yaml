@@ -1,5 +1,6 @@
 {{- $v := .Values }}
 {{- $hasKeys := include "function-wasm.keys" . }}
+{{- $peerPort := include "function-wasm.peerPort" . }}
 {{- $annotations := deepCopy $v.podAnnotations }}
 {{- with $v.files }}{{ $_ := set $annotations "checksum/files" (toJson . | sha256sum) }}{{ end }}
 apiVersion: pkg.crossplane.io/v1beta1
@@ -40,7 +41,11 @@ spec:
           initContainers:
           {{- end }}
             {{- if not $v.cache.persistence }}
+            {{- if $peerPort }}
+            # Derives a key that only the pods of this package revision share.
+            {{- else }}
             # One random key per pod, so that a restarted container trusts the code that it compiled.
+            {{- end }}
             - name: artifact-key
               image: {{ $v.initImage | default $v.package | quote }}
               command:
@@ -49,9 +54,23 @@ spec:
                 - |
                   const key = "/artifact-key/artifact.key";
                   if (!fs.existsSync(key)) {
-                    fs.writeFileSync(key + ".new", require("node:crypto").randomBytes(32), { mode: 0o600 });
+                    {{- if $peerPort }}
+                    const [secret, revision] = [fs.readFileSync("/tls/tls.key"), process.env.REVISION];
+                    if (secret.length === 0 || !revision) throw new Error("expected a TLS key and a package revision");
+                    const bytes = Buffer.from(require("node:crypto").hkdfSync("sha256", secret, revision, "function-wasm artifact key", 32));
+                    {{- else }}
+                    const bytes = require("node:crypto").randomBytes(32);
+                    {{- end }}
+                    fs.writeFileSync(key + ".new", bytes, { mode: 0o600 });
                     fs.renameSync(key + ".new", key);
                   }
+              {{- if $peerPort }}
+              env:
+                - name: REVISION
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: metadata.labels['pkg.crossplane.io/revision']
+              {{- end }}
               resources:
                 {{- toYaml $v.resources | nindent 16 }}
               securityContext:
@@ -59,6 +78,10 @@ spec:
               volumeMounts:
                 - name: artifact-key
                   mountPath: /artifact-key
+                {{- if $peerPort }}
+                # Crossplane adds this volume.
+                - { name: tls-server-certs, mountPath: /tls, readOnly: true }
+                {{- end }}
             {{- end }}
             {{- with $v.credentialHelper }}
             - name: credential-helper
@@ -85,6 +108,11 @@ spec:
                 - --max-cached-code-size={{ int $v.maxCachedCodeSize }}
                 - --max-request-memory={{ int $v.maxRequestMemory }}
                 - --max-concurrent-runs={{ int $v.maxConcurrentRuns }}
+                {{- if $peerPort }}
+                - --peer-address=:{{ $peerPort }}
+                # Crossplane's headless Service, which resolves to the ready pods of the active revision.
+                - --peers={{ $v.name }}.{{ .Release.Namespace }}.svc:{{ $peerPort }}
+                {{- end }}
                 {{- with $v.moduleFromProfile }}
                 - --module-from-profile={{ . }}
                 {{- end }}

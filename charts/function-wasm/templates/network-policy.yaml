@@ -1,5 +1,6 @@
 {{- with .Values.networkPolicy }}
 {{- if .enabled }}
+{{- $peerPort := include "function-wasm.peerPort" $ }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -18,6 +19,13 @@ spec:
       ports:
         - port: 8080
     {{- end }}
+    {{- if $peerPort }}
+    - from:
+        - podSelector:
+            {{- include "function-wasm.selector" $ | nindent 12 }}
+      ports:
+        - port: {{ $peerPort }}
+    {{- end }}
   egress:
     - to:
         - namespaceSelector:
@@ -26,6 +34,13 @@ spec:
       ports:
         - { port: 53, protocol: UDP }
         - { port: 53, protocol: TCP }
+    {{- if $peerPort }}
+    - to:
+        - podSelector:
+            {{- include "function-wasm.selector" $ | nindent 12 }}
+      ports:
+        - port: {{ $peerPort }}
+    {{- end }}
     {{- range .egress }}
     - {{ toJson . }}
     {{- end }}

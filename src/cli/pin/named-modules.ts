@@ -122,7 +122,7 @@ function whyNoReference(
     return "the composite resource chooses its module (module.from)";
   if (oci !== undefined) return null;
   return typeof type === "string" && type !== "OCI"
-    ? `its module is of type ${quoted(type)}, which has no tag`
+    ? `its module is of type ${quoted(type)}, not "OCI"`
     : "it names no module";
 }
 

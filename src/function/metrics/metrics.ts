@@ -138,6 +138,11 @@ function addOwnMetrics(
     help: "Modules that had to be had for --compiled-code-public-key, by where their code came from.",
     labels: ["outcome"],
   });
+  const peerCopies = make.counter({
+    name: "function_wasm_peer_copies_total",
+    help: "Modules whose compiled code a peer offered at startup, by outcome.",
+    labels: ["outcome"],
+  });
   const loads = make.counter({
     name: "function_wasm_module_loads_total",
     help: "Compiled modules brought into memory, by ABI.",
@@ -260,6 +265,9 @@ function addOwnMetrics(
     ),
     codeObtained: seriesOf(["published", "compiled", "refused"], (outcome) =>
       codes({ outcome }),
+    ),
+    peerCopyEnded: seriesOf(["copied", "skipped", "failed"], (outcome) =>
+      peerCopies({ outcome }),
     ),
     moduleLoaded: seriesOf([1, 2], (abi) => loads({ abi: String(abi) })),
     moduleFetched: seriesOf(Object.values(FIELD_OF_TYPE), (source) =>

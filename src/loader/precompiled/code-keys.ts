@@ -94,7 +94,8 @@ export function fingerprintsOf(keys: readonly CodeKey[]): ReadonlySet<string> {
   return new Set(keys.map(({ fingerprint }) => fingerprint));
 }
 
-/** What others know a signing key by. */
-export function publicFingerprintOf(privateKey: KeyObject): string {
-  return fingerprintOf(createPublicKey(privateKey));
+/** The public half of a signing key. */
+export function codeKeyOf(privateKey: KeyObject): CodeKey {
+  const publicKey = createPublicKey(privateKey);
+  return { publicKey, fingerprint: fingerprintOf(publicKey) };
 }

@@ -1,8 +1,7 @@
-import { createPublicKey, type KeyObject } from "node:crypto";
+import type { KeyObject } from "node:crypto";
 
 import type { Digest } from "../../common/ports.js";
 import { refuse } from "../error.js";
-import { fingerprintOf } from "../signatures/key-file.js";
 import { findModuleFile } from "../sources/path/module-file.js";
 import { IMAGE_MANIFEST } from "../oci/images/artifact.js";
 import { OCI_INDEX } from "../oci/images/image-manifest.js";
@@ -26,7 +25,11 @@ import {
   type CodeLayer,
 } from "./code-artifact.js";
 import { listCode } from "./find-code.js";
-import { type CodeStatement, signStatement } from "./statement.js";
+import {
+  type CodeKey,
+  type CodeStatement,
+  signStatement,
+} from "./statement.js";
 
 /** Code in a file that is to lie beside a module. */
 export interface CodeFile extends Omit<CodeStatement, "module"> {
@@ -47,18 +50,17 @@ export interface CodeSubject {
 /** How often the list under a tag is written, when somebody else writes it as well. */
 const MAX_TRIES = 5;
 
-/** Which of these kinds of code somebody with this key has not published yet. */
+/** The wanted kinds of code that none of the keys has signed. */
 export async function missingCode<
   T extends Pick<CodeStatement, "compatibilityHash">,
 >(
   wanted: readonly T[],
   { digest, module }: CodeSubject,
-  signingKey: KeyObject,
+  keys: readonly CodeKey[],
   place: Place,
 ): Promise<readonly T[]> {
-  const publicKey = createPublicKey(signingKey);
-  const fingerprint = fingerprintOf(publicKey);
-  const listed = await listCode(place, digest, [{ publicKey, fingerprint }]);
+  const hashes = wanted.map(({ compatibilityHash }) => compatibilityHash);
+  const listed = await listCode(place, digest, keys, hashes);
   const there = new Set(
     listed
       .filter(({ signedBy, statement }) => {

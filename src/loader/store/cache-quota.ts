@@ -88,6 +88,11 @@ export function createCacheQuota(
 
   return {
     wrote,
+    freeBytes: () =>
+      serially(async () => {
+        await makeRoom(0, null, null);
+        return Math.max(0, maxBytes - storedBytes - reservedBytes());
+      }),
     reserve: (bytes, digest, tenant) =>
       serially(async () => {
         if (!(await makeRoom(bytes, digest, tenant))) {

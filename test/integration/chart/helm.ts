@@ -14,7 +14,11 @@ export const PACKAGE = `registry.example.org/function-wasm@sha256:${"a".repeat(6
 interface Container {
   readonly command?: readonly string[];
   readonly args?: readonly string[];
-  readonly env?: readonly { name: string; value: string }[];
+  readonly env?: readonly {
+    name: string;
+    value: string;
+    valueFrom?: { fieldRef: { fieldPath: string } };
+  }[];
   readonly volumeMounts: readonly { name: string; mountPath: string }[];
 }
 
@@ -45,6 +49,14 @@ export function render(values: object = {}) {
   return { objects, find, pod: pod.spec, podMetadata: pod.metadata };
 }
 
+/** What Crossplane and the cluster give a pod. */
+export interface PodContext {
+  readonly tlsKey?: string;
+  readonly revision?: string;
+  /** What the Function's Service resolves to, as `host:port`. By default it has no ready pods. */
+  readonly peers?: string;
+}
+
 /**
  * Fills the ConfigMap volumes and runs the init containers. Each volume is `<dir>/<volume name>`,
  * and `/usr/local/bin` of an init container's image is `<dir>/image`.
@@ -54,6 +66,7 @@ export function createPod(
   values: object,
   programs: Programs,
   dir = programs.dir(),
+  { tlsKey = "a key", revision = "revision-1", peers = "" }: PodContext = {},
 ): () => Promise<Program> {
   const { objects, pod } = render(values);
   for (const { name, configMap } of pod.volumes) {
@@ -65,6 +78,10 @@ export function createPod(
     for (const [file, text] of Object.entries<string>(source?.data ?? {}))
       writeFileSync(join(dir, name, file), text);
   }
+
+  mkdirSync(join(dir, "tls-server-certs"), { recursive: true });
+  writeFileSync(join(dir, "tls-server-certs/tls.key"), tlsKey);
+  const fields = { "metadata.labels['pkg.crossplane.io/revision']": revision };
 
   /** Rewrites each absolute path. One that is in none of the container's mounts is an error. */
   const localize = ({ volumeMounts }: Container, text: string) =>
@@ -82,11 +99,22 @@ export function createPod(
     const [program = "", ...args] = (init.command ?? []).map((one) =>
       localize(init, one),
     );
-    const { status, stderr } = spawnSync(program, args, { encoding: "utf8" });
+    const variables = (init.env ?? []).map(({ name, valueFrom }) => [
+      name,
+      fields[valueFrom?.fieldRef.fieldPath],
+    ]);
+    const { status, stderr } = spawnSync(program, args, {
+      encoding: "utf8",
+      env: { PATH: process.env["PATH"], ...Object.fromEntries(variables) },
+    });
     if (status !== 0) throw new Error(`an init container failed: ${stderr}`);
   }
   const main: Container = pod.containers[0];
-  const args = (main.args ?? []).map((arg) => localize(main, arg));
+  const args = (main.args ?? []).map((arg) =>
+    localize(main, arg)
+      .replace(/^--peer-address=.*/u, "--peer-address=:0")
+      .replace(/^--peers=.*/u, `--peers=${peers}`),
+  );
   const env = (main.env ?? []).map(
     ({ name, value }) => `${name}=${localize(main, value)}`,
   );

@@ -1,5 +1,11 @@
 import { generateKeyPairSync, randomBytes } from "node:crypto";
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 
 import {
@@ -26,7 +32,7 @@ import {
   keysFile,
 } from "../../unit/admission/signed-manifests/signing.js";
 import { type Program, usePrograms } from "../loader/program.js";
-import { createPod } from "./helm.js";
+import { createPod, type PodContext } from "./helm.js";
 
 const HELLO = ["hello world"];
 const fixtures = signedRepositories();
@@ -63,6 +69,7 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
     /** Runs the module once, and returns how often it was compiled. */
     async function compiles(start: () => Promise<Program>): Promise<number> {
       const program = await start();
+      await program.logged("ready");
       expect(await call(program)).toEqual(HELLO);
       await program.stop();
       return program.lines("compiled").length;
@@ -82,16 +89,39 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
       expect(await compiles(createPod({}, programs))).toBe(0);
     });
 
-    it("gives each pod its own artifact key", () => {
-      const [first, second] = ["a", "b"].map((pod) => {
-        createPod({}, programs, join(programs.dir(), pod));
-        return readFileSync(
-          join(programs.dir(), pod, "artifact-key/artifact.key"),
-        );
-      });
+    function keyOf(values: object, context: PodContext = {}): Buffer {
+      const dir = mkdtempSync(join(programs.dir(), "pod-"));
+      createPod(values, programs, dir, context);
+      return readFileSync(join(dir, "artifact-key/artifact.key"));
+    }
 
-      expect(first).toHaveLength(32);
-      expect(first).not.toEqual(second);
+    it("derives the artifact key from the TLS key and the revision", () => {
+      const key = keyOf({});
+
+      expect(key).toHaveLength(32);
+      expect(keyOf({})).toEqual(key);
+      expect(keyOf({}, { revision: "revision-2" })).not.toEqual(key);
+      expect(keyOf({}, { tlsKey: "another key" })).not.toEqual(key);
+      for (const missing of [{ tlsKey: "" }, { revision: "" }])
+        expect(() => keyOf({}, missing)).toThrow("expected a TLS key");
+    });
+
+    it("gives each pod its own artifact key without peers", () => {
+      const values = { peers: { enabled: false } };
+
+      expect(keyOf(values)).toHaveLength(32);
+      expect(keyOf(values)).not.toEqual(keyOf(values));
+    });
+
+    it("copies code to a new pod by default, but not to one of another revision", async () => {
+      const old = await createPod({}, programs)();
+      await call(old);
+      const peers = String((await old.logged("listening"))["peerAddress"]);
+      const pod = (name: string, context: PodContext) =>
+        createPod({}, programs, join(programs.dir(), name), context);
+
+      expect(await compiles(pod("same", { peers }))).toBe(0);
+      expect(await compiles(pod("next", { peers, revision: "next" }))).toBe(1);
     });
 
     it("uses the Secret's key with a persistent cache", async () => {

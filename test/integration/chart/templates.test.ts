@@ -81,7 +81,41 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
 
     expect(find("NetworkPolicy").spec.ingress).toMatchObject([
       { ports: [{ port: 9443 }] },
+      { ports: [{ port: 9444 }] },
     ]);
+  });
+
+  it("finds peers through the Function's Service, and opens their port to replicas only", () => {
+    const { find, pod } = render({
+      name: "wasm",
+      networkPolicy: { enabled: true },
+    });
+
+    expect(pod.containers[0].args).toEqual(
+      expect.arrayContaining([
+        "--peer-address=:9444",
+        "--peers=wasm.crossplane-system.svc:9444",
+      ]),
+    );
+    const { egress, ingress } = find("NetworkPolicy").spec;
+    const [replicas, ports] = [[{ podSelector: SELECTOR }], [{ port: 9444 }]];
+    expect(ingress).toContainEqual({ from: replicas, ports });
+    expect(egress).toContainEqual({ to: replicas, ports });
+  });
+
+  it.each([
+    { peers: { enabled: false } },
+    { cache: { persistence: { existingClaim: "a", artifactKeySecret: "b" } } },
+  ])("has no peers with %j", (values) => {
+    const networkPolicy = { enabled: true };
+
+    expect(
+      template({ package: PACKAGE, networkPolicy, ...values }),
+    ).not.toMatch(/--peer|9444|tls-server-certs/u);
+  });
+
+  it("enables peers for a release without the value, as with --reuse-values", () => {
+    expect(template({ package: PACKAGE, peers: null })).toContain("--peers=");
   });
 
   it("creates an annotated ServiceAccount and runs the pods with it", () => {

@@ -111,8 +111,8 @@ kind: ConfigMap
       ...{ code: 0, stdout: "" },
       stderr: `\
 pin: ${file}:9: step chosen: passed over: the composite resource chooses its module (module.from)
-pin: ${file}:11: step web: passed over: its module is of type "HTTP", which has no tag
-pin: ${file}:12: step [3]: passed over: its module is of type "Path", which has no tag
+pin: ${file}:11: step web: passed over: its module is of type "HTTP", not "OCI"
+pin: ${file}:12: step [3]: passed over: its module is of type "Path", not "OCI"
 pin: ${file}:7: step pinned: passed over: it is pinned and has no tag
 pin: passed over: steps with an input of ready.fn/v1 Input: 1, documents of v1 ConfigMap: 1
 `,

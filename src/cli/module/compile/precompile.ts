@@ -5,11 +5,13 @@ import type { Command } from "commander";
 import { ConfigError } from "../../../config/config.js";
 import {
   type CodeForOthers,
+  codeKinds,
   type CpuCode,
   createCodeMaker,
 } from "../../../engine/index.js";
 import { quoted } from "../../../common/errors.js";
 import {
+  codeKeyOf,
   type CodeSubject,
   type Publisher,
   readSigningKey,
@@ -111,7 +113,7 @@ export async function openCodeShop(
     { ...engineOptions(config), maxConcurrentCompiles: 1 },
     ...([host.clock, compileLogger(say), noMetrics] as const),
   );
-  const cpus = chooseCpus(cpu, maker.cpus);
+  const cpus = chooseCpus(cpu, config);
   const cache = await openUserCache(host.env, host.clock);
   const keptCode = openKeptCode(cache, host.clock);
   return {
@@ -133,7 +135,7 @@ export async function openCodeShop(
       return made;
     },
     missing: (ref, subject, scope) =>
-      publisher.missingCode(ref, subject, cpus, signingKey, scope),
+      publisher.missingCode(ref, subject, cpus, [codeKeyOf(signingKey)], scope),
     publish: (ref, subject, files, scope) =>
       publisher.pushCode(
         {
@@ -204,10 +206,12 @@ export async function subjectAt(
   return { digest, mediaType, sizeBytes, module };
 }
 
-function chooseCpus(
+/** @throws ConfigError flag-invalid */
+export function chooseCpus(
   names: readonly string[] | undefined,
-  known: readonly CpuCode[],
+  config: Settings,
 ): readonly CpuCode[] {
+  const known = codeKinds(config.moduleStackBytes);
   // The last one runs on most machines.
   if (names === undefined) return known.slice(-1);
   return [...new Set(names)].map((name) => {

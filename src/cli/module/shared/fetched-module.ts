@@ -34,13 +34,13 @@ interface FetchedManifest {
 }
 
 /** Pulls a module. Its file exists until `use` ends, unless `--cache-dir` is given. */
-export async function withFetchedModule(
+export async function withFetchedModule<T>(
   ref: OciReference,
   config: Settings,
   host: ModuleHost,
   say: Say,
-  use: (module: FetchedModule) => Promise<void>,
-): Promise<void> {
+  use: (module: FetchedModule) => Promise<T>,
+): Promise<T> {
   const runtime = await openRuntime(config, host, {
     cache: "temporary",
     logger: warningLogger(say),
@@ -48,7 +48,7 @@ export async function withFetchedModule(
     loader: { tags: { resolveIntervalMs: 0, maxStalenessMs: null } },
   });
   try {
-    await use(await namingPlaceOnce(ref, () => pull(ref, runtime, say)));
+    return await use(await namingPlaceOnce(ref, () => pull(ref, runtime, say)));
   } finally {
     await runtime.close();
   }

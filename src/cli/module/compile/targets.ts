@@ -1,0 +1,92 @@
+import { existsSync } from "node:fs";
+
+import type { OciReference, SourceParsers } from "../../../common/ports.js";
+import { createSourceParsers } from "../../../loader/index.js";
+import { schemeOptions, type Settings } from "../../../runtime/settings.js";
+import type { Say } from "../../common/exit-code.js";
+import { pinnedText, readFullReference } from "../../common/references.js";
+import { FileError } from "../../files/error.js";
+import { refuseSecondStdin } from "../../files/text.js";
+import { readCompositions } from "../../pin/compositions.js";
+import { type NamedModule, placeText } from "../../pin/named-modules.js";
+
+type Parsers = Pick<SourceParsers, "parseReference">;
+
+/** A module to precompile. */
+export interface Target {
+  readonly ref: OciReference;
+  /** The first step that uses it; null for a reference on the command line. */
+  readonly place: string | null;
+}
+
+/**
+ * The modules that the arguments name, each once. An argument is a reference, a file or directory with
+ * Compositions, or `-`. Steps without a static OCI module are reported to `say`.
+ * @throws ConfigError flag-invalid; FileError, also if there is no module
+ */
+export async function readTargets(
+  args: readonly string[],
+  config: Settings,
+  stdin: (() => AsyncIterable<Uint8Array>) | undefined,
+  say: Say,
+): Promise<readonly Target[]> {
+  const scheme = schemeOptions(config);
+  const parsers = createSourceParsers(scheme, "registry/repository:tag");
+  const locations = args.filter((arg) => isLocation(arg, parsers));
+  const targets: Target[] = args
+    .filter((arg) => !locations.includes(arg))
+    .map((arg) => ({ ref: readFullReference(arg, scheme), place: null }));
+  refuseSecondStdin(locations);
+  const found = await readCompositions(locations, parsers, stdin);
+  const [problem] = found.problems;
+  if (problem !== undefined) throw problem;
+  for (const { place, reason } of found.others)
+    say(`${placeText(place)}: skipped: ${reason}`);
+  for (const module of found.modules)
+    targets.push({
+      ref: pinnedReference(module, parsers),
+      place: placeText(module.place),
+    });
+  // A check that checked nothing must not pass.
+  if (targets.length === 0)
+    throw new FileError(
+      "file-invalid",
+      `nothing to compile: expected a pipeline step or Input with module.oci.ref, got none${found.passedOver && `; skipped: ${found.passedOver}`}`,
+    );
+  const unique = new Map<string, Target>();
+  for (const target of targets) {
+    const { digest, location, tag } = target.ref;
+    const key = `${location} ${digest ?? tag ?? ""}`;
+    if (!unique.has(key)) unique.set(key, target);
+  }
+  return [...unique.values()];
+}
+
+/** A reference with a tag or digest is never a path. A missing file is still reported as a file. */
+function isLocation(arg: string, parsers: Parsers): boolean {
+  const parsed = parsers.parseReference(arg);
+  if (
+    parsed.kind === "ok" &&
+    (parsed.value.tag ?? parsed.value.digest) !== null
+  )
+    return false;
+  return existsSync(arg) || /^-$|^\.{0,2}\/|\/$|\.(?:ya?ml|json)$/u.test(arg);
+}
+
+/** The module that the runtime would run: a step's digest wins over wherever its tag points now. */
+function pinnedReference(
+  { digests, place, ref }: NamedModule,
+  parsers: Parsers,
+): OciReference {
+  const [digest, other = digest] = digests;
+  if (digest === undefined) return ref;
+  const refuse = (problem: string) =>
+    new FileError(
+      "file-invalid",
+      `${placeText(place)}: module.oci.expectedDigest: ${problem}`,
+    );
+  if (other !== digest) throw refuse(`expected the digest of ref, ${digest}`);
+  const parsed = parsers.parseReference(pinnedText(ref, digest));
+  if (parsed.kind === "error") throw refuse(parsed.message);
+  return parsed.value;
+}

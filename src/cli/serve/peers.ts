@@ -1,0 +1,82 @@
+import type { Metrics } from "../../common/ports.js";
+import { ConfigError, type Environment } from "../../config/config.js";
+import {
+  copyFromPeers,
+  peerKey,
+  startPeerServer,
+} from "../../function/index.js";
+import type { Runtime } from "../../runtime/create.js";
+import { readArtifactKey, type Settings } from "../../runtime/settings.js";
+import { systemLookup } from "../../util/dns.js";
+
+/** This replica's part in copying compiled code. */
+export interface Peers {
+  /** Where `--peer-address` listens. */
+  readonly address: string | undefined;
+  /** Copies from `--peers`, if that is set. Never rejects. */
+  copy(): Promise<void>;
+  /** Aborts the copy and stops listening. Never rejects. */
+  close(): Promise<void>;
+}
+
+/**
+ * The key that replicas authenticate each other with. Null if neither peer flag is set.
+ * @throws ConfigError flag-invalid
+ */
+export function readPeerKey(config: Settings, env: Environment): Buffer | null {
+  if (config.peerAddress === null && config.peers.length === 0) return null;
+  const artifactKey = readArtifactKey(config);
+  if (artifactKey !== null)
+    return peerKey(artifactKey, env["REVISION_NAME"] ?? "");
+  const flag = config.peerAddress === null ? "peers" : "peer-address";
+  throw new ConfigError(
+    "flag-invalid",
+    `--${flag}${config.origin(flag)} requires --artifact-key-file, with the same key in every replica`,
+  );
+}
+
+/** @throws FunctionError start-refused */
+export async function startPeers(
+  key: Buffer,
+  config: Settings,
+  runtime: Runtime,
+  metrics: Metrics,
+): Promise<Peers> {
+  const { clock, logger, quota } = runtime;
+  const { artifactFiles: files, trustsCacheDir } = runtime.engine();
+  const { peerAddress, peers, peerTimeoutMs: timeoutMs } = config;
+  const parts = { key, files, clock, logger };
+  const server =
+    peerAddress &&
+    (await startPeerServer(
+      // Replicas find each other at the addresses of the gRPC Service.
+      { ...peerAddress, host: peerAddress.host ?? config.address.host },
+      { ...parts, usesSince: (atMs) => runtime.loader().usesSince(atMs) },
+    ));
+  const closing = new AbortController();
+  let copying: Promise<void> | undefined;
+  return {
+    address: server?.address,
+    async copy() {
+      if (peers.length === 0) return;
+      if (trustsCacheDir) {
+        logger.warn(
+          {},
+          "--peers is ignored, because --trust-cache-dir would run copied code without verifying it",
+        );
+        return;
+      }
+      const { signal } = closing;
+      copying = copyFromPeers({
+        ...{ ...parts, peers, timeoutMs, signal, quota, metrics },
+        lookup: systemLookup,
+      });
+      await copying;
+    },
+    async close() {
+      closing.abort();
+      await copying;
+      await server?.close();
+    },
+  };
+}

@@ -1,0 +1,95 @@
+import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
+import { get, type RequestOptions } from "node:https";
+import { pipeline } from "node:stream/promises";
+import type { ConnectionOptions } from "node:tls";
+
+import { errnoOf } from "../../common/errors.js";
+import {
+  CODE_PATH,
+  type PeerAddress,
+  PSK_IDENTITY,
+  TLS_OPTIONS,
+} from "./protocol.js";
+
+/** A response must end, or deliver 1 MiB per second on average, in each such window. */
+const WINDOW_MS = 5_000;
+const MIN_WINDOW_BYTES = 5 * 1024 * 1024;
+
+/** The peer did not respond, or sent too slowly. */
+export class PeerTimeout extends Error {}
+
+export interface PeerRequest {
+  readonly peer: PeerAddress;
+  readonly key: Buffer;
+  /** A file, or "" for the index. */
+  readonly name: string;
+  readonly maxBytes: number;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Writes a peer's response to `destination`, and ends it.
+ * @returns the number of bytes
+ * @throws PeerTimeout; Error for every other failure
+ */
+export async function download(
+  { key, maxBytes, name, peer, signal }: PeerRequest,
+  destination: NodeJS.WritableStream,
+): Promise<number> {
+  const options: RequestOptions & ConnectionOptions = {
+    ...peer,
+    ...TLS_OPTIONS,
+    path: CODE_PATH + name,
+    agent: false,
+    signal,
+    pskCallback: () => ({ psk: key, identity: PSK_IDENTITY }),
+    // A server can ignore the PSK and present a certificate. No certificate is accepted.
+    ca: [],
+    rejectUnauthorized: true,
+    checkServerIdentity: () => new Error("it presented a certificate"),
+  };
+  const request = get(options);
+  // The awaits below report errors. A later one must not end the process.
+  request.on("error", () => undefined);
+  let [bytes, windowStartBytes] = [0, 0];
+  const tooSlow = new AbortController();
+  const watchdog = setInterval(() => {
+    if (bytes - windowStartBytes < MIN_WINDOW_BYTES) tooSlow.abort();
+    windowStartBytes = bytes;
+  }, WINDOW_MS);
+
+  async function* bounded(body: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
+    for await (const chunk of body) {
+      bytes += chunk.length;
+      if (bytes > maxBytes)
+        throw new Error(`it sent more than ${maxBytes} bytes`);
+      yield chunk;
+    }
+  }
+
+  try {
+    const until = { signal: tooSlow.signal };
+    const [response] = (await once(request, "response", until)) as [
+      IncomingMessage,
+    ];
+    if (response.statusCode !== 200)
+      throw new Error(`it responded with status ${response.statusCode ?? 0}`);
+    await pipeline(response, bounded, destination, until);
+    return bytes;
+  } catch (cause) {
+    if (tooSlow.signal.aborted)
+      throw new PeerTimeout(
+        `it sent less than 1 MiB per second for ${WINDOW_MS / 1000} s`,
+      );
+    if (errnoOf(cause) === "EPROTO")
+      throw new Error(
+        "the TLS handshake failed: expected a replica with the same artifact key and package revision",
+        { cause },
+      );
+    throw cause;
+  } finally {
+    clearInterval(watchdog);
+    request.destroy();
+  }
+}

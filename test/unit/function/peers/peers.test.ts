@@ -1,0 +1,119 @@
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+
+import { inCopyOrder } from "../../../../src/function/peers/copy-order.js";
+import { copyFromPeers } from "../../../../src/function/peers/copy.js";
+import { parseIndex } from "../../../../src/function/peers/protocol.js";
+import { noMetrics } from "../../../../src/runtime/noop.js";
+import { recordingLogger } from "../../../support/recorded-log.js";
+
+const NOW_MS = 10_000_000;
+const clock = { nowMs: () => NOW_MS, monotonicMs: () => NOW_MS };
+
+describe("peers: copy order", () => {
+  /** Each module is `[name, tenant, milliseconds since its last use]`. An undefined tenant is not in use. */
+  function order(...modules) {
+    const files = modules.map(([name, tenant, ageMs]) => ({
+      ...{ name, digest: name, sizeBytes: 100 },
+      modifiedAtMs: tenant === undefined ? NOW_MS - ageMs : NOW_MS,
+    }));
+    const uses = modules
+      .filter(([, tenant]) => tenant !== undefined)
+      .map(([digest, tenant, ageMs]) => ({
+        ...{ digest, tenant, atMs: NOW_MS - ageMs },
+      }));
+    return inCopyOrder(files, () => uses, clock).map(({ name }) => name);
+  }
+
+  it("puts modules in use first, the most recent first", () => {
+    expect(
+      order(
+        ["old", undefined, 900],
+        ["b", null, 20],
+        ["new", undefined, 1],
+        ["a", null, 10],
+      ),
+    ).toEqual(["a", "b", "new", "old"]);
+  });
+
+  it("does not let a tenant with many recent modules crowd out the others", () => {
+    const flood = Array.from({ length: 30 }, (_, i) => [`x${i}`, "noisy", i]);
+
+    const names = order(...flood, ["p", null, 900], ["q", "quiet", 800]);
+
+    expect(names.slice(0, 3).sort()).toEqual(["p", "q", "x0"]);
+  });
+});
+
+describe("peers: DNS", () => {
+  async function copyWith(lookup) {
+    const { lines, logger } = recordingLogger();
+    await copyFromPeers({
+      ...{ lookup, logger, clock, metrics: noMetrics, quota: null },
+      peers: [{ host: "function-wasm.crossplane-system.svc", port: 9444 }],
+      key: Buffer.alloc(32),
+      timeoutMs: 600_000,
+      signal: new AbortController().signal,
+      files: { list: async () => [] },
+    });
+    return lines;
+  }
+
+  it("does not wait, retry or warn when the Service has no ready pods", async () => {
+    let lookups = 0;
+
+    const lines = await copyWith(async () => {
+      lookups += 1;
+      throw Object.assign(new Error("not found"), { code: "ENOTFOUND" });
+    });
+
+    expect(lookups).toBe(1);
+    expect(lines).toMatchObject([{ level: "info", fields: { peers: 0 } }]);
+  });
+
+  it("gives up on a lookup that hangs", async () => {
+    const [warning] = await copyWith(() => new Promise(() => undefined));
+
+    expect(warning.fields.reason).toContain("DNS lookup timed out");
+  });
+});
+
+describe("peers: index", () => {
+  const name = fc.stringMatching(/^sha256-[0-9a-f]{64}(\.snapshot)?$/u);
+  const entry = fc.record({ name, sizeBytes: fc.nat(), ageMs: fc.nat() });
+  const indexOf = (files: unknown) =>
+    JSON.stringify({ compatibilityHash: "h", files });
+
+  it("parses every valid index", () => {
+    fc.assert(
+      fc.property(fc.array(entry), (files) => {
+        expect(parseIndex(indexOf(files), "h")).toMatchObject(files);
+      }),
+    );
+  });
+
+  it("accepts only safe file names and sizes from arbitrary entries", () => {
+    const odd = fc.record({
+      name: fc.oneof(
+        fc.jsonValue(),
+        fc.tuple(fc.string(), name, fc.string()).map((all) => all.join("")),
+        name,
+      ),
+      sizeBytes: fc.oneof(fc.jsonValue(), fc.integer()),
+      ageMs: fc.nat(),
+    });
+    fc.assert(
+      fc.property(fc.oneof(odd, fc.jsonValue()), (file) => {
+        let parsed;
+        try {
+          [parsed] = parseIndex(indexOf([file]), "h");
+        } catch (error) {
+          expect(error.message).toBe("its index is malformed");
+          return;
+        }
+        expect(parsed.name).toMatch(/^sha256-[0-9a-z.-]+$/u);
+        expect(parsed.sizeBytes).toBeGreaterThanOrEqual(0);
+      }),
+    );
+  });
+});
