@@ -36,17 +36,11 @@ export async function coldStartUs(
   );
   const registry = await startDockerRegistry();
   try {
-    const { stdout } = await promisify(execFile)(process.execPath, [
-      ...[PROGRAM, "module", "push", join(bench.moduleDir, modulePath)],
-      ...[`${registry.authority}/module:v1`, "--no-manifest"],
-      ...(code === "precompiled" ? ["--compiled-code-key", keyFile] : []),
-    ]);
-    const request = runFunctionRequest({
-      modulePath,
-      module: { type: "OCI", oci: { ref: stdout.split("\n", 1)[0] ?? "" } },
-      timeout: BIG_TIMEOUT,
-      config: EXAMPLE_CONFIG,
-    });
+    const request = await pushModule(
+      join(bench.moduleDir, modulePath),
+      `${registry.authority}/module:v1`,
+      code === "precompiled" ? ["--compiled-code-key", keyFile] : [],
+    );
     const samplesUs: number[] = [];
     for (let run = 0; run < (code === "precompiled" ? 3 : 1); run++) {
       const startedAtMs = performance.now();
@@ -70,7 +64,24 @@ export async function coldStartUs(
   }
 }
 
-function requireSuccess(response: Uint8Array): void {
+/** Pushes a module, and returns a request that runs it. */
+export async function pushModule(
+  file: string,
+  target: string,
+  flags: readonly string[] = [],
+): Promise<Uint8Array> {
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    ...[PROGRAM, "module", "push", file, target, "--no-manifest", ...flags],
+  ]);
+  return runFunctionRequest({
+    modulePath: file,
+    module: { type: "OCI", oci: { ref: stdout.split("\n", 1)[0] ?? "" } },
+    timeout: BIG_TIMEOUT,
+    config: EXAMPLE_CONFIG,
+  });
+}
+
+export function requireSuccess(response: Uint8Array): void {
   const [result] = fromBinary(RunFunctionResponseSchema, response).results;
   if (result !== undefined) throw new Error(result.message);
 }

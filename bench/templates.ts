@@ -40,7 +40,9 @@ export async function buildTemplate(
     await cp(join(ROOT, "bench/guests", overlay), copy, { recursive: true });
     dir = copy;
   }
-  await promisify(execFile)(join(dir, "build"));
+  // An overlay may import packages that the template's go.mod lacks.
+  const env = { ...process.env, ...(overlay && { GOFLAGS: "-mod=mod" }) };
+  await promisify(execFile)(join(dir, "build"), [], { env });
   return dir;
 }
 

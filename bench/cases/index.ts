@@ -26,6 +26,7 @@ import { publishedCode } from "./published-code.js";
 import { realGuest } from "./real-guest.js";
 import { recording } from "./recording.js";
 import { requestHash } from "./request-hash.js";
+import { restarts } from "./restarts.js";
 import { restricted } from "./restricted.js";
 import { signatures } from "./signatures.js";
 import { snapshots } from "./snapshots.js";
@@ -38,6 +39,7 @@ export function casesFor(guests: Guests): readonly Case[] {
   const { echo, echoComponent, built } = guests;
   return [
     ...languages,
+    ...restarts,
     requestHash,
     ...incremental,
     start,
