@@ -1,5 +1,7 @@
 /** Pods are replaced while XRs with the Go template's module, of over 50 MB, are being edited. */
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { setTimeout as delay } from "node:timers/promises";
+
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { API_VERSION, define } from "./definitions.js";
 import { functionPods, metricOf } from "./install.js";
@@ -8,10 +10,11 @@ import { publishModules, stepOf } from "./modules.js";
 
 const NAMESPACE = "function-wasm-test-restarts";
 const SYSTEM = ["--namespace", "crossplane-system"];
-const XRS = ["a", "b", "c", "d"].map((name) => ({
+/** They are edited in turn, because Crossplane's circuit breaker delays an XR that changes too often. */
+const XRS = Array.from({ length: 24 }, (_, index) => ({
   apiVersion: API_VERSION,
   kind: "RestartedApp",
-  metadata: { name, namespace: NAMESPACE },
+  metadata: { name: `app-${index}`, namespace: NAMESPACE },
   spec: { script: { greeting: "hello" } },
 }));
 const COMPILES = "function_wasm_module_compile_duration_seconds_count";
@@ -19,21 +22,28 @@ const RUNS = 'function_wasm_module_run_duration_seconds_count{outcome="ok"}';
 
 let edits = 0;
 
-/** Edits every XR, and waits until the module has composed the new value. */
-async function editAll(): Promise<void> {
+/** Edits the next two XRs, and waits until the module has composed the new value. */
+async function edit(timeout = 60_000): Promise<void> {
+  const items = XRS.slice((2 * edits) % XRS.length).slice(0, 2);
   const greeting = `edit-${(edits += 1)}`;
   const patch = JSON.stringify({ spec: { script: { greeting } } });
-  const items = { apiVersion: "v1", kind: "List", items: XRS };
-  kubectl(["patch", "--type=merge", "-p", patch, "-f", "-"], items);
-  const greetings = () =>
-    list("configmaps", "-n", NAMESPACE, "-l", "crossplane.io/composite").map(
-      ({ data }) => data.greeting.split(",")[0],
+  kubectl(["patch", "--type=merge", "-p", patch, "-f", "-"], {
+    apiVersion: "v1",
+    kind: "List",
+    items,
+  });
+  const edited = () =>
+    list("configmaps", "-n", NAMESPACE, "-l", "crossplane.io/composite").filter(
+      ({ data }) => data.greeting.startsWith(`${greeting},`),
     );
-  await expect.poll(greetings).toEqual(XRS.map(() => greeting));
+  await vi.waitFor(() => expect(edited()).toHaveLength(items.length), {
+    timeout,
+    interval: 500,
+  });
 }
 
 async function editUntil(isDone: () => boolean): Promise<void> {
-  do await editAll();
+  do await Promise.all([edit(), delay(1_000)]);
   while (!isDone());
 }
 
@@ -62,7 +72,7 @@ async function expectWarmReplacement(
       );
     return pods.length === 2 && pods.every(isReplacement);
   });
-  await editAll();
+  await edit();
 
   for (const pod of podNames()) {
     expect(metricOf(pod, COMPILES)).toBe(0);
@@ -88,14 +98,13 @@ describe("restarts", () => {
     createNamespace(NAMESPACE);
     create(...XRS);
     for (const xr of XRS) waitFor("Ready", xr);
+    await edit(300_000);
     // Every pod that has received a call compiles the module, and takes its snapshot.
     const snapshots = 'function_wasm_module_snapshots_total{outcome="taken"}';
-    await expect
-      .poll(() => podNames().some((pod) => metricOf(pod, snapshots) > 0), {
-        timeout: 300_000,
-      })
-      .toBe(true);
-    await editAll();
+    await vi.waitUntil(
+      () => podNames().every((pod) => metricOf(pod, RUNS) === 0 || metricOf(pod, snapshots) > 0),
+      { timeout: 300_000, interval: 1_000 },
+    );
   }, 1_200_000);
   afterAll(() => {
     kubectl(["delete", "namespace", NAMESPACE, "--wait=false"]);
