@@ -106,7 +106,10 @@ spec:
                 - --max-total-run-memory={{ int $v.maxTotalRunMemory }}
                 - --max-total-compile-memory={{ int $v.maxTotalCompileMemory }}
                 - --max-cached-code-size={{ int $v.maxCachedCodeSize }}
-                - --max-request-memory={{ int $v.maxRequestMemory }}
+                {{- /* `helm upgrade --reuse-values` leaves newer values unset, and this flag has no 0. */}}
+                {{- with $v.maxRequestMemory }}
+                - --max-request-memory={{ int . }}
+                {{- end }}
                 - --max-concurrent-runs={{ int $v.maxConcurrentRuns }}
                 {{- if $peerPort }}
                 - --peer-address=:{{ $peerPort }}

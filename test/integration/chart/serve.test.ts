@@ -89,6 +89,16 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
       expect(await compiles(createPod({}, programs))).toBe(0);
     });
 
+    it("starts with only the values of the first release, as after --reuse-values", async () => {
+      const added = [
+        ...["moduleFromProfile", "maxTotalCompileMemory", "maxCachedCodeSize"],
+        ...["maxRequestMemory", "maxConcurrentRuns", "peers"],
+      ];
+      const values = Object.fromEntries(added.map((name) => [name, null]));
+
+      expect(await call(await createPod(values, programs)())).toEqual(HELLO);
+    });
+
     function keyOf(values: object, context: PodContext = {}): Buffer {
       const dir = mkdtempSync(join(programs.dir(), "pod-"));
       createPod(values, programs, dir, context);
