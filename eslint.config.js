@@ -175,6 +175,16 @@ export default defineConfig(
     },
   },
   {
+    // Only the operator names peers. They use a pre-shared key, and never a proxy or a redirect.
+    files: ["src/function/peers/{client,server}.ts"],
+    rules: {
+      "@typescript-eslint/no-restricted-imports": [
+        "error",
+        { paths: [noUndici, noProcess, noRequire] },
+      ],
+    },
+  },
+  {
     files: ["src/engine/native.ts"],
     rules: {
       "@typescript-eslint/no-restricted-imports": [

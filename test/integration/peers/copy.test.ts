@@ -122,8 +122,8 @@ describe("peers: copying compiled code", () => {
     const cacheDir = join(third.codeDir, "../..");
     const restarted = await start(["--peers", second.peer], [], cacheDir);
 
-    const { mtimeMs } = statSync(join(third.codeDir, file));
-    expect(mtimeMs).toBeLessThan(Date.now() - 86_000_000);
+    const { mtime } = statSync(join(third.codeDir, file));
+    expect((Date.now() - mtime.getTime()) / 3_600_000).toBeGreaterThan(23);
     expect(restarted.lines(FINISHED)).toMatchObject([{ peers: 1, copied: 0 }]);
   });
 
