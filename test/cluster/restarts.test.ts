@@ -102,7 +102,10 @@ describe("restarts", () => {
     // Every pod that has received a call compiles the module, and takes its snapshot.
     const snapshots = 'function_wasm_module_snapshots_total{outcome="taken"}';
     await vi.waitUntil(
-      () => podNames().every((pod) => metricOf(pod, RUNS) === 0 || metricOf(pod, snapshots) > 0),
+      () =>
+        podNames().every(
+          (pod) => metricOf(pod, RUNS) === 0 || metricOf(pod, snapshots) > 0,
+        ),
       { timeout: 300_000, interval: 1_000 },
     );
   }, 1_200_000);

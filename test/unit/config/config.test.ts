@@ -77,6 +77,9 @@ describe("config", () => {
       maxCacheBytes: 0,
       artifactKeyFile: null,
       trustCacheDir: false,
+      peerAddress: null,
+      peers: [],
+      peerTimeoutMs: 30_000,
       recordDir: null,
       recordMax: 500,
       recordMaxBytes: 256 * 1024 * 1024,
@@ -437,6 +440,22 @@ describe("config", () => {
         authorization: `Basic ${btoa("me:p@ss")}`,
       },
     },
+    {
+      flag: "peer-address",
+      text: ":9444",
+      key: "peerAddress",
+      want: { host: null, port: 9444 },
+    },
+    {
+      flag: "peers",
+      text: "replicas:9444, [::1]:1",
+      key: "peers",
+      want: [
+        { host: "replicas", port: 9444 },
+        { host: "::1", port: 1 },
+      ],
+    },
+    { flag: "peer-timeout", text: "1m", key: "peerTimeoutMs", want: 60_000 },
     { flag: "record-max", text: "50", key: "recordMax", want: 50 },
     {
       flag: "record-max-size",

@@ -53,6 +53,9 @@ const list: Readonly<Record<string, Listed>> = {
       "cache-full",
     ),
   ),
+  function_wasm_peer_copies_total: counter(
+    by("outcome", "copied", "skipped", "failed"),
+  ),
   function_wasm_published_code_total: counter(
     by("outcome", "published", "compiled", "refused"),
   ),
