@@ -215,6 +215,31 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     expect(await probe("webGlobals")).toEqual(["ca978112"]);
   });
 
+  it("has the Web Crypto operations that the manual lists", async () => {
+    const manual = await readFile(join(root, "docs/typescript.md"), "utf8");
+    const [, listed] = /`crypto\.subtle` has only ([^.]*)/u.exec(manual);
+
+    const names = Array.from(listed.matchAll(/`(\w+)`/gu), ([, name]) => name);
+
+    expect(await probe("subtle")).toEqual([...names, "constructor"].sort());
+  });
+
+  it("encodes and decodes base64url", async () => {
+    expect(await probe("base64url")).toEqual([
+      "-_8",
+      "fbff",
+      "base64url",
+      2,
+      true,
+    ]);
+  });
+
+  it("throws instead of ignoring a locale or a time zone", async () => {
+    const refused = expect.stringContaining("no locale or time zone data");
+
+    expect(await probe("locale")).toEqual([...Array(6).fill(refused), "A", -1]);
+  });
+
   it("has the granted variables in process.env, but not in top-level code", async () => {
     const withVariable = (name: string) =>
       probe("env", {}, { env: [{ name, value: "eu" }] });

@@ -131,7 +131,8 @@ function unsupportedBuiltin(name) {
   const bare = name.replace(/^node:/, "");
   let hint = "";
   if (/^(https?|http2|net|tls)$/.test(bare)) hint = "; use fetch";
-  if (bare === "crypto") hint = "; use the global crypto (Web Crypto)";
+  if (bare === "crypto")
+    hint = "; the global crypto has digests, HMAC and random values";
   if (bare === "url") hint = "; use the global URL";
   return `unsupported import "${name}": Node.js built-in modules are not available in a module${hint}`;
 }

@@ -5,6 +5,7 @@
 import { Buffer } from "buffer/index.js";
 
 import { getEnvironment } from "./host.js";
+import "./node-parity.js";
 
 let isBuilding = true;
 

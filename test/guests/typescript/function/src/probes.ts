@@ -29,6 +29,32 @@ export const probes: Record<string, Probe> = {
     const hash = await crypto.subtle.digest("SHA-256", Buffer.from("a"));
     return structuredClone([Buffer.from(hash).toString("hex", 0, 4)]);
   },
+  subtle: () =>
+    Object.getOwnPropertyNames(Object.getPrototypeOf(crypto.subtle)).sort(),
+  base64url: () => [
+    Buffer.from([0xfb, 0xff]).toString("base64url"),
+    Buffer.from("-_8", "base64url").toString("hex"),
+    Buffer.from("base64url").toString(),
+    Buffer.byteLength("-_8", "base64url"),
+    Buffer.isEncoding("base64url"),
+  ],
+  locale: () =>
+    [
+      () => new Date(0).toLocaleString("en", { timeZone: "Asia/Tokyo" }),
+      () => new Date(0).toLocaleDateString(),
+      () => new Date(0).toLocaleTimeString(),
+      () => [1000].toLocaleString(),
+      () => "i".toLocaleUpperCase("tr"),
+      () => "a2".localeCompare("a10", undefined, { numeric: true }),
+      () => "a".toLocaleUpperCase(),
+      () => "a".localeCompare("b"),
+    ].map((call) => {
+      try {
+        return call();
+      } catch (error) {
+        return (error as Error).message;
+      }
+    }),
   env: () => ({ ...process.env }),
   optionalValues: () => ({ a: undefined, at: new Date(0), none: null }),
   map: () => ({ items: [new Map([["a", 1]])] }),

@@ -1,0 +1,89 @@
+/** Where the engine would silently differ from Node.js, this file adds what is missing, or throws. */
+import { Buffer } from "buffer/index.js";
+
+// Without Unicode data, these ignore their locale and time zone, and their default format differs too.
+for (const method of [
+  "toLocaleString",
+  "toLocaleDateString",
+  "toLocaleTimeString",
+])
+  refuseLocale(Date.prototype, method, 0);
+refuseLocale(Number.prototype, "toLocaleString", 0);
+refuseLocale(BigInt.prototype, "toLocaleString", 0);
+refuseLocale(String.prototype, "toLocaleLowerCase", 1);
+refuseLocale(String.prototype, "toLocaleUpperCase", 1);
+refuseLocale(String.prototype, "localeCompare", 2);
+
+// The `buffer` package has no base64url, but its base64 decoder accepts both alphabets.
+for (const method of ["from", "byteLength", "alloc"])
+  decodeBase64Url(Buffer, method);
+for (const method of ["write", "fill", "indexOf", "lastIndexOf", "includes"])
+  decodeBase64Url(Buffer.prototype, method);
+wrap(Buffer, "isEncoding", (call, args) => isBase64Url(args[0]) || call(args));
+wrap(Buffer.prototype, "toString", (call, args) =>
+  isBase64Url(args[0])
+    ? String(call(["base64", ...args.slice(1)]))
+        .replaceAll("+", "-")
+        .replaceAll("/", "_")
+        .replaceAll("=", "")
+    : call(args),
+);
+
+/**
+ * @param {object} prototype
+ * @param {string} method
+ * @param {number} position of the first argument that is refused, from 1; 0 refuses every call
+ * @returns {void}
+ */
+function refuseLocale(prototype, method, position) {
+  wrap(prototype, method, (call, args) => {
+    const hasLocale = args.slice(position - 1).some((arg) => arg !== undefined);
+    if (position > 0 && !hasLocale) return call(args);
+    throw new Error(
+      `${prototype.constructor.name}.${method}() ${position > 0 ? "with a locale or options " : ""}is not supported: a module has no locale or time zone data`,
+    );
+  });
+}
+
+/**
+ * @param {object} owner
+ * @param {string} method takes data first, and an encoding later
+ * @returns {void}
+ */
+function decodeBase64Url(owner, method) {
+  const firstEncoding = method === "alloc" ? 2 : 1;
+  wrap(owner, method, (call, args) =>
+    call(
+      args.map((arg, at) =>
+        at >= firstEncoding && isBase64Url(arg) ? "base64" : arg,
+      ),
+    ),
+  );
+}
+
+/**
+ * @param {unknown} encoding
+ * @returns {boolean}
+ */
+function isBase64Url(encoding) {
+  return typeof encoding === "string" && encoding.toLowerCase() === "base64url";
+}
+
+/**
+ * @param {object} owner
+ * @param {string} method
+ * @param {(call: (args: unknown[]) => unknown, args: unknown[]) => unknown} wrapper
+ * @returns {void}
+ */
+function wrap(owner, method, wrapper) {
+  const original = Reflect.get(owner, method);
+  /**
+   * @this {unknown}
+   * @param {unknown[]} args
+   * @returns {unknown}
+   */
+  function wrapped(...args) {
+    return wrapper((passed) => original.apply(this, passed), args);
+  }
+  Reflect.set(owner, method, wrapped);
+}
