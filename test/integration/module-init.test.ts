@@ -9,7 +9,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, relative } from "node:path";
+import { dirname, join, relative } from "node:path";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
@@ -152,11 +152,6 @@ describe("integration/module init", () => {
     ]);
     const written = readFileSync(moduleGo, "utf8");
     expect(written).toContain("// TODO: set the field ttl");
-    const [, shown] =
-      /```go\n(.*?)```/su.exec(
-        readFileSync(join(root, "docs/migration.md"), "utf8"),
-      ) ?? [];
-    expect(shown).toBe(written.replaceAll(/^\t?\/\/ .*\n/gmu, ""));
 
     expect(init("fields", "--lang", "go").stderr).toContain(warning);
     writeFileSync(
@@ -164,6 +159,82 @@ describe("integration/module init", () => {
       written.replace("{log:", "{ttl: time.Minute, log:"),
     );
     expect(init("fields", "--lang", "go").stderr).not.toContain("warning");
+  });
+
+  describe("a Go function that calls Serve", () => {
+    const SDK = "github.com/crossplane/function-sdk-go";
+    const main = `package main\n\nimport "${SDK}"\n\nfunc main() { function.Serve(nil) }\n`;
+
+    function project(files: Record<string, string>, sdk = "v0.5.0"): string {
+      const folder = mkdtempSync(join(dir, "go-"));
+      const goMod = `module github.com/example/function-hello\n\nrequire ${SDK} ${sdk}\n`;
+      for (const [file, text] of Object.entries({
+        "go.mod": goMod,
+        ...files,
+      })) {
+        mkdirSync(dirname(join(folder, file)), { recursive: true });
+        writeFileSync(join(folder, file), text);
+      }
+      return folder;
+    }
+
+    it.each([
+      ["clean", main],
+      ["a byte order mark and CRLF", `\uFEFF${main.replaceAll("\n", "\r\n")}`],
+    ])("gets the module.go of the migration guide: %s", (_, text) => {
+      const folder = project({ "main.go": text, "cmd/tool/main.go": main });
+
+      expect(init(folder, "--lang", "go").stderr).not.toContain("warning");
+
+      const written = readFileSync(join(folder, "module.go"), "utf8");
+      const [, shown] = /```go\n(.*?)```/su.exec(textOf("docs/migration.md"));
+      expect(shown).toBe(written.replaceAll(/^\/\/ .*\n/gmu, ""));
+      expect(init(folder, "--lang", "go").stderr).toContain(
+        "everything is there",
+      );
+    });
+
+    it("keeps an earlier conversion, and warns that it does not run main", () => {
+      const earlier =
+        "package main\n\nfunc init() { wasmfn.Run(&Function{}) }\n";
+      const folder = project({
+        "main.go": main,
+        "module.go": earlier,
+        build: "",
+      });
+
+      expect(init(folder, "--lang", "go")).toMatchObject({
+        code: 0,
+        stderr: expect.stringContaining("module.go does not run main"),
+      });
+      expect(readFileSync(join(folder, "module.go"), "utf8")).toBe(earlier);
+    });
+
+    it.each([
+      {
+        files: { "main.go": main },
+        sdk: "v0.2.0",
+        want: "v0.3.0 or newer, got v0.2.0",
+      },
+      { files: { "a/main.go": main, "b/main.go": main }, want: "found a, b" },
+      {
+        files: { "main.go": main, "build/Makefile": "" },
+        want: "build exists",
+      },
+      {
+        files: { "main.go": main, "module.go": "package main\n" },
+        want: "module.go exists",
+      },
+    ])("writes nothing and reports: $want", ({ files, sdk, want }) => {
+      const folder = project(files, sdk);
+      const before = filesIn(folder);
+
+      expect(init(folder, "--lang", "go")).toMatchObject({
+        code: 2,
+        stderr: expect.stringContaining(want),
+      });
+      expect(filesIn(folder)).toEqual(before);
+    });
   });
 
   it("names a folder of Go that has no function", () => {

@@ -53,7 +53,7 @@ func newLogger() logging.Logger { return logging.NewLogrLogger(logr.New(hostLog{
 
 func (hostLog) Init(logr.RuntimeInfo) {}
 
-func (hostLog) Enabled(int) bool { return true }
+func (hostLog) Enabled(level int) bool { return level == 0 || debugLogs }
 
 func (l hostLog) Info(level int, message string, keysAndValues ...any) {
 	pairs := slices.Concat(l.keysAndValues, keysAndValues)

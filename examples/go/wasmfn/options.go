@@ -8,8 +8,8 @@ import (
 	fnv1 "github.com/crossplane/function-sdk-go/proto/v1"
 )
 
-// An Option configures the module's snapshot. The runtime starts a module once, and begins every call with a copy of that
-// state.
+// An Option configures the module or its snapshot. The runtime starts a module once, and begins every call with a copy of
+// that state.
 type Option func()
 
 var (

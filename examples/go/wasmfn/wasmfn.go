@@ -28,8 +28,8 @@ func Run(fn fnv1.FunctionRunnerServiceServer, options ...Option) {
 	}
 }
 
-// Logger returns a logger for the function. In a module its lines, those for debugging too, go to the host's log,
-// elsewhere to the standard error.
+// Logger returns a logger for the function. In a module it writes to the runtime's log, and drops debug lines unless the
+// Debug option is set. Elsewhere it writes to stderr.
 func Logger() logging.Logger {
 	return newLogger()
 }
@@ -37,7 +37,7 @@ func Logger() logging.Logger {
 // answer takes the bytes of a request and returns those of its response.
 func answer(request []byte) ([]byte, error) {
 	if function == nil {
-		return nil, errors.New("the module runs nothing: call wasmfn.Run in an init function")
+		return nil, errors.New("the module runs nothing: call wasmfn.Run or wasmfn.Main in an init function, and build with ./build")
 	}
 	req, err := decodeRequest(request)
 	if err != nil {
@@ -55,7 +55,17 @@ func answer(request []byte) ([]byte, error) {
 			Results: []*fnv1.Result{{Severity: fnv1.Severity_SEVERITY_FATAL, Message: err.Error()}},
 		}
 	}
+	for _, result := range rsp.GetResults() {
+		if result.GetSeverity() != fnv1.Severity_SEVERITY_NORMAL && isFileError(result.GetMessage()) {
+			result.Message += " (a module has no files, except a granted /tmp: embed them with go:embed)"
+		}
+	}
 	return encodeResponse(rsp)
+}
+
+// isFileError reports whether a message contains an error that WASI returns for a path outside its file system.
+func isFileError(message string) bool {
+	return strings.Contains(message, ": No such file or directory") || strings.Contains(message, ": Bad file number")
 }
 
 // config returns what a step has in its config. An Input that is not function-wasm's is a config itself.

@@ -1,5 +1,4 @@
-import { readdir } from "node:fs/promises";
-import { join } from "node:path";
+import { join, posix } from "node:path";
 
 import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
@@ -12,6 +11,7 @@ import {
   type SetField,
   withoutLiterals,
 } from "./go-fields.js";
+import { findMainPackage, GO_SDK, readGoSources } from "./go-main.js";
 import { type NewFile, readTemplate } from "./template.js";
 
 /** What makes a function of Crossplane's Go SDK a module. */
@@ -32,28 +32,20 @@ export async function isGoFunction(folder: string): Promise<boolean> {
  */
 export async function missingInGoFunction(folder: string): Promise<Additions> {
   const file = join(folder, "go.mod");
-  const path = /^module\s+"?([^\s"]+)/mu.exec(await readFileText(file))?.[1];
+  const goMod = await readFileText(file);
+  const path = /^module\s+"?([^\s"]+)/mu.exec(goMod)?.[1];
   if (path === undefined)
     throw new FileError("file-invalid", `${file} has no module directive`);
   const name = nameOf(path);
-  const sources = await readSources(folder);
-  const { type, fields } = functionIn(sources, folder);
-  const files: NewFile[] = [];
-  const existing = sources.get(MODULE_FILE);
-  const hasLog = /^\s*log\s+logging\.Logger\b/mu.test(fields);
-  const value = `&${type}{${hasLog ? "log: wasmfn.Logger()" : ""}}`;
-  const missing = missingFields(
-    type,
-    fields,
-    existing ?? value,
-    [...sources].filter(([file]) => file !== MODULE_FILE),
-  );
-  if (existing === undefined)
-    files.push({
-      path: MODULE_FILE,
-      text: moduleFile(path, value, missing),
-      mode: 0o644,
-    });
+  const sources = await readGoSources(folder);
+  requireSupportedSdk(file, goMod, sources);
+  const mainPackage = findMainPackage(path, sources);
+  const entry =
+    mainPackage === null
+      ? entryForType(path, sources, folder)
+      : await entryForMain(path, sources, folder, mainPackage);
+  const files = sources.has(entry.file.path) ? [] : [entry.file];
+  const assignment = `package=${shellWord(posix.dirname(entry.file.path))}`;
   for (const added of await readTemplate("go", name)) {
     if (!ADDED.test(added.path) || (await exists(join(folder, added.path))))
       continue;
@@ -61,50 +53,138 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
       added.path === "wasmfn.yaml"
         ? // The schema is that of another config.
           `abi: 1\nname: "${name}"\nversion: 0.1.0\n`
-        : added.text.replaceAll(TEMPLATE_PATH, () => path);
+        : added.text
+            .replaceAll(TEMPLATE_PATH, () => path)
+            .replace(/^package=\.$/mu, () => assignment);
     files.push({ ...added, text });
   }
-  const notes = missing.map(
-    (field) =>
-      `warning: ${MODULE_FILE} does not set ${describe(field)}; a module never runs main, so set it there`,
+  return { name, files, notes: entry.notes };
+}
+
+/** The module's entry point, and warnings about it. */
+interface Entry {
+  readonly file: NewFile;
+  readonly notes: readonly string[];
+}
+
+/** @throws FileError file-invalid when the project's `build` would not run main */
+async function entryForMain(
+  modulePath: string,
+  sources: ReadonlyMap<string, string>,
+  folder: string,
+  mainPackage: string,
+): Promise<Entry> {
+  const file = moduleFile(
+    posix.join(mainPackage, MODULE_FILE),
+    modulePath,
+    "The module runs main when it starts. List the container's command-line arguments in Args.",
+    "\twasmfn.Main(main, wasmfn.Args())\n",
   );
-  return { name, files, notes };
+  const older = [MODULE_FILE, file.path].find((path) =>
+    sources.get(path)?.includes("wasmfn.Run("),
+  );
+  if (older !== undefined)
+    return {
+      file: { ...file, path: older },
+      notes: [
+        `warning: ${older} does not run main, so flags and other setup there have no effect; to run it, delete ${older}, build and wasmfn/, and repeat this command`,
+      ],
+    };
+  const conflict = await findConflict(folder, sources, file.path);
+  if (conflict === null) return { file, notes: [] };
+  throw new FileError(
+    "file-invalid",
+    `${join(folder, conflict)} exists, and is not what this version of function-wasm generates: rename or delete it first`,
+  );
+}
+
+/** A path of the project that the conversion needs for a file of its own. */
+async function findConflict(
+  folder: string,
+  sources: ReadonlyMap<string, string>,
+  moduleGo: string,
+): Promise<string | null> {
+  if (sources.get(moduleGo)?.includes("wasmfn.Main(") === false)
+    return moduleGo;
+  const script = join(folder, "build");
+  if (!(await exists(script))) return null;
+  const text = await readFileText(script).catch(() => "");
+  return text.includes("wasmfn/overlay.go") ? null : "build";
+}
+
+/** For a project that does not call `Serve` itself, the module creates the function's type. */
+function entryForType(
+  modulePath: string,
+  sources: ReadonlyMap<string, string>,
+  folder: string,
+): Entry {
+  const own = [...sources].filter(
+    ([file]) => !file.includes("/") && file !== MODULE_FILE,
+  );
+  const { type, fields } = functionIn(own, folder);
+  const hasLog = /^\s*log\s+logging\.Logger\b/mu.test(fields);
+  const value = `&${type}{${hasLog ? "log: wasmfn.Logger()" : ""}}`;
+  const existing = sources.get(MODULE_FILE) ?? value;
+  const missing = missingFields(type, fields, existing, own).map(describe);
+  const reminders = missing.map((field) => `\t// TODO: set ${field}.\n`);
+  return {
+    file: moduleFile(
+      MODULE_FILE,
+      modulePath,
+      "The host starts a module, which runs this, and never calls its main.",
+      `${reminders.join("")}\twasmfn.Run(${value})\n`,
+    ),
+    notes: missing.map(
+      (field) =>
+        `warning: ${MODULE_FILE} does not set ${field}; it does not run main, so set it there`,
+    ),
+  };
 }
 
 /** Unlike a new project's, it has no warm-up request and does not opt in to a snapshot with grants. */
 function moduleFile(
   path: string,
-  value: string,
-  missing: readonly SetField[],
-): string {
-  const reminders = missing.map(
-    (field) => `\t// TODO: set ${describe(field)}.\n`,
-  );
-  return `//go:build wasip1
+  modulePath: string,
+  comment: string,
+  body: string,
+): NewFile {
+  const text = `//go:build wasip1
 
 package main
 
-import "${path}/wasmfn"
+import "${modulePath}/wasmfn"
 
-// The host starts a module, which runs this, and never calls its main.
+// ${comment}
 func init() {
-${reminders.join("")}\twasmfn.Run(${value})
-}
+${body}}
 `;
+  return { path, text, mode: 0o644 };
+}
+
+/** Version 0.3 introduced `proto/v1`. A pseudo-version may be older or newer than its number. */
+function requireSupportedSdk(
+  file: string,
+  goMod: string,
+  sources: ReadonlyMap<string, string>,
+): void {
+  const old = /\bfunction-sdk-go"?\s+(v0\.[0-2]\.\S+)/u.exec(goMod)?.[1];
+  const usesV1 = [...sources.values()].some((text) =>
+    text.includes(`"${GO_SDK}/proto/v1"`),
+  );
+  if (old === undefined || usesV1) return;
+  throw new FileError(
+    "file-invalid",
+    `${file}: expected ${GO_SDK} v0.3.0 or newer, got ${escaped(old)}: upgrade it, and import its proto/v1 instead of proto/v1beta1`,
+  );
+}
+
+/** A folder as a relative Go package path, quoted for the build script. */
+function shellWord(folder: string): string {
+  return folder === "." ? "." : `'./${folder.replaceAll("'", "'\\''")}'`;
 }
 
 function describe({ name, file, line }: SetField): string {
   return `the field ${name}, which ${escaped(file, 200)}:${line} sets`;
-}
-
-/** The package's files by name, without tests. */
-async function readSources(folder: string): Promise<Map<string, string>> {
-  const sources = new Map<string, string>();
-  for (const file of (await readdir(folder)).sort()) {
-    if (/(?<!_test)\.go$/u.test(file))
-      sources.set(file, await readFileText(join(folder, file)));
-  }
-  return sources;
 }
 
 /**
@@ -112,10 +192,10 @@ async function readSources(folder: string): Promise<Map<string, string>> {
  * @throws FileError file-invalid where there is none
  */
 function functionIn(
-  sources: ReadonlyMap<string, string>,
+  sources: readonly (readonly [file: string, text: string])[],
   folder: string,
 ): { type: string; fields: string } {
-  for (const text of sources.values()) {
+  for (const [, text] of sources) {
     const code = withoutLiterals(text);
     for (const match of code.matchAll(/^type (\w+) struct \{/gmu)) {
       const fields = bodyAt(code, match.index + match[0].length);
@@ -125,7 +205,7 @@ function functionIn(
   }
   throw new FileError(
     "file-invalid",
-    `${folder} has a go.mod and no function: expected a type there that embeds UnimplementedFunctionRunnerServiceServer of Crossplane's Go SDK`,
+    `${folder} has a go.mod and no function: expected a main package that calls Serve of Crossplane's Go SDK, or a type that embeds its UnimplementedFunctionRunnerServiceServer`,
   );
 }
 

@@ -1,0 +1,80 @@
+/** Finds the main package of a function in Go. It reads text, so that `module init` needs no Go. */
+import { readdir } from "node:fs/promises";
+import { join, posix } from "node:path";
+
+import { escaped } from "../../../common/errors.js";
+import { FileError } from "../../files/error.js";
+import { readFileText } from "../../files/text.js";
+import { withoutLiterals } from "./go-fields.js";
+
+export const GO_SDK = "github.com/crossplane/function-sdk-go";
+
+/** Go ignores the first three kinds. */
+const SKIPPED_FOLDER = /^[._]|^(?:testdata|vendor|node_modules|wasmfn)$/u;
+const SDK_IMPORT =
+  /^\s*(?:import\s+)?(?<alias>\w+\s+)?"github\.com\/crossplane\/function-sdk-go"/mu;
+const IGNORED_FILE = /^\/\/go:build (?:ignore|generate|tools)\b/mu;
+
+/** The sources of a Go module by their relative paths, without tests and nested modules. */
+export async function readGoSources(
+  root: string,
+  folder = ".",
+): Promise<Map<string, string>> {
+  const sources = new Map<string, string>();
+  const entries = await readdir(join(root, folder), { withFileTypes: true });
+  if (folder !== "." && entries.some(({ name }) => name === "go.mod"))
+    return sources;
+  for (const entry of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
+    const path = posix.join(folder, entry.name);
+    if (entry.isDirectory() && !SKIPPED_FOLDER.test(entry.name))
+      for (const [file, text] of await readGoSources(root, path))
+        sources.set(file, text);
+    else if (/^[^._].*(?<!_test)\.go$/u.test(entry.name))
+      sources.set(path, await readFileText(join(root, path)));
+  }
+  return sources;
+}
+
+/**
+ * The folder of the main package that reaches the SDK's `Serve`, or null if there is none.
+ * @throws FileError file-invalid if there are several, and none is the root
+ */
+export function findMainPackage(
+  modulePath: string,
+  sources: ReadonlyMap<string, string>,
+): string | null {
+  const files = [...sources]
+    .filter(([, text]) => !IGNORED_FILE.test(text))
+    .map(([path, text]) => ({ folder: posix.dirname(path), text }));
+  const serving = new Set(
+    files.filter(({ text }) => callsServe(text)).map(({ folder }) => folder),
+  );
+  // Iterating a Set also visits the folders that are added meanwhile.
+  for (const folder of serving)
+    for (const file of files)
+      if (file.text.includes(`"${posix.join(modulePath, folder)}"`))
+        serving.add(file.folder);
+  const mains = [...serving].filter((folder) =>
+    files.some(
+      (file) => file.folder === folder && /^func main\(/mu.test(file.text),
+    ),
+  );
+  if (mains.includes(".")) return ".";
+  if (mains.length <= 1) return mains[0] ?? null;
+  const chosen = mains.find((folder) => sources.has(`${folder}/module.go`));
+  if (chosen !== undefined) return chosen;
+  throw new FileError(
+    "file-invalid",
+    `expected one main package that calls Serve, found ${escaped(mains.join(", "), 1000)}: add module.go to one of them (see docs/migration.md), and run this command again`,
+  );
+}
+
+function callsServe(text: string): boolean {
+  const imported = SDK_IMPORT.exec(text);
+  if (imported === null) return false;
+  const alias = imported.groups?.["alias"]?.trim() ?? "function";
+  const name = alias === "import" ? "function" : alias;
+  return new RegExp(String.raw`\b${name}\.Serve\b`, "u").test(
+    withoutLiterals(text),
+  );
+}

@@ -1,0 +1,84 @@
+import {
+  cpSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { root } from "../repo/committed-files.js";
+import { run } from "../support/examples.js";
+import { moduleRun } from "../support/module-run.js";
+import { missingTool } from "../support/tools.js";
+
+const FIXTURE = join(root, "test/guests/go-function");
+
+describe.skipIf(missingTool("go"))("a converted Go function", () => {
+  let dir = "";
+  const at = (path: string) => join(dir, "a function", path);
+  const build = () => run(at("build"), []);
+  const call = (...args: string[]) =>
+    moduleRun([at("out/function-greeter.wasm"), ...args], {
+      XDG_CACHE_HOME: join(dir, "cache"),
+    });
+  function edit(path: string, from: string, to: string): void {
+    const text = readFileSync(at(path), "utf8");
+    expect(text).toContain(from);
+    writeFileSync(at(path), text.replace(from, to));
+  }
+
+  beforeAll(async () => {
+    dir = mkdtempSync(join(tmpdir(), "go-conversion-"));
+    cpSync(FIXTURE, at("."), { recursive: true });
+    const program = join(root, "dist/main.js");
+    const init = [program, "module", "init", at("."), "--lang", "go"];
+    expect(await run(process.execPath, init)).toMatchObject({ code: 0 });
+    edit("cmd/function/module.go", "Args()", 'Args("--feature")');
+    const { code, output } = await build();
+    expect(code, output).toBe(0);
+  });
+  afterAll(() => rmSync(dir, { recursive: true }));
+
+  it("runs main after every init function, with its flag defaults and the project's arguments", async () => {
+    const { code, stdout } = await call();
+
+    expect(code).toBe(0);
+    expect(stdout).toContain("default-region scheme feature=true");
+  });
+
+  it("logs no debug lines, and can have a snapshot", async () => {
+    const { stderr } = await call();
+
+    expect(stderr).toBe("module run: info: an info line\n");
+  });
+
+  it("explains a failed file access", async () => {
+    for (const file of ["/templates/a.yaml", "a.yaml"]) {
+      const { code, stderr } = await call("--config", JSON.stringify({ file }));
+
+      expect(code).toBe(1);
+      expect(stderr).toContain("a module has no files");
+    }
+  });
+
+  it("leaves the sources unchanged", () => {
+    for (const file of ["cmd/function/main.go", "internal/server/server.go"])
+      expect(readFileSync(at(file))).toEqual(readFileSync(join(FIXTURE, file)));
+  });
+
+  it("fails the build with the original position of an error, or when nothing calls Serve", async () => {
+    const file = "internal/server/server.go";
+
+    edit(file, "options...)", "missing...)");
+    expect((await build()).output).toMatch(/server\.go:12:\d+: undefined/u);
+    edit(file, "sdk.Serve(f, missing...)", "options[0](nil)");
+    expect(await build()).toMatchObject({
+      code: 1,
+      output: expect.stringContaining("never calls Serve"),
+    });
+  });
+});
