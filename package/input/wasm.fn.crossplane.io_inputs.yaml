@@ -225,6 +225,13 @@ spec:
                 the module adds. Default hook-.
               maxLength: 63
               pattern: "^[A-Za-z0-9][A-Za-z0-9_./-]*$"
+            ttl:
+              type: string
+              description: >-
+                Replaces the TTL of the step's responses, except after a transient failure: a Go duration such as
+                10m, or 0s.
+              maxLength: 128
+              pattern: "^\\+?(0|(([0-9]+(\\.[0-9]*)?|\\.[0-9]+)(ns|[mu\u00b5\u03bc]?s|m|h))+)$"
             responseCache:
               type: object
               description: >-
@@ -464,6 +471,13 @@ spec:
                 the module adds. Default hook-.
               maxLength: 63
               pattern: "^[A-Za-z0-9][A-Za-z0-9_./-]*$"
+            ttl:
+              type: string
+              description: >-
+                Replaces the TTL of the step's responses, except after a transient failure: a Go duration such as
+                10m, or 0s.
+              maxLength: 128
+              pattern: "^\\+?(0|(([0-9]+(\\.[0-9]*)?|\\.[0-9]+)(ns|[mu\u00b5\u03bc]?s|m|h))+)$"
             responseCache:
               type: object
               description: >-

@@ -39,7 +39,7 @@ import {
 } from "./policy/response-policy.js";
 import { declaredRefusals } from "./policy/declared-refusals.js";
 import { fenceChosenSource, fenceRedirect } from "./policy/fence.js";
-import { grantRequirements, type Grants } from "./policy/grant.js";
+import { grantRequirements, type Grants, spending } from "./policy/grant.js";
 import { type Asker, createLayer, type Layer } from "./policy/layer.js";
 import { policyRemarks } from "./policy/remarks.js";
 import { resourceKindOf } from "./policy/resource-kind.js";
@@ -86,6 +86,8 @@ export interface GrantRequest {
   readonly module: string;
   readonly compositionPolicy: CompiledPolicy | null;
   readonly xr: CompositeResource;
+  /** The names of the step's credentials, for a manifest that takes any. By default there are none. */
+  readonly stepCredentials?: () => readonly string[];
 }
 
 /** A module that has answered. */
@@ -319,10 +321,21 @@ export function createAdmission(options: AdmissionOptions): Admission {
       ) => (policy === null ? null : layerFor(name, policy, xr, asker));
       options.gate?.authorise(source, manifest.requires, module, logger);
       const pullCredential = source.type === "OCI" ? source.credentials : null;
-      return await grantRequirements(manifest, module, pullCredential, {
+      const layers = {
         composition: layerOf("composition", compositionPolicy),
         operator: layerOf("operator", options.operatorPolicy()),
-      });
+      };
+      const offered = () =>
+        (request.stepCredentials?.() ?? []).filter(
+          (name) => options.gate?.allows(source, spending(name)) ?? true,
+        );
+      return await grantRequirements(
+        manifest,
+        module,
+        pullCredential,
+        layers,
+        offered,
+      );
     },
 
     fenceAnswer(request, logger, scope) {

@@ -81,6 +81,7 @@ export function durationField(
   value: JsonValue,
   path: string,
   example: string,
+  allowsZero = false,
 ): { readonly text: string; readonly nanos: bigint; readonly ms: number } {
   if (typeof value !== "string") {
     throw invalidAt(
@@ -91,8 +92,10 @@ export function durationField(
   const duration = parseGoDuration(value);
   if (duration.kind === "error") throw invalidAt(path, duration.message);
   const { nanos } = duration;
-  if (nanos <= 0n)
-    throw invalidAt(path, `expected more than 0, got ${describe(value)}`);
+  if (nanos < (allowsZero ? 0n : 1n)) {
+    const expected = allowsZero ? "0 or more" : "more than 0";
+    throw invalidAt(path, `expected ${expected}, got ${describe(value)}`);
+  }
   return { text: value, nanos, ms: Math.ceil(Number(nanos) / 1e6) };
 }
 

@@ -71,3 +71,4 @@ export { resourceKindOf } from "./policy/resource-kind.js";
 export { checkAbi, checkSuitability } from "./policy/suitability.js";
 export { parseQuantity, type QuantityResult } from "../util/quantity.js";
 export { guestfnConfigWarning, guestfnHint } from "./guestfn-input.js";
+export { ANY_CREDENTIAL } from "./manifest/manifest.js";

@@ -43,6 +43,8 @@ export interface AdmittedInput {
   readonly limits: RunLimits;
   /** Null = every call runs the module. */
   readonly responseCache: { readonly maxAgeMs: number } | null;
+  /** Replaces the response's TTL. Absent = the module or the runtime sets it. */
+  readonly ttlNanos?: bigint;
   /** Null = the configuration, if there is one, is the Input's own. */
   readonly configFrom: ConfigFrom | null;
   /** Absent unless the Input or `--module-from-profile` selects it. */
@@ -85,6 +87,7 @@ export function admitInput(
       "compositionPolicy",
       "limits",
       "responseCache",
+      "ttl",
       "config",
       "configFrom",
       "profile",
@@ -104,6 +107,7 @@ export function admitInput(
   const limits = limitFields(fields.get("limits"));
   const enforced = isTenantStep(choice) ? ceilings.moduleFromProfile : null;
   const profile = readProfile(fields, limits, enforced ?? null);
+  const ttl = fields.get("ttl");
   return {
     apiVersion,
     deprecated: apiVersion === DEPRECATED_API_VERSION,
@@ -113,6 +117,9 @@ export function admitInput(
     responseCache: readResponseCache(fields.get("responseCache")),
     configFrom,
     ...(profile && { profile }),
+    ...(ttl !== undefined && {
+      ttlNanos: durationField(ttl, "ttl", "10m", true).nanos,
+    }),
   };
 }
 

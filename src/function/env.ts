@@ -1,6 +1,10 @@
 import { isUtf8 } from "node:buffer";
 
-import { AdmissionError, type EnvBinding } from "../admission/index.js";
+import {
+  AdmissionError,
+  ANY_CREDENTIAL,
+  type EnvBinding,
+} from "../admission/index.js";
 import { escaped, quoted } from "../common/errors.js";
 import type { EnvVariable } from "../common/ports.js";
 import { readCredentials, type CredentialData } from "./credentials.js";
@@ -52,7 +56,7 @@ export function requireCredentials(
 ): void {
   const carried = readCredentials(request, names);
   for (const [index, name] of names.entries()) {
-    if (carried.has(name)) continue;
+    if (carried.has(name) || name === ANY_CREDENTIAL) continue;
     const field = `requires.credentials[${index}]`;
     throw credentialMissing(moduleDescription, field, name);
   }

@@ -11,6 +11,7 @@ import {
 import type { EnvVariable, Logger, RequestScope } from "../common/ports.js";
 import type { Engine, ModuleLease } from "../engine/index.js";
 import type { ResolvedModule } from "../loader/index.js";
+import { credentialNames } from "./credentials.js";
 import { materialiseEnv, requireCredentials } from "./env.js";
 import type { ScannedRequest } from "./request.js";
 
@@ -70,6 +71,9 @@ export async function prepareModule(
   const manifest = delivered && admission.readModuleManifest(delivered, module);
   step.onManifest?.(manifest);
 
+  const stepCredentials = () => [
+    ...(offline?.credentials ?? new Set(credentialNames(request))),
+  ];
   let warnings: readonly string[] = [];
   let grants = NO_GRANTS;
   if (manifest !== null) {
@@ -86,7 +90,7 @@ export async function prepareModule(
     try {
       const { source, policy: compositionPolicy } = chosen;
       grants = await admission.grant(
-        { source, manifest, module, compositionPolicy, xr },
+        { source, manifest, module, compositionPolicy, xr, stepCredentials },
         logger,
         scope,
       );

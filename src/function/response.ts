@@ -36,11 +36,13 @@ export interface MetaSource {
   readonly ttlNanos: bigint;
   /** The module's own TTL is raised to this unless it is 0. Default: no minimum. */
   readonly minTtlNanos?: bigint;
+  /** The Input's `ttl`, which replaces both. */
+  readonly stepTtlNanos?: bigint | undefined;
 }
 
 /**
  * A module's response as the caller gets it: its own bytes, with a `meta` behind them when it has
- * none or its TTL is below the minimum, and a warning result for each thing there is to say. The engine has already checked that
+ * none or its TTL changes, and a warning result for each thing there is to say. The engine has already checked that
  * they are a RunFunctionResponse.
  * @throws FunctionError response-too-large, response-malformed
  */
@@ -55,7 +57,7 @@ export function finishResponse(
       throw responseTooLarge(bytes, moduleDescription);
     const found = lookThrough(bytes);
     const response = found.meta
-      ? withMinimumTtl(bytes, source.minTtlNanos ?? 0n)
+      ? withAdjustedTtl(bytes, source)
       : Buffer.concat([bytes, missingMeta(bytes, found, source)]);
     if (response.length > maxReceivableBytes)
       throw responseTooLarge(response, moduleDescription);
@@ -199,13 +201,13 @@ function lookThrough(bytes: Uint8Array): Found {
 function missingMeta(
   bytes: Uint8Array,
   { requirements }: Found,
-  { request, ttlNanos }: MetaSource,
+  { request, stepTtlNanos, ttlNanos }: MetaSource,
 ): Uint8Array {
   // Some Crossplanes would keep a response that a module gave before it saw what it asked for.
   const unfinished = requirements && hasUnmetRequirements(bytes, request.bytes);
   return encodeMeta({
     tag: request.tag,
-    ttlNanos: unfinished ? 0n : ttlNanos,
+    ttlNanos: unfinished ? 0n : (stepTtlNanos ?? ttlNanos),
   });
 }
 
@@ -245,13 +247,23 @@ export function hasMeta(bytes: Uint8Array): boolean {
   return lookThrough(bytes).meta;
 }
 
-/** Crossplane requeues the composite resource when the TTL expires, so a short one is a busy loop. */
-function withMinimumTtl(bytes: Uint8Array, minTtlNanos: bigint): Uint8Array {
-  if (minTtlNanos === 0n) return bytes;
+function withAdjustedTtl(
+  bytes: Uint8Array,
+  { minTtlNanos = 0n, request, stepTtlNanos }: MetaSource,
+): Uint8Array {
+  if (minTtlNanos === 0n && stepTtlNanos === undefined) return bytes;
+  const withTtl = (nanos: bigint) =>
+    Buffer.concat([bytes, bytesField(responseField.meta, encodeTtl(nanos))]);
   const ttlNanos = readTtlNanos(bytes);
-  if (ttlNanos === 0n || ttlNanos >= minTtlNanos) return bytes;
-  const meta = bytesField(responseField.meta, encodeTtl(minTtlNanos));
-  return Buffer.concat([bytes, meta]);
+  if (stepTtlNanos === undefined)
+    // Crossplane requeues the composite resource when the TTL expires, so a short one is a busy loop.
+    return ttlNanos === 0n || ttlNanos >= minTtlNanos
+      ? bytes
+      : withTtl(minTtlNanos);
+  // A fatal result without a TTL is how a module reports a transient failure.
+  if (ttlNanos === 0n && findFatalResult(bytes) !== null) return bytes;
+  const unfinished = hasUnmetRequirements(bytes, request.bytes);
+  return withTtl(unfinished ? 0n : stepTtlNanos);
 }
 
 /** A response that has one result and nothing else: merged with another it adds to its results. */

@@ -166,7 +166,10 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       if (request === undefined || fatal.code === "wire-malformed") {
         return { kind: "malformed", message: fatal.message };
       }
-      const ttlNanos = fatal.permanence === "permanent" ? options.ttlNanos : 0n;
+      const ttlNanos =
+        fatal.permanence === "permanent"
+          ? (call?.step.input.ttlNanos ?? options.ttlNanos)
+          : 0n;
       let response = fatalResponse(request, fatal.message, ttlNanos);
       if (call && concernsClaim(fatal.code, call.step.input, call.xr))
         response = withLeadingWarning(response, fatal.message, "claim");
@@ -241,7 +244,7 @@ async function runStep(
     call.scope,
   );
   if (chosen.kind === "empty") {
-    const bytes = skippedResponse(request, ttlNanos);
+    const bytes = skippedResponse(request, step.input.ttlNanos ?? ttlNanos);
     logger.info({ outcome: "skipped" }, "the step has no module to run");
     return { outcome: "skipped", reason: null, bytes };
   }
@@ -356,7 +359,7 @@ async function runModule(
         : returned;
       const bytes = finishResponse(
         response,
-        { request, ttlNanos, minTtlNanos },
+        { request, ttlNanos, minTtlNanos, stepTtlNanos: step.input.ttlNanos },
         description,
         found.warning === null ? warnings : [...warnings, found.warning.text],
       );

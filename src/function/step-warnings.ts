@@ -1,4 +1,8 @@
-import type { Admission, Grants } from "../admission/index.js";
+import {
+  type Admission,
+  ANY_CREDENTIAL,
+  type Grants,
+} from "../admission/index.js";
 import { escaped } from "../common/errors.js";
 import type { Logger, ModuleSource } from "../common/ports.js";
 import { createLogOnce } from "../util/log-once.js";
@@ -62,7 +66,9 @@ export function createStepWarnings(
         .map((name) => escaped(name));
       logger.warn(
         { module, credentials },
-        "the module does not get these credentials of its step: it has no manifest that requires them",
+        grants.credentials.includes(ANY_CREDENTIAL)
+          ? "step credentials are withheld, because a policy or the signed module manifest does not permit them"
+          : "the module does not get these credentials of its step: it has no manifest that requires them",
       );
     },
   };

@@ -25,9 +25,12 @@ export interface Requirements {
   readonly egress: readonly EgressRule[];
   readonly privateTmp: boolean;
   readonly env: readonly EnvBinding[];
-  /** Step credentials it reads whole from its request. */
+  /** Step credentials it reads whole from its request. One may be {@link ANY_CREDENTIAL}. */
   readonly credentials: readonly string[];
 }
+
+/** In `requires.credentials`: every step credential that the policies permit. None is required. */
+export const ANY_CREDENTIAL = "*";
 
 /** What a module says that its answers write and ask for. For tools only: nothing is granted for it. */
 export interface Declarations {

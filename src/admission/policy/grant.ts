@@ -1,10 +1,12 @@
 import { quoted } from "../../common/errors.js";
 import type { DialRules, EgressRule } from "../../common/ports.js";
 import { AdmissionError } from "../error.js";
-import type {
-  EnvBinding,
-  ModuleManifest,
-  Requirements,
+import type { Question } from "../cedar/actions.js";
+import {
+  ANY_CREDENTIAL,
+  type EnvBinding,
+  type ModuleManifest,
+  type Requirements,
 } from "../manifest/manifest.js";
 import { type Layer, modeOf } from "./layer.js";
 import { requirementsOf, type Requirement } from "./requirements.js";
@@ -48,6 +50,7 @@ export const NO_GRANTS: Grants = Object.freeze({
  * The compositionPolicy is asked first and whole, because its author is nearest to the fix.
  * @param module what messages call it, for example `OCI ghcr.io/example/greeter@sha256:…`
  * @param pullCredential the credential the module is pulled with, which it must never see
+ * @param offered the step credentials that {@link ANY_CREDENTIAL} may match
  * @throws AdmissionError credential-refused, composition-refused, operator-policy-missing,
  *   operator-refused
  */
@@ -56,19 +59,26 @@ export async function grantRequirements(
   module: string,
   pullCredential: string | null,
   layers: Layers,
+  offered: () => readonly string[] = () => [],
 ): Promise<Grants> {
   const { requires } = manifest;
   const requirements = requirementsOf(requires);
-  if (requirements.length === 0) return NO_GRANTS;
+  const takesAny = requires.credentials.includes(ANY_CREDENTIAL);
+  if (requirements.length === 0 && !takesAny) return NO_GRANTS;
   refusePullCredential(requires, module, pullCredential);
   await mustPermitAll(requirements, module, layers);
+  const carried = new Set([
+    ...requires.env.map(({ credential }) => credential),
+    ...requires.credentials.filter((name) => name !== ANY_CREDENTIAL),
+  ]);
+  // Sorted, because Crossplane's order is random and the response cache key includes it.
+  for (const name of takesAny ? offered().toSorted() : [])
+    if (name !== pullCredential && (await bothPermit(spending(name), layers)))
+      carried.add(name);
   return {
     env: requires.env,
     credentials: requires.credentials,
-    carried: new Set([
-      ...requires.env.map(({ credential }) => credential),
-      ...requires.credentials,
-    ]),
+    carried,
     egress:
       layers.operator === null || requires.egress.length === 0
         ? null
@@ -77,15 +87,38 @@ export async function grantRequirements(
   };
 }
 
+/** The question whether a module may receive a step credential. */
+export function spending(credential: string): Question {
+  return { action: "spendCredential", credential, repository: null };
+}
+
+async function compositionPermits(
+  question: Question,
+  composition: Layer | null,
+): Promise<boolean> {
+  if (composition === null) return true;
+  const mode = modeOf(composition.policy, question.action);
+  return mode === null || (await composition.permits(question, mode));
+}
+
+async function bothPermit(
+  question: Question,
+  { composition, operator }: Layers,
+): Promise<boolean> {
+  return (
+    operator !== null &&
+    (await compositionPermits(question, composition)) &&
+    (await operator.permits(question))
+  );
+}
+
 async function mustPermitAll(
   requirements: readonly Requirement[],
   module: string,
   { composition, operator }: Layers,
 ): Promise<void> {
   for (const { question, sentence, refused } of requirements) {
-    if (composition === null) break;
-    const mode = modeOf(composition.policy, question.action);
-    if (mode === null || (await composition.permits(question, mode))) continue;
+    if (await compositionPermits(question, composition)) continue;
     throw new AdmissionError(
       "composition-refused",
       `module ${module} requires ${sentence}, which the compositionPolicy does not permit${refused}`,
@@ -121,7 +154,7 @@ function refusePullCredential(
       throw refuse(`env ${name} from credential ${quoted(credential)}`);
   }
   for (const [at, credential] of requires.credentials.entries()) {
-    if (credential === pullCredential)
+    if (credential === pullCredential && credential !== ANY_CREDENTIAL)
       throw refuse(
         `credential ${quoted(credential)} (requires.credentials[${at}])`,
       );

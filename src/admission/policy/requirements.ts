@@ -1,6 +1,6 @@
 import { quoted } from "../../common/errors.js";
 import { actions, type Question } from "../cedar/actions.js";
-import type { Requirements } from "../manifest/manifest.js";
+import { ANY_CREDENTIAL, type Requirements } from "../manifest/manifest.js";
 
 /** One thing a manifest asks for, and what is said when it is refused. */
 export interface Requirement {
@@ -77,7 +77,8 @@ const raisedBy = {
   },
 
   credentials: ({ credentials }) =>
-    credentials.map((credential, at) => {
+    credentials.flatMap((credential, at) => {
+      if (credential === ANY_CREDENTIAL) return [];
       const action = "spendCredential";
       const question = { action, credential, repository: null } as const;
       const sentence = actions.spendCredential.sentence(

@@ -1,7 +1,7 @@
 import { describeSource } from "../../common/describe-source.js";
 import { escaped, quoted } from "../../common/errors.js";
 import type { Clock, Logger, ModuleSource } from "../../common/ports.js";
-import { actionOf, type Authority } from "../cedar/actions.js";
+import { actionOf, type Authority, type Question } from "../cedar/actions.js";
 import { AdmissionError, type AdmissionErrorCode } from "../error.js";
 import type { Requirements } from "../manifest/manifest.js";
 import { requirementsOf } from "../policy/requirements.js";
@@ -24,6 +24,8 @@ export interface Gate {
     module: string,
     logger: Logger,
   ): void;
+  /** Whether the signed manifest covers an optional capability. Always true in audit mode. */
+  allows(source: ModuleSource, question: Question): boolean;
 }
 
 /** How a look at the gate ended. */
@@ -121,6 +123,13 @@ export function createGate({ audit, onDecided, presence }: GateOptions): Gate {
           logger,
         );
       }
+    },
+
+    allows(source, question) {
+      const need = actionOf(question).authority(question);
+      if (need === null || audit !== null) return true;
+      const answer = presence.find(source);
+      return answer.kind === "present" && asksFor(answer.manifest, need);
     },
   };
 }

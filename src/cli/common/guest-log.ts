@@ -50,14 +50,18 @@ export async function sayingSo<T>(
   });
 }
 
-/** A logger that hands on what the module says, and why it failed. */
+/** A logger that passes on what the module logs, why it failed, and which credentials were withheld. */
 export function moduleLogger(tell: (line: LoggedLine) => void): Logger {
   const at = (level: LoggedLine["level"]) => {
     return (fields: LogFields, message: string): void => {
-      const { guest, kv } = fields;
+      const { credentials, guest, kv } = fields;
       if (typeof guest === "string") {
         const said = typeof kv === "object" && kv !== null ? kv : {};
         tell({ level, message: guest, fields: said as LogFields });
+        return;
+      }
+      if (level === "warn" && Array.isArray(credentials)) {
+        tell({ level, message, fields: { credentials } });
         return;
       }
       const text = fields[TOLD.get(message) ?? ""];

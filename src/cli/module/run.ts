@@ -165,12 +165,12 @@ async function runCommand(
         );
     };
     try {
-      const local = runtime.createFunction({
-        engine: withSnapshotNote(runtime.engine(), say),
-      });
+      const engine = withSnapshotNote(runtime.engine(), say);
+      // A new function for each run, because each logs a warning only once.
+      const next = () => once(runtime.createFunction({ engine }));
       await (options.watch
-        ? forEver(filesOf(wasmFile, options), () => once(local), say)
-        : once(local));
+        ? forEver(filesOf(wasmFile, options), next, say)
+        : next());
     } finally {
       await runtime.close();
     }

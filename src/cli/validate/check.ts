@@ -147,7 +147,7 @@ async function admit(
   if (resolve === null) {
     if (!mayHaveManifest(source))
       findings.warnings.push(
-        ...withheldWarnings(credentials, source, NO_GRANTS.carried),
+        ...withheldWarnings(credentials, source, NO_GRANTS),
       );
     return;
   }

@@ -151,13 +151,13 @@ async function judgeModule(
       offline: { credentials },
       checkCompatibility: (manifest) =>
         suitModule(manifest, module, step, findings),
-      async onGranted({ carried }, manifest) {
+      async onGranted(grants, manifest) {
         const refusals =
           manifest &&
           (await admission.declaredRefusals({ ...asked, manifest }, logger));
         for (const message of refusals ?? [])
           warnings.push({ code: "declared-refused", message });
-        warnings.push(...withheldWarnings(credentials, chosen.source, carried));
+        warnings.push(...withheldWarnings(credentials, chosen.source, grants));
       },
       onLoad({ carried, env }) {
         findings.grants = {

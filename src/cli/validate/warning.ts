@@ -1,6 +1,8 @@
 import {
   type AdmittedInput,
+  ANY_CREDENTIAL,
   type Exposure,
+  type Grants,
   guestfnConfigWarning,
   type InputCeilings,
 } from "../../admission/index.js";
@@ -143,14 +145,17 @@ export function pullWarnings(
   ];
 }
 
-/** Whether the step has credentials that its module does not get; `carried` are those that it does. */
+/** A warning for each step credential that the module does not receive. */
 export function withheldWarnings(
   credentials: ReadonlySet<string> | null,
   source: ModuleSource,
-  carried: ReadonlySet<string>,
+  { carried, credentials: requested }: Grants,
 ): Warning[] {
+  const reason = requested.includes(ANY_CREDENTIAL)
+    ? "a policy or the signed module manifest does not permit it"
+    : "it has no manifest that requires it";
   return withheldNames(credentials ?? [], carried, source).map((name) => ({
     code: "credential-withheld",
-    message: `the module does not get the step's credential ${quoted(name)}: it has no manifest that requires it`,
+    message: `the module does not get the step's credential ${quoted(name)}: ${reason}`,
   }));
 }

@@ -27,6 +27,7 @@ const WHOLE_INPUTS: readonly InputRow[] = [
       compositionPolicy: POLICY,
       limits: { timeout: "5s", memory: "128Mi", concurrency: 3 },
       responseCache: { maxAge: "1h" },
+      ttl: "10m",
       config: { greeting: "hello", list: [1, null, { deep: true }] },
     },
   },
@@ -218,6 +219,10 @@ const VALUES: readonly InputRow[] = [
     ],
     (memory) => limited({ memory }),
   ),
+  ...rowsOf("ttl", ["0", "0s", "1ns", "1h30m"], (ttl) => ({
+    ...pathModule(),
+    ttl,
+  })),
   ...rowsOf("responseCache.maxAge", ["1ns", "1h30m", "8760h"], (maxAge) => ({
     ...pathModule(),
     responseCache: { maxAge },

@@ -175,6 +175,14 @@ const LIMITS: readonly RefusedRow[] = [
     ],
     (maxAge) => ({ ...pathModule(), responseCache: { maxAge } }),
   ),
+  ...rowsOf(
+    "ttl",
+    ["", "-1h", "60", "1d", "1 h", `${"0".repeat(127)}5s`, ...NOT_TEXTS],
+    (ttl) => ({
+      ...pathModule(),
+      ttl,
+    }),
+  ),
   ...rowsOf("responseCache", [{}, true, "1h", ["1h"]], (responseCache) => ({
     ...pathModule(),
     responseCache,

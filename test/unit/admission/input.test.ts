@@ -688,7 +688,7 @@ describe("admission/input", () => {
           '{"apiVersion":"wasm.fn.crossplane.io/v1","kind":"Input","__proto__":{"module":{}}}',
         ) as JsonObject,
         code: "field-unknown",
-        want: "unknown field __proto__, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom, profile, namePrefix",
+        want: "unknown field __proto__, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, ttl, config, configFrom, profile, namePrefix",
       },
       {
         name: "an unknown field with a hostile name",
@@ -706,13 +706,13 @@ describe("admission/input", () => {
         name: "an unknown field whose name is too long for one",
         object: input({ module: PATH_MODULE, ["a".repeat(65)]: {} }),
         code: "field-unknown",
-        want: "unknown field (its name is not a valid field name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom, profile, namePrefix",
+        want: "unknown field (its name is not a valid field name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, ttl, config, configFrom, profile, namePrefix",
       },
       {
         name: "an unknown field with the longest name",
         object: input({ module: PATH_MODULE, ["a".repeat(64)]: {} }),
         code: "field-unknown",
-        want: `unknown field ${"a".repeat(64)}, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom, profile, namePrefix`,
+        want: `unknown field ${"a".repeat(64)}, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, ttl, config, configFrom, profile, namePrefix`,
       },
       {
         name: "the removed policy, set to null",

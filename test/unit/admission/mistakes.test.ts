@@ -77,14 +77,14 @@ describe("admission/mistakes", () => {
       },
       want: ["constructor", "toString"].map(
         (name) =>
-          `${name}: unknown field ${name}, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom, profile, namePrefix`,
+          `${name}: unknown field ${name}, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, ttl, config, configFrom, profile, namePrefix`,
       ),
     },
     {
       name: "a field whose name is a path, and what is missing",
       fields: { "module.oci.ref": "ghcr.io/a/b" },
       want: [
-        "module.oci.ref: unknown field (its name is not a valid field name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, config, configFrom, profile, namePrefix",
+        "module.oci.ref: unknown field (its name is not a valid field name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, ttl, config, configFrom, profile, namePrefix",
         "module: module is required",
       ],
     },

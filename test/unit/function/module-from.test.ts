@@ -147,6 +147,85 @@ describe("function minimum TTL", () => {
   });
 });
 
+describe("function step TTL", () => {
+  const input = { ...fromInput, ttl: "2s" };
+  const meta = (seconds: number, nanos = 0) => ({
+    tag: "own",
+    ttl: { seconds: BigInt(seconds), nanos },
+  });
+  const fatal = [{ severity: Severity.FATAL, message: "no" }];
+  const requirements = {
+    resources: { a: { apiVersion: "v1", kind: "ConfigMap" } },
+  };
+  const failing = (code) => ({
+    loader: { resolve: () => Promise.reject(new LoaderError(code, "no")) },
+  });
+
+  it.each([
+    {
+      name: "replaces the module's TTL",
+      result: { meta: meta(60, 5) },
+      want: 2,
+    },
+    { name: "replaces a TTL of 0", result: { meta: meta(0) }, want: 2 },
+    { name: "applies without a meta", result: {}, want: 2 },
+    {
+      name: "applies to a fatal result",
+      result: { meta: meta(60), results: fatal },
+      want: 2,
+    },
+    {
+      name: "applies to a permanent error",
+      spec: {},
+      want: 2,
+    },
+    {
+      name: "applies to a skipped step",
+      fields: { module: { ...input.module, allowEmpty: true } },
+      spec: {},
+      want: 2,
+    },
+    {
+      name: "may be 0",
+      result: { meta: meta(60) },
+      fields: { ttl: "0s" },
+      want: 0,
+    },
+    {
+      name: "keeps 0 for a transient error",
+      options: failing("registry-unreachable"),
+      want: 0,
+    },
+    {
+      name: "keeps 0 for a fatal result without a TTL",
+      result: { meta: meta(0), results: fatal },
+      want: 0,
+    },
+    {
+      name: "is 0 for unmet requirements",
+      result: { meta: meta(60), requirements },
+      want: 0,
+    },
+    {
+      name: "is 0 for unmet requirements without a meta",
+      result: { requirements },
+      want: 0,
+    },
+  ])("$name", async ({ fields, options, result = {}, spec, want }) => {
+    const call = pipeline(result, {
+      minModuleTtlNanos: 10_000_000_000n,
+      ...options,
+    });
+
+    const response = await call({ input: { ...input, ...fields }, spec });
+
+    expect(response.meta.ttl).toMatchObject({
+      seconds: BigInt(want),
+      nanos: 0,
+    });
+  });
+});
+
 describe("function claim warning", () => {
   const spec = { module: "a.wasm", claimRef };
   const trap = new EngineError(

@@ -4,6 +4,7 @@
  */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
+import { ANY_CREDENTIAL } from "../../../admission/index.js";
 import {
   LEFT_OUT,
   LEFT_OUT_BASE64,
@@ -62,9 +63,14 @@ export function lackedCredentials(
   { leftOut }: Sample,
 ): string[] {
   const { credentials = [], env = [] } = manifest?.requires ?? {};
+  if (credentials.includes(ANY_CREDENTIAL)) return credentialPaths(leftOut);
   return [...credentials, ...env.map(({ credential }) => credential)]
     .map((name) => pathBelow("credentials", name))
     .filter((path) => leftOut.includes(path));
+}
+
+function credentialPaths(leftOut: readonly string[]): string[] {
+  return leftOut.filter((path) => path.startsWith("credentials"));
 }
 
 /** Says of a file without a manifest that it gets none of the step's credentials: in the cluster it may. */
@@ -72,9 +78,7 @@ export function withheldCredentials(
   versions: Both<Version>,
   samples: readonly Sample[],
 ): string[] {
-  const paths = samples.flatMap(({ leftOut }) =>
-    leftOut.filter((path) => path.startsWith("credentials")),
-  );
+  const paths = samples.flatMap(({ leftOut }) => credentialPaths(leftOut));
   if (paths.length === 0) return [];
   return SIDES.filter(
     (side) => versions[side].ref === null && versions[side].manifest === null,

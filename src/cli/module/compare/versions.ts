@@ -1,4 +1,4 @@
-import { requirementsOf } from "../../../admission/index.js";
+import { ANY_CREDENTIAL, requirementsOf } from "../../../admission/index.js";
 import { createRequestScope } from "../../../common/request-scope.js";
 import type { Runtime } from "../../../runtime/create.js";
 import type { FoundModule } from "../../common/find-module.js";
@@ -37,10 +37,15 @@ export function newlyRequired(versions: Both<Version>): string[] {
   const before = new Set(
     requiredBy(versions.old).map(({ question }) => JSON.stringify(question)),
   );
-  return requiredBy(versions.new)
+  const added = requiredBy(versions.new)
     .filter(({ question }) => !before.has(JSON.stringify(question)))
-    .map(
-      ({ sentence }) =>
-        `only the new module requires ${sentence}: give --sandbox-policy-file to see whether the operator grants it`,
-    );
+    .map(({ sentence }) => sentence);
+  const takesAny = ({ manifest }: Version) =>
+    manifest?.requires.credentials.includes(ANY_CREDENTIAL) === true;
+  if (takesAny(versions.new) && !takesAny(versions.old))
+    added.push('every permitted step credential ("*")');
+  return added.map(
+    (sentence) =>
+      `only the new module requires ${sentence}: give --sandbox-policy-file to see whether the operator grants it`,
+  );
 }

@@ -1,8 +1,15 @@
-import type { ModuleManifest } from "../../../admission/index.js";
+import {
+  ANY_CREDENTIAL,
+  type ModuleManifest,
+} from "../../../admission/index.js";
 import { forbidRules, grantRules } from "./grant-rules.js";
 import { permitRule } from "./permit-rule.js";
 
 type Manifest = Pick<ModuleManifest, "declares" | "requires">;
+
+const ANY_CREDENTIAL_RULE = `permit (principal, action == Action::"spendCredential", resource)
+unless { context has repository };
+`;
 
 const EMPTY_MANIFEST: Manifest = {
   requires: { privateTmp: false, egress: [], env: [], credentials: [] },
@@ -16,10 +23,13 @@ const EMPTY_MANIFEST: Manifest = {
  */
 export function compositionPolicyFor(manifest: Manifest | null): string {
   const known = manifest ?? EMPTY_MANIFEST;
+  // The author of this step chooses both the module and its credentials. A hook's author does not.
+  const takesAny = known.requires.credentials.includes(ANY_CREDENTIAL);
   return [
     ...grantRules(known),
+    ...(takesAny ? [ANY_CREDENTIAL_RULE] : []),
     ...resourceRules(known),
-    forbidRules(known).join(""),
+    forbidRules(known, takesAny ? "credentials" : undefined).join(""),
     unrestrictedComment(known),
   ]
     .filter((text) => text !== "")

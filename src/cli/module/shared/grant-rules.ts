@@ -1,4 +1,7 @@
-import type { ModuleManifest } from "../../../admission/index.js";
+import {
+  ANY_CREDENTIAL,
+  type ModuleManifest,
+} from "../../../admission/index.js";
 import { permitRule } from "./permit-rule.js";
 
 type Requires = ModuleManifest["requires"];
@@ -18,11 +21,14 @@ export function grantRules({
  * only the actions that it names, so without them a later version could add any of these. They are not
  * for the operator policy, which denies by default and applies to every module.
  */
-export function forbidRules({
-  requires,
-}: Pick<ModuleManifest, "requires">): readonly string[] {
+export function forbidRules(
+  { requires }: Pick<ModuleManifest, "requires">,
+  except?: keyof Requires,
+): readonly string[] {
   return (Object.keys(rulesFor) as (keyof Requires)[])
-    .filter((field) => rulesFor[field](requires).length === 0)
+    .filter(
+      (field) => field !== except && rulesFor[field](requires).length === 0,
+    )
     .map((field) => FORBID_RULES[field]);
 }
 
@@ -32,7 +38,8 @@ export function requiredCredentials({
 }: Pick<ModuleManifest, "requires">): readonly string[] {
   const { credentials, env } = requires;
   const ofEnv = env.map(({ credential }) => credential);
-  return [...new Set([...ofEnv, ...credentials])];
+  const named = credentials.filter((name) => name !== ANY_CREDENTIAL);
+  return [...new Set([...ofEnv, ...named])];
 }
 
 /** Which of them come from where does not matter to a rule: env and credentials share theirs. */

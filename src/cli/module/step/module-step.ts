@@ -1,4 +1,4 @@
-import type { JsonObject } from "../../../admission/index.js";
+import { ANY_CREDENTIAL, type JsonObject } from "../../../admission/index.js";
 import type { OciReference } from "../../../common/ports.js";
 import { moduleObject } from "../shared/yaml-snippets.js";
 import {
@@ -56,7 +56,12 @@ export function stepFor(
   cacheMaxAge: string | null = null,
   from: string | null = null,
 ): ModuleStep {
-  const granted = manifest === null ? [] : grantRules(manifest);
+  const granted = manifest === null ? [] : [...grantRules(manifest)];
+  // A rule for every credential would apply to every module.
+  if (manifest?.requires.credentials.includes(ANY_CREDENTIAL))
+    granted.push(
+      "// Permit spendCredential for each step credential that the module should receive.\n",
+    );
   const names = manifest === null ? [] : requiredCredentials(manifest);
   const fields = configSchema === null ? null : configFields(configSchema);
   const config = requiredValues(fields ?? []);

@@ -41,6 +41,12 @@ function gateOf(answer: PresenceAnswer, isAudit = false) {
   return {
     decided,
     lines,
+    allows: (credential: string) =>
+      gate.allows(source, {
+        action: "spendCredential",
+        credential,
+        repository: null,
+      }),
     admit: () => gate.admit(source, logger),
     authorise: (requires: Partial<Requirements>) =>
       gate.authorise(
@@ -65,6 +71,17 @@ function refusal(work: () => void) {
 const absent = { kind: "absent", place: "path:m.wasm" } as const;
 
 describe("admission/signed-manifests/gate", () => {
+  it('limits "*" to the credentials that the signed manifest lists, unless it only audits', () => {
+    const answer = asking("db", { headless: ["credential:spend"] });
+    const { allows, authorise } = gateOf(answer);
+
+    authorise({ credentials: ["*"] });
+
+    expect(["db", "admin"].filter(allows)).toEqual(["db"]);
+    expect(gateOf(absent).allows("db")).toBe(false);
+    expect(gateOf(answer, true).allows("admin")).toBe(true);
+  });
+
   it("lets a module in that is present", () => {
     const { admit, decided } = gateOf(asking("db", { headless: ["a:b"] }));
 

@@ -210,6 +210,10 @@ describe("cli/module/step", () => {
       warnings: [{ code: "egress-unsigned" }],
     },
     {
+      name: "that takes any credential",
+      manifest: { requires: { credentials: ["*", "db"] } },
+    },
+    {
       name: "with a private /tmp",
       manifest: { requires: { filesystem: { privateTmp: true } } },
     },
