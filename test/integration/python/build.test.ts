@@ -7,6 +7,7 @@ import {
   readdir,
   readFile,
   rm,
+  symlink,
   writeFile,
 } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -118,7 +119,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       dir = await converted({
         "requirements.txt": "-r base.txt\n",
         "base.txt":
-          "crossplane-function-sdk-python==0.15.1\nrpds-py # not pinned\n",
+          "crossplane-function-sdk-python==0.15.1\nrpds-py # not pinned\ncryptography\ngoogle-re2\n",
         "function/fn.py": [
           "import subprocess",
           "from typing import TYPE_CHECKING",
@@ -129,9 +130,12 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
           "    import rpds",
           "    import not_installed",
           "    from . import helper",
+          "    from . import native",
           RUNNER,
         ].join("\n"),
         "function/helper.py": "import ssl\n",
+        "function/native.py":
+          "def late():\n    import re2\n    import cryptography.exceptions\n    import boto3\n",
       });
       first = await shell("./build", dir);
     }, TIMEOUT_MS);
@@ -149,7 +153,27 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
         "function/fn.py:7: import failed: rpds.rpds is a native extension, which a module cannot load",
         "function/fn.py:8: import failed: No module named 'not_installed'",
         `function/helper.py:1: cannot import ssl: ${noSockets}`,
+        expect.stringMatching(
+          /native\.py:2: .* re2\._re2 is a native extension/u,
+        ),
+        expect.stringMatching(/native\.py:3: .*\._rust is a native extension/u),
+        expect.stringMatching(
+          /native\.py:4: cannot import boto3: .*no sockets/u,
+        ),
       ]);
+    });
+
+    it.each([
+      ["protobuf==6.33.5", 0],
+      ["pydantic==2.9.*", 0],
+      ["protobuf==3.20.3", 1],
+      ["protobuf==8.0.0", 1],
+      ["pydantic==1.10.2", 1],
+      ["pydantic==2.99.0", 1],
+    ])("overrides only a compatible exact pin: %s", async (pin, code) => {
+      const check = `.venv-module/bin/python3 -I wasmfn/builder/check_pins.py 'protobuf==7.36.2 pydantic==2.14.4'`;
+
+      expect(await shell(`${check} '${pin}'`, dir)).toMatchObject({ code });
     });
 
     it("runs pip again only after a change, and refuses another protobuf", async () => {
@@ -173,6 +197,74 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
           "the project requires protobuf<7, but the module's native extensions need protobuf 7.36.2",
         ),
       });
+    });
+  });
+
+  describe.skipIf(missingPythonTools())("other layouts", () => {
+    async function buildAndRun(dir: string) {
+      const built = await shell("./build", dir);
+      expect(built.code, built.output).toBe(0);
+      const { output } = await shell(
+        `${COMMAND} module run out/*.wasm --output json 2>/dev/null`,
+        dir,
+        { XDG_CACHE_HOME: join(parent, "cache") },
+      );
+      return { log: built.output, results: JSON.parse(output).results };
+    }
+
+    it("runs an Upbound embedded function with linked models and exact pins, and warns about what cannot work", async () => {
+      const dir = await project({
+        ".up/models/io/bucket.py":
+          "import pydantic\n\nclass Bucket(pydantic.BaseModel):\n    kind: str = 'Bucket'\n",
+        "lazy/pyproject.toml":
+          '[project]\nname = "lazy"\nversion = "1"\ndependencies = ["rpds-py"]\n',
+        "lazy/lazy.py": "def later():\n    import rpds\n",
+        "fn/requirements.txt":
+          "crossplane-function-sdk-python==0.9.0\npydantic==2.12.4\nhttpx\n../lazy\n",
+        "fn/main.py": [
+          "import httpx, lazy",
+          "from crossplane.function import response",
+          "from .model.io import bucket",
+          "def compose(req, rsp):",
+          "    response.normal(rsp, bucket.Bucket().kind)",
+        ].join("\n"),
+      });
+      const folder = join(dir, "fn");
+      await symlink("../.up/models", join(folder, "model"));
+      expect(await shell(INIT, folder)).toMatchObject({ code: 0 });
+
+      const { log, results } = await buildAndRun(folder);
+
+      expect(results).toMatchObject([{ message: "Bucket" }]);
+      expect(log).toMatch(
+        /note: the module uses pydantic .* selected 2\.12\.4/u,
+      );
+      expect(log.match(/^warning: .*/gmu)).toEqual([
+        expect.stringContaining("httpx cannot send requests"),
+        expect.stringContaining("rpds.rpds is a native extension of rpds-py"),
+      ]);
+    });
+
+    it("runs a function with its own generated protobuf code and no SDK", async () => {
+      const generated = "test/guests/python-private-sdk/run_function_pb2.py";
+      const dir = await converted({
+        "requirements.txt": "protobuf\n",
+        "acme/run_function_pb2.py": await readFile(
+          join(root, generated),
+          "utf8",
+        ),
+        "acme/fn.py": [
+          "from . import run_function_pb2 as fnv1",
+          "class Runner:",
+          "    def RunFunction(self, req, _):",
+          "        assert isinstance(req, fnv1.RunFunctionRequest)",
+          "        return fnv1.RunFunctionResponse(results=[{'severity': 3, 'message': 'own'}])",
+        ].join("\n"),
+      });
+
+      expect((await buildAndRun(dir)).results).toMatchObject([
+        { message: "own" },
+      ]);
     });
   });
 

@@ -4,6 +4,7 @@ import {
   mkdtemp,
   readFile,
   rm,
+  stat,
   symlink,
   writeFile,
 } from "node:fs/promises";
@@ -62,6 +63,7 @@ describe.skipIf(missingPythonTools())(
       dir = await mkdtemp(join(tmpdir(), "python function "));
       project = join(dir, "function-buckets");
       await cp(SOURCE, project, { recursive: true });
+      await writeFile(join(project, "function/.env"), "TOKEN=hunter2");
       await succeed(`node "${root}/dist/main.js" module init . --lang python`);
       buildOutput = await succeed("./build", await onlyTheReleasePackage());
       engine = await startEngine({ fastFirstCompile: true });
@@ -148,7 +150,7 @@ describe.skipIf(missingPythonTools())(
 
     it("edits no file, and reports the protobuf version that it replaces", async () => {
       const { output } = await shell(
-        `diff -r -x __pycache__ "${SOURCE}" .`,
+        `diff -r -x __pycache__ -x .env "${SOURCE}" .`,
         project,
         { LC_ALL: "C" },
       );
@@ -193,6 +195,18 @@ describe.skipIf(missingPythonTools())(
       ["optional_extension", { a: [1, "ü"] }],
       ["missing_file", "FileNotFoundError"],
       [
+        "time_zones",
+        ["2026-07-01T08:00:00-04:00", "2026-07-01T21:00:00+09:00"],
+      ],
+      [
+        "templates",
+        ["grüezi, world", "greeting.j2", "grüezi, world", "greeting.j2"],
+      ],
+      [
+        "data_files",
+        ["grüezi, {{ name }}\n", "grüezi, {{ name }}\n", ["greeting.j2"]],
+      ],
+      [
         "validation",
         [
           '{"size":3,"name":"a","url":"https://example.com/","born":"2001-02-03T04:05:00Z"}',
@@ -207,6 +221,24 @@ describe.skipIf(missingPythonTools())(
       expect((await callNative({ probe: name })).context?.["result"]).toEqual(
         want,
       );
+    });
+
+    it("embeds data files read-only, and no hidden files", async () => {
+      expect(await probe("unavailable_files")).toEqual([
+        "Read-only file system",
+        "No such file or directory",
+      ]);
+    });
+
+    it("prints no warning for optional extensions, and needs no second build", async () => {
+      const sizeOf = async () =>
+        (await stat(join(project, "out/function-buckets.wasm"))).size;
+      const first = await sizeOf();
+
+      await succeed("./build");
+
+      expect(buildOutput).not.toContain("warning");
+      expect(first / (await sizeOf())).toBeCloseTo(1, 1);
     });
 
     it("draws new random values in each run", async () => {

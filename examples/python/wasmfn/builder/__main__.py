@@ -14,6 +14,7 @@ def main() -> int:
     commands = parser.add_subparsers(dest="command", required=True)
     module = commands.add_parser("module", help="build the module")
     module.add_argument("--venv", type=Path, required=True, help="created if missing")
+    module.add_argument("--package", help="import the project's folder as this package")
     module.add_argument("output", type=Path, help="the .wasm file to write")
     export = commands.add_parser("extensions", help="export the native extensions")
     export.add_argument("output", type=Path, help="the folder to copy them to")
@@ -22,7 +23,7 @@ def main() -> int:
     output = arguments.output.absolute()
     try:
         if arguments.command == "module":
-            component.build(arguments.venv.absolute(), output)
+            component.build(arguments.venv.absolute(), output, arguments.package)
             print(f"built {output} ({output.stat().st_size} bytes)")
         else:
             for folder in extensions.provide().values():

@@ -1,12 +1,14 @@
 """Runs componentize-py, which imports the function and snapshots the interpreter."""
 
+import json
 import os
 import shutil
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
-from . import environment, extensions
+from . import environment, extensions, lazy_extensions, sources
 from .errors import BuildError
 
 SUPPORT = Path(__file__).parent.parent
@@ -15,14 +17,20 @@ SUFFIX = ".cpython-314-wasm32-wasi.so"
 IMPORT_PATHS = {"protobuf": "google/_upb/_message", "pydantic-core": "_pydantic_core"}
 
 
-def build(venv: Path, output: Path) -> None:
+def build(venv: Path, output: Path, package: str | None) -> None:
     """Builds the project in the working directory."""
     folders = extensions.provide()
     installed = environment.prepare(venv)
     with tempfile.TemporaryDirectory(prefix="wasmfn-") as temporary:
         work = Path(temporary)
         _stage(folders, work)
-        module = _componentize(installed, work)
+        project = sources.folders(package, venv / "wasmfn-project")
+        module = _componentize(installed, project, work)
+        if not installed.bytecode_stamp.exists():
+            # Compiling the sources left 12 MB of garbage in the first snapshot.
+            module = _componentize(installed, project, work)
+            installed.bytecode_stamp.touch()
+        _print_warnings(installed, work)
         if not output.parent.exists():
             output.parent.mkdir(parents=True)
             (output.parent / ".gitignore").write_text("*\n")
@@ -44,10 +52,20 @@ def _stage(folders: dict[str, Path], work: Path) -> None:
     (work / "wasmfn_build.py").write_text(f"VERSIONS = {versions!r}\n")
 
 
-def _componentize(installed: environment.Environment, work: Path) -> Path:
+def _print_warnings(installed: environment.Environment, work: Path) -> None:
+    report = json.loads((work / "report.json").read_text())
+    lazy = lazy_extensions.warnings(
+        installed.packages, set(report["imported"]), report["attempted"]
+    )
+    for warning in [*report["warnings"], *lazy]:
+        print(f"warning: {warning}", file=sys.stderr)
+
+
+def _componentize(
+    installed: environment.Environment, project: list[Path], work: Path
+) -> Path:
     module = work / "module.wasm"
-    sources = [Path.cwd(), *filter(Path.is_dir, [Path.cwd() / "src"])]
-    path = [work, SUPPORT / "guest", *sources, installed.module_packages]
+    path = [work, SUPPORT / "guest", *project, installed.module_packages]
     result = subprocess.run(
         [
             *(installed.root / "bin/componentize-py", "--quiet"),

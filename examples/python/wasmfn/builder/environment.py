@@ -8,14 +8,12 @@ from importlib import metadata
 from pathlib import Path
 
 from . import dependencies, extensions
-from .errors import BuildError, run
+from .errors import run
 
 # The recipes build for the CPython in this componentize-py.
 TOOLS = ("componentize-py==0.25.1", "packaging==26.4")
 # The release that requires the pydantic-core of recipes/sources.txt.
 PYDANTIC = "2.14.4"
-
-SDK = "crossplane-function-sdk-python"
 
 
 @dataclass(frozen=True)
@@ -38,6 +36,11 @@ class Environment:
     def module_packages(self) -> Path:
         """The packages that match the native extensions. They take precedence."""
         return self.root / "wasmfn-packages"
+
+    @property
+    def bytecode_stamp(self) -> Path:
+        """Exists once a build has compiled the installed packages."""
+        return self.module_packages / "wasmfn-compiled"
 
 
 def module_versions() -> dict[str, str]:
@@ -73,6 +76,9 @@ def _install(environment: Environment, wanted: dependencies.Dependencies) -> Non
     run(task, environment.python, "-I", check, " ".join(pins), *wanted.requirements)
     run(task, *pip, *wanted.arguments)
     shutil.rmtree(environment.module_packages, ignore_errors=True)
+    # zoneinfo needs this package where the system has no time zone files.
+    if not (environment.packages / "tzdata").is_dir():
+        pins.append("tzdata")
     run(task, *pip, "--target", environment.module_packages, *pins)
 
 
@@ -82,8 +88,6 @@ def _report_versions(environment: Environment) -> None:
         dependencies.normalize(each.name): each.version
         for each in metadata.distributions(path=[str(environment.packages)])
     }
-    if SDK not in installed:
-        raise BuildError(f"the project's dependencies do not include {SDK}")
     for name, version in module_versions().items():
         if installed.get(name, version) != version:
             print(

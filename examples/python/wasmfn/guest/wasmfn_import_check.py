@@ -15,6 +15,11 @@ _NO_PROCESSES = "a module cannot start processes"
 _UNSUPPORTED = {
     "ctypes": "a module cannot load native libraries",
     **dict.fromkeys(
+        ("boto3", "botocore"),
+        "it needs its own TLS connections, and a module has no sockets; "
+        "compose a managed resource, or call the API with requests",
+    ),
+    **dict.fromkeys(
         "asyncio.subprocess multiprocessing pty subprocess".split(), _NO_PROCESSES
     ),
     **dict.fromkeys(

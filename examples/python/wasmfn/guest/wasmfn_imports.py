@@ -5,7 +5,10 @@ import sys
 import zlib
 from collections.abc import Sequence
 from importlib import machinery, util
+from importlib.resources import readers
 from types import ModuleType
+
+import wasmfn_files
 
 # These need a terminal, a display or processes, or only serve development.
 _NOT_EMBEDDED = frozenset(
@@ -26,20 +29,28 @@ class _PydanticExtension:
 
 
 class _NativeExtensions:
-    """The last finder: it names an extension that exists only for the build machine."""
+    """Runs before PathFinder, and names an extension that is for the build machine."""
+
+    def __init__(self) -> None:
+        self.attempted: set[str] = set()
 
     def find_spec(
         self, name: str, path: Sequence[str] | None, _target: object = None
     ) -> machinery.ModuleSpec | None:
+        spec = machinery.PathFinder.find_spec(name, path)
+        # Without an origin it is only a folder, such as the extension's type stubs.
+        if spec and spec.origin:
+            return spec
         prefix = f"{name.rpartition('.')[2]}."
         for folder in filter(os.path.isdir, path or sys.path):
             for file in os.listdir(folder):
                 if file.startswith(prefix) and file.endswith(".so"):
+                    self.attempted.add(name)
+                    # With `name=`, `from package import extension` would discard it.
                     raise ModuleNotFoundError(
-                        f"{name} is a native extension, which a module cannot load",
-                        name=name,
+                        f"{name} is a native extension, which a module cannot load"
                     )
-        return None
+        return spec
 
 
 class _EmbeddedSources:
@@ -79,6 +90,14 @@ class _EmbeddedSources:
     def create_module(self, _spec: machinery.ModuleSpec) -> None:
         return None
 
+    def get_resource_reader(self, name: str) -> readers.FileReader:
+        return readers.FileReader(
+            machinery.SourceFileLoader(name, self._files[name][0])
+        )
+
+    def get_data(self, path: str) -> bytes:
+        return wasmfn_files.read(path)
+
     def exec_module(self, module: ModuleType) -> None:
         path, source = self._files[module.__name__]
         if source is not None:
@@ -100,7 +119,23 @@ def install() -> None:
     ]
     sys.path_importer_cache.clear()
     sys.meta_path.insert(0, _PydanticExtension())
-    sys.meta_path.append(_native_extensions)
+    sys.meta_path.insert(sys.meta_path.index(machinery.PathFinder), _native_extensions)
+
+
+def attempted_extensions() -> list[str]:
+    """Returns the native extensions that some code has tried to import."""
+    return sorted(_native_extensions.attempted)
+
+
+def imported_packages() -> dict[str, list[str]]:
+    """Returns the folders of each imported package outside the standard library."""
+    return {
+        name: list(vars(module).get("__path__", []))
+        for name, module in list(sys.modules.items())
+        if isinstance(module, ModuleType)
+        and "." not in name
+        and name not in sys.stdlib_module_names
+    }
 
 
 def embed_sources() -> None:

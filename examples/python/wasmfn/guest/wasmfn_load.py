@@ -1,6 +1,8 @@
 """Imports the function at build time, and reports why it cannot be a module."""
 
 import importlib
+import json
+import sys
 import traceback
 from pathlib import Path
 from types import ModuleType
@@ -8,6 +10,7 @@ from typing import Any
 
 import wasmfn_asyncio
 import wasmfn_build
+import wasmfn_files
 import wasmfn_http
 import wasmfn_import_check
 import wasmfn_imports
@@ -22,7 +25,10 @@ _PRELOADED = (
     "google.protobuf.descriptor_pb2",
     "google.protobuf.text_format",
     "netrc",
+    "tzdata",
 )
+# HTTP clients with a transport of their own.
+_SOCKET_CLIENTS = ("aiohttp", "httpx")
 
 
 class _LoadError(Exception):
@@ -40,6 +46,7 @@ def load() -> tuple[Any, ModuleType]:
 
 
 def _load() -> tuple[Any, ModuleType]:
+    wasmfn_files.install()
     wasmfn_imports.install()
     wasmfn_asyncio.install()
     wasmfn_http.install()
@@ -60,7 +67,24 @@ def _load() -> tuple[Any, ModuleType]:
     wasmfn_log.enable_debug(wasmfn_import_check.project_modules())
     _warm_up()
     wasmfn_imports.embed_sources()
+    _report(wasmfn_files.embed(wasmfn_imports.imported_packages()))
     return runner, messages
+
+
+def _report(warnings: list[str]) -> None:
+    """Tells the builder what it should warn about."""
+    warnings += [
+        f"{name} cannot send requests, because a module has no sockets; "
+        "use urllib or requests"
+        for name in _SOCKET_CLIENTS
+        if name in sys.modules
+    ]
+    report = {
+        "warnings": warnings,
+        "imported": list(sys.modules),
+        "attempted": wasmfn_imports.attempted_extensions(),
+    }
+    Path(wasmfn_build.__file__).with_name("report.json").write_text(json.dumps(report))
 
 
 def _check_extensions() -> None:
@@ -83,7 +107,16 @@ def _check_extensions() -> None:
 
 
 def _messages() -> ModuleType:
-    """Returns the messages that the SDK's own server passes to a function."""
+    """Returns the project's own generated messages, or else those of the SDK."""
+    own = [
+        module
+        for name, module in sys.modules.items()
+        if name.endswith("run_function_pb2")
+        and not name.startswith("crossplane.function.")
+    ]
+    if own:
+        # v1 sorts before v1beta1.
+        return min(own, key=lambda module: module.DESCRIPTOR.package)
     try:
         return importlib.import_module("crossplane.function.proto.v1.run_function_pb2")
     except ModuleNotFoundError:

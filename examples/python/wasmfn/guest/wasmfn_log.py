@@ -42,7 +42,11 @@ class _Handler(logging.Handler):
 
 def install() -> None:
     """Configures both libraries. The runtime's log level filters the lines."""
-    import structlog
+    logging.basicConfig(level=logging.INFO, format="%(message)s", handlers=[_Handler()])
+    try:
+        import structlog
+    except ModuleNotFoundError:
+        return  # A function with its own protobuf code needs no SDK.
 
     def forward(_: object, method: str, event: MutableMapping[str, Any]) -> NoReturn:
         _log(_LEVELS.get(method, _ERROR), event.pop("event", ""), event)
@@ -55,7 +59,6 @@ def install() -> None:
             forward,
         ]
     )
-    logging.basicConfig(level=logging.INFO, format="%(message)s", handlers=[_Handler()])
 
 
 def enable_debug(modules: Iterable[str]) -> None:

@@ -18,6 +18,26 @@ const SOURCE = /^(?!test_)[A-Za-z_]\w*(?<!_test|_pb2|_pb2_grpc)\.py$/u;
 /** Deep enough for `src/<package>/<subpackage>/fn.py`. */
 const MAX_DEPTH = 3;
 
+/** The runner that Upbound's base image would provide. The build imports the folder as `function`. */
+const EMBEDDED_MODULE = `"""Runs the embedded function's compose, as its base image does."""
+
+import inspect
+
+from crossplane.function import response
+from function import main
+
+
+class Runner:
+    async def RunFunction(self, req, _):
+        rsp = response.to(req)
+        if inspect.isawaitable(result := main.compose(req, rsp)):
+            await result
+        return rsp
+
+
+runner = Runner()
+`;
+
 /** A class with a `RunFunction` method. */
 interface Runner {
   readonly file: string;
@@ -39,13 +59,31 @@ async function additions(folder: string): Promise<Additions> {
   const name = moduleName(basename(folder));
   const files: NewFile[] = [];
   const notes: string[] = [];
+  const isEmbedded = await isEmbeddedFunction(folder);
+  const flags = `--venv .venv-module ${isEmbedded ? "--package function " : ""}`;
+  const adapt = async ({ path, text }: NewFile): Promise<string> => {
+    switch (path) {
+      case "wasmfn.yaml":
+        // The template's schema describes the template's config.
+        return `abi: 2\nname: "${name}"\nversion: 0.1.0\n`;
+      case "build":
+        // The project may have a .venv of its own.
+        return text.replace("--venv .venv ", flags);
+      case "module.py":
+        return isEmbedded
+          ? EMBEDDED_MODULE
+          : moduleSource(text, await findRunner(folder, notes));
+      default:
+        return text;
+    }
+  };
   for (const file of await readTemplate("python", name)) {
     if (!ADDED.test(file.path)) continue;
     if (!(await exists(join(folder, file.path)))) {
-      files.push({ ...file, text: await adapt(file, folder, name, notes) });
+      files.push({ ...file, text: await adapt(file) });
     } else if (file.path === "build" && !(await hasOurBuild(folder))) {
       notes.push(
-        `build exists already; build the module with: python3 -m wasmfn.builder module --venv .venv-module out/${name}.wasm`,
+        `build exists already; build the module with: python3 -m wasmfn.builder module ${flags}out/${name}.wasm`,
       );
     }
   }
@@ -76,24 +114,15 @@ async function hasOurBuild(folder: string): Promise<boolean> {
   );
 }
 
-async function adapt(
-  { path, text }: NewFile,
-  folder: string,
-  name: string,
-  notes: string[],
-): Promise<string> {
-  switch (path) {
-    case "wasmfn.yaml":
-      // The template's schema describes the template's config.
-      return `abi: 2\nname: "${name}"\nversion: 0.1.0\n`;
-    case "build":
-      // The project may have a .venv of its own.
-      return text.replace("--venv .venv ", "--venv .venv-module ");
-    case "module.py":
-      return moduleSource(text, await findRunner(folder, notes));
-    default:
-      return text;
-  }
+/** Whether it has Upbound's layout: `compose(req, rsp)` in main.py, and no server code. */
+async function isEmbeddedFunction(folder: string): Promise<boolean> {
+  const main = join(folder, "main.py");
+  if (!(await exists(main))) return false;
+  const text = await readFileText(main);
+  return (
+    /^(?:async )?def compose\(/mu.test(text) &&
+    !/\bdef RunFunction\(/u.test(text)
+  );
 }
 
 function moduleSource(template: string, { file, name }: Runner): string {
@@ -122,7 +151,7 @@ async function findRunner(folder: string, notes: string[]): Promise<Runner> {
   if (runner === undefined)
     throw new FileError(
       "file-invalid",
-      `${folder} has a Python project and no function: expected a class with a RunFunction method, as in Crossplane's Python SDK`,
+      `${folder} has a Python project and no function: expected a class with a RunFunction method, as in Crossplane's Python SDK, or main.py with compose(req, rsp)`,
     );
   if (runners.length > 1)
     notes.push(

@@ -3,14 +3,19 @@
 import asyncio
 import datetime
 import importlib
+import importlib.resources
 import logging
 import pathlib
+import pkgutil
 import random
 import urllib.error
 import urllib.request
 import uuid
+import zoneinfo
 
+import jinja2
 import pydantic
+import pytz
 import requests
 import structlog
 import yaml
@@ -92,6 +97,41 @@ def missing_file():
         pathlib.Path("missing.yaml").read_text()
     except OSError as error:
         return type(error).__name__
+
+
+def time_zones():
+    noon = datetime.datetime(2026, 7, 1, 12, tzinfo=datetime.UTC)
+    zones = pytz.timezone("America/New_York"), zoneinfo.ZoneInfo("Asia/Tokyo")
+    return [noon.astimezone(zone).isoformat() for zone in zones]
+
+
+def templates():
+    folder = pathlib.Path(__file__).parent / "templates"
+    results = []
+    for loader in jinja2.FileSystemLoader(folder), jinja2.PackageLoader("function"):
+        template = jinja2.Environment(loader=loader).get_template("greeting.j2")
+        results += [template.render(name="world"), *loader.list_templates()]
+    return results
+
+
+def data_files():
+    folder = importlib.resources.files("function") / "templates"
+    return [
+        (folder / "greeting.j2").read_text(encoding="utf-8"),
+        pkgutil.get_data("function.fn", "templates/greeting.j2").decode(),
+        [file.name for file in pathlib.Path(__file__).parent.glob("**/*.j2")],
+    ]
+
+
+def unavailable_files():
+    folder = pathlib.Path(__file__).parent
+    errors = []
+    for name, mode in ("templates/greeting.j2", "w"), (".env", "r"):
+        try:
+            (folder / name).open(mode).close()
+        except OSError as error:
+            errors.append(error.strerror)
+    return errors
 
 
 def randomness():

@@ -1,0 +1,172 @@
+"""Embeds the data files of packages, and serves them read-only under their paths."""
+
+import builtins
+import errno
+import io
+import os
+import stat
+import zlib
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from importlib import machinery
+from typing import Any
+
+MAX_BYTES = 16 << 20
+_NOT_DATA = (".py", ".pyc", ".pyi", ".pyx", ".pxd", ".so", ".c", ".h", "py.typed")
+
+# Both are empty until the end of the build, which reads the real files.
+_files: dict[str, tuple[int, bytes]] = {}
+_folders: dict[str, set[str]] = {}
+
+
+def install() -> None:
+    """Wraps the file functions. Call it before a library keeps a reference to one."""
+    builtins.open = io.open = _embedded_first(io.open, _open)  # type: ignore[misc]
+    os.stat = _embedded_first(os.stat, _stat)
+    os.lstat = _embedded_first(os.lstat, _stat)
+    os.listdir = _embedded_first(os.listdir, _listdir)
+    os.scandir = _embedded_first(os.scandir, _Scan)
+    os.access = _embedded_first(os.access, lambda _, mode, **__: not mode & os.W_OK)
+
+
+def embed(packages: Mapping[str, Sequence[str]]) -> list[str]:
+    """Stores the files in each package's folders, and returns warnings.
+
+    The smallest packages come first. One that does not fit is left out as a whole.
+    """
+    found = {name: _read(folders) for name, folders in packages.items()}
+    sizes = {
+        name: sum(len(data) for _, data in files.values())
+        for name, files in found.items()
+    }
+    warnings, total = [], 0
+    for name in sorted(found, key=sizes.__getitem__):
+        if total + sizes[name] > MAX_BYTES:
+            warnings.append(
+                f"the data files of {name} are not embedded: all packages may have "
+                f"{MAX_BYTES >> 20} MiB compressed. Read them in top-level code"
+            )
+            continue
+        total += sizes[name]
+        _files.update(found[name])
+    for path in _files:
+        while (folder := os.path.dirname(path)) != "/":
+            _folders.setdefault(folder, set()).add(os.path.basename(path))
+            path = folder
+    # pkgutil.get_data calls this.
+    loader: Any = machinery.SourceFileLoader
+    loader.get_data = lambda _, path: read(path)
+    return warnings
+
+
+def read(path: Any) -> bytes:
+    """Returns the content of a file."""
+    with open(path, "rb") as file:
+        return file.read()
+
+
+def _read(folders: Sequence[str]) -> dict[str, tuple[int, bytes]]:
+    """Returns the size and compressed content of each file. Skips hidden files."""
+    files, total = {}, 0
+    for top in folders:
+        for folder, subfolders, names in os.walk(top):
+            subfolders[:] = [name for name in subfolders if name[0] != "."]
+            for name in names:
+                path = os.path.join(folder, name)
+                is_data = name[0] != "." and not name.endswith(_NOT_DATA)
+                if is_data and total <= MAX_BYTES and os.path.isfile(path):
+                    content = read(path)
+                    files[path] = len(content), zlib.compress(content, 1)
+                    total += len(files[path][1])
+    return files
+
+
+def _embedded_first(real: Callable[..., Any], embedded: Callable[..., Any]) -> Any:
+    def wrapper(*arguments: Any, **options: Any) -> Any:
+        if arguments and isinstance(arguments[0], str | os.PathLike):
+            path = os.path.normpath(os.fsdecode(arguments[0]))
+            if path in _files or path in _folders:
+                return embedded(path, *arguments[1:], **options)
+        return real(*arguments, **options)
+
+    return wrapper
+
+
+def _error(code: int, path: str) -> OSError:
+    return OSError(code, os.strerror(code), path)
+
+
+def _open(
+    path: str,
+    mode: str = "r",
+    buffering: int = -1,
+    encoding: str | None = None,
+    errors: str | None = None,
+    newline: str | None = None,
+    **_options: object,
+) -> Any:
+    if path in _folders:
+        raise _error(errno.EISDIR, path)
+    if set(mode) & set("wax+"):
+        raise _error(errno.EROFS, path)
+    content = io.BytesIO(zlib.decompress(_files[path][1]))
+    content.name = path
+    if "b" in mode:
+        return content
+    # A container's default encoding is UTF-8.
+    encoding = "utf-8" if encoding in (None, "locale") else encoding
+    return io.TextIOWrapper(content, encoding, errors, newline)
+
+
+def _stat(path: str, **_options: object) -> os.stat_result:
+    mode = stat.S_IFDIR | 0o555 if path in _folders else stat.S_IFREG | 0o444
+    size = _files[path][0] if path in _files else 0
+    inode = zlib.crc32(os.fsencode(path))
+    return os.stat_result((mode, inode, 0, 1, 0, 0, size, 0, 0, 0))
+
+
+def _listdir(path: str) -> list[str]:
+    if path not in _folders:
+        raise _error(errno.ENOTDIR, path)
+    return sorted(_folders[path])
+
+
+class _Entry:
+    """An os.DirEntry."""
+
+    def __init__(self, folder: str, name: str) -> None:
+        self.name, self.path = name, os.path.join(folder, name)
+
+    def __fspath__(self) -> str:
+        return self.path
+
+    def is_dir(self, **_options: object) -> bool:
+        return self.path in _folders
+
+    def is_file(self, **_options: object) -> bool:
+        return self.path in _files
+
+    def is_symlink(self) -> bool:
+        return False
+
+    is_junction = is_symlink
+
+    def stat(self, **_options: object) -> os.stat_result:
+        return _stat(self.path)
+
+
+class _Scan(Iterator[_Entry]):
+    """The result of os.scandir."""
+
+    def __init__(self, path: str) -> None:
+        self._entries = iter([_Entry(path, name) for name in _listdir(path)])
+
+    def __next__(self) -> _Entry:
+        return next(self._entries)
+
+    def __enter__(self) -> "_Scan":
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        pass
+
+    close = __exit__
