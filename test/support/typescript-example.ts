@@ -24,9 +24,11 @@ const example = join(root, "examples/typescript");
 const cache = join(root, "build/typescript-packages");
 
 /** Links the template's dependencies into a copy of it, so that its build does not install them. */
-export async function linkInstalled(project: string): Promise<void> {
-  for (const folder of [".", "wasmfn"])
-    await link(folder, join(project, folder));
+export async function linkInstalled(
+  project: string,
+  folders = [".", "wasmfn"],
+): Promise<void> {
+  for (const folder of folders) await link(folder, join(project, folder));
 }
 
 /** Writes a project as `module init` did before the template used Crossplane's SDK. */

@@ -1,9 +1,14 @@
 /** Bundles the function and its dependencies into one file for componentize-js. */
-import { isBuiltin } from "node:module";
+import { createRequire, isBuiltin } from "node:module";
 import path from "node:path";
 
 import * as esbuild from "esbuild";
 
+const SDK = "@crossplane-org/function-sdk-typescript";
+/** The adapter uses these dependencies of the SDK. With pnpm and Yarn, only the SDK can resolve them. */
+const SDK_DEPENDENCY = /^(@bufbuild\/protobuf|ts-deepmerge)(\/|$)/;
+/** The `buffer` package and its dependencies. The project's Yarn manifest would refuse them. */
+const OWN_DEPENDENCY = /^(buffer\/index\.js|base64-js|ieee754)$/;
 const SDK_FILE = /[\\/]function-sdk-typescript[\\/]dist[\\/]/;
 /** What the SDK imports for its gRPC server, which a module never starts. */
 const SERVER_IMPORT = /^(@grpc\/grpc-js|pino|(node:)?(fs|path|util))$/;
@@ -57,28 +62,27 @@ export async function bundle(entry, outfile) {
  * @returns {void}
  */
 function setup(build) {
-  let sdkDirectory = "";
-  build.onResolve({ filter: /./ }, ({ path: name, importer, resolveDir }) => {
+  const kind = "import-statement";
+  const require = createRequire(import.meta.url);
+  build.onResolve({ filter: /./ }, async ({ path: name, importer }) => {
     if (importer === own("host.js")) return { path: name, external: true };
     if (name === "buffer" || name === "node:buffer")
-      return build.resolve("buffer/index.js", {
-        kind: "import-statement",
-        resolveDir: import.meta.dirname,
-      });
+      return { path: require.resolve("buffer/index.js") };
     if (name === "process" || name === "node:process")
       return { path: "process", namespace: "wasmfn" };
-    if (name === "ts-deepmerge" && importer === own("merge.js"))
-      return build.resolve(name, {
-        kind: "import-statement",
-        resolveDir: sdkDirectory,
-      });
+    const isOwn = importer.startsWith(own(path.sep));
+    if (isOwn && OWN_DEPENDENCY.test(name))
+      return { path: require.resolve(name) };
+    if (isOwn && SDK_DEPENDENCY.test(name)) {
+      const sdk = await build.resolve(SDK, { kind, resolveDir: process.cwd() });
+      if (sdk.errors.length > 0) return sdk;
+      return build.resolve(name, { kind, resolveDir: path.dirname(sdk.path) });
+    }
     if (!SDK_FILE.test(importer)) return undefined;
     if (SERVER_IMPORT.test(name))
       return { path: "server", namespace: "wasmfn" };
-    if (name === "ts-deepmerge" && path.basename(importer) === "response.js") {
-      sdkDirectory = resolveDir;
+    if (name === "ts-deepmerge" && path.basename(importer) === "response.js")
       return { path: own("merge.js") };
-    }
     return undefined;
   });
   build.onLoad({ filter: /./, namespace: "wasmfn" }, ({ path: name }) => ({
