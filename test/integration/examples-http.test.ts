@@ -322,8 +322,9 @@ describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
     beforeAll(async () => {
       await init("go");
       for (const file of await readdir(at("go", "wasmfn")))
-        if (/^(?:http|lifecycle)/u.test(file))
+        if (/^(?:http|lifecycle|overlay|serve)/u.test(file))
           await rm(at("go", `wasmfn/${file}`));
+      await copyGuest("go/host_wasip1.go", at("go", "wasmfn/host_wasip1.go"));
       await build("go", "go-previous");
       // As for an existing function: this adds the files that are missing.
       await init("go");
