@@ -1,4 +1,6 @@
 /** Fills memory, lets go of it, and has it returned; started by process.test.ts. */
+import { setTimeout as delay } from "node:timers/promises";
+
 import { returnMemory } from "../../../src/engine/process.js";
 
 const megabytes = () => Math.round(process.memoryUsage.rss() / 1e6);
@@ -7,5 +9,9 @@ const before = megabytes();
 let hoard = Array.from({ length: 5_000 }, () => Buffer.alloc(60_000, 1));
 const full = megabytes();
 hoard = hoard.slice(-1);
-returnMemory();
+// V8 frees the buffers on another thread, which a busy machine can delay past the trim.
+for (let attempt = 0; attempt < 50 && megabytes() - before >= 60; attempt++) {
+  returnMemory();
+  await delay(100);
+}
 console.log(JSON.stringify({ before, full, after: megabytes() }), hoard.length);
