@@ -91,6 +91,12 @@ const rules = [
     },
   },
   {
+    name: "only-render-imports-its-helpers",
+    comment: "Move code that several commands need to src/cli/pipeline.",
+    from: { path: "^src/", pathNot: "^src/cli/render(/|\\.ts$)" },
+    to: { path: "^src/cli/render/" },
+  },
+  {
     name: "only-engine-native-loads-the-addon",
     comment: "Ask src/engine for it.",
     from: { path: "^src/", pathNot: "^src/engine/native\\.ts$" },

@@ -7,13 +7,13 @@ import { commandFlags } from "../config/flag-groups.js";
 import type { Clock } from "../common/ports.js";
 import type { RuntimeHost } from "../runtime/create.js";
 import { FileError } from "./files/error.js";
-import { RenderError, type RenderErrorCode } from "./render/error.js";
+import { RenderError, type RenderErrorCode } from "./pipeline/error.js";
 import {
   checkFunctionModules,
   findRoutes,
   parseTarget,
   type Route,
-} from "./render/functions.js";
+} from "./pipeline/functions.js";
 import type { LocalClient } from "./render/local-client.js";
 import {
   formatOutput,
@@ -21,7 +21,7 @@ import {
   formatStream,
   type OutputOptions,
 } from "./render/output.js";
-import { runPipeline } from "./render/pipeline.js";
+import { runPipeline } from "./pipeline/pipeline.js";
 import {
   readRender,
   type RenderArguments,
@@ -30,9 +30,9 @@ import {
 import {
   addRequestOptions,
   functionModuleOption,
-} from "./render/request-options.js";
-import { createRoutedClient, type Timeout } from "./render/routed-client.js";
-import { idleXr } from "./render/stored-xr.js";
+} from "./pipeline/request-options.js";
+import { createRoutedClient, type Timeout } from "./pipeline/routed-client.js";
+import { idleXr } from "./pipeline/xr/stored-xr.js";
 import { declare } from "./outline.js";
 import type { Say } from "./common/exit-code.js";
 import { appendPair, type Pair } from "./common/options.js";

@@ -20,10 +20,10 @@ import {
   readSettings,
   requireModuleDir,
 } from "../runtime/settings.js";
-import { readXr } from "./render/read-xr.js";
-import { readDefinition } from "./render/request-files.js";
-import { addXrOptions, type XrOptions } from "./render/request-options.js";
-import { observedXr } from "./render/stored-xr.js";
+import { readXr } from "./pipeline/xr/read-xr.js";
+import { readDefinition } from "./pipeline/request-files.js";
+import { addXrOptions, type XrOptions } from "./pipeline/request-options.js";
+import { observedXr } from "./pipeline/xr/stored-xr.js";
 import { githubReport } from "./validate/github.js";
 import { type ExitCode, fail, judgeFiles } from "./validate/judge.js";
 import type { ObservedXr } from "./validate/check.js";

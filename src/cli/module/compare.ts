@@ -39,17 +39,17 @@ import {
   type Say,
 } from "../common/exit-code.js";
 import { sayingSo } from "../common/guest-log.js";
-import { findFunctionModules } from "../render/function-modules.js";
+import { findFunctionModules } from "../pipeline/function-modules.js";
 import {
   readRequestFiles,
   type RequestFiles,
-} from "../render/request-files.js";
+} from "../pipeline/request-files.js";
 import {
   addRequestOptions,
   functionModuleOption,
   REQUEST_CONTENT_OPTIONS,
   type RequestOptions,
-} from "../render/request-options.js";
+} from "../pipeline/request-options.js";
 
 /** Adds `module compare`, which says what a new version of a module would change, and for whom. */
 export function addCompareCommand(group: Command, host: RuntimeHost): void {

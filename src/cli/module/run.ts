@@ -14,11 +14,11 @@ import {
 import type { RunFunction } from "../../function/index.js";
 import { callFunction } from "../../runtime/call.js";
 import type { RuntimeHost } from "../../runtime/create.js";
-import { callUntilStable } from "../render/requirements.js";
+import { callUntilStable } from "../pipeline/requirements.js";
 import {
   addRequestOptions,
   REQUEST_CONTENT_OPTIONS,
-} from "../render/request-options.js";
+} from "../pipeline/request-options.js";
 import { outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
 import { openRunRuntime } from "../common/open-runtime.js";

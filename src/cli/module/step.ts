@@ -20,7 +20,7 @@ import {
   stepFor,
   stepObject,
 } from "./step/module-step.js";
-import { isName, NAME_RULE } from "../render/identity.js";
+import { isName, NAME_RULE } from "../pipeline/xr/identity.js";
 import { stepText } from "./step/step-text.js";
 
 /** Adds `module step`, which writes the step of a Composition that runs a published module. */

@@ -2,13 +2,18 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../common/errors.js";
 import { COMPOSITE_LABEL, generatedName } from "../../function/index.js";
-import { RenderError } from "./error.js";
+import { RenderError } from "../pipeline/error.js";
 import { objectOrEmpty, textOrEmpty, without } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { isJsonObject } from "../../util/json.js";
-import { isName, NAME_RULE, rootNameOf, uidOf } from "./identity.js";
+import {
+  isName,
+  NAME_RULE,
+  rootNameOf,
+  uidOf,
+} from "../pipeline/xr/identity.js";
 import { nonStringKeys } from "./metadata.js";
-import { RESOURCE_NAME_ANNOTATION } from "./observed.js";
+import { RESOURCE_NAME_ANNOTATION } from "../pipeline/observed.js";
 
 const CLAIM_LABELS = [
   "crossplane.io/claim-namespace",

@@ -10,12 +10,12 @@ import {
   RECONCILED,
   storedConditions,
   withConditions,
-} from "./conditions.js";
-import { referencesTo } from "./identity.js";
-import type { RenderInputs } from "./inputs.js";
-import { withOwnFields } from "./own-fields.js";
-import type { PipelineOutcome } from "./pipeline.js";
-import { compare } from "./requirements.js";
+} from "../pipeline/xr/conditions.js";
+import { referencesTo } from "../pipeline/xr/identity.js";
+import type { RenderInputs } from "../pipeline/inputs.js";
+import { withOwnFields } from "../pipeline/xr/own-fields.js";
+import type { PipelineOutcome } from "../pipeline/pipeline.js";
+import { compare } from "../pipeline/requirements.js";
 
 /**
  * The composite resource with the status that the pipeline gave it and references to what it is composed of, which

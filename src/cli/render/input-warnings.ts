@@ -10,9 +10,9 @@ import {
   path,
   textOrEmpty,
 } from "../files/fields.js";
-import type { RenderInputs } from "./inputs.js";
+import type { RenderInputs } from "../pipeline/inputs.js";
 import { metadataErrors } from "./metadata.js";
-import { ownFieldsOf } from "./own-fields.js";
+import { ownFieldsOf } from "../pipeline/xr/own-fields.js";
 
 /** Crossplane puts the name in a label. */
 const MAX_XR_NAME_CHARS = 63;

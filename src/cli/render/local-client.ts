@@ -7,14 +7,14 @@ import type { Say } from "../common/exit-code.js";
 import { sayingSo } from "../common/guest-log.js";
 import { openRunRuntime } from "../common/open-runtime.js";
 import type { Pair } from "../common/options.js";
-import type { Step } from "./composition.js";
-import type { FunctionClient } from "./function-client.js";
+import type { Step } from "../pipeline/composition.js";
+import type { FunctionClient } from "../pipeline/function-client.js";
 import {
   convertStep,
   findFunctionModules,
   moduleOf,
-} from "./function-modules.js";
-import type { Route } from "./functions.js";
+} from "../pipeline/function-modules.js";
+import type { Route } from "../pipeline/functions.js";
 
 /** Runs this function, and the modules of `--function-module`, in this process. */
 export interface LocalClient extends FunctionClient {

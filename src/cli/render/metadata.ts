@@ -3,7 +3,7 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../common/errors.js";
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import { isName } from "./identity.js";
+import { isName } from "../pipeline/xr/identity.js";
 
 const LABEL = /^(?=.{1,63}$)[a-z0-9](?:[\w.-]*[a-z0-9])?$/iu;
 const LABEL_RULE =

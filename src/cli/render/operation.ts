@@ -11,11 +11,11 @@ import {
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { findPipeline } from "../files/pipeline.js";
 import { asWritten } from "../files/rounded.js";
-import { condition, RECONCILED } from "./conditions.js";
-import { RenderError } from "./error.js";
-import type { RenderInputs } from "./inputs.js";
-import type { PipelineOutcome } from "./pipeline.js";
-import { compare } from "./requirements.js";
+import { condition, RECONCILED } from "../pipeline/xr/conditions.js";
+import { RenderError } from "../pipeline/error.js";
+import type { RenderInputs } from "../pipeline/inputs.js";
+import type { PipelineOutcome } from "../pipeline/pipeline.js";
+import { compare } from "../pipeline/requirements.js";
 import { warnAboutResources } from "./warnings.js";
 
 /**

@@ -3,12 +3,12 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { Severity } from "../../gen/run_function_pb.js";
 import { composedResource } from "./composed-resource.js";
 import { compositeResource } from "./composite-resource.js";
-import { RenderError } from "./error.js";
-import type { RenderInputs } from "./inputs.js";
-import { RENDER_API } from "./observed.js";
+import { RenderError } from "../pipeline/error.js";
+import type { RenderInputs } from "../pipeline/inputs.js";
+import { RENDER_API } from "../pipeline/observed.js";
 import { operationResources } from "./operation.js";
-import type { PipelineOutcome, StepResult } from "./pipeline.js";
-import { compare } from "./requirements.js";
+import type { PipelineOutcome, StepResult } from "../pipeline/pipeline.js";
+import { compare } from "../pipeline/requirements.js";
 import { warnAboutComposite, warnAboutResources } from "./warnings.js";
 import { writeYaml } from "../files/write-yaml.js";
 
@@ -109,14 +109,6 @@ export function formatStream(documents: readonly JsonObject[]): string {
       return `---\n${writeYaml(document)}`;
     })
     .join("");
-}
-
-/** As protojson writes it. */
-export function severityName(severity: number): string {
-  const found = Object.entries(Severity).find(
-    ([, value]) => value === severity,
-  );
-  return `SEVERITY_${found?.[0] ?? severity}`;
 }
 
 function requireFinite(value: JsonValue): void {

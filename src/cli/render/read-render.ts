@@ -15,16 +15,16 @@ import {
   chooseComposition,
   readOperation,
   readPipeline,
-} from "./composition.js";
-import { type FunctionsFile, functionsFile } from "./functions.js";
-import { isName, NAME_RULE } from "./identity.js";
+} from "../pipeline/composition.js";
+import { type FunctionsFile, functionsFile } from "../pipeline/functions.js";
+import { isName, NAME_RULE } from "../pipeline/xr/identity.js";
 import { warnAboutSteps, warnAboutXr } from "./input-warnings.js";
-import { inputsOf, type RenderInputs } from "./inputs.js";
-import { asStored, replacing } from "./object-store.js";
-import { readXr } from "./read-xr.js";
-import { readRequestFiles } from "./request-files.js";
-import type { RequestOptions } from "./request-options.js";
-import { requireCredentials } from "./secrets.js";
+import { inputsOf, type RenderInputs } from "../pipeline/inputs.js";
+import { asStored, replacing } from "../pipeline/object-store.js";
+import { readXr } from "../pipeline/xr/read-xr.js";
+import { readRequestFiles } from "../pipeline/request-files.js";
+import type { RequestOptions } from "../pipeline/request-options.js";
+import { requireCredentials } from "../pipeline/secrets.js";
 
 /** The files on the command line: XR, Composition and Functions; or Operation and Functions. */
 export type RenderArguments = readonly [

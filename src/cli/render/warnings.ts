@@ -5,11 +5,11 @@ import { escaped, printable, quoted } from "../../common/errors.js";
 import type { State } from "../../gen/run_function_pb.js";
 import type { Say } from "../common/exit-code.js";
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import { checkStatus, fieldList } from "./definition.js";
-import type { RenderInputs } from "./inputs.js";
-import { groupOf, scopeOfKind } from "./kinds.js";
+import { checkStatus, fieldList } from "../pipeline/xr/definition.js";
+import type { RenderInputs } from "../pipeline/inputs.js";
+import { groupOf, scopeOfKind } from "../pipeline/kinds.js";
 import { metadataErrors, nonStringKeys } from "./metadata.js";
-import { compare } from "./requirements.js";
+import { compare } from "../pipeline/requirements.js";
 
 /** @param resources as Crossplane would apply them, by their names in the pipeline */
 export function warnAboutResources(

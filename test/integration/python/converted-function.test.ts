@@ -23,7 +23,7 @@ import {
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { type NativeServer, startNative } from "../../../bench/templates.js";
-import { createFunctionClient } from "../../../src/cli/render/function-client.js";
+import { createFunctionClient } from "../../../src/cli/pipeline/function-client.js";
 import type { ModuleLease } from "../../../src/engine/index.js";
 import {
   RunFunctionRequestSchema,

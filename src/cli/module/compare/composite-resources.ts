@@ -18,21 +18,25 @@ import {
   readPipeline,
   readSteps,
   type Step,
-} from "../../render/composition.js";
+} from "../../pipeline/composition.js";
 import {
   convertStep,
   type FunctionModules,
   moduleOf,
-} from "../../render/function-modules.js";
+} from "../../pipeline/function-modules.js";
 import {
   checkFunctionModules,
   findRoutes,
   type FunctionsFile,
   functionsFile,
-} from "../../render/functions.js";
-import { inputsOf } from "../../render/inputs.js";
-import { type FoundXr, isNamed, withDefinition } from "../../render/read-xr.js";
-import type { RequestFiles } from "../../render/request-files.js";
+} from "../../pipeline/functions.js";
+import { inputsOf } from "../../pipeline/inputs.js";
+import {
+  type FoundXr,
+  isNamed,
+  withDefinition,
+} from "../../pipeline/xr/read-xr.js";
+import type { RequestFiles } from "../../pipeline/request-files.js";
 import { lastRequest } from "./earlier-steps.js";
 import { findStep, isMeant, sourceOf } from "./find-step.js";
 import type { Bench } from "./rounds.js";

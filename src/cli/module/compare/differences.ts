@@ -14,8 +14,8 @@ import {
 } from "../../../gen/run_function_pb.js";
 import { LAST_APPLIED, pathBelow } from "../../../function/recording/index.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
-import { severityName } from "../../render/output.js";
-import { compare } from "../../render/requirements.js";
+import { severityName } from "../../pipeline/pipeline.js";
+import { compare } from "../../pipeline/requirements.js";
 import { isJsonObject } from "../../../util/json.js";
 
 /** One thing in which two answers differ. */

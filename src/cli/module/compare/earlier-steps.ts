@@ -9,15 +9,15 @@ import type { Runtime } from "../../../runtime/create.js";
 import { replay } from "../../../runtime/replay.js";
 import { fromBinary } from "../../../util/protobuf-decode.js";
 import { objectOrEmpty } from "../../files/fields.js";
-import type { FunctionClient } from "../../render/function-client.js";
+import type { FunctionClient } from "../../pipeline/function-client.js";
 import {
   type FunctionModules,
   moduleOf,
-} from "../../render/function-modules.js";
-import type { Route } from "../../render/functions.js";
-import type { RenderInputs } from "../../render/inputs.js";
-import { runPipeline } from "../../render/pipeline.js";
-import { createRoutedClient } from "../../render/routed-client.js";
+} from "../../pipeline/function-modules.js";
+import type { Route } from "../../pipeline/functions.js";
+import type { RenderInputs } from "../../pipeline/inputs.js";
+import { runPipeline } from "../../pipeline/pipeline.js";
+import { createRoutedClient } from "../../pipeline/routed-client.js";
 
 interface Routing {
   readonly routes: ReadonlyMap<string, Route>;

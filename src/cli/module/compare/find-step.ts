@@ -11,7 +11,7 @@ import { objectOrEmpty } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
 import { packageName } from "../../files/package-name.js";
 import { isOurs } from "../../files/steps.js";
-import type { Step } from "../../render/composition.js";
+import type { Step } from "../../pipeline/composition.js";
 import type { Bench } from "./rounds.js";
 import type { SampleChoice } from "./samples.js";
 import type { Version } from "./versions.js";

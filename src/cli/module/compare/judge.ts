@@ -2,7 +2,7 @@ import { listed, printable, quoted } from "../../../common/errors.js";
 import { LAST_APPLIED } from "../../../function/recording/index.js";
 import { FileError } from "../../files/error.js";
 import { leftOutOfSettings, pathsText } from "../../files/recorded-requests.js";
-import { RenderError } from "../../render/error.js";
+import { RenderError } from "../../pipeline/error.js";
 import { TOOL_FAILURES } from "../../validate/mistakes.js";
 import { type Difference, except, holderOf } from "./differences.js";
 import {

@@ -11,7 +11,7 @@ import {
 } from "../../../gen/run_function_pb.js";
 import { requestOf } from "../../files/recorded-requests.js";
 import type { Runtime } from "../../../runtime/create.js";
-import { callUntilStable, type Pool } from "../../render/requirements.js";
+import { callUntilStable, type Pool } from "../../pipeline/requirements.js";
 import {
   replay,
   type ReplayOptions,

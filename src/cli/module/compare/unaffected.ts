@@ -4,7 +4,7 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { printable } from "../../../common/errors.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
-import { idleState } from "../../render/stored-xr.js";
+import { idleState } from "../../pipeline/xr/stored-xr.js";
 
 /** A composite resource that is listed, but not compared. */
 export interface Unaffected {

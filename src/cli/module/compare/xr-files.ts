@@ -10,12 +10,12 @@ import {
   readObjects,
 } from "../../files/kubernetes-object.js";
 import { yamlFilesBelow } from "../../files/text.js";
-import { uidOf } from "../../render/identity.js";
+import { uidOf } from "../../pipeline/xr/identity.js";
 import {
   composedOnly,
   RESOURCE_NAME_ANNOTATION,
-} from "../../render/observed.js";
-import { compare } from "../../render/requirements.js";
+} from "../../pipeline/observed.js";
+import { compare } from "../../pipeline/requirements.js";
 
 export interface NamedXr {
   /** As a recording has it. */

@@ -8,8 +8,11 @@ import {
 } from "../../../gen/run_function_pb.js";
 import { jsonLine } from "../../common/json-line.js";
 import { objectOrEmpty } from "../../files/fields.js";
-import { RENDER_API, RESOURCE_NAME_ANNOTATION } from "../../render/observed.js";
-import { severityName } from "../../render/output.js";
+import {
+  RENDER_API,
+  RESOURCE_NAME_ANNOTATION,
+} from "../../pipeline/observed.js";
+import { severityName } from "../../pipeline/pipeline.js";
 import { writeYaml } from "../../files/write-yaml.js";
 import type { LoggedLine } from "../../common/guest-log.js";
 

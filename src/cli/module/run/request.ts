@@ -20,18 +20,18 @@ import { namingFlag } from "../../files/naming-flag.js";
 import { requestOf } from "../../files/recorded-requests.js";
 import { readFileText } from "../../files/text.js";
 import { readYaml } from "../../files/yaml.js";
-import type { Step } from "../../render/composition.js";
-import { inputsOf } from "../../render/inputs.js";
-import { firstRequest } from "../../render/pipeline.js";
-import { readXr, withDefinition } from "../../render/read-xr.js";
+import type { Step } from "../../pipeline/composition.js";
+import { inputsOf } from "../../pipeline/inputs.js";
+import { firstRequest } from "../../pipeline/pipeline.js";
+import { readXr, withDefinition } from "../../pipeline/xr/read-xr.js";
 import {
   readRequestFiles,
   type RequestFiles,
-} from "../../render/request-files.js";
-import type { RequestOptions } from "../../render/request-options.js";
-import type { Pool } from "../../render/requirements.js";
-import { secretData } from "../../render/secrets.js";
-import { idleXr } from "../../render/stored-xr.js";
+} from "../../pipeline/request-files.js";
+import type { RequestOptions } from "../../pipeline/request-options.js";
+import type { Pool } from "../../pipeline/requirements.js";
+import { secretData } from "../../pipeline/secrets.js";
+import { idleXr } from "../../pipeline/xr/stored-xr.js";
 import type { Say } from "../../common/exit-code.js";
 import { isJsonObject } from "../../../util/json.js";
 

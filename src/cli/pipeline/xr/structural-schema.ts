@@ -1,10 +1,13 @@
 /** What the API server does with a custom resource's schema: defaulting, pruning and validation. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { AdmissionError, compileConfigSchema } from "../../admission/index.js";
-import { pathBelow } from "../../function/recording/index.js";
-import { isJsonObject } from "../../util/json.js";
-import { objectOrEmpty, without } from "../files/fields.js";
+import {
+  AdmissionError,
+  compileConfigSchema,
+} from "../../../admission/index.js";
+import { pathBelow } from "../../../function/recording/index.js";
+import { isJsonObject } from "../../../util/json.js";
+import { objectOrEmpty, without } from "../../files/fields.js";
 
 /** Fills in defaults from the outside in, so that a default can contain defaults. */
 export function withDefaults(value: JsonValue, schema: JsonObject): JsonValue {

@@ -26,7 +26,7 @@ import {
   schemaFor,
 } from "./requirements.js";
 import { connectionSecretOf, type SecretData, secretData } from "./secrets.js";
-import { observedXr } from "./stored-xr.js";
+import { observedXr } from "./xr/stored-xr.js";
 
 /** What a pipeline came to. */
 export interface PipelineOutcome {
@@ -249,4 +249,12 @@ function escapeLines(message: string): string {
     .split(/(["\\])/)
     .map((part, i) => (i % 2 === 0 ? escaped(part, 10_000) : part))
     .join("");
+}
+
+/** The protojson name of a result's severity. */
+export function severityName(severity: number): string {
+  const found = Object.entries(Severity).find(
+    ([, value]) => value === severity,
+  );
+  return `SEVERITY_${found?.[0] ?? severity}`;
 }

@@ -1,13 +1,18 @@
-import { escaped } from "../../common/errors.js";
-import type { Say } from "../common/exit-code.js";
-import { FileError } from "../files/error.js";
-import { member, objectOrEmpty, optionalText, path } from "../files/fields.js";
+import { escaped } from "../../../common/errors.js";
+import type { Say } from "../../common/exit-code.js";
+import { FileError } from "../../files/error.js";
+import {
+  member,
+  objectOrEmpty,
+  optionalText,
+  path,
+} from "../../files/fields.js";
 import {
   type KubernetesObject,
   namesOf,
   onlyOne,
   readObjects,
-} from "../files/kubernetes-object.js";
+} from "../../files/kubernetes-object.js";
 import { claimRefusal, isClaimOf } from "./claim.js";
 import { applyDefinition, isLegacyDefinition } from "./definition.js";
 

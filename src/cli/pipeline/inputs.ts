@@ -4,11 +4,11 @@ import type { KubernetesObject } from "../files/kubernetes-object.js";
 import type { Step, StepCredential } from "./composition.js";
 import { replacing } from "./object-store.js";
 import { byResourceName, composedOnly, observedBy } from "./observed.js";
-import type { FoundXr } from "./read-xr.js";
+import type { FoundXr } from "./xr/read-xr.js";
 import type { RequestFiles } from "./request-files.js";
 import type { Pool } from "./requirements.js";
 import { findCredentials, type SecretData } from "./secrets.js";
-import { observedXr, type XrInputs } from "./stored-xr.js";
+import { observedXr, type XrInputs } from "./xr/stored-xr.js";
 
 /** Everything that goes into a pipeline's requests. */
 export interface RenderInputs extends XrInputs {

@@ -1,7 +1,7 @@
 /** Crossplane's own fields of an XR. A legacy XR has them in `spec`, and any other in `spec.crossplane`. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { objectOrEmpty } from "../files/fields.js";
+import { objectOrEmpty } from "../../files/fields.js";
 
 export function ownFieldsOf(
   spec: JsonValue | undefined,

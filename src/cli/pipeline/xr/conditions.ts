@@ -1,8 +1,8 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { type Condition, Status } from "../../gen/run_function_pb.js";
-import { objectOrEmpty } from "../files/fields.js";
-import { isJsonObject } from "../../util/json.js";
+import { type Condition, Status } from "../../../gen/run_function_pb.js";
+import { objectOrEmpty } from "../../files/fields.js";
+import { isJsonObject } from "../../../util/json.js";
 
 /** What stands for now: the field is required, and equal inputs must make equal requests and outputs. */
 const NOW = "2024-01-01T00:00:00Z";

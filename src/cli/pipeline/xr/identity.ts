@@ -2,10 +2,10 @@ import { createHash } from "node:crypto";
 
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { COMPOSITE_LABEL } from "../../function/index.js";
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
-import { compare } from "./requirements.js";
+import { COMPOSITE_LABEL } from "../../../function/index.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import type { KubernetesObject } from "../../files/kubernetes-object.js";
+import { compare } from "../requirements.js";
 
 const NAME =
   /^(?=.{1,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/u;

@@ -1,9 +1,9 @@
 /** Applies an XRD to an XR, as kubectl, the API server and Crossplane do before the pipeline runs. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { listed, printable, quoted } from "../../common/errors.js";
-import type { Say } from "../common/exit-code.js";
-import { FileError } from "../files/error.js";
+import { listed, printable, quoted } from "../../../common/errors.js";
+import type { Say } from "../../common/exit-code.js";
+import { FileError } from "../../files/error.js";
 import {
   list,
   member,
@@ -13,12 +13,12 @@ import {
   path,
   text,
   without,
-} from "../files/fields.js";
+} from "../../files/fields.js";
 import {
   type KubernetesObject,
   withNamespace,
   withObject,
-} from "../files/kubernetes-object.js";
+} from "../../files/kubernetes-object.js";
 import { claimRefusal } from "./claim.js";
 import { ownFieldsOf, withOwnFields } from "./own-fields.js";
 import { check, type Checked, withDefaults } from "./structural-schema.js";

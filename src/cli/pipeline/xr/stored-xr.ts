@@ -1,8 +1,13 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { objectOrEmpty, optionalText, path, without } from "../files/fields.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
-import { asWritten } from "../files/rounded.js";
+import {
+  objectOrEmpty,
+  optionalText,
+  path,
+  without,
+} from "../../files/fields.js";
+import type { KubernetesObject } from "../../files/kubernetes-object.js";
+import { asWritten } from "../../files/rounded.js";
 import {
   condition,
   printed,
@@ -10,7 +15,7 @@ import {
   storedConditions,
   withConditions,
 } from "./conditions.js";
-import { COMPOSITE_LABEL } from "../../function/index.js";
+import { COMPOSITE_LABEL } from "../../../function/index.js";
 import { referencesTo, rootNameOf, uidOf } from "./identity.js";
 import { ownFieldsOf, withOwnFields } from "./own-fields.js";
 import type { FoundXr } from "./read-xr.js";

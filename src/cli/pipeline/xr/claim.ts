@@ -1,9 +1,9 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { escaped } from "../../common/errors.js";
-import { FileError } from "../files/error.js";
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
+import { escaped } from "../../../common/errors.js";
+import { FileError } from "../../files/error.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import type { KubernetesObject } from "../../files/kubernetes-object.js";
 
 /** What a Composition is for. */
 export interface CompositeType {
