@@ -1,7 +1,12 @@
 import { quoted } from "../common/errors.js";
 import type { Parsed } from "../common/ports.js";
+import {
+  appendFieldPath,
+  isIdentifier,
+  joinFieldPath,
+} from "../util/field-path.js";
 import type { FieldLookup, PathSegment } from "./composite.js";
-import { fieldPath, type Fields, invalidAt, textField } from "./fields.js";
+import { type Fields, invalidAt, textField } from "./fields.js";
 
 const MAX_CHARS = 1024;
 /** `spec` or `status` included. */
@@ -62,7 +67,7 @@ export function readFieldPath(
   name: string,
   at = "",
 ): readonly PathSegment[] {
-  const place = fieldPath(at, name);
+  const place = joinFieldPath(at, name);
   const text = textField(fields.get(name), place);
   const result = parseFieldPath(text);
   if (result.kind === "ok") return result.value;
@@ -76,19 +81,21 @@ export function readFieldPath(
 
 /** The path as {@link parseFieldPath} reads it, on one line and fit for messages. */
 export function formatFieldPath(path: readonly PathSegment[]): string {
-  return path
-    .map((segment, at) => {
-      if (isIdentifier(segment)) return at === 0 ? segment : `.${segment}`;
-      return `[${formatSegment(segment)}]`;
-    })
-    .join("");
+  return path.reduce<string>(
+    (text, segment) => appendFieldPath(text, segment, quoteName),
+    "",
+  );
 }
 
 /** One segment as messages name it: `a`, `"a.b"` or `3`. */
 function formatSegment(segment: PathSegment): string {
   return typeof segment === "number" || isIdentifier(segment)
     ? String(segment)
-    : quoted(segment, MAX_CHARS);
+    : quoteName(segment);
+}
+
+function quoteName(name: string): string {
+  return quoted(name, MAX_CHARS);
 }
 
 /** Why there is nothing at `path`: what is missing on the way, or that the field itself is null. */
@@ -164,12 +171,6 @@ function matchAt(
 ): string | undefined {
   pattern.lastIndex = at;
   return pattern.exec(text)?.[0];
-}
-
-function isIdentifier(segment: PathSegment): segment is string {
-  return (
-    typeof segment === "string" && matchAt(IDENTIFIER, segment, 0) === segment
-  );
 }
 
 function expected(

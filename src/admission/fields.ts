@@ -1,4 +1,5 @@
 import { quoted } from "../common/errors.js";
+import { joinFieldPath } from "../util/field-path.js";
 import { AdmissionError } from "./error.js";
 import { parseGoDuration } from "../util/duration.js";
 import { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
@@ -129,7 +130,7 @@ export function invalidAt(path: string, message: string): AdmissionError {
   return invalid(path === "" ? message : `${path}: ${message}`, path);
 }
 
-/** The names in a path that {@link fieldPath} made of names without dots. */
+/** The names in a path that {@link joinFieldPath} made of names without dots. */
 export function namesIn(path: string): readonly string[] {
   return path === "" ? [] : path.split(".");
 }
@@ -140,11 +141,6 @@ export function ownField(
   name: string,
 ): JsonValue | undefined {
   return Object.hasOwn(object, name) ? object[name] : undefined;
-}
-
-/** The path of the field `name` in the object at the path `at`. */
-export function fieldPath(at: string, name: string): string {
-  return at === "" ? name : `${at}.${name}`;
 }
 
 /** The first unknown name in the alphabet, found in one pass: an XR may hold very many. */
@@ -163,7 +159,7 @@ function refuseUnknown(
   const hint =
     nearest === undefined
       ? `expected one of ${supported.join(", ")}`
-      : `did you mean ${fieldPath(at, nearest)}`;
+      : `did you mean ${joinFieldPath(at, nearest)}`;
   throw new AdmissionError(
     "field-unknown",
     `unknown field ${unknownField(at, first)}, ${hint}`,
@@ -173,7 +169,7 @@ function refuseUnknown(
 
 /** What is no name is not shown: it may be a URL with a password, written where its field belongs. */
 function unknownField(at: string, name: string): string {
-  if (isName(name)) return fieldPath(at, name);
+  if (isName(name)) return joinFieldPath(at, name);
   const place = at === "" ? "" : `in ${at} `;
   return `${place}(its name is not a valid field name)`;
 }

@@ -1,9 +1,9 @@
 import { quoted } from "../common/errors.js";
 import type { ModuleSource, Parsed, SourceParsers } from "../common/ports.js";
+import { joinFieldPath } from "../util/field-path.js";
 import { AdmissionError } from "./error.js";
 import {
   describeWithoutText,
-  fieldPath,
   type Fields,
   invalid,
   invalidAt,
@@ -72,7 +72,7 @@ export function readOciTexts(
         : ["ref", "expectedDigest", "credentials"],
   });
   return {
-    ref: textField(fields.get("ref"), fieldPath(at, "ref")),
+    ref: textField(fields.get("ref"), joinFieldPath(at, "ref")),
     expectedDigest: writtenText(fields, at, "expectedDigest"),
     credentials: writtenText(fields, at, "credentials"),
   };
@@ -92,8 +92,8 @@ export function readHttpTexts(
     supported: ["url", "digest", "manifestURL", "manifestDigest"],
   });
   return {
-    url: textField(fields.get("url"), fieldPath(at, "url")),
-    digest: textField(fields.get("digest"), fieldPath(at, "digest")),
+    url: textField(fields.get("url"), joinFieldPath(at, "url")),
+    digest: textField(fields.get("digest"), joinFieldPath(at, "digest")),
     manifest: readManifestTexts(fields, at),
   };
 }
@@ -110,8 +110,8 @@ export function ociSource(
   parsers: SourceParsers,
 ): ModuleSource {
   const at = pathOf("oci", author);
-  const refPath = fieldPath(at, "ref");
-  const expectedPath = fieldPath(at, "expectedDigest");
+  const refPath = joinFieldPath(at, "ref");
+  const expectedPath = joinFieldPath(at, "expectedDigest");
   const ref = parsed(parsers.parseReference(texts.ref), refPath);
   const expectedDigest =
     texts.expectedDigest === null
@@ -145,7 +145,7 @@ export function ociSource(
       `expected ${quoted(ref.digest)}, which ${refPath} is pinned to, got ${quoted(expectedDigest)}`,
     );
   }
-  const credentials = readCredentials(texts, fieldPath(at, "credentials"));
+  const credentials = readCredentials(texts, joinFieldPath(at, "credentials"));
   return { type: "OCI", ref, expectedDigest, credentials };
 }
 
@@ -160,9 +160,9 @@ export function httpSource(
 ): ModuleSource {
   const at = pathOf("http", author);
   const readUrl = (text: string, name: string) =>
-    parsed(parsers.parseHttpUrl(text), fieldPath(at, name));
+    parsed(parsers.parseHttpUrl(text), joinFieldPath(at, name));
   const readDigest = (text: string, name: string) =>
-    parsed(parsers.parseDigest(text), fieldPath(at, name));
+    parsed(parsers.parseDigest(text), joinFieldPath(at, name));
   const { url, digest, manifest } = texts;
   return {
     type: "HTTP",
@@ -189,8 +189,8 @@ function readManifestTexts(fields: Fields, at: string): HttpTexts["manifest"] {
       ? ["manifestDigest", "manifestURL"]
       : ["manifestURL", "manifestDigest"];
   throw invalid(
-    `${fieldPath(at, set)} is set but ${fieldPath(at, unset)} is not`,
-    fieldPath(at, unset),
+    `${joinFieldPath(at, set)} is set but ${joinFieldPath(at, unset)} is not`,
+    joinFieldPath(at, unset),
   );
 }
 
@@ -208,7 +208,7 @@ function readCredentials(
 
 function optionalText(fields: Fields, at: string, name: string): string | null {
   const value = fields.get(name);
-  return value === undefined ? null : textField(value, fieldPath(at, name));
+  return value === undefined ? null : textField(value, joinFieldPath(at, name));
 }
 
 /**

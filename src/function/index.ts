@@ -25,7 +25,7 @@ export {
 export { copyFromPeers, peerKey, startPeerServer } from "./peers/index.js";
 export { type ChosenModule, prepareModule } from "./prepare-module.js";
 export { createRecorder } from "./recording/recorder.js";
-export { isSecretKind } from "./recording/secret-fields.js";
+export { isSecretField } from "./recording/secret-fields.js";
 export {
   logXrOf,
   readConfig,

@@ -1,3 +1,5 @@
+import { encodeVarint, readVarint } from "../../util/varint.js";
+
 const memorySection = 5;
 const headerBytes = 8;
 
@@ -20,10 +22,10 @@ export function withMemoryMaximum(
     at = bodyStart + size;
     if (id !== memorySection) continue;
     const minPages = readMinimum(wasm, bodyStart);
-    const body = [1, 1, ...uintBytes(minPages), ...uintBytes(maxPages)];
+    const body = [1, 1, ...encodeVarint(minPages), ...encodeVarint(maxPages)];
     return Buffer.concat([
       wasm.subarray(0, start),
-      Uint8Array.from([memorySection, ...uintBytes(body.length), ...body]),
+      Uint8Array.from([memorySection, ...encodeVarint(body.length), ...body]),
       wasm.subarray(at),
     ]);
   }
@@ -38,22 +40,10 @@ function readMinimum(wasm: Uint8Array, bodyStart: number): number {
   return minPages;
 }
 
-/** Reads a LEB128 number; returns it and where what follows starts. */
+/** Returns the integer at `start` and the offset after it. */
 function readUint(wasm: Uint8Array, start: number): [number, number] {
-  let value = 0;
-  for (let at = start, scale = 1; ; at++, scale *= 128) {
-    const byte = wasm[at];
-    if (byte === undefined)
-      throw new Error("the WebAssembly binary is cut off");
-    value += (byte & 0x7f) * scale;
-    if (byte < 0x80) return [value, at + 1];
-  }
-}
-
-function uintBytes(value: number): number[] {
-  const bytes: number[] = [];
-  for (let rest = value; ; rest = Math.floor(rest / 128)) {
-    if (rest < 0x80) return [...bytes, rest];
-    bytes.push((rest % 128) | 0x80);
-  }
+  const cursor = { bytes: wasm, at: start };
+  const value = readVarint(cursor, wasm.length);
+  if (value < 0) throw new Error("the WebAssembly binary is cut off");
+  return [value, cursor.at];
 }

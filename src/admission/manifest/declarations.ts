@@ -1,11 +1,6 @@
+import { joinFieldPath } from "../../util/field-path.js";
 import { AdmissionError } from "../error.js";
-import {
-  describe,
-  fieldPath,
-  invalidAt,
-  objectField,
-  readFields,
-} from "../fields.js";
+import { describe, invalidAt, objectField, readFields } from "../fields.js";
 import type { JsonValue } from "../../util/json.js";
 import type { Declarations, ManifestPurpose } from "./manifest.js";
 import { lineOf, listOf, required } from "./values.js";
@@ -67,7 +62,7 @@ function readItems<T>(
 
 function readKind(item: JsonValue, path: string, other: string): string {
   const fields = fieldsOf(item, path, other);
-  const at = fieldPath(path, "kind");
+  const at = joinFieldPath(path, "kind");
   const kind = lineOf(
     required(fields.get("kind"), path, "kind"),
     at,
@@ -89,7 +84,7 @@ function readWords<W extends string>(
 ): readonly W[] {
   const value = fieldsOf(item, path, name).get(name);
   if (value === undefined) return words;
-  const at = fieldPath(path, name);
+  const at = joinFieldPath(path, name);
   const given = listOf(value, at, words.length);
   for (const [index, word] of given.entries()) {
     if (words.some((known) => known === word)) continue;

@@ -1,9 +1,9 @@
 import { quoted } from "../../common/errors.js";
 import type { EgressRule, Parsed } from "../../common/ports.js";
+import { joinFieldPath } from "../../util/field-path.js";
 import type { AdmissionError } from "../error.js";
 import {
   describe,
-  fieldPath,
   type Fields,
   invalid,
   invalidAt,
@@ -55,7 +55,7 @@ function readHost(fields: Fields, path: string): string {
 }
 
 function readMethods(fields: Fields, path: string): readonly string[] {
-  const at = fieldPath(path, "methods");
+  const at = joinFieldPath(path, "methods");
   const value = required(fields.get("methods"), path, "methods");
   const list = listOf(value, at, egressMethods.length);
   if (list.length === 0) {
@@ -117,7 +117,7 @@ function parsed(
 ): string | undefined {
   const value = fields.get(name);
   if (value === undefined) return undefined;
-  const at = fieldPath(path, name);
+  const at = joinFieldPath(path, name);
   const result = parse(lineOf(value, at, MAX_TEXT_CHARS));
   if (result.kind === "error") throw invalidAt(at, result.message);
   return result.value;
@@ -130,6 +130,6 @@ function wrong(
   got: JsonValue,
 ): AdmissionError {
   return invalid(
-    `${fieldPath(path, name)}: expected ${expected}, got ${describe(got)}`,
+    `${joinFieldPath(path, name)}: expected ${expected}, got ${describe(got)}`,
   );
 }

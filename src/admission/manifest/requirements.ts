@@ -1,11 +1,6 @@
 import type { EgressRule } from "../../common/ports.js";
-import {
-  describe,
-  fieldPath,
-  invalidAt,
-  objectField,
-  readFields,
-} from "../fields.js";
+import { joinFieldPath } from "../../util/field-path.js";
+import { describe, invalidAt, objectField, readFields } from "../fields.js";
 import type { JsonValue } from "../../util/json.js";
 import { readEgressRule } from "./egress-rule.js";
 import type { EnvBinding, Requirements } from "./manifest.js";
@@ -82,7 +77,7 @@ function readBinding(value: JsonValue, path: string): EnvBinding {
   const binding = readFields(objectField(value, path) ?? {}, path, {
     supported: ["name", "fromCredential"],
   });
-  const from = fieldPath(path, "fromCredential");
+  const from = joinFieldPath(path, "fromCredential");
   const source = readFields(
     objectField(
       required(binding.get("fromCredential"), path, "fromCredential"),
@@ -99,7 +94,7 @@ function readBinding(value: JsonValue, path: string): EnvBinding {
 }
 
 function readVariable(value: JsonValue, path: string): string {
-  const at = fieldPath(path, "name");
+  const at = joinFieldPath(path, "name");
   const name = lineOf(value, at, MAX_VARIABLE_CHARS);
   if (VARIABLE.test(name)) return name;
   throw invalidAt(
@@ -113,7 +108,7 @@ function readName(
   path: string,
   name: string,
 ): string {
-  const at = fieldPath(path, name);
+  const at = joinFieldPath(path, name);
   return lineOf(required(value, path, name), at, maxNameChars);
 }
 

@@ -1,4 +1,5 @@
-import { describe, fieldPath, invalid, invalidAt } from "../fields.js";
+import { joinFieldPath } from "../../util/field-path.js";
+import { describe, invalid, invalidAt } from "../fields.js";
 import type { JsonValue } from "../../util/json.js";
 
 /** Names of credentials and of keys in them: what Kubernetes allows. */
@@ -49,7 +50,7 @@ export function required(
   name: string,
 ): JsonValue {
   if (value !== undefined) return value;
-  throw invalid(`${fieldPath(path, name)} is required`);
+  throw invalid(`${joinFieldPath(path, name)} is required`);
 }
 
 /**

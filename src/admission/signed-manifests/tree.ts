@@ -10,8 +10,8 @@ import {
 } from "yaml";
 
 import { errorText, escaped, quoted } from "../../common/errors.js";
+import { joinFieldPath } from "../../util/field-path.js";
 import { Anchors, isMergeKey } from "../../util/yaml-documents.js";
-import { fieldPath } from "../fields.js";
 import type { JsonValue } from "../../util/json.js";
 import { composeYaml } from "../manifest/yaml-document.js";
 import { invalid, PresenceError } from "./error.js";
@@ -161,7 +161,7 @@ function readMap(
       throw invalid(`${where}: expected texts as keys, write them in quotes`);
     if (fields.has(name))
       throw invalid(`${where}: the key ${quoted(name)} comes twice`);
-    fields.set(name, read(reading, value, fieldPath(path, escaped(name))));
+    fields.set(name, read(reading, value, joinFieldPath(path, escaped(name))));
   }
   return fields;
 }

@@ -1,6 +1,7 @@
 import { quoted } from "../../common/errors.js";
+import { joinFieldPath } from "../../util/field-path.js";
 import { nameSyntax, segmentSyntax } from "../../util/manifest-names.js";
-import { describe, fieldPath } from "../fields.js";
+import { describe } from "../fields.js";
 import { nearestName } from "../nearest.js";
 import { invalid, type PresenceError } from "./error.js";
 import { Digits, type Tree } from "./tree.js";
@@ -44,11 +45,11 @@ export class Place {
       throw this.isNot("an object");
     for (const name of tree?.keys() ?? []) {
       if ((names as readonly string[]).includes(name as string)) continue;
-      throw unknownField(fieldPath(path, ""), name as string, names);
+      throw unknownField(joinFieldPath(path, ""), name as string, names);
     }
     const places = names.map((name) => {
       const value = tree?.get(name) as Tree | undefined;
-      return [name, new Place(value, fieldPath(path, name))] as const;
+      return [name, new Place(value, joinFieldPath(path, name))] as const;
     });
     return Object.fromEntries(places) as Record<N, Place>;
   }

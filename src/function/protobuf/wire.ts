@@ -2,6 +2,11 @@
  * Reading a request and a response where they lie, without decoding them: this file the fields of any
  * message, the others maps, Structs and Values.
  */
+import {
+  type Cursor,
+  readVarint,
+  VARINT_TRUNCATED,
+} from "../../util/varint.js";
 import { FunctionError } from "../error.js";
 
 /** Protobuf's wire types; 6 and 7 do not exist. */
@@ -39,17 +44,15 @@ export class WireReader {
   valueStart = 0;
   valueEnd = 0;
 
-  readonly #bytes: Uint8Array;
+  readonly #cursor: Cursor;
   readonly #limit: number;
-  #at: number;
 
   constructor(
     bytes: Uint8Array,
     range: WireRange = { start: 0, end: bytes.length },
   ) {
-    this.#bytes = bytes;
+    this.#cursor = { bytes, at: range.start };
     this.#limit = range.end;
-    this.#at = range.start;
   }
 
   /**
@@ -57,24 +60,24 @@ export class WireReader {
    * @throws FunctionError wire-malformed
    */
   next(): boolean {
-    if (this.#at >= this.#limit) return false;
-    this.start = this.#at;
+    if (this.#cursor.at >= this.#limit) return false;
+    this.start = this.#cursor.at;
     this.#readTag();
     const { fieldNumber, wireType: type } = this;
     switch (type) {
       case wireType.endGroup:
         throw malformed("a group ends that did not start");
       case wireType.startGroup:
-        this.valueStart = this.#at;
+        this.valueStart = this.#cursor.at;
         this.valueEnd = this.#skipGroup(fieldNumber);
         break;
       default:
         this.#skipScalar(type);
-        this.valueEnd = this.#at;
+        this.valueEnd = this.#cursor.at;
     }
     this.fieldNumber = fieldNumber;
     this.wireType = type;
-    this.end = this.#at;
+    this.end = this.#cursor.at;
     return true;
   }
 
@@ -95,7 +98,7 @@ export class WireReader {
   #skipScalar(type: number): void {
     switch (type) {
       case wireType.varint:
-        this.valueStart = this.#at;
+        this.valueStart = this.#cursor.at;
         this.#readVarint();
         return;
       case wireType.fixed64:
@@ -110,16 +113,17 @@ export class WireReader {
   }
 
   #skipBytes(count: number): void {
-    if (count > this.#limit - this.#at) throw malformed("a field is cut off");
-    this.valueStart = this.#at;
-    this.#at += count;
+    if (count > this.#limit - this.#cursor.at)
+      throw malformed("a field is cut off");
+    this.valueStart = this.#cursor.at;
+    this.#cursor.at += count;
   }
 
   /** Returns where the tag that ends the group starts. */
   #skipGroup(groupNumber: number): number {
     const open = [groupNumber];
     for (;;) {
-      const tagStart = this.#at;
+      const tagStart = this.#cursor.at;
       this.#readTag();
       const valueStart = this.valueStart;
       if (this.wireType === wireType.startGroup) {
@@ -135,23 +139,14 @@ export class WireReader {
     }
   }
 
-  /** Exact up to 2^53; what is larger stays larger. */
   #readVarint(): number {
-    let value = 0;
-    let scale = 1;
-    for (let length = 1; length <= 10; length++) {
-      const byte = this.#at < this.#limit ? this.#bytes[this.#at] : undefined;
-      if (byte === undefined) throw malformed("a varint is cut off");
-      this.#at++;
-      value += (byte & 0x7f) * scale;
-      if (byte < 0x80) {
-        if (length === 10 && byte > 1)
-          throw malformed("a varint exceeds 64 bits");
-        return value;
-      }
-      scale *= 0x80;
-    }
-    throw malformed("a varint is longer than 10 bytes");
+    const value = readVarint(this.#cursor, this.#limit);
+    if (value >= 0) return value;
+    throw malformed(
+      value === VARINT_TRUNCATED
+        ? "a varint is cut off"
+        : "a varint exceeds 64 bits",
+    );
   }
 }
 

@@ -15,13 +15,6 @@ export const LEFT_OUT_BASE64 = Buffer.from(LEFT_OUT).toString("base64");
 /** The annotation that repeats a whole object, and is left out of each. */
 export const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
 
-/** The path of a member or item, as `leftOut` has it: `observed.resources.db` or `context["a.b"][0]`. */
-export function pathBelow(path: string, name: string | number): string {
-  if (typeof name === "number" || !/^[A-Za-z_][\w-]*$/u.test(name))
-    return `${path}[${JSON.stringify(name)}]`;
-  return path === "" ? name : `${path}.${name}`;
-}
-
 /** Which request a recording or a gap stands for. */
 export interface RequestHeader {
   /** In UTC, as `Date.toISOString` has it. */

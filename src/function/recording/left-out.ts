@@ -1,6 +1,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { LEFT_OUT, LEFT_OUT_BASE64, pathBelow } from "./format.js";
+import { appendFieldPath } from "../../util/field-path.js";
+import { LEFT_OUT, LEFT_OUT_BASE64 } from "./format.js";
 import {
   forEachSecret,
   isSecret,
@@ -103,5 +104,8 @@ function isMessage(shape: Shape): boolean {
 function pathOf(place: Place): string {
   const names: (string | number)[] = [];
   for (let at = place; at !== null; at = at.parent) names.push(at.name);
-  return names.reduceRight(pathBelow, "");
+  return names.reduceRight<string>(
+    (path, name) => appendFieldPath(path, name),
+    "",
+  );
 }

@@ -48,6 +48,13 @@ const SECRET_KIND_ON_WIRE = new RegExp(
   "i",
 );
 
+/** The fields of a Secret, or of a list of Secrets, that hold its values. */
+const SECRET_OBJECT_FIELDS = new Map<string, Shape>([
+  ["data", "base64"],
+  ["stringData", "text"],
+  ["items", "secrets"],
+]);
+
 const RESOURCE = { resource: "object", connectionDetails: "details" } as const;
 const STATE = { composite: RESOURCE, resources: { "*": RESOURCE } };
 const RESOURCES = { "*": { items: { "*": RESOURCE } } };
@@ -81,10 +88,15 @@ export function isSecretObject(
 ): boolean {
   return (
     isSecretKind(object["kind"]) &&
-    ["data", "stringData", "items", "metadata"].some((field) =>
+    [...SECRET_OBJECT_FIELDS.keys(), "metadata"].some((field) =>
       Object.hasOwn(object, field),
     )
   );
+}
+
+/** Whether the field `name` of a Kubernetes object holds secret values. */
+export function isSecretField(object: JsonObject, name: string): boolean {
+  return shapesIn(object, "json")(name) !== "json";
 }
 
 /** Whether a string holds a Secret's values as JSON or YAML, as the last-applied annotation may. */
@@ -170,12 +182,10 @@ export function shapesIn(
       return null;
     if (name === LAST_APPLIED) return "applied";
     if (!holdsSecrets) return "json";
-    if (name === "data")
-      return (value as JsonObject)["type"] === CONNECTION_SECRET_TYPE
-        ? "details"
-        : "base64";
-    if (name === "stringData") return "text";
-    return name === "items" ? "secrets" : "json";
+    const field = SECRET_OBJECT_FIELDS.get(name) ?? "json";
+    const isConnectionSecret =
+      (value as JsonObject)["type"] === CONNECTION_SECRET_TYPE;
+    return field === "base64" && isConnectionSecret ? "details" : field;
   };
 }
 

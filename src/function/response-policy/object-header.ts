@@ -1,9 +1,10 @@
 import { resourceKindOf, type ResourceKind } from "../../admission/index.js";
+import type { Cursor } from "../../util/varint.js";
 import { tag } from "../protobuf/struct.js";
 import { findValue } from "../protobuf/struct-path.js";
 import { contentOf } from "../protobuf/value-content.js";
 import { decodeText } from "../protobuf/wire.js";
-import { type Cursor, isSame, readLength } from "./quick-compare.js";
+import { isSame, readLength } from "./quick-compare.js";
 import { bodyOf } from "./resource.js";
 import type { Part } from "./same-struct.js";
 

@@ -1,3 +1,4 @@
+import { type Cursor, readVarint } from "../../util/varint.js";
 import { tag } from "../protobuf/struct.js";
 import type { WireRange } from "../protobuf/wire.js";
 
@@ -9,12 +10,6 @@ const maxEntries = 64;
 
 /** Numbers that are kept of an entry: where key and value start and end, and the key's fingerprint. */
 const entryWidth = 5;
-
-/** Bytes that are read from the front. */
-export interface Cursor {
-  readonly bytes: Uint8Array;
-  at: number;
-}
 
 /**
  * Compares `google.protobuf.Struct`s without decoding them, twenty times as fast as that: the entries
@@ -228,13 +223,8 @@ function isUsual(value: Cursor, end: number): boolean {
 
 /** Moves behind a length; -1 when it is longer than what there is up to `end`. */
 export function readLength(cursor: Cursor, end: number): number {
-  let length = 0;
-  for (let shift = 0; shift < 28; shift += 7) {
-    const byte = cursor.bytes[cursor.at++] ?? 0;
-    length |= (byte & 0x7f) << shift;
-    if (byte < 0x80) return length <= end - cursor.at ? length : -1;
-  }
-  return -1;
+  const length = readVarint(cursor, Math.min(end, cursor.at + 4));
+  return length >= 0 && length <= end - cursor.at ? length : -1;
 }
 
 /** Longer ones are for the machine's own instructions, which take longer to reach. */

@@ -1,6 +1,6 @@
 import { locationOf } from "../../../common/describe-source.js";
 import { escaped, listed, quoted } from "../../../common/errors.js";
-import { pathBelow } from "../../../function/recording/index.js";
+import { appendFieldPath } from "../../../util/field-path.js";
 import type { Pair } from "../../common/options.js";
 import { FileError } from "../../files/error.js";
 import { list, path } from "../../files/fields.js";
@@ -212,7 +212,9 @@ async function sampleOf(
     bench.parts,
   );
   if (typeof request === "string") return { kind: "unusable", reason: request };
-  const leftOut = unknown.map((one) => pathBelow("credentials", one.name));
+  const leftOut = unknown.map((one) =>
+    appendFieldPath("credentials", one.name),
+  );
   const { where } = xr.root;
   return {
     kind: "sample",

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import { type JsonObject, type JsonValue, toJson } from "@bufbuild/protobuf";
 
-import { isSecretKind } from "../../../function/index.js";
+import { isSecretField } from "../../../function/index.js";
 import {
   ConditionSchema,
   Ready,
@@ -12,7 +12,7 @@ import {
   type RunFunctionResponse,
   Target,
 } from "../../../gen/run_function_pb.js";
-import { LAST_APPLIED, pathBelow } from "../../../function/recording/index.js";
+import { appendFieldPath } from "../../../util/field-path.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import { severityName } from "../../pipeline/pipeline.js";
 import { compare } from "../../pipeline/requirements.js";
@@ -175,17 +175,13 @@ type Value = JsonValue | undefined;
 /** Down to single values, also in what is added or removed: a Secret may be anywhere in it. */
 function walk(a: Value, b: Value, place: Place, found: Difference[]): void {
   if (isDeepStrictEqual(a, b)) return;
-  const holdsSecrets = [a, b].some((one) =>
-    isSecretKind(objectOrEmpty(one)["kind"]),
-  );
   const below = (name: string | number): Place => ({
     ...place,
-    field: pathBelow(place.field, name),
+    field: appendFieldPath(place.field, name),
     isSecret:
       place.isSecret ||
-      name === LAST_APPLIED ||
-      (holdsSecrets &&
-        (name === "data" || name === "stringData" || name === "items")),
+      (typeof name === "string" &&
+        [a, b].some((one) => isSecretField(objectOrEmpty(one), name))),
   });
   if (!hasMembers(a) && !hasMembers(b)) {
     found.push({ ...place, change: changeOf(a, b), old: a, new: b });

@@ -8,8 +8,8 @@ import { ANY_CREDENTIAL } from "../../../admission/index.js";
 import {
   LEFT_OUT,
   LEFT_OUT_BASE64,
-  pathBelow,
 } from "../../../function/recording/index.js";
+import { appendFieldPath } from "../../../util/field-path.js";
 import { objectOrEmpty } from "../../files/fields.js";
 import { pathsText } from "../../files/recorded-requests.js";
 import type { Sample } from "./samples.js";
@@ -38,11 +38,13 @@ export function withStandIn(
         .replaceAll(LEFT_OUT_BASE64, base64);
     if (typeof value !== "object" || value === null) return value;
     if (Array.isArray(value))
-      return value.map((item, at) => copy(item, pathBelow(path, at), isWanted));
+      return value.map((item, at) =>
+        copy(item, appendFieldPath(path, at), isWanted),
+      );
     return Object.fromEntries(
       Object.entries(value).map(([name, member]) => [
         name,
-        copy(member, pathBelow(path, name), isWanted),
+        copy(member, appendFieldPath(path, name), isWanted),
       ]),
     );
   };
@@ -65,7 +67,7 @@ export function lackedCredentials(
   const { credentials = [], env = [] } = manifest?.requires ?? {};
   if (credentials.includes(ANY_CREDENTIAL)) return credentialPaths(leftOut);
   return [...credentials, ...env.map(({ credential }) => credential)]
-    .map((name) => pathBelow("credentials", name))
+    .map((name) => appendFieldPath("credentials", name))
     .filter((path) => leftOut.includes(path));
 }
 

@@ -1,5 +1,7 @@
 import type { FileHandle } from "node:fs/promises";
 
+import { readVarint } from "../../../util/varint.js";
+
 /** The names at the top of a component, each list in the component's order. */
 export interface ComponentNames {
   readonly imports: readonly string[];
@@ -9,8 +11,9 @@ export interface ComponentNames {
 const PREAMBLE = Buffer.from([0, 0x61, 0x73, 0x6d, 0x0d, 0, 1, 0]);
 const IMPORT_SECTION = 10;
 const EXPORT_SECTION = 11;
-/** An id and the length of what follows, which is at most 5 bytes long. */
-const SECTION_HEAD_BYTES = 6;
+const MAX_U32_BYTES = 5;
+/** The section id and length. */
+const SECTION_HEAD_BYTES = 1 + MAX_U32_BYTES;
 /** What a component may define at most, nested ones included, and then some. */
 const MAX_SECTIONS = 200_000;
 /** They go into a manifest that registries take up to 4 MiB of. */
@@ -65,28 +68,25 @@ type Cursor = ReturnType<typeof cursor>;
 
 /** Reads bytes one after the other, and no further than they go. */
 function cursor(bytes: Buffer) {
-  let at = 0;
+  const position = { bytes, at: 0 };
   const take = (count: number): Buffer => {
-    if (count > bytes.length - at) throw broken("unexpected end of file");
-    at += count;
-    return bytes.subarray(at - count, at);
+    if (count > bytes.length - position.at)
+      throw broken("unexpected end of file");
+    position.at += count;
+    return bytes.subarray(position.at - count, position.at);
   };
   const byte = (): number => take(1).readUInt8();
   return {
     byte,
     take,
-    /** Unsigned LEB128. */
     u32(): number {
-      let value = 0;
-      for (let shift = 0; shift < 35; shift += 7) {
-        const part = byte();
-        value += (part & 0x7f) * 2 ** shift;
-        if (part < 0x80 && value < 2 ** 32) return value;
-      }
-      throw broken("a number");
+      const end = position.at + MAX_U32_BYTES;
+      const value = readVarint(position, end);
+      if (value >= 0 && value < 2 ** 32) return value;
+      throw broken(position.at < end ? "unexpected end of file" : "a number");
     },
-    position: () => at,
-    isAtEnd: () => at === bytes.length,
+    position: () => position.at,
+    isAtEnd: () => position.at === bytes.length,
   };
 }
 

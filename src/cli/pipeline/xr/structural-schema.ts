@@ -5,7 +5,7 @@ import {
   AdmissionError,
   compileConfigSchema,
 } from "../../../admission/index.js";
-import { pathBelow } from "../../../function/recording/index.js";
+import { appendFieldPath } from "../../../util/field-path.js";
 import { isJsonObject } from "../../../util/json.js";
 import { objectOrEmpty, without } from "../../files/fields.js";
 
@@ -83,9 +83,9 @@ export function check(
         const inner = fieldSchema(schema, name);
         if (isEmbeddedField(schema, name)) return [[name, field]];
         if (inner !== null)
-          return [[name, visit(field, inner, pathBelow(at, name))]];
+          return [[name, visit(field, inner, appendFieldPath(at, name))]];
         if (keepsUnknownFields(schema)) return [[name, field]];
-        unknown.add(pathBelow(at, name));
+        unknown.add(appendFieldPath(at, name));
         return [];
       }),
     );

@@ -228,7 +228,7 @@ describe("function/protobuf/wire", () => {
     {
       name: "a varint of eleven bytes",
       bytes: [8, ...fill(10), 0],
-      want: "a varint is longer than 10 bytes",
+      want: "a varint exceeds 64 bits",
     },
     {
       name: "a varint of 65 bits",
