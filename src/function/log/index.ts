@@ -1,5 +1,3 @@
-/**
- * The log: lines of JSON, or for people with `--debug`, on a way out that never makes the process wait.
- */
+/** Logging: JSON lines, or human-readable lines with `--debug`. Writes never block the process. */
 export { openLogOutput } from "./log-output.js";
 export { createLogger, type LoggerOptions } from "./logger.js";

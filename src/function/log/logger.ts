@@ -3,16 +3,15 @@ import { pino, type DestinationStream } from "pino";
 import type { Clock, LogFields, Logger } from "../../common/ports.js";
 import { readableEntry, type LogLevel } from "./readable-log.js";
 
-/** Where the log goes and how much of it. */
 export interface LoggerOptions {
-  /** Write `debug` lines too, and all of them for people. */
+  /** Enables the `debug` level and the human-readable format. */
   readonly debug: boolean;
   readonly destination: DestinationStream;
 }
 
 /**
- * A log of JSON lines with `level` (text), `msg`, `time` (RFC 3339) and `ts` (Unix seconds); with `debug` of lines as
- * {@link readableEntry} makes them.
+ * Creates a logger that writes JSON lines with `level` (a string), `msg`, `time` (RFC 3339) and
+ * `ts` (Unix seconds). With `debug` it uses the format of {@link readableEntry}.
  */
 export function createLogger(options: LoggerOptions, clock: Clock): Logger {
   const { debug, destination } = options;
@@ -23,7 +22,7 @@ export function createLogger(options: LoggerOptions, clock: Clock): Logger {
 }
 
 interface Sink {
-  readonly takesDebug: boolean;
+  readonly isDebugEnabled: boolean;
   write(level: LogLevel, fields: LogFields, message: string): void;
 }
 
@@ -33,14 +32,14 @@ function jsonSink(destination: DestinationStream, clock: Clock): Sink {
       level: "info",
       base: null,
       timestamp: false,
-      // Else it would take the message from an error among the fields.
+      // Otherwise pino would take the message from an `err` field.
       errorKey: "",
       formatters: { level: (level) => ({ level }) },
     },
     destination,
   );
   return {
-    takesDebug: false,
+    isDebugEnabled: false,
     write(level, fields, message) {
       const nowMs = clock.nowMs();
       const time = new Date(nowMs).toISOString();
@@ -51,7 +50,7 @@ function jsonSink(destination: DestinationStream, clock: Clock): Sink {
 
 function readableSink(destination: DestinationStream, clock: Clock): Sink {
   return {
-    takesDebug: true,
+    isDebugEnabled: true,
     write(level, fields, message) {
       destination.write(readableEntry(clock.nowMs(), level, message, fields));
     },
@@ -60,7 +59,10 @@ function readableSink(destination: DestinationStream, clock: Clock): Sink {
 
 type BoundFields = Parameters<Logger["child"]>[0];
 
-/** Every request has a child, and most write nothing: fields meet when there is a line. */
+/**
+ * Merges bound fields only when a line is written, because every request has a child logger and
+ * most log nothing.
+ */
 class BoundLogger implements Logger {
   readonly #sink: Sink;
   readonly #bound: readonly BoundFields[];
@@ -71,7 +73,7 @@ class BoundLogger implements Logger {
   }
 
   debug(fields: LogFields, message: string): void {
-    if (!this.#sink.takesDebug) return;
+    if (!this.#sink.isDebugEnabled) return;
     this.#write("debug", fields, message);
   }
 
@@ -92,8 +94,8 @@ class BoundLogger implements Logger {
   }
 
   #write(level: LogLevel, fields: LogFields, message: string): void {
-    const bound = this.#bound.map((above) =>
-      typeof above === "function" ? above() : above,
+    const bound = this.#bound.map((inherited) =>
+      typeof inherited === "function" ? inherited() : inherited,
     );
     const all = Object.assign({}, ...bound, fields) as LogFields;
     this.#sink.write(level, all, message);

@@ -8,12 +8,12 @@ import type { LogFields } from "../../common/ports.js";
 export type LogLevel = "debug" | "info" | "warn" | "error";
 
 /**
- * An entry of the log for people, with the newline that ends it:
- * `HH:MM:SS.mmm LEVEL message key=value …`, in UTC.
+ * Formats a human-readable log entry, including its newline: `HH:MM:SS.mmm LEVEL message key=value
+ * …`, in UTC.
  *
- * A text is as it is, or JSON where that would be unclear; everything else is JSON. No value can make
- * another entry: there is no control character, and only the stack of an error has lines of its own,
- * below, indented and behind a bar.
+ * Strings are unquoted unless that would be ambiguous; other values are JSON. A value cannot forge
+ * an entry: control characters are escaped, and only error stacks span lines, each indented behind
+ * a `|`.
  */
 export function readableEntry(
   atMs: number,
@@ -22,7 +22,7 @@ export function readableEntry(
   fields: LogFields,
 ): string {
   const time = new Date(atMs).toISOString().slice(11, 23);
-  let line = `${time} ${level.toUpperCase().padEnd(5)} ${withoutControls(message)}`;
+  let line = `${time} ${level.toUpperCase().padEnd(5)} ${escapeControls(message)}`;
   let below = "";
   for (const [key, value] of Object.entries(fields)) {
     if (!(value instanceof Error)) {
@@ -37,12 +37,15 @@ export function readableEntry(
   return `${line}\n${below}`;
 }
 
-/** As it is in the JSON log: with the messages and stacks of its causes, and all else it has. */
+/**
+ * Serializes an error as in the JSON log, with its own properties and the messages and stacks of
+ * its causes.
+ */
 function serializedError(error: Error): Readonly<Record<string, unknown>> {
   return { ...stdSerializers.err(error) };
 }
 
-/** Empty where JSON would leave the field out. */
+/** Returns "" for a value that JSON would omit. */
 function fieldText(key: string, value: unknown): string {
   const text = valueText(value);
   if (text === undefined) return "";
@@ -52,23 +55,23 @@ function fieldText(key: string, value: unknown): string {
 function valueText(value: unknown): string | undefined {
   if (typeof value === "string") return plainOrQuoted(value);
   const json = jsonOf(value);
-  return json === undefined ? undefined : withoutControls(json);
+  return json === undefined ? undefined : escapeControls(json);
 }
 
-/** Undefined for a function or a symbol, too. */
+/** Returns undefined for undefined, a function or a symbol. */
 function jsonOf(value: unknown): string | undefined {
   try {
     return JSON.stringify(value);
   } catch {
-    // A circle, a bigint, or deeper than the stack: a log takes everything.
+    // A circular, too deeply nested or bigint value. Logging must never throw.
     return JSON.stringify(inspect(value));
   }
 }
 
-/** No blank, quote, backslash, or character that one does not see. */
+/** A string without whitespace, quotes, backslashes or invisible characters. */
 const plain = /^[^\s"\\\p{C}]+$/u;
 
-/** What is not text, when read as JSON. */
+/** A string that could be mistaken for another JSON type. */
 const literal = /^(?:-?\d[\d.eE+-]*|true|false|null|\[.*\]|\{.*\})$/;
 
 function plainOrQuoted(text: string): string {
@@ -76,11 +79,11 @@ function plainOrQuoted(text: string): string {
 }
 
 function quoted(text: string): string {
-  return withoutControls(JSON.stringify(text));
+  return escapeControls(JSON.stringify(text));
 }
 
-/** With escapes for what one does not see, as in JSON, which has them for some of it only. */
-function withoutControls(text: string): string {
+/** Escapes all invisible characters. JSON.stringify escapes only some of them. */
+function escapeControls(text: string): string {
   return text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (character) =>
     escaped(character),
   );
@@ -89,6 +92,6 @@ function withoutControls(text: string): string {
 function indented(stack: string): string {
   return stack
     .split("\n")
-    .map((line) => `    | ${withoutControls(line.trim())}\n`)
+    .map((line) => `    | ${escapeControls(line.trim())}\n`)
     .join("");
 }

@@ -6,20 +6,20 @@ import {
 } from "@grpc/grpc-js";
 import type { Registry } from "prom-client";
 
-import { metricMakers } from "./metric-makers.js";
+import { metricFactories } from "./metric-factories.js";
 
-/** What is counted of gRPC, as go-grpc-prometheus does, which functions in Go use. */
+/** gRPC server metrics, compatible with go-grpc-prometheus, which Go functions use. */
 export interface GrpcMetrics {
-  /** Makes the series of the service's methods. Calls of other methods are not counted. */
+  /** Creates the series for the service's methods. Calls to other methods are not counted. */
   addService(service: ServiceDefinition): void;
   /**
-   * Counts calls. To be the first of all interceptors: the last one to see a status is the first
-   * one that was put around the call.
+   * Counts calls. It must be the first interceptor, so that it sees each status after all others
+   * have rewritten it.
    */
   readonly countCalls: ServerInterceptor;
 }
 
-/** The names of Go, by code. */
+/** Go's names for the status codes, indexed by code. */
 const codeNames = [
   "OK",
   "Canceled",
@@ -49,27 +49,27 @@ interface MethodCounters {
   readonly handled: (code: number) => void;
 }
 
-/** Adds the metrics of calls, without series until a service is added. */
+/** Registers the gRPC metrics. They have no series until a service is added. */
 export function addGrpcMetrics(registry: Registry): GrpcMetrics {
-  const make = metricMakers(registry);
+  const make = metricFactories(registry);
   const started = make.counter({
     name: "grpc_server_started_total",
-    help: "Calls that came in.",
+    help: "RPCs started.",
     labels: methodLabels,
   });
   const handled = make.counter({
     name: "grpc_server_handled_total",
-    help: "Calls that ended, by their status.",
+    help: "RPCs completed, by status code.",
     labels: [...methodLabels, "grpc_code"],
   });
   const received = make.counter({
     name: "grpc_server_msg_received_total",
-    help: "Messages that came in.",
+    help: "Messages received.",
     labels: methodLabels,
   });
   const sent = make.counter({
     name: "grpc_server_msg_sent_total",
-    help: "Messages that went out.",
+    help: "Messages sent.",
     labels: methodLabels,
   });
   const methods = new Map<string, MethodCounters>();
@@ -94,7 +94,7 @@ export function addGrpcMetrics(registry: Registry): GrpcMetrics {
     countCalls({ path }, call) {
       const counters = methods.get(path);
       if (counters !== undefined) countCall(call, counters);
-      // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- as for clearStatuses of service.ts
+      // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- see rewriteStatuses
       return call as ServerInterceptingCall;
     },
   };
@@ -103,11 +103,12 @@ export function addGrpcMetrics(registry: Registry): GrpcMetrics {
 type Call = Parameters<ServerInterceptor>[1];
 
 /**
- * In place, for grpc-js ends a call by its own sendStatus, which no interceptor's responder sees;
- * and with `call` instead of `bind`, which takes four times as long as all the rest here.
+ * Patches the call in place, because interceptor responders do not see statuses that grpc-js sends
+ * on its own. It uses `call` instead of `bind`, which would take four times as long as the rest of
+ * this function.
  */
 function countCall(call: Call, counters: MethodCounters): void {
-  // eslint-disable-next-line @typescript-eslint/unbound-method -- called on what they were taken from
+  // eslint-disable-next-line @typescript-eslint/unbound-method -- called with the original receiver
   const { start, sendMessage, sendStatus } = call;
   let hasEnded = false;
   const end = (code: number) => {
@@ -123,7 +124,7 @@ function countCall(call: Call, counters: MethodCounters): void {
       counters.received();
       onReceiveMessage.call(listener, message);
     };
-    // Comes after every call's end; after its status nothing is left to count.
+    // grpc-js calls onCancel after every call. If a status was already counted, this does nothing.
     listener.onCancel = () => {
       end(status.CANCELLED);
       onCancel.call(listener);

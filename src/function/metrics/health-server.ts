@@ -1,25 +1,30 @@
 import type { Logger } from "../../common/ports.js";
+import type { HttpListener } from "../server/bounded-http.js";
 import type { ListenAddress } from "../server/listen-address.js";
-import { startPageServer, type Page, type PageServer } from "./page-server.js";
+import { startHttpServer, type HttpResponse } from "./http-server.js";
 
 /**
- * Serves `/livez`, which says that the process answers, and `/readyz`, which says 503 until
- * `isReady`, to anybody who can connect.
+ * Serves `/livez`, which always returns 200, and `/readyz`, which returns 503 unless `isReady`.
+ * Neither requires authentication.
  * @throws FunctionError start-refused
  */
 export async function startHealthServer(
   address: ListenAddress,
   isReady: () => boolean,
   logger: Logger,
-): Promise<PageServer> {
+): Promise<HttpListener> {
   const routes = new Map([
-    ["/livez", () => page(200, "ok")],
-    ["/readyz", () => (isReady() ? page(200, "ok") : page(503, "not ready"))],
+    ["/livez", () => textResponse(200, "ok")],
+    [
+      "/readyz",
+      () =>
+        isReady() ? textResponse(200, "ok") : textResponse(503, "not ready"),
+    ],
   ]);
-  return await startPageServer(address, "--health-address", routes, logger);
+  return await startHttpServer(address, "--health-address", routes, logger);
 }
 
-function page(status: number, text: string): Page {
+function textResponse(status: number, text: string): HttpResponse {
   return {
     status,
     contentType: "text/plain; charset=utf-8",

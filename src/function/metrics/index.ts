@@ -1,9 +1,8 @@
 /**
- * The pages for Prometheus and the kubelet, over plain HTTP.
+ * The plain HTTP endpoints for Prometheus and the kubelet.
  *
- * Owns: the names of all metrics, the formats they are written in, and the bounds for strangers.
- * Never: knows a request, a module or a credential.
- * Who decides instead: whoever has something to count does so through the port `Metrics`.
+ * Owns: all metric names, the exposition formats, and the limits for unauthenticated clients.
+ * Never: sees a request, a module or a credential. Other code records through the `Metrics` port.
  */
 export type { GrpcMetrics } from "./grpc-metrics.js";
 export { startHealthServer } from "./health-server.js";

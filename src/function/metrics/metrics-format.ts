@@ -1,11 +1,11 @@
-/** How the metrics can be written: OpenMetrics 1.0 or classic Prometheus text 0.0.4. */
+/** The exposition formats: OpenMetrics 1.0 or classic Prometheus text 0.0.4. */
 export type MetricsFormat = "openmetrics" | "text";
 
 /**
- * What an Accept header asks for: classic text where it has the higher q, or the same q and the
- * more exact name; OpenMetrics in every other case, also when neither is acceptable, because a page
- * in a format the client did not name says more than none. Parameters other than q, `version` among
- * them, decide nothing.
+ * Negotiates the format from an Accept header. Classic text wins with a higher q, or with the same
+ * q and a more specific range. Otherwise it is OpenMetrics, even if neither is acceptable, because
+ * any response is more useful than a 406. Parameters other than q, including `version`, are
+ * ignored.
  * @see https://www.rfc-editor.org/rfc/rfc9110#section-12.5.1
  */
 export function chooseMetricsFormat(accept: string | undefined): MetricsFormat {
@@ -13,21 +13,22 @@ export function chooseMetricsFormat(accept: string | undefined): MetricsFormat {
   const text = preferenceFor("text/plain", weights);
   const openMetrics = preferenceFor("application/openmetrics-text", weights);
   const lead =
-    text.weight - openMetrics.weight || text.exactness - openMetrics.exactness;
+    text.weight - openMetrics.weight ||
+    text.specificity - openMetrics.specificity;
   return lead > 0 ? "text" : "openmetrics";
 }
 
 interface Preference {
-  /** The q; 0 = not mentioned. */
+  /** The q value; 0 = not listed. */
   readonly weight: number;
-  /** 3 = by name, 2 = by a range of its type, 1 = by the range of everything, 0 = not mentioned. */
-  readonly exactness: number;
+  /** 3 = exact media type, 2 = subtype wildcard, 1 = full wildcard, 0 = not listed. */
+  readonly specificity: number;
 }
 
-/** Worse than not being mentioned: `q=0` excludes. */
+/** `q=0` excludes a type, which ranks below not listing it. */
 const excluded = -1;
 
-/** The most exact range that matches counts, and no other. */
+/** Only the most specific matching range applies. */
 function preferenceFor(
   mediaType: string,
   weights: ReadonlyMap<string, number>,
@@ -36,11 +37,11 @@ function preferenceFor(
   const ranges = [mediaType, `${type}/*`, "*/*"];
   const index = ranges.findIndex((range) => weights.has(range));
   const weight = weights.get(ranges[index] ?? "");
-  if (weight === undefined) return { weight: 0, exactness: 0 };
-  return { weight, exactness: ranges.length - index };
+  if (weight === undefined) return { weight: 0, specificity: 0 };
+  return { weight, specificity: ranges.length - index };
 }
 
-/** The highest weight of each range, whose name is in lower case and without parameters. */
+/** Maps each media range, lower-cased and without parameters, to its highest weight. */
 function readWeights(accept: string): ReadonlyMap<string, number> {
   const weights = new Map<string, number>();
   for (const element of accept.toLowerCase().split(",")) {
@@ -54,7 +55,7 @@ function readWeights(accept: string): ReadonlyMap<string, number> {
   return weights;
 }
 
-/** `null` = no number from 0 to 1: such a range counts as not mentioned. */
+/** Returns `null` if q is not a number from 0 to 1. The range is then ignored. */
 function readWeight(parameters: readonly string[]): number | null {
   const q = parameters
     .find((parameter) => parameter.startsWith("q="))
@@ -67,11 +68,11 @@ function readWeight(parameters: readonly string[]): number | null {
 }
 
 /**
- * Turns a page of prom-client's classic text into OpenMetrics 1.0, which says the same: there,
- * counters are without `_total` where they are described, no line is empty, and the end is marked.
+ * Converts prom-client's classic text to OpenMetrics 1.0: removes `_total` from counter metadata,
+ * removes empty lines and appends `# EOF`.
  *
- * Its registries can write OpenMetrics as well, but take `_total` off the names of their counters
- * for good, so each format would need counters of its own.
+ * prom-client can write OpenMetrics, but it permanently strips `_total` from its counters' names,
+ * so each format would need its own counters.
  * @see https://prometheus.io/docs/specs/om/open_metrics_spec/
  */
 export function openMetricsFrom(text: string): string {

@@ -9,24 +9,31 @@ import {
   UNCACHEABLE_REASONS,
 } from "../../common/ports.js";
 import { addGrpcMetrics, type GrpcMetrics } from "./grpc-metrics.js";
-import { metricMakers, seriesOf, type MetricText } from "./metric-makers.js";
+import {
+  metricFactories,
+  seriesOf,
+  type MetricDefinition,
+} from "./metric-factories.js";
 import { chooseMetricsFormat, openMetricsFrom } from "./metrics-format.js";
-import { addModuleTimes, type ModuleTimesOptions } from "./module-times.js";
+import {
+  addModuleDurations,
+  type ModuleDurationOptions,
+} from "./module-durations.js";
 import { addProcessMetrics } from "./process-metrics.js";
 
-/** All metrics as they are now, in one format. */
+/** The current metrics, rendered in one format. */
 export interface MetricsPage {
-  /** With version and charset. */
+  /** Includes the version and charset. */
   readonly contentType: string;
   readonly body: string;
 }
 
-/** Writes the page in the format that suits an Accept header. */
+/** Renders the metrics in the format that an Accept header selects. */
 export type Exposition = (accept: string | undefined) => Promise<MetricsPage>;
 
 /**
- * Upper bounds in seconds: of runs, from a tiny guest to the longest deadline Crossplane sets; of
- * compiles and fetches, from a small module to what their time budgets allow.
+ * Bucket bounds in seconds. Runs range from a tiny guest to Crossplane's longest deadline; compiles
+ * and fetches range from a small module to their timeouts.
  */
 const runBuckets = [
   0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5,
@@ -40,12 +47,12 @@ const fetchBuckets = [0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120, 300];
 const results = ["ok", "error"] as const;
 
 /**
- * Counts from zero; `exposition` has every series of ours from the start, those of a gRPC method once
- * `grpc` knows it, and those of a module once it ran.
- * @param options by default no module is measured by itself
+ * Creates an independent set of metrics. All fixed series exist from the start. A gRPC method's
+ * series appear when its service is added, and a module's when it first runs.
+ * @param options per-module metrics are off by default
  */
 export function createMetrics(
-  options: ModuleTimesOptions = { timesModules: false, moduleDir: null },
+  options: ModuleDurationOptions = { timesModules: false, moduleDir: null },
 ): {
   readonly metrics: Metrics;
   readonly grpc: GrpcMetrics;
@@ -72,18 +79,18 @@ export function createMetrics(
 
 function addOwnMetrics(
   registry: Registry,
-  options: ModuleTimesOptions,
+  options: ModuleDurationOptions,
 ): Metrics {
-  const make = metricMakers(registry);
+  const make = metricFactories(registry);
   const requests = make.counter({
     name: "function_wasm_module_requests_total",
-    help: "Requests answered, by how they ended.",
+    help: "Requests handled, by outcome.",
     labels: ["outcome"],
   });
   const runs = make.histogram(
     {
       name: "function_wasm_module_run_duration_seconds",
-      help: "How long runs took in the sandbox, by how they ended.",
+      help: "Duration of runs in the sandbox, by outcome.",
       labels: ["outcome"],
     },
     runBuckets,
@@ -91,41 +98,41 @@ function addOwnMetrics(
   const runEnded = seriesOf(["ok", "error", "timeout"], (outcome) =>
     runs({ outcome }),
   );
-  const moduleRan = addModuleTimes(make, options);
+  const moduleRan = addModuleDurations(make, options);
   const queue = make.histogram(
     {
       name: "function_wasm_module_queue_duration_seconds",
-      help: "How long runs waited for their slot, or until they gave up.",
+      help: "Time that runs waited for a slot, including runs that gave up.",
       labels: [],
     },
     runBuckets,
   );
   const inFlight = make.gauge({
     name: "function_wasm_module_runs_in_flight",
-    help: "Runs that hold a slot now.",
+    help: "Runs that currently hold a slot.",
     labels: [],
   });
   const denials = make.counter({
     name: "function_wasm_module_memory_denials_total",
-    help: "Memory that runs were refused, by the limit: their own, or the one of all runs together.",
+    help: "Memory requests denied, by limit: per run or shared pool.",
     labels: ["reason"],
   });
   const egress = make.counter({
     name: "function_wasm_module_http_requests_total",
-    help: "HTTP requests of modules, by how they ended.",
+    help: "HTTP requests made by modules, by outcome.",
     labels: ["outcome"],
   });
   const compiles = make.histogram(
     {
       name: "function_wasm_module_compile_duration_seconds",
-      help: "How long compiles took, those that failed as well.",
+      help: "Duration of compiles, including failed ones.",
       labels: [],
     },
     compileBuckets,
   );
   const snapshots = make.counter({
     name: "function_wasm_module_snapshots_total",
-    help: "Snapshots of modules that take long to start, by how taking them ended.",
+    help: "Snapshot attempts for modules with slow initialization, by outcome.",
     labels: ["outcome"],
   });
   const snapshotMisses = make.counter({
@@ -135,7 +142,7 @@ function addOwnMetrics(
   });
   const codes = make.counter({
     name: "function_wasm_published_code_total",
-    help: "Modules that had to be had for --compiled-code-public-key, by where their code came from.",
+    help: "Modules loaded under --compiled-code-public-key, by origin of their compiled code.",
     labels: ["outcome"],
   });
   const peerCopies = make.counter({
@@ -145,25 +152,25 @@ function addOwnMetrics(
   });
   const loads = make.counter({
     name: "function_wasm_module_loads_total",
-    help: "Compiled modules brought into memory, by ABI.",
+    help: "Compiled modules loaded into memory, by ABI.",
     labels: ["abi"],
   });
   const fetches = make.histogram(
     {
       name: "function_wasm_module_fetch_duration_seconds",
-      help: "How long it took to fetch a module, by kind of source.",
+      help: "Duration of module fetches, by source type.",
       labels: ["source"],
     },
     fetchBuckets,
   );
   const tags = make.counter({
     name: "function_wasm_module_tag_resolutions_total",
-    help: "Tags resolved, by what said where they lead.",
+    help: "Tag resolutions, by source of the result.",
     labels: ["source"],
   });
   const cacheEvents = make.counter({
     name: "function_wasm_module_cache_events_total",
-    help: "Looks into the caches, by how they ended.",
+    help: "Cache lookups, by cache and result.",
     labels: ["cache", "event"],
   });
   const cacheBytes = make.gauge({
@@ -193,22 +200,22 @@ function addOwnMetrics(
   });
   const decisions = make.counter({
     name: "function_wasm_presence_decisions_total",
-    help: "Modules held to the signed module manifests, by the answer.",
+    help: "Checks of modules against the signed module manifests, by decision.",
     labels: ["answer"],
   });
   const signedManifests = make.gauge({
     name: "function_wasm_signed_manifests",
-    help: "Bindings of signed module manifests by their state, and delivered files that are refused.",
+    help: "Bindings of signed module manifests by state, and refused files.",
     labels: ["state"],
   });
   const refusedClients = make.counter({
     name: "function_wasm_clients_refused_total",
-    help: "Connections that were closed before they came to a call, by what was wrong.",
+    help: "Connections refused before their first call, by reason.",
     labels: ["reason"],
   });
   const recorded = make.counter({
     name: "function_wasm_recorded_requests_total",
-    help: "Requests that were to be recorded for --record-dir, by what came of them.",
+    help: "Requests considered for --record-dir, by outcome.",
     labels: ["outcome"],
   });
   const responseLookups = make.counter({
@@ -316,10 +323,13 @@ function addOwnMetrics(
   };
 }
 
-/** What is read again while the process runs: how often, and whether what lies there is in use. */
+/** Adds a reload counter, and a gauge for whether the last reload succeeded. */
 function addReloads(
-  make: ReturnType<typeof metricMakers>,
-  { total, last }: Record<"last" | "total", Omit<MetricText<never>, "labels">>,
+  make: ReturnType<typeof metricFactories>,
+  {
+    total,
+    last,
+  }: Record<"last" | "total", Omit<MetricDefinition<never>, "labels">>,
 ): (result: "ok" | "error") => void {
   const reloads = make.counter({
     ...total,

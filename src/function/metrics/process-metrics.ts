@@ -8,19 +8,19 @@ import { maxFileDescriptors } from "../server/file-descriptors.js";
 
 const nanosPerSecond = 1e9;
 const microsPerSecond = 1e6;
-/** How often the event loop is asked for a sign of life; each wakes an idle process. */
+/** Sampling interval of the event loop monitor. Each sample wakes an idle process. */
 const resolutionMs = 20;
 
 /**
- * Adds what there is to say of the process itself, read when a page is written. The names are those
- * of Prometheus's own client libraries, so that common dashboards find them. prom-client's default
- * metrics are more, but differ between versions of Node, and count handles one by one.
+ * Adds process metrics, read at scrape time. They use the names of the official Prometheus clients,
+ * so common dashboards work. prom-client's default metrics are not used, because they differ
+ * between Node versions and enumerate every handle.
  */
 export function addProcessMetrics(registry: Registry): void {
   const registers = [registry];
   new Counter({
     name: "process_cpu_seconds_total",
-    help: "CPU time of the process, guests included, compiles not.",
+    help: "CPU time of the process, including guests and excluding compiles.",
     registers,
     collect() {
       const { user, system } = process.cpuUsage();
@@ -31,12 +31,12 @@ export function addProcessMetrics(registry: Registry): void {
   for (const { name, help, read } of [
     {
       name: "process_start_time_seconds",
-      help: "When the process started, in seconds since 1970.",
+      help: "Start time of the process, in seconds since the Unix epoch.",
       read: () => performance.timeOrigin / 1000,
     },
     {
       name: "process_resident_memory_bytes",
-      help: "Memory of the process that is in RAM.",
+      help: "Resident memory of the process.",
       read: () => process.memoryUsage.rss(),
     },
     {
@@ -46,13 +46,13 @@ export function addProcessMetrics(registry: Registry): void {
     },
     {
       name: "process_max_fds",
-      help: "How many file descriptors may be open.",
+      help: "Maximum number of open file descriptors.",
       read: maxFileDescriptors,
     },
     {
       name: "nodejs_heap_size_used_bytes",
-      help: "JavaScript heap in use; guests and compiled modules are not in it.",
-      // process.memoryUsage() reads what is in RAM, too, and that can fail.
+      help: "JavaScript heap in use, excluding guests and compiled modules.",
+      // process.memoryUsage() also reads the RSS, which can fail.
       read: () => getHeapStatistics().used_heap_size,
     },
   ]) {
@@ -64,7 +64,7 @@ export function addProcessMetrics(registry: Registry): void {
         try {
           this.set(read());
         } catch {
-          // The system does not tell, or has no file descriptor left for it.
+          // The value is unavailable on this system, or no file descriptor is free to read it.
           this.remove();
         }
       },
@@ -73,13 +73,13 @@ export function addProcessMetrics(registry: Registry): void {
   addEventLoopLag(registry);
 }
 
-/** How late the event loop was, since the last page was written. */
+/** Adds event loop lag, measured since the last scrape. */
 function addEventLoopLag(registry: Registry): void {
   const delays = monitorEventLoopDelay({ resolution: resolutionMs });
   delays.enable();
   const quantile = (percent: number) => ({
     name: `nodejs_eventloop_lag_p${String(percent)}_seconds`,
-    help: `How late the event loop was, ${String(percent)}th percentile since the last scrape.`,
+    help: `Event loop lag, ${String(percent)}th percentile since the last scrape.`,
     read: () => delays.percentile(percent),
   });
   const readings = [
@@ -88,10 +88,10 @@ function addEventLoopLag(registry: Registry): void {
     quantile(99),
     {
       name: "nodejs_eventloop_lag_max_seconds",
-      help: "How late the event loop was at most since the last scrape.",
+      help: "Maximum event loop lag since the last scrape.",
       read: () => {
         const { max } = delays;
-        // The last one to be read.
+        // This gauge is collected last, so it resets the histogram.
         delays.reset();
         return max;
       },
@@ -103,15 +103,15 @@ function addEventLoopLag(registry: Registry): void {
       help,
       registers: [registry],
       collect() {
-        // What is measured is the time between two signs, not what is beyond its plan.
-        const lateNanos = read() - resolutionMs * 1e6;
-        this.set(Math.max(0, lateNanos) / nanosPerSecond);
+        // The monitor measures the time between samples, so subtract the sampling interval.
+        const lagNanos = read() - resolutionMs * 1e6;
+        this.set(Math.max(0, lagNanos) / nanosPerSecond);
       },
     });
   }
 }
 
 function openFileDescriptors(): number {
-  // Without the one that is open for this.
+  // Exclude the descriptor that reads this directory.
   return readdirSync("/proc/self/fd").length - 1;
 }

@@ -12,7 +12,7 @@ import {
   TLS_OPTIONS,
 } from "./protocol.js";
 
-/** A response must end, or deliver 1 MiB per second on average, in each such window. */
+/** A response must finish, or average at least 1 MiB per second, in each window of this length. */
 const WINDOW_MS = 5_000;
 const MIN_WINDOW_BYTES = 5 * 1024 * 1024;
 
@@ -22,7 +22,7 @@ export class PeerTimeout extends Error {}
 export interface PeerRequest {
   readonly peer: PeerAddress;
   readonly key: Buffer;
-  /** A file, or "" for the index. */
+  /** A file name, or "" for the index. */
   readonly name: string;
   readonly maxBytes: number;
   readonly signal: AbortSignal;

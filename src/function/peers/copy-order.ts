@@ -6,7 +6,7 @@ import type { IndexEntry } from "./protocol.js";
 
 interface CachedModule {
   readonly files: ArtifactFile[];
-  /** Empty if it is not in use. */
+  /** The tenants that use the module. Empty if it is not in use. */
   readonly users: Set<Tenant>;
   readonly isEvictable: true;
   size: number;
@@ -53,7 +53,7 @@ export function inCopyOrder(
     .reverse()
     .flatMap(({ ageMs, files }) =>
       files
-        // Code before its snapshot.
+        // The shorter name is the code, which must come before its snapshot.
         .sort((a, b) => a.name.length - b.name.length)
         .map(({ name, sizeBytes }) => ({
           name,

@@ -22,7 +22,10 @@ import {
 
 const DNS_TIMEOUT_MS = 2_000;
 const MAX_PEERS = 8;
-/** A few, because a healthy peer may have evicted or replaced a file since it listed it. */
+/**
+ * Tolerates a few failures, because a healthy peer may have evicted or replaced a file after
+ * listing it.
+ */
 const MAX_FAILURES = 3;
 
 export interface CopyOptions {
@@ -48,7 +51,7 @@ interface Peer {
   failures: number;
 }
 
-/** The sources of one file, the best first. */
+/** The peers that offer one file, best first. */
 type Offers = { readonly peer: Peer; readonly file: OfferedFile }[];
 
 /**
@@ -161,7 +164,7 @@ function missingModules(
   return Array.from(modules.values(), (files) => [...files.values()]);
 }
 
-/** `skipped` = there was no time or no room for it. */
+/** Returns `skipped` if time or cache space ran out. */
 async function copyModule(
   files: readonly Offers[],
   options: CopyOptions,
@@ -177,7 +180,7 @@ async function copyModule(
   return "copied";
 }
 
-/** Tries one peer after another. */
+/** Tries each peer in turn until one delivers the file. */
 async function copyFile(
   offers: Offers,
   options: CopyOptions,

@@ -26,7 +26,7 @@ export interface PeerAddress {
   readonly port: number;
 }
 
-/** What a replica offers. */
+/** The files that a replica offers. */
 export interface PeerIndex {
   readonly compatibilityHash: string;
   /** In the order in which they should be copied. */

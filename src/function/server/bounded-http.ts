@@ -20,7 +20,7 @@ const MAX_CONNECTIONS = 64;
 
 /** A listening server. It does not keep the process alive. */
 export interface HttpListener {
-  /** With the actual port, such as `[::]:8080`. */
+  /** The bound address, with the actual port, such as `[::]:8080`. */
   readonly address: string;
   /** Stops accepting, and closes every connection, idle or not. Never rejects. */
   close(): Promise<void>;
@@ -31,7 +31,7 @@ type Connections = Map<Socket, number>;
 
 /**
  * Starts an HTTP or HTTPS server that was created with {@link HTTP_LIMITS}.
- * @param flag where the operator gave the address
+ * @param flag the flag that set the address, for error messages
  * @throws FunctionError start-refused
  */
 export async function listenBounded(
@@ -67,7 +67,7 @@ function boundConnections(server: Server): Connections {
   server.on("connection", (socket: Socket) => {
     if (open.size >= MAX_CONNECTIONS) {
       const victim = chooseVictim(open);
-      // Its `close` event comes later.
+      // Remove it now, because its `close` event comes later.
       if (victim !== undefined) open.delete(victim);
       victim?.destroy();
     }
@@ -95,17 +95,20 @@ function boundConnections(server: Server): Connections {
   }
 }
 
-/** A connection of the address that has the most: the oldest idle one, or else the oldest. */
+/**
+ * Picks a connection from the IP address with the most connections: its oldest idle one, or else
+ * its oldest.
+ */
 function chooseVictim(open: ReadonlyMap<Socket, number>): Socket | undefined {
   const perAddress = new Map<string | undefined, number>();
   for (const { remoteAddress } of open.keys()) {
     perAddress.set(remoteAddress, (perAddress.get(remoteAddress) ?? 0) + 1);
   }
   const most = Math.max(...perAddress.values());
-  const crowd = [...open].filter(
+  const candidates = [...open].filter(
     ([{ remoteAddress }]) => perAddress.get(remoteAddress) === most,
   );
   const [victim] =
-    crowd.find(([, requests]) => requests === 0) ?? crowd[0] ?? [];
+    candidates.find(([, requests]) => requests === 0) ?? candidates[0] ?? [];
   return victim;
 }

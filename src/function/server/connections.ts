@@ -1,35 +1,36 @@
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 
-/** A connection, as HTTP/2 has it. */
+/** The stream that the HTTP/2 server uses in place of a socket. */
 export interface Connection extends Duplex {
-  /** Calls under way. */
+  /** Calls in progress. */
   readonly calls: Set<Duplex>;
-  /** Whether it ever had a call. */
+  /** True once the connection has carried a call. */
   isUsed: boolean;
-  /** Whether it is closed as soon as its client knows. */
-  isLeaving: boolean;
+  /** True while an idle connection has been sent GOAWAY and is about to be closed. */
+  isClosing: boolean;
 }
 
-export function countCall(connection: Connection, call: Duplex): void {
+export function trackCall(connection: Connection, call: Duplex): void {
   connection.isUsed = true;
   connection.calls.add(call);
   call.once("close", () => connection.calls.delete(call));
 }
 
 /**
- * What HTTP/2 gets in place of a socket, so that {@link askToLeave} can write there, too. It would
- * otherwise write past the socket, and Node ends the process when something else does so meanwhile.
+ * Wraps a socket so that {@link sendGoaway} can write to the connection too. Given the socket
+ * itself, Node's HTTP/2 bypasses the stream layer, and a concurrent write crashes the process.
  *
- * An error is not passed on, for whoever listened may have gone; the connection closes.
+ * A socket error only closes the connection. It is not re-emitted, because the listeners may be
+ * gone.
  *
- * `receive` gets what arrives, and says whether there may be more before the next read.
+ * `receive` handles incoming chunks, and returns false to pause the socket until the next read.
  */
-export function connectionOver(
+export function wrapSocket(
   socket: Socket,
   receive?: (chunk: Buffer) => boolean,
 ): Connection {
-  // Without it, a response waits for the client's kernel to confirm its beginning.
+  // Disable Nagle's algorithm, or a response waits for the ACK of its first segment.
   socket.setNoDelay(true);
   const stream = new Duplex({
     read() {
@@ -49,69 +50,73 @@ export function connectionOver(
   const connection = Object.assign(stream, {
     calls: new Set<Duplex>(),
     isUsed: false,
-    isLeaving: false,
+    isClosing: false,
   });
   socket.on("data", (chunk) => {
     if (!(receive?.(chunk) ?? connection.push(chunk))) socket.pause();
   });
   socket.on("error", () => undefined);
-  // Node ends our half with the client's, so nothing can be answered any more.
+  // Node ends our side when the client ends its side, so no further response can be sent.
   for (const event of ["end", "close"]) {
     socket.on(event, () => connection.destroy());
   }
   return connection;
 }
 
-/** A GOAWAY that refuses no call: its last stream is the highest there can be. */
-const notice = Buffer.from("0000080700000000007fffffff00000000", "hex");
+/** A GOAWAY frame with the highest possible last stream ID, so it refuses no call. */
+const goawayFrame = Buffer.from("0000080700000000007fffffff00000000", "hex");
 
 /**
- * Asks a client to make its next calls over another connection, and to hang up after its last here.
+ * Starts a graceful shutdown: the client finishes its calls on this connection and opens a new one.
  *
- * nghttp2 refuses whatever is on its way when it has sent a GOAWAY, and does not let Node send the
- * notice that HTTP/2 has for this; grpc-go repeats a refused call only when its request has less
- * than 256 KB. So we write that notice ourselves. nghttp2 knows nothing of it and goes on answering.
+ * After sending a GOAWAY, nghttp2 refuses requests that are in transit, and Node cannot send
+ * HTTP/2's graceful shutdown notice through it. grpc-go retries a refused call only if the request
+ * is under 256 KB. So we write the frame ourselves; nghttp2 is unaware of it and keeps responding.
  */
-export function askToLeave(connection: Duplex): void {
-  // HTTP/2 writes what it has at once, so this comes between two frames; and after its greeting.
+export function sendGoaway(connection: Duplex): void {
+  // HTTP/2 writes all pending frames synchronously, so this lands between frames and after the
+  // connection preface.
   setImmediate(() => {
-    if (connection.writable) connection.write(notice);
+    if (connection.writable) connection.write(goawayFrame);
   });
 }
 
-/** How long a client has to hear that it is to leave. */
-const noticeMs = 1_000;
-
-/** Enough room for who tries again; a crowd that was refused must not send all others away. */
-const maxLeaving = 8;
+/** Time allowed for a GOAWAY to reach the client. */
+const goawayGraceMs = 1_000;
 
 /**
- * Closes a connection that has no call, once its client knows: the first that never had one, or else the
- * first.
+ * Frees enough descriptors for retries, without letting a flood of refused clients evict all
+ * others.
+ */
+const maxClosing = 8;
+
+/**
+ * Sends GOAWAY on one idle connection and then closes it. Prefers the oldest connection that never
+ * carried a call, then the oldest.
  */
 export function closeIdle(connections: Iterable<Connection>): void {
   const open = [...connections];
-  if (open.filter(({ isLeaving }) => isLeaving).length >= maxLeaving) return;
+  if (open.filter(({ isClosing }) => isClosing).length >= maxClosing) return;
   const idle = open.filter(
-    ({ calls, isLeaving }) => calls.size === 0 && !isLeaving,
+    ({ calls, isClosing }) => calls.size === 0 && !isClosing,
   );
   const victim = idle.find(({ isUsed }) => !isUsed) ?? idle[0];
   if (victim === undefined) return;
-  victim.isLeaving = true;
-  askToLeave(victim);
+  victim.isClosing = true;
+  sendGoaway(victim);
   const timer = setTimeout(() => {
     if (victim.calls.size === 0) victim.destroy();
-    else victim.isLeaving = false;
-  }, noticeMs);
+    else victim.isClosing = false;
+  }, goawayGraceMs);
   victim.once("close", () => clearTimeout(timer));
 }
 
-/** Node's timers can be set to a little more. */
-const longestMs = 20 * 86_400_000;
+/** Stays below the maximum delay of Node's timers (24.8 days). */
+const maxTimerMs = 20 * 86_400_000;
 
 /**
- * Asks the client to leave after `maxAgeMs`, give or take a tenth, and closes the connection
- * `graceMs` later if it is still there; 0 = never.
+ * Sends GOAWAY after `maxAgeMs` with ±10% jitter, and closes the connection if it is still open
+ * `graceMs` later. A `maxAgeMs` of 0 disables the limit.
  */
 export function limitAge(
   connection: Duplex,
@@ -119,12 +124,12 @@ export function limitAge(
   graceMs: number,
 ): void {
   if (maxAgeMs === 0) return;
-  const ageMs = Math.min(maxAgeMs, longestMs) * (0.9 + Math.random() / 5);
+  const ageMs = Math.min(maxAgeMs, maxTimerMs) * (0.9 + Math.random() / 5);
   let timer = setTimeout(() => {
-    askToLeave(connection);
+    sendGoaway(connection);
     timer = setTimeout(
       () => connection.destroy(),
-      Math.min(graceMs, longestMs),
+      Math.min(graceMs, maxTimerMs),
     );
   }, ageMs);
   connection.once("close", () => {
@@ -132,24 +137,24 @@ export function limitAge(
   });
 }
 
-/** Connections, or calls, that have not closed yet. */
+/** The set of open connections or calls. */
 export interface OpenStreams<T extends Duplex> {
-  /** Counts one until it closes. */
+  /** Tracks a stream until it closes. */
   add(stream: T): void;
-  /** The oldest first. */
+  /** Oldest first. */
   all(): Iterable<T>;
-  /** Resolves once there is none. */
-  none(): Promise<void>;
+  /** Resolves when no stream is open. */
+  whenEmpty(): Promise<void>;
 }
 
 /**
- * Counts them ourselves: grpc-js says that it has shut down as soon as Node calls its sessions
- * closed, which Node 24 does while calls on them are still being answered, and it closes none of
- * the connections that it was handed.
+ * We track open streams ourselves. grpc-js reports shutdown as soon as Node marks its sessions
+ * closed, which Node 24 does while calls are still in progress. grpc-js also never closes injected
+ * connections.
  */
 export function createOpenStreams<T extends Duplex>(): OpenStreams<T> {
   const open = new Set<T>();
-  let whenNone: (() => void)[] = [];
+  let emptyWaiters: (() => void)[] = [];
 
   return {
     add(stream) {
@@ -157,14 +162,14 @@ export function createOpenStreams<T extends Duplex>(): OpenStreams<T> {
       stream.once("close", () => {
         open.delete(stream);
         if (open.size > 0) return;
-        for (const resolve of whenNone) resolve();
-        whenNone = [];
+        for (const resolve of emptyWaiters) resolve();
+        emptyWaiters = [];
       });
     },
     all: () => open,
-    none: () =>
+    whenEmpty: () =>
       open.size === 0
         ? Promise.resolve()
-        : new Promise((resolve) => whenNone.push(resolve)),
+        : new Promise((resolve) => emptyWaiters.push(resolve)),
   };
 }

@@ -1,12 +1,12 @@
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
 
-/** For probes and metrics, which have 64 connections each, and for modules and registries. */
+/** Descriptors reserved for probes and metrics (64 connections each), modules and registries. */
 const reserved = 160;
 
 /**
- * How many file descriptors this process may have.
- * @throws Error when the system does not tell
+ * The soft limit on open file descriptors.
+ * @throws Error if `/proc/self/limits` is unreadable
  */
 export function maxFileDescriptors(): number {
   const limits = readFileSync("/proc/self/limits", "utf8");
@@ -15,11 +15,11 @@ export function maxFileDescriptors(): number {
 }
 
 /**
- * Says whether a connection that was just accepted takes one that others need. The system gives away
- * the lowest that is free, so all below are in use.
- * @param max how many there may be
+ * Whether a newly accepted connection uses a reserved descriptor. The kernel assigns the lowest
+ * free number, so all lower ones are in use.
+ * @param max the limit on open descriptors
  */
-export function takesReserved(socket: Socket, max: number): boolean {
+export function usesReservedDescriptor(socket: Socket, max: number): boolean {
   const handle: unknown = Reflect.get(socket, "_handle");
   const fd: unknown =
     typeof handle === "object" && handle !== null

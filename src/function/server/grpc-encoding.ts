@@ -2,12 +2,12 @@ import type { IncomingHttpHeaders } from "node:http2";
 
 const header = "grpc-encoding";
 
-/** An encoding that grpc-js does not know. */
+/** An encoding name that grpc-js does not support. */
 const unsupported = "unsupported";
 
 /**
- * Keeps grpc-js from decompressing messages: it makes a zlib object for each one it is sent, 3,000
- * for 16 KB, and Crossplane compresses none. One that is compressed is then refused.
+ * Makes grpc-js refuse compressed messages. It would create a zlib object per message, and 16 KB of
+ * input can hold 3,000 messages. Crossplane never compresses.
  */
 export function refuseCompression(headers: IncomingHttpHeaders): void {
   const encoding = headers[header];
@@ -16,9 +16,9 @@ export function refuseCompression(headers: IncomingHttpHeaders): void {
   }
 }
 
-/** The details of the status that grpc-js makes of it. */
+/** The status details that grpc-js returns for a compressed message. */
 export const compressedDetails = `Received message compressed with unsupported encoding "${unsupported}"`;
 
-/** What to tell the caller instead. */
+/** The status details that we return instead. */
 export const expectedEncoding =
   "grpc-encoding: expected messages that are not compressed";

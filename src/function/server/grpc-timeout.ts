@@ -4,7 +4,7 @@ import type { Metadata } from "@grpc/grpc-js";
 
 const header = "grpc-timeout";
 
-/** Milliseconds of gRPC's units. */
+/** Milliseconds per `grpc-timeout` unit. */
 const unitsMs: Readonly<Record<string, number>> = {
   H: 3_600_000,
   M: 60_000,
@@ -14,56 +14,56 @@ const unitsMs: Readonly<Record<string, number>> = {
   n: 1e-6,
 };
 
-/** Node's timers, and grpc-js's 32-bit arithmetic, know nothing later: 24.8 days. */
+/** The longest delay that Node's timers and grpc-js's 32-bit arithmetic support: 24.8 days. */
 const maxMs = 2 ** 31 - 1;
 
-/** What a status that grpc-js makes of {@link notATimeout} starts with. */
+/** Prefix of the status details that grpc-js returns for {@link invalidTimeout}. */
 export const invalidTimeoutDetails = "Invalid grpc-timeout value";
 
-/** What to tell the caller instead. */
+/** The status details that we return instead. */
 export const expectedTimeout =
   "grpc-timeout: expected up to 8 digits and one of H, M, S, m, u and n";
 
-/** Refused by grpc-js's own parser. */
-const notATimeout = "invalid";
+/** A value that grpc-js's parser refuses. */
+const invalidTimeout = "invalid";
 
-/** What a client sends by this name is replaced. */
+/** Internal header that carries the deadline. A value sent by a client is overwritten. */
 const deadlineHeader = "function-wasm-deadline";
 
-/** At most so much of a caller's time is kept for the way back. */
-const maxReturnMs = 500;
+/** The most time that is reserved for sending the response. */
+const maxResponseMarginMs = 500;
 
 /**
- * Notes when work for a caller ends, for {@link deadlineAtMs}: a little before he stops listening, or
- * nobody would read why. Of a short deadline that is a tenth. It counts from now, when his headers have
- * come, and not by a clock that somebody may set.
+ * Records the call's deadline for {@link deadlineAtMs}. Work ends slightly before the caller's
+ * timeout (10%, at most 500 ms), so that the caller still receives the error. The timeout starts
+ * when the headers arrive, on the monotonic clock.
  *
- * Rewrites `grpc-timeout` where grpc-js would not read it as gRPC defines it: it looks for something
- * like a timeout anywhere in the value, and one of more than 24.8 days overflows, so that the call
- * would end at once with DEADLINE_EXCEEDED. What is so far away is no deadline; what is no timeout
- * is made one that grpc-js refuses.
+ * Also rewrites `grpc-timeout` where grpc-js deviates from the gRPC specification. grpc-js accepts
+ * a timeout anywhere in the value, so a malformed value is replaced with one that it refuses. A
+ * timeout over 24.8 days would overflow and fail immediately with DEADLINE_EXCEEDED, so it is
+ * removed.
  */
-export function noteDeadline(
+export function recordDeadline(
   headers: IncomingHttpHeaders,
   nowMs: number,
 ): void {
-  const givenMs = correctedTimeoutMs(headers);
-  const workMs = givenMs - Math.min(maxReturnMs, givenMs / 10);
+  const givenMs = normalizeTimeout(headers);
+  const workMs = givenMs - Math.min(maxResponseMarginMs, givenMs / 10);
   headers[deadlineHeader] = String(nowMs + workMs);
 }
 
-/** When work for the caller of a call with that metadata ends, on the clock that never jumps. */
+/** The deadline that {@link recordDeadline} stored for a call, on the monotonic clock. */
 export function deadlineAtMs(metadata: Metadata): number {
   return Number(metadata.get(deadlineHeader)[0]);
 }
 
-/** Infinity without a deadline, and where the call is refused. */
-function correctedTimeoutMs(headers: IncomingHttpHeaders): number {
+/** Returns Infinity if the timeout is absent, too long or malformed. */
+function normalizeTimeout(headers: IncomingHttpHeaders): number {
   const text = headers[header];
   if (text === undefined) return Infinity;
   const timeoutMs = parseTimeoutMs(String(text));
   if (timeoutMs !== null && timeoutMs <= maxMs) return timeoutMs;
-  headers[header] = timeoutMs === null ? notATimeout : undefined;
+  headers[header] = timeoutMs === null ? invalidTimeout : undefined;
   return Infinity;
 }
 

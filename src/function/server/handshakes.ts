@@ -2,142 +2,144 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { Server as TlsServer } from "node:tls";
 
-import { connectionOver } from "./connections.js";
+import { wrapSocket } from "./connections.js";
 import {
-  crowdedOut,
-  hungUp,
-  tooLong,
-  tooMany,
-  tooSlow,
+  descriptorShortage,
+  clientDisconnected,
+  handshakeTooLarge,
+  tooManyHandshakes,
+  handshakeTimedOut,
   type Refusal,
 } from "../tls/index.js";
 
 /**
- * Bounds what newcomers can take: connections whose clients have not proved who they are. TLS hears
- * one of them in each turn of the event loop, so that the calls of others go on in between.
+ * Limits the resources that unauthenticated connections can use. Only one of them feeds data to TLS
+ * per event loop turn, so calls from authenticated clients keep making progress.
  */
 export interface Handshakes {
-  /** Closes the newcomer that is there the longest; false when there is none. */
+  /** Closes the oldest unauthenticated connection. Returns false if there is none. */
   dropOldest(): boolean;
-  /** Lets a newcomer have its handshake with `server`. */
+  /** Starts a connection's TLS handshake with `server`. */
   begin(socket: Socket, server: TlsServer): void;
-  /** The newcomer that TLS has just heard may come in. */
+  /** Marks the connection whose data TLS processed last as authenticated. */
   succeeded(): void;
-  /** The newcomer that TLS has just heard is closed. */
+  /** Closes the connection whose data TLS processed last. */
   failed(refusal: Refusal): void;
 }
 
-/** Twice as many as the system keeps until we accept them: all those may come at once. */
-const maxNewcomers = 1024;
-const longestHandshakeMs = 10_000;
+/** Twice the listen backlog, because the whole backlog can arrive in one burst. */
+const maxPendingHandshakes = 1024;
+const handshakeTimeoutMs = 10_000;
 /**
- * OpenSSL checks every signature of the chain that a stranger shows, on our thread, and nothing can
- * stop it in the middle: 97 certificates take 0.4 s, and what fits in here 0.1 s.
+ * OpenSSL verifies every signature in an unauthenticated client's chain on the main thread, and
+ * cannot be interrupted. 97 certificates take 0.4 s; a chain within this limit takes 0.1 s.
  */
 const maxHandshakeBytes = 16 * 1024;
-/** Enough for a certificate and that of an intermediate authority. */
+/** Enough for a leaf certificate and one intermediate CA. */
 const usualHandshakeBytes = 4 * 1024;
 
-interface Newcomer {
+interface PendingHandshake {
   readonly socket: Socket;
   readonly server: TlsServer;
-  /** What TLS has in place of the socket. */
+  /** The stream that TLS reads in place of the socket. */
   readonly stream: Duplex;
-  saidBytes: number;
-  isProven: boolean;
-  /** Why it is being closed. */
+  receivedBytes: number;
+  isAuthenticated: boolean;
+  /** Why the connection is being closed. */
   refusal: Refusal | null;
 }
 
 export function createHandshakes(
   onRefused: (peer: string | undefined, refusal: Refusal) => void,
 ): Handshakes {
-  /** The oldest first. */
-  const newcomers = new Set<Newcomer>();
-  /** What they said and TLS has not heard, in the order they spoke. */
-  const unheard = new Map<Newcomer, Buffer>();
-  let heard: Newcomer | null = null;
+  /** Oldest first. */
+  const pending = new Set<PendingHandshake>();
+  /** Received chunks that TLS has not processed yet, in order of arrival. */
+  const queuedChunks = new Map<PendingHandshake, Buffer>();
+  let current: PendingHandshake | null = null;
 
   function dropOldest(refusal: Refusal): boolean {
-    const [oldest] = newcomers;
+    const [oldest] = pending;
     if (oldest === undefined) return false;
-    newcomers.delete(oldest);
+    pending.delete(oldest);
     refuse(oldest, refusal);
     return true;
   }
 
-  function receive(newcomer: Newcomer, chunk: Buffer): boolean {
-    if (newcomer.isProven) return newcomer.stream.push(chunk);
-    newcomer.saidBytes += chunk.length;
-    if (unheard.size === 0) setImmediate(hearNext);
-    unheard.set(newcomer, chunk);
+  function receive(handshake: PendingHandshake, chunk: Buffer): boolean {
+    if (handshake.isAuthenticated) return handshake.stream.push(chunk);
+    handshake.receivedBytes += chunk.length;
+    if (queuedChunks.size === 0) setImmediate(processNext);
+    queuedChunks.set(handshake, chunk);
     return false;
   }
 
-  /** Who says much may show a long chain, and waits for all others. */
-  function hearNext(): void {
-    const waiting = [...unheard];
+  /** A client that sent more than the usual bytes may present a long chain, so it goes last. */
+  function processNext(): void {
+    const waiting = [...queuedChunks];
     const next =
-      waiting.find(([{ saidBytes }]) => saidBytes <= usualHandshakeBytes) ??
-      waiting[0];
+      waiting.find(
+        ([{ receivedBytes: saidBytes }]) => saidBytes <= usualHandshakeBytes,
+      ) ?? waiting[0];
     if (next === undefined) return;
-    const [newcomer, chunk] = next;
-    unheard.delete(newcomer);
-    heard = newcomer;
-    hear(newcomer, chunk);
-    if (unheard.size > 0) setImmediate(hearNext);
+    const [handshake, chunk] = next;
+    queuedChunks.delete(handshake);
+    current = handshake;
+    feedTls(handshake, chunk);
+    if (queuedChunks.size > 0) setImmediate(processNext);
   }
 
   return {
-    dropOldest: () => dropOldest(crowdedOut),
+    dropOldest: () => dropOldest(descriptorShortage),
     begin(socket, server) {
-      if (newcomers.size >= maxNewcomers) dropOldest(tooMany);
-      const newcomer: Newcomer = {
+      if (pending.size >= maxPendingHandshakes) dropOldest(tooManyHandshakes);
+      const handshake: PendingHandshake = {
         socket,
         server,
-        stream: connectionOver(socket, (chunk) => receive(newcomer, chunk)),
-        saidBytes: 0,
-        isProven: false,
+        stream: wrapSocket(socket, (chunk) => receive(handshake, chunk)),
+        receivedBytes: 0,
+        isAuthenticated: false,
         refusal: null,
       };
       const peer = socket.remoteAddress;
       const timer = setTimeout(() => {
-        if (!newcomer.isProven) refuse(newcomer, tooSlow);
-      }, longestHandshakeMs);
-      newcomers.add(newcomer);
+        if (!handshake.isAuthenticated) refuse(handshake, handshakeTimedOut);
+      }, handshakeTimeoutMs);
+      pending.add(handshake);
       socket.once("close", () => {
         clearTimeout(timer);
-        newcomers.delete(newcomer);
-        unheard.delete(newcomer);
-        if (!newcomer.isProven) onRefused(peer, newcomer.refusal ?? hungUp);
+        pending.delete(handshake);
+        queuedChunks.delete(handshake);
+        if (!handshake.isAuthenticated)
+          onRefused(peer, handshake.refusal ?? clientDisconnected);
       });
     },
     succeeded() {
-      if (heard === null) return;
-      heard.isProven = true;
-      newcomers.delete(heard);
+      if (current === null) return;
+      current.isAuthenticated = true;
+      pending.delete(current);
     },
     failed(refusal) {
-      if (heard !== null) refuse(heard, refusal);
+      if (current !== null) refuse(current, refusal);
     },
   };
 }
 
-function hear(newcomer: Newcomer, chunk: Buffer): void {
-  const { server, stream, saidBytes } = newcomer;
-  // TLS has nothing of those that never speak.
+function feedTls(handshake: PendingHandshake, chunk: Buffer): void {
+  const { server, stream, receivedBytes: saidBytes } = handshake;
+  // Create TLS state only on the first chunk, so that silent connections stay cheap.
   if (saidBytes === chunk.length) server.emit("connection", stream);
-  const tooManyBytes = Math.max(0, saidBytes - maxHandshakeBytes);
-  const end = chunk.length - tooManyBytes;
+  const excessBytes = Math.max(0, saidBytes - maxHandshakeBytes);
+  const end = chunk.length - excessBytes;
   stream.push(chunk.subarray(0, end));
-  if (tooManyBytes === 0) return;
+  if (excessBytes === 0) return;
   // A client may send its first call together with the end of its handshake.
-  if (newcomer.isProven) stream.push(chunk.subarray(end));
-  else refuse(newcomer, tooLong);
+  if (handshake.isAuthenticated) stream.push(chunk.subarray(end));
+  else refuse(handshake, handshakeTooLarge);
 }
 
-/** The first reason counts. */
-function refuse(newcomer: Newcomer, refusal: Refusal): void {
-  newcomer.refusal ??= refusal;
-  newcomer.socket.destroy();
+/** Closes the connection. The first refusal is the one reported. */
+function refuse(handshake: PendingHandshake, refusal: Refusal): void {
+  handshake.refusal ??= refusal;
+  handshake.socket.destroy();
 }

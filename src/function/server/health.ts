@@ -6,25 +6,25 @@ import {
 } from "@grpc/grpc-js";
 import { HealthImplementation } from "grpc-health-check";
 
-/** What gRPC health checks are told. */
+/** Controls the status that gRPC health checks return. */
 export interface Health {
-  /** Of every service. */
+  /** Sets the status of every service. */
   set(state: HealthState): void;
 }
 
 export type HealthState = "NOT_SERVING" | "SERVING";
 
-interface Question {
+interface HealthCheckRequest {
   readonly service: string;
 }
 
-interface Answer {
+interface HealthCheckResponse {
   readonly status: HealthState | "SERVICE_UNKNOWN";
 }
 
 /**
- * Adds the health service, NOT_SERVING, to a server. The library is asked about `services` and the
- * server as a whole only: it keeps the name of whatever else was watched, for ever.
+ * Adds the gRPC health service, initially NOT_SERVING. Only requests for `services` or the whole
+ * server reach the library, because it would retain every other watched name forever.
  */
 export function addHealth(
   server: Pick<Server, "addService">,
@@ -39,8 +39,11 @@ export function addHealth(
   health.addToServer({
     addService(service, implementation) {
       const known = implementation as typeof implementation & {
-        check: handleUnaryCall<Question, Answer>;
-        watch: handleServerStreamingCall<Question, Answer>;
+        check: handleUnaryCall<HealthCheckRequest, HealthCheckResponse>;
+        watch: handleServerStreamingCall<
+          HealthCheckRequest,
+          HealthCheckResponse
+        >;
       };
       const check: typeof known.check = (call, callback) => {
         if (names.has(call.request.service)) known.check(call, callback);

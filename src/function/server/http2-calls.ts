@@ -7,17 +7,17 @@ import type {
 
 import type { Server } from "@grpc/grpc-js";
 
-/** Hears of a call before grpc-js does, which then reads the headers as they were left. */
+/** Runs before grpc-js handles a call, and may modify the headers that grpc-js then reads. */
 export type CallListener = (
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
 ) => void;
 
 /**
- * Calls `listener` for every call, as soon as its headers are there. grpc-js reads some headers
- * before any interceptor and calls those only once a request is complete; so this is on the HTTP/2
- * servers beneath, which are private. To be called once they have been made.
- * @throws Error when there is none, which only another version of grpc-js can bring about
+ * Calls `listener` as soon as a call's headers arrive. Interceptors are too late: grpc-js reads
+ * some headers first, and runs them only once the request is complete. So this hooks into its
+ * private HTTP/2 servers, which must already exist.
+ * @throws Error if there is no HTTP/2 server, which means an incompatible grpc-js version
  */
 export function beforeEveryCall(server: Server, listener: CallListener): void {
   for (const http2Server of http2ServersOf(server)) {
@@ -26,8 +26,8 @@ export function beforeEveryCall(server: Server, listener: CallListener): void {
 }
 
 /**
- * Calls `listener` for every connection, before `injectConnection` returns that brought it. To be called
- * as {@link beforeEveryCall}.
+ * Calls `listener` for every connection, synchronously within `injectConnection`. The HTTP/2
+ * servers must already exist, as for {@link beforeEveryCall}.
  */
 export function onEverySession(
   server: Server,
@@ -37,13 +37,13 @@ export function onEverySession(
     http2Server.on("session", listener);
 }
 
-/** What a client may send of one request, and of all on a connection, before it has to wait for us. */
+/** HTTP/2 flow control windows, per request and per connection. */
 const requestWindowBytes = 1 << 18;
 const connectionWindowBytes = 4 << 20;
 
 /**
- * Lets a client send large requests without a pause after every 64 KB, which is HTTP/2's default: at a
- * request of 1 MB that is most of its time. A request that waits to be read takes so much memory.
+ * Enlarges the flow control windows. With HTTP/2's default of 64 KB, a 1 MB request spends most of
+ * its time waiting for window updates. A paused request buffers up to one request window.
  */
 export function widenWindows(session: ServerHttp2Session): void {
   session.settings({ initialWindowSize: requestWindowBytes });

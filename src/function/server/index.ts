@@ -1,9 +1,9 @@
 /**
- * The gRPC server: connections, calls, and what it says of itself.
+ * The gRPC server: connections, calls, health checks and reflection.
  *
- * Owns: the open port, how long a connection and a call may last, and the memory of requests.
- * Never: reads a request; it hands over bytes and gets bytes.
- * Who decides instead: run-function.ts answers, src/function/tls says who may come in.
+ * Owns: the listening port, the lifetime of connections and calls, and request memory.
+ * Never: decodes a request; it passes bytes in both directions.
+ * See also: run-function.ts handles requests, and src/function/tls authenticates clients.
  */
 export type { ListenAddress } from "./listen-address.js";
 export {

@@ -4,19 +4,18 @@ import type { AddressInfo, Server } from "node:net";
 import { errnoOf, errorText } from "../../common/errors.js";
 import { FunctionError } from "../error.js";
 
-/** Where to listen. */
 export interface ListenAddress {
-  /** `null` = every address, IPv6 and IPv4. */
+  /** `null` = all interfaces, IPv6 and IPv4. */
   readonly host: string | null;
-  /** 0 = one that is free. */
+  /** 0 = any free port. */
   readonly port: number;
-  /** Whether a free one will do when somebody has that port. */
+  /** Fall back to a free port if `port` is in use. */
   readonly orFreePort?: true;
 }
 
 /**
- * Makes `server` listen on `address`, which the operator gave as `flag`, and returns host and the
- * port really chosen, such as `[::]:9443`.
+ * Makes `server` listen on `address` and returns the bound address, such as `[::]:9443`. `flag`
+ * names the address in error messages.
  * @throws FunctionError start-refused
  */
 export async function bind(
@@ -26,7 +25,9 @@ export async function bind(
 ): Promise<string> {
   const { host, orFreePort = false, port } = address;
   const bindTo = (port: number) =>
-    host === null ? bindEverywhere(server, port) : bindHost(server, host, port);
+    host === null
+      ? bindAllInterfaces(server, port)
+      : bindHost(server, host, port);
   try {
     await bindTo(port).catch(async (thrown: unknown) => {
       if (!orFreePort || errnoOf(thrown) !== "EADDRINUSE") throw thrown;
@@ -39,11 +40,11 @@ export async function bind(
   return addressText(server.address());
 }
 
-async function bindEverywhere(server: Server, port: number): Promise<void> {
+async function bindAllInterfaces(server: Server, port: number): Promise<void> {
   try {
     await bindHost(server, "::", port);
   } catch (thrown) {
-    if (!isWithoutIpv6(thrown)) throw thrown;
+    if (!isIpv6Unavailable(thrown)) throw thrown;
     await bindHost(server, "0.0.0.0", port);
   }
 }
@@ -58,7 +59,7 @@ async function bindHost(
   await once(server, "listening");
 }
 
-function isWithoutIpv6(thrown: unknown): boolean {
+function isIpv6Unavailable(thrown: unknown): boolean {
   const code = (thrown as NodeJS.ErrnoException).code;
   return code === "EAFNOSUPPORT" || code === "EADDRNOTAVAIL";
 }

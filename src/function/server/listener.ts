@@ -4,44 +4,46 @@ import type { Server as TlsServer } from "node:tls";
 import { errorText } from "../../common/errors.js";
 import type { ClientRefusal, Clock, Logger } from "../../common/ports.js";
 import { bind, type ListenAddress } from "./listen-address.js";
-import { maxFileDescriptors, takesReserved } from "./file-descriptors.js";
+import {
+  maxFileDescriptors,
+  usesReservedDescriptor,
+} from "./file-descriptors.js";
 import { createHandshakes, type Handshakes } from "./handshakes.js";
 import {
   createTlsServer,
-  judgeClient,
+  verifyClient,
   type TlsIdentity,
   createRefusalLog,
   handshakeRefusal,
   noHttp2,
 } from "../tls/index.js";
 
-/** How connections are encrypted. */
+/** TLS settings of a listener. */
 export interface ListenTls {
-  /** Asked for every connection, which then keeps what it got. */
+  /** Called once per connection, which keeps the returned certificates. */
   readonly identity: () => TlsIdentity;
-  /** A connection was closed before it was handed over. */
+  /** Called when a connection is closed before it is authenticated. */
   readonly onRefused: (refusal: ClientRefusal) => void;
 }
 
-/** An open port. */
 export interface Listener {
-  /** Host and the port really chosen, such as `[::]:9443`. */
+  /** The bound address, with the actual port, such as `[::]:9443`. */
   readonly address: string;
-  /** Stops accepting; connections already handed over stay open. */
+  /** Stops accepting. Accepted connections stay open. */
   close(): void;
 }
 
-/** Who gets the connections. */
+/** Receives a listener's connections. */
 export interface Acceptor {
-  /** Called for each whose client may call. */
+  /** Called for each connection that may make calls. */
   accept(socket: Socket): void;
-  /** One was closed at once, since file descriptors run short. */
+  /** Called when a new connection is closed because file descriptors are running out. */
   onShortage(): void;
 }
 
 /**
- * Listens, and hands over every connection: with `tls` only those of clients that proved who they are,
- * without it all of them, unencrypted.
+ * Listens on `address` and passes connections to `acceptor`: only authenticated ones with `tls`,
+ * otherwise all of them in plaintext.
  * @throws FunctionError start-refused
  */
 export async function listen(
@@ -52,11 +54,13 @@ export async function listen(
   logger: Logger,
 ): Promise<Listener> {
   const max = maxDescriptors();
-  const newcomers =
-    tls === null ? plain(acceptor) : guarded(tls, acceptor, clock, logger);
+  const authenticator =
+    tls === null
+      ? plaintextAuthenticator(acceptor)
+      : tlsAuthenticator(tls, acceptor, clock, logger);
   const server = createServer((socket) => {
-    if (!takesReserved(socket, max) || newcomers.dropOldest()) {
-      newcomers.begin(socket);
+    if (!usesReservedDescriptor(socket, max) || authenticator.dropOldest()) {
+      authenticator.begin(socket);
       return;
     }
     socket.destroy();
@@ -74,15 +78,15 @@ export async function listen(
   };
 }
 
-/** Connections whose clients have not proved who they are. */
-interface Newcomers {
+/** Authenticates new connections. */
+interface Authenticator {
   begin(socket: Socket): void;
-  /** Makes room for another; false when there is none. */
+  /** Closes the oldest unauthenticated connection. Returns false if there is none. */
   dropOldest(): boolean;
 }
 
-/** Without encryption nobody has anything to prove. */
-function plain(acceptor: Acceptor): Newcomers {
+/** Plaintext connections are accepted without authentication. */
+function plaintextAuthenticator(acceptor: Acceptor): Authenticator {
   return {
     begin: (socket) => acceptor.accept(socket),
     dropOldest: () => false,
@@ -90,35 +94,38 @@ function plain(acceptor: Acceptor): Newcomers {
 }
 
 /**
- * Every identity has a TLS server of its own, which listens nowhere and is handed its connections:
- * a handshake under way while the files change ends with the set it began with, certificate and
- * authorities alike.
+ * Each certificate set has its own TLS server, which does not listen but is handed its sockets. A
+ * handshake in progress during a rotation therefore finishes with the certificate and CAs it began
+ * with.
  */
-function guarded(
+function tlsAuthenticator(
   { identity, onRefused }: ListenTls,
   acceptor: Acceptor,
   clock: Clock,
   logger: Logger,
-): Newcomers {
+): Authenticator {
   const logRefusal = createRefusalLog(logger);
   const handshakes = createHandshakes((peer, { kind, reason }) => {
     onRefused(kind);
     logRefusal(peer, reason);
   });
-  let guard: { readonly of: TlsIdentity; readonly server: TlsServer } | null =
+  let current: { readonly of: TlsIdentity; readonly server: TlsServer } | null =
     null;
   return {
     begin(socket) {
       const of = identity();
-      if (guard?.of !== of)
-        guard = { of, server: createGuard(of, acceptor, clock, handshakes) };
-      handshakes.begin(socket, guard.server);
+      if (current?.of !== of)
+        current = {
+          of,
+          server: createHandshakeServer(of, acceptor, clock, handshakes),
+        };
+      handshakes.begin(socket, current.server);
     },
     dropOldest: () => handshakes.dropOldest(),
   };
 }
 
-function createGuard(
+function createHandshakeServer(
   identity: TlsIdentity,
   acceptor: Acceptor,
   clock: Clock,
@@ -126,15 +133,15 @@ function createGuard(
 ): TlsServer {
   const server = createTlsServer(identity);
   server.on("secureConnection", (socket) => {
-    const verdict = judgeClient(
+    const verdict = verifyClient(
       socket,
       identity.clientAuthorities,
       clock.nowMs(),
     );
-    // One that offers no protocol at all passes the handshake.
-    const speaksHttp2 = socket.alpnProtocol === "h2";
+    // A client that offers no ALPN protocol passes the handshake, so check here.
+    const offersHttp2 = socket.alpnProtocol === "h2";
     if (verdict.kind === "refused") handshakes.failed(verdict.refusal);
-    else if (!speaksHttp2) handshakes.failed(noHttp2);
+    else if (!offersHttp2) handshakes.failed(noHttp2);
     else {
       handshakes.succeeded();
       acceptor.accept(socket);
@@ -142,13 +149,13 @@ function createGuard(
   });
   server.on("tlsClientError", (error: Error) => {
     const refusal = handshakeRefusal(error);
-    // Others have hung up, and need not be the one that was heard last.
+    // Other errors are disconnects, and may belong to a different connection than the current one.
     if (refusal !== null) handshakes.failed(refusal);
   });
   return server;
 }
 
-/** Where the system does not tell there is nothing to keep free. */
+/** If the limit is unknown, no descriptors are reserved. */
 function maxDescriptors(): number {
   try {
     return maxFileDescriptors();

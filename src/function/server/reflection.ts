@@ -12,7 +12,7 @@ import { service as healthService } from "grpc-health-check";
 
 import { file_run_function } from "../../gen/run_function_pb.js";
 
-/** Lets clients ask which services there are and what their messages look like. */
+/** Adds the gRPC server reflection service. */
 export function addReflection(server: Server): void {
   const ours = [
     file_google_protobuf_duration.proto,
@@ -20,7 +20,7 @@ export function addReflection(server: Server): void {
     file_run_function.proto,
     withPackageVersion(file_run_function.proto, "v1", "v1beta1"),
   ].map((file) => Buffer.from(toBinary(FileDescriptorProtoSchema, file)));
-  // The service reads nothing of a definition but its files.
+  // The reflection service reads only the file descriptors of a definition.
   const definition = {
     format: "Protocol Buffer 3 DescriptorProto" as const,
     type: {},
@@ -33,7 +33,7 @@ function healthFiles(): Buffer[] {
   return healthService["Check"]?.requestType.fileDescriptorProtos ?? [];
 }
 
-/** The same file as another version of its package: its messages have the same wire form. */
+/** Copies a file descriptor into another version of its package, with the same wire format. */
 function withPackageVersion(
   file: FileDescriptorProto,
   from: string,

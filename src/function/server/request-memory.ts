@@ -1,31 +1,36 @@
 import type { Duplex } from "node:stream";
 
-/** What calls may hold of memory together before others have to wait. */
+/** Limits the total size of requests in progress, by applying backpressure. */
 export interface RequestMemory {
   /**
-   * Reads of a call's request no more than its beginning until it has room, in the order of arrival.
-   * It is freed when the call has ended. To be called before anybody reads.
+   * Pauses a call after its length prefix until the request fits, first in, first out. The memory
+   * is released when the call closes. Must be called before anything else reads the stream.
    */
   admit(call: Duplex): void;
 }
 
-/** How a server's requests share its memory. */
 export interface RequestMemoryOptions {
-  /** Of all requests whose responses are not sent yet; one that is larger has it for itself. */
+  /** Limit for all requests whose responses are not sent yet. A larger request runs alone. */
   readonly maxBytes: number;
-  /** What is larger is refused as soon as that is known, and takes no room. */
+  /** Larger requests are not counted, because the server refuses them from their length prefix. */
   readonly maxRequestBytes: number;
   /** Called when a request has to wait. */
   readonly onWait: () => void;
-  /** Called a moment after many bytes have been freed, when none of that size are in use or a burst has subsided. */
+  /**
+   * Called 1 s after a large amount of memory is released: no large request is left, or a burst has
+   * subsided.
+   */
   readonly onQuiet: () => void;
 }
 
-/** These come with their call's first frames, and go as quickly. */
+/**
+ * Requests up to this size arrive in a call's first frames and are short-lived, so they are not
+ * counted.
+ */
 const smallBytes = 64 * 1024;
-/** gRPC's frame begins with a flag and the length. */
+/** A gRPC message starts with a 1-byte compression flag and a 4-byte length. */
 const prefixBytes = 5;
-const manyBytes = 16 * 1024 * 1024;
+const minFreedBytes = 16 * 1024 * 1024;
 const burstBytes = 64 * 1024 * 1024;
 const quietMs = 1_000;
 
@@ -34,7 +39,6 @@ interface Waiting {
   readonly bytes: number;
 }
 
-/** Nothing is in use. */
 export function createRequestMemory(
   options: RequestMemoryOptions,
 ): RequestMemory {
@@ -49,7 +53,7 @@ export function createRequestMemory(
     return usedBytes === 0 || usedBytes + bytes <= maxBytes;
   }
 
-  function use({ call, bytes }: Waiting): void {
+  function reserve({ call, bytes }: Waiting): void {
     usedBytes += bytes;
     peakBytes = Math.max(peakBytes, usedBytes);
     if (!isQuiet()) {
@@ -62,20 +66,20 @@ export function createRequestMemory(
       for (const next of waiting) {
         if (!hasRoomFor(next.bytes)) break;
         waiting.delete(next);
-        use(next);
+        reserve(next);
         next.call.resume();
       }
-      if (isQuiet()) timer ??= setTimeout(quiet, quietMs).unref();
+      if (isQuiet()) timer ??= setTimeout(reportQuiet, quietMs).unref();
     });
   }
 
-  /** A server with steady traffic is never without a large request for a whole second. */
+  /** The second condition covers steady traffic, where some large request is always in progress. */
   function isQuiet(): boolean {
-    if (usedBytes === 0) return freedBytes >= manyBytes;
+    if (usedBytes === 0) return freedBytes >= minFreedBytes;
     return peakBytes >= burstBytes && usedBytes <= peakBytes / 8;
   }
 
-  function quiet(): void {
+  function reportQuiet(): void {
     timer = undefined;
     peakBytes = usedBytes;
     freedBytes = 0;
@@ -86,7 +90,7 @@ export function createRequestMemory(
     if (bytes <= smallBytes || bytes > maxRequestBytes) return;
     const request = { call, bytes };
     if (waiting.size === 0 && hasRoomFor(bytes)) {
-      use(request);
+      reserve(request);
       return;
     }
     call.pause();

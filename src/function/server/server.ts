@@ -10,17 +10,17 @@ import {
 
 import type { ClientRefusal, Clock, Logger } from "../../common/ports.js";
 import {
-  askToLeave,
+  sendGoaway,
   closeIdle,
   type Connection,
-  connectionOver,
-  countCall,
+  wrapSocket,
+  trackCall,
   limitAge,
   createOpenStreams,
 } from "./connections.js";
 import { refuseCompression } from "./grpc-encoding.js";
 import type { GrpcMetrics } from "../metrics/index.js";
-import { noteDeadline } from "./grpc-timeout.js";
+import { recordDeadline } from "./grpc-timeout.js";
 import { addHealth } from "./health.js";
 import {
   beforeEveryCall,
@@ -33,50 +33,49 @@ import { createRequestMemory } from "./request-memory.js";
 import { addReflection } from "./reflection.js";
 import type { RunFunction } from "../run-function.js";
 import {
-  clearStatuses,
+  rewriteStatuses,
   createCallTracker,
   isRunFunction,
   rawServiceDefinition,
   serviceNames,
 } from "./service.js";
-import { followTls } from "../tls/index.js";
+import { watchTls } from "../tls/index.js";
 
-/** What the operator set. */
 export interface ServerOptions {
   readonly address: ListenAddress;
-  /** Holds tls.crt, tls.key and ca.crt; `null` = serve without encryption. */
+  /** Holds tls.crt, tls.key and ca.crt; `null` = plaintext. */
   readonly tlsCertsDir: string | null;
   readonly maxReceiveBytes: number;
-  /** Of all requests together; more wait to be read. */
+  /** Limit for all requests in progress. Further requests wait before they are read. */
   readonly maxRequestMemoryBytes: number;
-  /** Called when much memory is free that was in use. */
+  /** Called after a large amount of request memory is released. */
   readonly onMemoryFreed: () => void;
   /**
-   * When a connection is asked to end, give or take a tenth, so that its client connects again and
-   * finds newer pods; 0 = never.
+   * Age at which a connection gets GOAWAY, with ±10% jitter, so that its client reconnects and
+   * discovers new pods; 0 = never.
    */
   readonly maxConnectionAgeMs: number;
-  /** How long the calls on such a connection may still take. */
+  /** How long calls may continue on a connection after that GOAWAY. */
   readonly maxConnectionAgeGraceMs: number;
-  /** The certificates changed, and could be used or not. */
+  /** Called with the result of each certificate reload. */
   readonly onTlsReload: (result: "error" | "ok") => void;
-  /** A client was turned away before it could call. */
+  /** Called when a client is refused before its first call. */
   readonly onClientRefused: (refusal: ClientRefusal) => void;
-  /** How long after one ping the next asks a client whether it is still there; default 1 min. */
+  /** Interval between keepalive pings; default 1 min. */
   readonly keepaliveTimeMs?: number;
-  /** How long it has to answer; default 20 s. */
+  /** Time that a client has to acknowledge a keepalive ping; default 20 s. */
   readonly keepaliveTimeoutMs?: number;
 }
 
-/** A server that listens. */
+/** A running gRPC server. */
 export interface FunctionServer {
-  /** With the port really chosen, such as `[::]:9443`. */
+  /** The bound address, with the actual port, such as `[::]:9443`. */
   readonly address: string;
-  /** Says SERVING to health checks; before, and once it drains, it is NOT_SERVING. */
+  /** Sets the health status to SERVING. It is NOT_SERVING before this call and while draining. */
   setServing(): void;
   /**
-   * Says NOT_SERVING, accepts nothing more, waits up to `graceMs` for the calls being answered,
-   * then cancels those left and closes every connection. Never rejects.
+   * Reports NOT_SERVING, stops accepting, and waits up to `graceMs` for calls in progress. Then
+   * cancels the remaining calls and closes every connection. Never rejects.
    */
   drain(graceMs: number): Promise<void>;
 }
@@ -96,22 +95,23 @@ export async function startServer(
   const connections = createOpenStreams<Connection>();
   const openCalls = createOpenStreams<Duplex>();
   let draining = false;
-  // It writes header values, credentials among them, and not as our log is.
+  // Disable grpc-js's log: it prints header values, including credentials, and ignores our log
+  // format.
   setLogVerbosity(logVerbosity.NONE);
   const server = new Server({
     "grpc.max_receive_message_length": options.maxReceiveBytes,
-    // What is too large for Crossplane is answered with a result that says so.
+    // The request handler replaces a response that is too large for Crossplane with a fatal result.
     "grpc.max_send_message_length": -1,
-    // Finds connections that died without a word; a client's own pings are always answered.
+    // Detects dead connections. Pings from clients are always acknowledged.
     "grpc.keepalive_time_ms": options.keepaliveTimeMs ?? 60_000,
     "grpc.keepalive_timeout_ms": options.keepaliveTimeoutMs ?? 20_000,
-    // Each holds a request, and gRPC's clients wait for their turn.
+    // Each call holds a request in memory. gRPC clients queue calls above this limit.
     "grpc.max_concurrent_streams": maxConnectionCalls,
     "grpc.enable_channelz": 0,
-    interceptors: [metrics.countCalls, clearStatuses],
+    interceptors: [metrics.countCalls, rewriteStatuses],
   });
   const addService = server.addService.bind(server);
-  // Health and reflection add services of their own.
+  // Wrap addService, so that the health and reflection services get metrics too.
   server.addService = (service, implementation) => {
     metrics.addService(service);
     addService(service, implementation);
@@ -123,31 +123,32 @@ export async function startServer(
   }
   const health = addHealth(server, serviceNames);
   addReflection(server);
-  // Encryption and client certificates are ours: sockets arrive here already decrypted.
+  // The listener terminates TLS and checks client certificates, so injected sockets are already
+  // decrypted.
   const injector = server.createConnectionInjector(
     ServerCredentials.createInsecure(),
   );
-  const isTimeToWarn = createRarely(clock);
+  const shouldWarn = createWarningThrottle(clock);
   const memory = createRequestMemory({
     maxBytes: options.maxRequestMemoryBytes,
     maxRequestBytes: options.maxReceiveBytes,
     onWait() {
-      if (!isTimeToWarn("memory")) return;
+      if (!shouldWarn("memory")) return;
       logger.warn(
         { maxBytes: options.maxRequestMemoryBytes },
-        "requests wait until others are answered, whose bytes take all of --max-request-memory",
+        "requests are waiting because --max-request-memory is exhausted",
       );
     },
     onQuiet: options.onMemoryFreed,
   });
   beforeEveryCall(server, (stream, headers) => {
-    noteDeadline(headers, clock.monotonicMs());
+    recordDeadline(headers, clock.monotonicMs());
     refuseCompression(headers);
     if (!isRunFunction(headers[":path"])) return;
     openCalls.add(stream);
     const { session } = stream;
     const connection = session && connectionOf.get(session);
-    if (connection !== undefined) countCall(connection, stream);
+    if (connection !== undefined) trackCall(connection, stream);
     memory.admit(stream);
   });
   const connectionOf = new WeakMap<object, Connection>();
@@ -160,7 +161,7 @@ export async function startServer(
   const tls =
     tlsCertsDir === null
       ? null
-      : await followTls({ directory: tlsCertsDir, onReload, clock, logger });
+      : await watchTls({ directory: tlsCertsDir, onReload, clock, logger });
   const listener = await listen(
     options.address,
     tls === null
@@ -168,12 +169,12 @@ export async function startServer(
       : { identity: () => tls.current(), onRefused: options.onClientRefused },
     {
       accept(socket) {
-        // Its handshake began before.
+        // The handshake began before the drain.
         if (draining) {
           socket.destroy();
           return;
         }
-        const connection = connectionOver(socket);
+        const connection = wrapSocket(socket);
         connections.add(connection);
         limitAge(
           connection,
@@ -184,12 +185,12 @@ export async function startServer(
         injector.injectConnection(connection);
       },
       onShortage() {
-        if (isTimeToWarn("descriptors"))
+        if (shouldWarn("descriptors"))
           logger.warn(
             {},
-            "new connections are closed, to keep file descriptors for probes, metrics and modules",
+            "closing new connections to reserve file descriptors for probes, metrics and modules",
           );
-        // Whoever was refused tries again, and finds its place.
+        // Free a descriptor for the refused client's retry.
         closeIdle(connections.all());
       },
     },
@@ -209,14 +210,14 @@ export async function startServer(
       health.set("NOT_SERVING");
       listener.close();
       tls?.close();
-      for (const connection of connections.all()) askToLeave(connection);
+      for (const connection of connections.all()) sendGoaway(connection);
       const timers = new AbortController();
       await Promise.race([
-        connections.none(),
-        // They do not close by themselves while, say, somebody watches the health.
-        pause(arrivalMs, timers.signal)
-          .then(() => openCalls.none())
-          .then(() => pause(arrivalMs, timers.signal)),
+        connections.whenEmpty(),
+        // Connections can stay open without calls to RunFunction, for example for a health watch.
+        pause(deliveryMs, timers.signal)
+          .then(() => openCalls.whenEmpty())
+          .then(() => pause(deliveryMs, timers.signal)),
         pause(graceMs, timers.signal),
       ]);
       timers.abort();
@@ -229,21 +230,21 @@ export async function startServer(
 
 const warnEveryMs = 600_000;
 
-/** Whether the last time was ten minutes ago, for each of several things. */
-function createRarely(clock: Clock): (about: string) => boolean {
+/** Returns a function that is true at most once every 10 minutes per topic. */
+function createWarningThrottle(clock: Clock): (topic: string) => boolean {
   const quietUntilMs = new Map<string, number>();
-  return (about) => {
+  return (topic) => {
     const nowMs = clock.monotonicMs();
-    if (nowMs < (quietUntilMs.get(about) ?? -Infinity)) return false;
-    quietUntilMs.set(about, nowMs + warnEveryMs);
+    if (nowMs < (quietUntilMs.get(topic) ?? -Infinity)) return false;
+    quietUntilMs.set(topic, nowMs + warnEveryMs);
     return true;
   };
 }
 
-/** How long it takes at most until all clients know that they are to leave, or have their last responses. */
-const arrivalMs = 1_000;
+/** Time allowed for a GOAWAY or a final response to reach all clients. */
+const deliveryMs = 1_000;
 
-/** Calls at once on one connection; as many runs there are at once by default. */
+/** Concurrent calls per connection; equals the default limit on concurrent runs. */
 const maxConnectionCalls = 256;
 
 function pause(ms: number, signal: AbortSignal): Promise<void> {

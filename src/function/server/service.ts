@@ -19,13 +19,12 @@ import {
 } from "./grpc-timeout.js";
 import type { RunFunction } from "../run-function.js";
 
-/** Names of the one service under which Crossplane may call it; up to 1.16 it knew only the beta. */
+/** The two names of the function service. Crossplane up to 1.16 calls only v1beta1. */
 export const serviceNames = [
   "apiextensions.fn.proto.v1.FunctionRunnerService",
   "apiextensions.fn.proto.v1beta1.FunctionRunnerService",
 ] as const;
 
-/** Whether a call's path is that of RunFunction. */
 export function isRunFunction(path: string | undefined): boolean {
   return path !== undefined && paths.has(path);
 }
@@ -36,10 +35,10 @@ function pathOf(serviceName: string): string {
   return `/${serviceName}/RunFunction`;
 }
 
-/** A unary call whose request and response stay the bytes they are. */
+/** A unary call with undecoded request and response bytes. */
 export type RawUnaryCall = ServerUnaryCall<Buffer, Uint8Array>;
 
-/** The service by one of its {@link serviceNames}, with messages as bytes. */
+/** Defines the service under one of its {@link serviceNames}, with messages as raw bytes. */
 export function rawServiceDefinition(serviceName: string): ServiceDefinition {
   return {
     RunFunction: {
@@ -54,9 +53,9 @@ export function rawServiceDefinition(serviceName: string): ServiceDefinition {
   };
 }
 
-/** Calls that are being answered. */
+/** Tracks calls in progress. */
 export interface CallTracker {
-  /** Tells every call that its caller has gone. */
+  /** Cancels every call in progress. */
   cancelAll(): void;
   readonly handle: (
     call: RawUnaryCall,
@@ -64,7 +63,10 @@ export interface CallTracker {
   ) => void;
 }
 
-/** Ties calls to {@link RunFunction}: deadline and cancellation in, response or status out. */
+/**
+ * Adapts gRPC calls to {@link RunFunction}: passes in the deadline and cancellation, and sends the
+ * response or status.
+ */
 export function createCallTracker(runFunction: RunFunction): CallTracker {
   const open = new Set<CancellableScope>();
 
@@ -108,12 +110,13 @@ export function createCallTracker(runFunction: RunFunction): CallTracker {
 }
 
 /**
- * Corrects four of grpc-js's statuses: a request that is too large names the flag, a deadline that
- * is none and a compressed message are the caller's mistakes, and a handler never says
- * UNIMPLEMENTED, upon which Crossplane would call the other service with the same.
+ * Rewrites four grpc-js statuses. An oversized request names the flag to raise. A malformed timeout
+ * and a compressed message become INVALID_ARGUMENT. So does UNIMPLEMENTED on a served method,
+ * because Crossplane would retry the same request on the other service.
  */
-export const clearStatuses: ServerInterceptor = (_method, call) => {
-  // grpc-js ends a call by its own sendStatus, which no interceptor's responder sees.
+export const rewriteStatuses: ServerInterceptor = (_method, call) => {
+  // Patch the call itself: interceptor responders do not see statuses that grpc-js sends on its
+  // own.
   const send = call.sendStatus.bind(call);
   call.sendStatus = (original) => {
     const details = original.details;
@@ -145,7 +148,7 @@ export const clearStatuses: ServerInterceptor = (_method, call) => {
     }
     return send(original);
   };
-  // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- grpc-js calls what its own `call` has, too; a layer around it costs every request and adds nothing
+  // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- same methods; a wrapper would slow every call
   return call as ServerInterceptingCall;
 };
 

@@ -1,22 +1,20 @@
 /**
- * Who the server is, and which clients may come in.
+ * Mutual TLS: the server's certificate and client authentication.
  *
- * Owns: the certificates and their files, what is asked of a client's certificate, and the words for
- * whoever is turned away.
- * Never: holds a connection.
- * Who decides instead: the sockets are those of src/function/server.
+ * Owns: loading and reloading certificates, client certificate checks, and refusal reasons.
+ * Never: holds a connection; src/function/server owns the sockets.
  */
-export { createTlsServer, judgeClient } from "./tls.js";
+export { createTlsServer, verifyClient } from "./tls.js";
 export type { TlsIdentity } from "./tls-files.js";
 export {
   createRefusalLog,
-  crowdedOut,
+  descriptorShortage,
   handshakeRefusal,
-  hungUp,
+  clientDisconnected,
   noHttp2,
-  tooLong,
-  tooMany,
-  tooSlow,
+  handshakeTooLarge,
+  tooManyHandshakes,
+  handshakeTimedOut,
   type Refusal,
 } from "./tls-refusal.js";
-export { followTls } from "./tls-reload.js";
+export { watchTls } from "./tls-reload.js";

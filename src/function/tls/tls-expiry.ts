@@ -6,27 +6,27 @@ import { notAfterOf } from "./certificate.js";
 import type { TlsIdentity } from "./tls-files.js";
 
 const dayMs = 86_400_000;
-const soonMs = 30 * dayMs;
+const warnBeforeMs = 30 * dayMs;
 
-/** A certificate of a set, with what is asked of it every time. */
-interface Watched {
+/** A certificate's expiry data, computed once per certificate set. */
+interface CertificateExpiry {
   readonly file: string;
-  /** The same for the same certificate in another set. */
+  /** Identifies the certificate across reloads. */
   readonly key: string;
-  readonly endsAtMs: number;
+  readonly expiresAtMs: number;
   readonly notAfter: string;
 }
 
 /**
- * Warns of every certificate of a set that has less than 30 days left: when it is first seen, and
- * then once a day for as long as somebody asks, in whatever set it is.
+ * Returns a check that warns about each certificate with less than 30 days left. It warns on first
+ * sight and then at most once a day, even across reloads.
  */
 export function createExpiryWarning(
   clock: Clock,
   logger: Logger,
 ): (identity: TlsIdentity) => void {
   const logOnce = createLogOnce({ afterMs: dayMs, nowMs: () => clock.nowMs() });
-  let watched: readonly Watched[] = [];
+  let watched: readonly CertificateExpiry[] = [];
   let watchedIn: TlsIdentity | null = null;
   return (identity) => {
     const nowMs = clock.nowMs();
@@ -35,11 +35,15 @@ export function createExpiryWarning(
       watched = certificatesOf(identity);
     }
     for (const certificate of watched) {
-      if (certificate.endsAtMs - nowMs < soonMs) warn(certificate, nowMs);
+      if (certificate.expiresAtMs - nowMs < warnBeforeMs)
+        warn(certificate, nowMs);
     }
   };
 
-  function warn({ key, file, endsAtMs, notAfter }: Watched, nowMs: number) {
+  function warn(
+    { key, file, expiresAtMs: endsAtMs, notAfter }: CertificateExpiry,
+    nowMs: number,
+  ) {
     if (!logOnce.shouldLog(key)) return;
     logger.warn(
       { file, notAfter },
@@ -48,18 +52,21 @@ export function createExpiryWarning(
   }
 }
 
-function certificatesOf(identity: TlsIdentity): readonly Watched[] {
+function certificatesOf(identity: TlsIdentity): readonly CertificateExpiry[] {
   return [
-    watch("tls.crt", identity.leaf),
-    ...identity.clientAuthorities.map((each) => watch("ca.crt", each)),
+    expiryOf("tls.crt", identity.leaf),
+    ...identity.clientAuthorities.map((each) => expiryOf("ca.crt", each)),
   ];
 }
 
-function watch(file: string, certificate: X509Certificate): Watched {
+function expiryOf(
+  file: string,
+  certificate: X509Certificate,
+): CertificateExpiry {
   return {
     file,
     key: `${file} ${certificate.fingerprint256}`,
-    endsAtMs: Date.parse(certificate.validTo),
+    expiresAtMs: Date.parse(certificate.validTo),
     notAfter: notAfterOf(certificate),
   };
 }

@@ -13,32 +13,35 @@ import {
   subjectBytes,
 } from "./certificate.js";
 
-/** What the server shows of itself, and whose clients it accepts: one set, never mixed with another. */
+/**
+ * The server's certificate and key, and the CAs that it trusts for clients. They are always
+ * replaced together.
+ */
 export interface TlsIdentity {
   /** PEM. */
   readonly certificate: Buffer;
   /** PEM. */
   readonly privateKey: Buffer;
-  /** The first certificate of `certificate`. */
+  /** The first certificate in `certificate`. */
   readonly leaf: X509Certificate;
   readonly clientAuthorities: readonly X509Certificate[];
 }
 
-/** The three files of a directory as they were found, in UTF-8. */
+/** The unparsed contents of the three files, converted to UTF-8. */
 export interface TlsFiles {
   readonly directory: string;
   readonly certificate: Buffer;
   readonly privateKey: Buffer;
   readonly authorities: Buffer;
-  /** Equal for files with the same bytes. */
+  /** A hash of the contents, for detecting changes. */
   readonly fingerprint: string;
 }
 
-/** A certificate takes some KB; a hundred authorities fit. */
+/** A certificate has a few KB, so this fits a hundred CAs. */
 const maxFileBytes = 1024 * 1024;
 
 /**
- * Reads `tls.crt`, `tls.key` and `ca.crt` of `directory`, whatever they hold.
+ * Reads `tls.crt`, `tls.key` and `ca.crt` from `directory`, without validating them.
  * @throws FunctionError start-refused
  */
 export async function readTlsFiles(directory: string): Promise<TlsFiles> {
@@ -52,27 +55,30 @@ export async function readTlsFiles(directory: string): Promise<TlsFiles> {
 }
 
 /**
- * What the files say, when all of it can be used at `nowMs`.
+ * Parses the files, and checks that they are usable at `nowMs`.
  * @throws FunctionError start-refused
  */
 export function parseTlsIdentity(files: TlsFiles, nowMs: number): TlsIdentity {
   const { directory, certificate, privateKey } = files;
-  const leaf = parsed("tls.crt", "expected a certificate in PEM", () => {
+  const leaf = parseOrRefuse("tls.crt", "expected a certificate in PEM", () => {
     return new X509Certificate(certificate);
   });
-  const key = parsed(
+  const key = parseOrRefuse(
     "tls.key",
     "expected an unencrypted private key in PEM",
     () => createPrivateKey(privateKey),
   );
   if (!leaf.checkPrivateKey(key)) {
-    throw refused(
+    throw startupError(
       `--tls-certs-dir (TLS_SERVER_CERTS_DIR): ${directory}: tls.key is not the key of tls.crt`,
     );
   }
-  // What OpenSSL would not serve, such as a key that is too short, shows here and not per connection.
-  parsed("tls.crt", "expected certificates in PEM that OpenSSL serves", () =>
-    createSecureContext({ cert: certificate, key: privateKey }),
+  // Detect what OpenSSL would refuse, such as a short key, at load time instead of on each
+  // connection.
+  parseOrRefuse(
+    "tls.crt",
+    "expected certificates in PEM that OpenSSL accepts",
+    () => createSecureContext({ cert: certificate, key: privateKey }),
   );
   const clientAuthorities = parseAuthorities(files.authorities);
   refuseUnusable(leaf, clientAuthorities, nowMs);
@@ -82,32 +88,33 @@ export function parseTlsIdentity(files: TlsFiles, nowMs: number): TlsIdentity {
 function parseAuthorities(pem: Buffer): readonly X509Certificate[] {
   const blocks = splitPem(pem);
   if (blocks === null) {
-    throw refusedFile(
+    throw fileError(
       "ca.crt",
       "expected complete certificates in PEM, got a truncated one",
     );
   }
   if (blocks.length === 0) {
-    throw refusedFile("ca.crt", "expected certificates in PEM, got none");
+    throw fileError("ca.crt", "expected certificates in PEM, got none");
   }
-  return parsed("ca.crt", "expected certificates in PEM", () =>
+  return parseOrRefuse("ca.crt", "expected certificates in PEM", () =>
     blocks.map((block) => new X509Certificate(block)),
   );
 }
 
-/** Whoever made the certificate just now may have a clock that is ahead of ours. */
+/** The issuer of a new certificate may have a clock that is ahead of ours. */
 const clockSkewMs = 300_000;
 
 /**
- * A server names all its authorities to every client. Go reads no handshake message of more than
- * 65,536 bytes, and OpenSSL writes no longer list than 65,535: every handshake would fail.
+ * The server sends the subjects of all CAs in every handshake. Go reads handshake messages of at
+ * most 65,536 bytes and OpenSSL writes lists of at most 65,535, so a longer list fails every
+ * handshake.
  */
 const maxSubjectBytes = 60_000;
 
-/** Before each name there is its length. */
+/** Each subject in that list has a length prefix. */
 const lengthBytes = 2;
 
-/** Refuses a set of certificates with which no client could come in, though its files are all in order. */
+/** Refuses well-formed certificates with which no client could connect. */
 function refuseUnusable(
   leaf: X509Certificate,
   clientAuthorities: readonly X509Certificate[],
@@ -116,7 +123,7 @@ function refuseUnusable(
   const isValid = (certificate: X509Certificate) =>
     isWithinDates(certificate, nowMs, clockSkewMs);
   if (!isValid(leaf)) {
-    throw refusedFile(
+    throw fileError(
       "tls.crt",
       `expected a certificate that is valid now, got one from ${notBeforeOf(leaf)} to ${notAfterOf(leaf)}`,
     );
@@ -124,24 +131,24 @@ function refuseUnusable(
   const authorities = clientAuthorities.filter(({ ca }) => ca);
   const [first] = authorities;
   if (first === undefined) {
-    throw refusedFile(
+    throw fileError(
       "ca.crt",
-      `expected a CA certificate (CA:TRUE), got ${clientAuthorities.length} of others`,
+      `expected a CA certificate (CA:TRUE), got ${clientAuthorities.length} without CA:TRUE`,
     );
   }
   if (!authorities.some(isValid)) {
-    throw refusedFile(
+    throw fileError(
       "ca.crt",
-      `expected an authority that is valid now, got ${authorities.length}, the first from ${notBeforeOf(first)} to ${notAfterOf(first)}`,
+      `expected a CA that is valid now, got none among ${authorities.length}; the first is valid from ${notBeforeOf(first)} to ${notAfterOf(first)}`,
     );
   }
   const namesBytes = clientAuthorities
     .map((authority) => subjectBytes(authority) + lengthBytes)
     .reduce((sum, bytes) => sum + bytes, 0);
   if (namesBytes > maxSubjectBytes) {
-    throw refusedFile(
+    throw fileError(
       "ca.crt",
-      `expected authorities whose subjects take at most ${maxSubjectBytes} bytes together, got ${namesBytes} in ${clientAuthorities.length}`,
+      `expected CA subjects of at most ${maxSubjectBytes} bytes in total, got ${namesBytes} bytes in ${clientAuthorities.length} certificates`,
     );
   }
 }
@@ -150,27 +157,27 @@ async function readBounded(directory: string, name: string): Promise<Buffer> {
   try {
     return asUtf8(await readBoundedFile(join(directory, name), maxFileBytes));
   } catch (cause) {
-    throw refused(
+    throw startupError(
       `cannot read ${name} of --tls-certs-dir (TLS_SERVER_CERTS_DIR): ${errorText(cause)}`,
       cause,
     );
   }
 }
 
-function parsed<T>(name: string, expected: string, parse: () => T): T {
+function parseOrRefuse<T>(name: string, expected: string, parse: () => T): T {
   try {
     return parse();
   } catch (cause) {
-    // OpenSSL's words alone say what its decoder did, and not what is wrong.
-    throw refusedFile(name, `${expected} (${errorText(cause)})`, cause);
+    // OpenSSL's message describes only a decoder step, so add what was expected.
+    throw fileError(name, `${expected} (${errorText(cause)})`, cause);
   }
 }
 
 const blockStart = "-----BEGIN CERTIFICATE-----";
 
 /**
- * A PEM file may hold several certificates; only the first of them would be read as one.
- * Null = one has no end: half a file must not pass for a shorter list.
+ * Splits a PEM bundle, because X509Certificate parses only the first certificate. Returns null if a
+ * block has no end marker, so that a truncated file is not mistaken for a shorter list.
  */
 function splitPem(pem: Buffer): string[] | null {
   const text = pem.toString("latin1");
@@ -179,17 +186,17 @@ function splitPem(pem: Buffer): string[] | null {
   return blocks.length === text.split(blockStart).length - 1 ? blocks : null;
 }
 
-function refusedFile(
+function fileError(
   name: string,
   reason: string,
   cause?: unknown,
 ): FunctionError {
-  return refused(
+  return startupError(
     `${name} of --tls-certs-dir (TLS_SERVER_CERTS_DIR): ${reason}`,
     cause,
   );
 }
 
-function refused(message: string, cause?: unknown): FunctionError {
+function startupError(message: string, cause?: unknown): FunctionError {
   return new FunctionError("start-refused", message, { cause });
 }

@@ -1,39 +1,39 @@
 import type { ClientRefusal, Logger } from "../../common/ports.js";
 
-/** Why a connection is closed. */
+/** Why a client's connection is closed. */
 export interface Refusal {
-  /** What it is counted as. */
+  /** The `reason` label of the metric. */
   readonly kind: ClientRefusal;
-  /** For whoever runs the server. */
+  /** The explanation that is logged. */
   readonly reason: string;
 }
 
-const toldAgainAfterMs = 60_000;
+const logIntervalMs = 60_000;
 
 /**
- * Tells why connections are closed: each reason at once, then once a minute while it goes on, with
- * how many there were and the last one's address.
+ * Logs refused connections. Each reason is logged immediately, and then once a minute while it
+ * recurs, with the number of connections and the last peer's address.
  */
 export function createRefusalLog(
   logger: Logger,
 ): (peer: string | undefined, reason: string) => void {
-  /** Since the last line, by reasons that were told within the last minute. */
-  const untold = new Map<string, { peer: string; connections: number }>();
+  /** Refusals since the last log line, for each reason that was logged within the last minute. */
+  const suppressed = new Map<string, { peer: string; connections: number }>();
 
-  function tell(reason: string, peer: string, connections: number): void {
+  function log(reason: string, peer: string, connections: number): void {
     logger.warn({ peer, reason, connections }, "client refused");
     const since = { peer, connections: 0 };
-    untold.set(reason, since);
+    suppressed.set(reason, since);
     setTimeout(() => {
-      untold.delete(reason);
-      if (since.connections > 0) tell(reason, since.peer, since.connections);
-    }, toldAgainAfterMs).unref();
+      suppressed.delete(reason);
+      if (since.connections > 0) log(reason, since.peer, since.connections);
+    }, logIntervalMs).unref();
   }
 
   return (peer = "unknown", reason) => {
-    const since = untold.get(reason);
+    const since = suppressed.get(reason);
     if (since === undefined) {
-      tell(reason, peer, 1);
+      log(reason, peer, 1);
       return;
     }
     since.peer = peer;
@@ -41,50 +41,57 @@ export function createRefusalLog(
   };
 }
 
-/** For a client that may come in, but cannot speak gRPC. */
+/** The client does not negotiate HTTP/2, which gRPC requires. */
 export const noHttp2: Refusal = {
   kind: "no-http2",
   reason: "the client does not offer HTTP/2",
 };
 
-export const hungUp = handshakeFailed(
-  "the client hung up before the TLS handshake had ended",
+export const clientDisconnected = handshakeFailed(
+  "the client disconnected during the TLS handshake",
 );
-export const tooSlow = handshakeFailed("the TLS handshake took more than 10 s");
-export const tooLong = handshakeFailed(
-  "the client said more than 16 KiB in the TLS handshake",
+export const handshakeTimedOut = handshakeFailed(
+  "the TLS handshake took more than 10 s",
 );
-export const tooMany = handshakeFailed(
-  "more than 1,024 TLS handshakes had not ended, this was the oldest",
+export const handshakeTooLarge = handshakeFailed(
+  "the client sent more than 16 KiB in the TLS handshake",
+);
+export const tooManyHandshakes = handshakeFailed(
+  "more than 1,024 TLS handshakes were pending; closed the oldest",
 );
 
 function handshakeFailed(reason: string): Refusal {
   return { kind: "handshake", reason };
 }
 
-export const crowdedOut = handshakeFailed(
-  "file descriptors ran short before the TLS handshake had ended, this was the oldest",
+export const descriptorShortage = handshakeFailed(
+  "too few file descriptors; closed the oldest pending TLS handshake",
 );
 
-/** OpenSSL's own sentences name source files and threads; these say what an operator can look for. */
+/**
+ * Replacements for OpenSSL's messages, which name source files and threads instead of the cause.
+ */
 const reasons: ReadonlyMap<string, string> = new Map([
-  ["ERR_SSL_HTTP_REQUEST", "the client does not speak TLS"],
-  ["ERR_SSL_WRONG_VERSION_NUMBER", "the client does not speak TLS"],
+  ["ERR_SSL_HTTP_REQUEST", "the client does not use TLS"],
+  ["ERR_SSL_WRONG_VERSION_NUMBER", "the client does not use TLS"],
   [
     "ERR_SSL_UNSUPPORTED_PROTOCOL",
-    "the client speaks no TLS of version 1.2 or newer",
+    "the client does not support TLS 1.2 or newer",
   ],
 ]);
 
-/** What a client says that does not like the certificate it was shown. */
-const distrust = /ALERT_(?:UNKNOWN_CA|\w*CERTIFICATE\w*)$/;
+/** TLS alerts that a client sends when it rejects the server's certificate. */
+const certificateAlert = /ALERT_(?:UNKNOWN_CA|\w*CERTIFICATE\w*)$/;
 
-/** Why a TLS handshake failed; null when OpenSSL has nothing against what it heard. */
+/**
+ * Classifies a failed TLS handshake. Returns null if it is not an OpenSSL error, such as a
+ * disconnect.
+ */
 export function handshakeRefusal(error: Error): Refusal | null {
   const code = "code" in error ? String(error.code) : "";
   if (!code.startsWith("ERR_SSL_")) return null;
   if (code === "ERR_SSL_NO_APPLICATION_PROTOCOL") return noHttp2;
-  if (distrust.test(code)) {
+  if (certificateAlert.test(code)) {
     return {
       kind: "distrusts-us",
       reason: `the client does not accept tls.crt: ${code}`,

@@ -9,74 +9,71 @@ import {
   type TlsIdentity,
 } from "./tls-files.js";
 
-/** Certificates that follow their files. */
-export interface FollowedTls {
-  /** The last set that could be used. */
+/** Certificates that are reloaded when their files change. */
+export interface WatchedTls {
+  /** The last valid certificate set. */
   current(): TlsIdentity;
-  /** Stops following. */
+  /** Stops watching the files. */
   close(): void;
 }
 
-/** What {@link followTls} works with. */
-export interface FollowTlsOptions {
+export interface WatchTlsOptions {
   /** Holds tls.crt, tls.key and ca.crt. */
   readonly directory: string;
   readonly onReload: (result: "error" | "ok") => void;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** How often the files are read; default 1 s. */
+  /** Polling interval; default 1 s. */
   readonly pollAfterMs?: number;
 }
 
 /**
- * Reads the certificates of a directory, then follows their files: by their bytes, so that it sees
- * the swapped links of a Kubernetes volume, and any file system. What cannot be used is told once,
- * and the last good set stays until the files change again, or are usable without that: a
- * certificate may begin later.
+ * Loads the certificates in a directory and reloads them on change. It polls the file contents,
+ * which works with Kubernetes' symlink swap and on any file system. Invalid files are logged once
+ * and the last valid set stays in use. They are retried even if unchanged, because a certificate
+ * may become valid later.
  * @throws FunctionError start-refused
  */
-export async function followTls(
-  options: FollowTlsOptions,
-): Promise<FollowedTls> {
+export async function watchTls(options: WatchTlsOptions): Promise<WatchedTls> {
   const { directory, onReload, clock, logger, pollAfterMs = 1_000 } = options;
   const warnOfExpiry = createExpiryWarning(clock, logger);
   const first = await readTlsFiles(directory);
   let identity = parseTlsIdentity(first, clock.nowMs());
   warnOfExpiry(identity);
-  /** What the last look found, and what was last judged. */
+  /** The state found by the last poll, and the last state that was parsed. */
   let seen = first.fingerprint;
-  let judged = first.fingerprint;
+  let attempted = first.fingerprint;
   let failure: Failure | null = null;
   let isClosed = false;
-  let timer = later();
+  let timer = schedulePoll();
 
-  function later(): NodeJS.Timeout {
+  function schedulePoll(): NodeJS.Timeout {
     return setTimeout(() => void poll(), pollAfterMs).unref();
   }
 
   async function poll(): Promise<void> {
-    const found = await look(directory);
+    const found = await readState(directory);
     if (isClosed) return;
-    timer = later();
-    // What changed just now may still be being written: it has to look the same twice.
-    if (found.state === seen && isDue(found)) judge(found);
+    timer = schedulePoll();
+    // A file that just changed may be half written, so wait until two polls agree.
+    if (found.state === seen && isDue(found)) reload(found);
     seen = found.state;
     warnOfExpiry(identity);
   }
 
-  function isDue(found: Found): boolean {
-    if (found.state !== judged) return true;
+  function isDue(found: DirectoryState): boolean {
+    if (found.state !== attempted) return true;
     if (failure === null) return false;
     return clock.monotonicMs() - failure.atMs >= retryAfterMs;
   }
 
-  function judge(found: Found): void {
-    const last = found.state === judged ? failure : null;
-    judged = found.state;
+  function reload(found: DirectoryState): void {
+    const last = found.state === attempted ? failure : null;
+    attempted = found.state;
     try {
       identity = parseTlsIdentity(filesOf(found), clock.nowMs());
     } catch (thrown) {
-      failed(errorText(thrown), last);
+      recordFailure(errorText(thrown), last);
       return;
     }
     failure = null;
@@ -91,13 +88,13 @@ export async function followTls(
     );
   }
 
-  function failed(reason: string, last: Failure | null): void {
+  function recordFailure(reason: string, last: Failure | null): void {
     failure = { reason, atMs: clock.monotonicMs() };
     if (last?.reason === reason) return;
     onReload("error");
     logger.warn(
       { reason },
-      "cannot reload the certificates, the last good ones stay",
+      "cannot reload the certificates; keeping the last valid ones",
     );
   }
 
@@ -110,22 +107,25 @@ export async function followTls(
   };
 }
 
-/** How often the same files are tried again that could not be used. */
+/** Interval for retrying invalid files that have not changed. */
 const retryAfterMs = 60_000;
 
 interface Failure {
   readonly reason: string;
-  /** Of the monotonic clock. */
+  /** On the monotonic clock. */
   readonly atMs: number;
 }
 
-/** What lies in the directory; `state` is equal for what would be judged alike. */
-type Found = { readonly state: string } & (
+/**
+ * The result of reading the directory. Equal `state` means the same contents or the same read
+ * error.
+ */
+type DirectoryState = { readonly state: string } & (
   | { readonly kind: "files"; readonly files: TlsFiles }
   | { readonly kind: "unreadable"; readonly error: unknown }
 );
 
-async function look(directory: string): Promise<Found> {
+async function readState(directory: string): Promise<DirectoryState> {
   try {
     const files = await readTlsFiles(directory);
     return { kind: "files", state: files.fingerprint, files };
@@ -134,7 +134,7 @@ async function look(directory: string): Promise<Found> {
   }
 }
 
-function filesOf(found: Found): TlsFiles {
+function filesOf(found: DirectoryState): TlsFiles {
   if (found.kind === "unreadable") throw found.error;
   return found.files;
 }

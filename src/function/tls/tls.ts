@@ -2,13 +2,13 @@ import { constants, type X509Certificate } from "node:crypto";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 
 import type { ClientRefusal } from "../../common/ports.js";
-import { isWithinDates, isSignedOverBrokenHash } from "./certificate.js";
+import { isWithinDates, hasWeakSignatureHash } from "./certificate.js";
 import type { TlsIdentity } from "./tls-files.js";
 import type { Refusal } from "./tls-refusal.js";
 
 /**
- * A TLS server that asks every client for a certificate. It does not judge it: whoever takes the
- * sockets of `secureConnection` calls {@link judgeClient} first.
+ * Creates a TLS server that requests a client certificate but does not verify it. The
+ * `secureConnection` handler must call {@link verifyClient} before it uses the socket.
  */
 export function createTlsServer(identity: TlsIdentity): Server {
   return createServer({
@@ -16,29 +16,28 @@ export function createTlsServer(identity: TlsIdentity): Server {
     key: identity.privateKey,
     ca: identity.clientAuthorities.map(String),
     requestCert: true,
-    // OpenSSL cannot judge Crossplane's certificates: see judgeClient.
+    // OpenSSL cannot verify Crossplane's certificates: see verifyClient.
     rejectUnauthorized: false,
     ALPNProtocols: ["h2"],
     minVersion: "TLSv1.2",
-    // A resumed session would not show its certificate again.
+    // A resumed session would not present its certificate again.
     secureOptions: constants.SSL_OP_NO_TICKET,
   });
 }
 
-/** Whether a client may come in. */
 export type ClientVerdict =
   | { readonly kind: "accepted" }
   | { readonly kind: "refused"; readonly refusal: Refusal };
 
 /**
- * Judges the certificate a client has proved to own.
+ * Verifies the certificate that a client presented in the handshake.
  *
- * Crossplane's authority gives itself and every leaf one name and one serial number, so OpenSSL
- * takes each leaf for self-signed and looks no further. Such a leaf is checked here: issued and
- * signed by an authority, both within their dates and with keys that are long enough, and meant for
- * clients.
+ * Crossplane gives its CA and every leaf the same subject and serial number, so OpenSSL treats each
+ * leaf as self-signed and stops. Such a leaf is verified here: a trusted CA issued and signed it,
+ * both are within their validity periods and have long enough keys, and it allows client
+ * authentication.
  */
-export function judgeClient(
+export function verifyClient(
   socket: Pick<
     TLSSocket,
     "authorizationError" | "authorized" | "getPeerX509Certificate"
@@ -46,19 +45,19 @@ export function judgeClient(
   authorities: readonly X509Certificate[],
   nowMs: number,
 ): ClientVerdict {
-  // Node calls a resumed session without a certificate authorized, so this comes first.
+  // Check this first: Node reports a resumed session without a certificate as authorized.
   const leaf = socket.getPeerX509Certificate();
   if (leaf === undefined)
     return refuse("no-certificate", "no client certificate");
-  // OpenSSL trusts whatever lies in ca.crt, even when it is shown as a leaf.
+  // OpenSSL trusts any certificate in ca.crt, even when a client presents it as a leaf.
   if (leaf.ca) {
     return refuse(
       "not-for-clients",
-      "client certificate is an authority's (CA:TRUE)",
+      "client certificate is a CA certificate (CA:TRUE)",
     );
   }
   if (socket.authorized) {
-    // A certificate without usages is good for any, as other clients and servers see it, too.
+    // A certificate without extended key usages is valid for any purpose, as in other TLS stacks.
     const usages = usagesOf(leaf);
     if (usages.length > 0 && !usages.includes(clientAuth)) {
       return refuseUsages();
@@ -70,64 +69,66 @@ export function judgeClient(
     const kind = opensslRefusals.get(error) ?? "untrusted";
     return refuse(kind, `client certificate: ${error}`);
   }
-  return judgeLeaf(leaf, authorities, nowMs);
+  return verifyLeaf(leaf, authorities, nowMs);
 }
 
 const clientAuth = "1.3.6.1.5.5.7.3.2";
 
-/** OpenSSL's verdicts that say something else than that no authority vouches for a certificate. */
+/** OpenSSL verification errors that map to a refusal other than `untrusted`. */
 const opensslRefusals: ReadonlyMap<string, ClientRefusal> = new Map([
   ["CERT_HAS_EXPIRED", "expired"],
   ["CERT_NOT_YET_VALID", "expired"],
   ["INVALID_PURPOSE", "not-for-clients"],
 ]);
 
-function judgeLeaf(
+function verifyLeaf(
   leaf: X509Certificate,
   authorities: readonly X509Certificate[],
   nowMs: number,
 ): ClientVerdict {
-  // An authority may have renewed its certificate, with the same key.
-  const issuers = authorities.filter((authority) => issued(authority, leaf));
+  // Several CAs can match, because a CA may have renewed its certificate with the same key.
+  const issuers = authorities.filter((authority) =>
+    isIssuerOf(authority, leaf),
+  );
   const [issuer] = issuers;
   if (issuer === undefined) {
     return refuse(
       "untrusted",
-      "client certificate is signed by no authority of ca.crt",
+      "client certificate is not signed by a CA in ca.crt",
     );
   }
   if (!isWithinDates(leaf, nowMs)) {
     return refuse("expired", "client certificate is expired or not valid yet");
   }
   if (!issuers.some((each) => isWithinDates(each, nowMs))) {
-    return refuse(
-      "expired",
-      "the authority in ca.crt is expired or not valid yet",
-    );
+    return refuse("expired", "the CA in ca.crt is expired or not valid yet");
   }
   if (!usagesOf(leaf).includes(clientAuth)) return refuseUsages();
-  // The rest OpenSSL would check by its security level, which depends on its version.
+  // OpenSSL would apply the remaining checks by security level, which varies between its versions.
   if (hasShortKey(leaf)) return refuseShortKey();
   if (hasShortKey(issuer)) {
     return refuse(
       "untrusted",
-      "the authority in ca.crt has a key of less than 2048 bits (RSA)",
+      "the CA in ca.crt has a key of less than 2048 bits (RSA)",
     );
   }
-  if (isSignedOverBrokenHash(leaf)) {
+  if (hasWeakSignatureHash(leaf)) {
     return refuse(
       "untrusted",
-      "client certificate is signed over MD5 or SHA-1",
+      "client certificate is signed with MD5 or SHA-1",
     );
   }
   return { kind: "accepted" };
 }
 
 /**
- * The leaf names the authority, and is signed with its key. `checkIssued` comes first: it is false
- * for an authority whose key OpenSSL cannot read, of which `publicKey` throws.
+ * Whether the leaf names this CA as its issuer and is signed with its key. `checkIssued` must come
+ * first: for a CA key that OpenSSL cannot read, it returns false where `publicKey` would throw.
  */
-function issued(authority: X509Certificate, leaf: X509Certificate): boolean {
+function isIssuerOf(
+  authority: X509Certificate,
+  leaf: X509Certificate,
+): boolean {
   return (
     authority.ca &&
     leaf.checkIssued(authority) &&
@@ -135,17 +136,20 @@ function issued(authority: X509Certificate, leaf: X509Certificate): boolean {
   );
 }
 
-/** Of RSA and DSA keys; those of curves have no modulus. */
+/** Applies to RSA and DSA keys. Elliptic curve keys have no modulus. */
 const minModulusBits = 2048;
 
-/** OpenSSL has read the keys of whoever gets this far. */
+/** `publicKey` cannot throw here, because OpenSSL has already read this key. */
 function hasShortKey({ publicKey }: X509Certificate): boolean {
   const { modulusLength = minModulusBits } =
     publicKey.asymmetricKeyDetails ?? {};
   return modulusLength < minModulusBits;
 }
 
-/** Node calls the extended key usages `keyUsage`; without any it is undefined, whatever its type. */
+/**
+ * The extended key usages. Node calls them `keyUsage`, which is undefined if there are none,
+ * despite its type.
+ */
 function usagesOf(certificate: X509Certificate): readonly string[] {
   return [certificate.keyUsage].flat().filter(Boolean);
 }
@@ -153,7 +157,7 @@ function usagesOf(certificate: X509Certificate): readonly string[] {
 function refuseUsages(): ClientVerdict {
   return refuse(
     "not-for-clients",
-    "client certificate is not meant for clients (clientAuth)",
+    "client certificate does not allow client authentication (clientAuth)",
   );
 }
 

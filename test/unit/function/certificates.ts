@@ -4,20 +4,20 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 /**
- * Certificates as Crossplane makes them: authority and leaves have one name and one serial number,
- * and no key identifiers.
+ * Creates Crossplane-style certificates: the CA and its leaves share one subject and serial number,
+ * and have no key identifiers.
  */
 export interface CertificateMaker {
   readonly directory: string;
-  /** Path of the new authority's certificate. */
+  /** Creates a CA, and returns the path of its certificate. */
   authority(
     name: string,
     options?: {
-      /** Unlike Crossplane's. */
+      /** Overrides Crossplane's subject. */
       subject?: string;
-      /** Another certificate, whose key is its own, too. */
+      /** The name of another certificate whose key to reuse. */
       keyOf?: string;
-      /** Of its RSA key. */
+      /** RSA key size. */
       bits?: number;
     },
   ): string;
@@ -25,22 +25,22 @@ export interface CertificateMaker {
     name: string;
     authority: string;
     usage: "clientAuth" | "serverAuth" | null;
-    /** Unlike Crossplane's, so that OpenSSL can judge it by itself. */
+    /** Overrides Crossplane's subject, so that OpenSSL can verify the certificate. */
     subject?: string;
-    /** YYYYMMDD; as Crossplane's it begins now and ends ten years later. */
+    /** Validity period as YYYYMMDD. The default is Crossplane's: ten years from today. */
     from?: string;
     to?: string;
-    /** Make it an authority, too (CA:TRUE). */
+    /** Sets CA:TRUE. */
     isAuthority?: boolean;
-    /** What its key may be used for; null = anything, so that only CA:FALSE keeps it from signing. */
+    /** The keyUsage extension. Null omits it, so that only CA:FALSE prevents signing. */
     keyUsage?: string | null;
-    /** Another certificate, whose key is its own, too. */
+    /** The name of another certificate whose key to reuse. */
     keyOf?: string;
-    /** Of its RSA key. */
+    /** RSA key size. */
     bits?: number;
-    /** What is signed over. */
+    /** The signature's hash algorithm. */
     hash?: "md5" | "sha1" | "sha256";
-    /** How it is signed: RSASSA-PSS. */
+    /** Signs with RSASSA-PSS. */
     isPss?: boolean;
   }): { cert: string; key: string };
   remove(): void;
@@ -48,7 +48,8 @@ export interface CertificateMaker {
 
 const tenYears = 3652;
 
-// Without Crossplane's C=Earth: OpenSSL takes two letters only. test/clients/grpc-go has it.
+// Omits Crossplane's C=Earth, because OpenSSL allows only two letters. test/clients/grpc-go covers
+// it.
 const crossplane = "/ST=Earth/L=Earth/O=Crossplane/CN=Crossplane";
 
 export function createCertificateMaker(): CertificateMaker {
@@ -56,7 +57,7 @@ export function createCertificateMaker(): CertificateMaker {
   const at = (name: string) => join(directory, name);
   const openssl = (...args: string[]) =>
     execFileSync("openssl", args, { cwd: directory, stdio: "pipe" });
-  /** RSA in PKCS#1. */
+  /** Creates an RSA key in PKCS#1 format. */
   const makeKey = (name: string, bits: number, keyOf: string | undefined) => {
     if (keyOf !== undefined)
       copyFileSync(at(`${keyOf}.key`), at(`${name}.key`));
@@ -150,7 +151,7 @@ ${usage === null ? "" : `extendedKeyUsage = ${usage}`}
   };
 }
 
-/** A day from now, as YYYYMMDD. */
+/** The date `fromNow` days from today, as YYYYMMDD. */
 function day(fromNow: number): string {
   return new Date(Date.now() + fromNow * 86_400_000)
     .toISOString()

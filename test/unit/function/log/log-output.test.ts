@@ -18,11 +18,11 @@ import {
   type LostLines,
 } from "../../../../src/function/log/log-output.js";
 
-/** What a pipe holds. */
+/** The capacity of a pipe. */
 const PIPE_BYTES = 64 * 1024;
 
 let dir: string;
-/** Both ends of a pipe; it answers EAGAIN, as those of a program do. */
+/** A FIFO opened for both reading and writing. It is non-blocking, like the program's stderr. */
 let pipe: number;
 
 describe("function/log/log-output", () => {
@@ -36,7 +36,7 @@ describe("function/log/log-output", () => {
     rmSync(dir, { recursive: true });
   });
 
-  /** What is in the pipe now. */
+  /** Reads the pipe's current contents. */
   function read(): string {
     const buffer = Buffer.alloc(2 * PIPE_BYTES);
     try {
@@ -57,7 +57,7 @@ describe("function/log/log-output", () => {
 
   const lineOf = (number: number) => `${String(number).padEnd(999, "é")}\n`;
 
-  it("writes a line before it returns", () => {
+  it("writes a line synchronously", () => {
     const output = openLogOutput(pipe, () => undefined);
 
     output.write("a line\n");
@@ -65,7 +65,7 @@ describe("function/log/log-output", () => {
     expect(read()).toBe("a line\n");
   });
 
-  it("keeps what a slow reader has no room for, and loses nothing", async () => {
+  it("buffers lines for a slow reader without losing any", async () => {
     const lost: LostLines[] = [];
     const output = openLogOutput(pipe, (lines) => lost.push(lines));
     const numbers = Array.from({ length: 300 }, (_, i) => i);
@@ -81,7 +81,7 @@ describe("function/log/log-output", () => {
     expect(lost).toEqual([]);
   });
 
-  it("counts what it loses, and has it said in its place", async () => {
+  it("drops lines when the buffer is full, and reports their count in their place", async () => {
     const output = openLogOutput(pipe, ({ lines, errno }) => {
       output.write(`lost ${lines} by ${errno}\n`);
     });
@@ -100,14 +100,14 @@ describe("function/log/log-output", () => {
     expect(read()).toBe("next\n");
   });
 
-  it("waits for a reader at the end, but not for ever", async () => {
+  it("returns from end() even if the reader stalls", async () => {
     const output = openLogOutput(pipe, () => undefined);
     for (let number = 0; number < 300; number++) output.write(lineOf(number));
 
     output.end();
 
     expect(read()).toContain(lineOf(0));
-    // What still waits would go to the next file that gets this one's descriptor.
+    // Drain the buffer, or its lines would go to the next file that reuses this descriptor.
     await readUntil(lineOf(299));
   });
 });

@@ -13,7 +13,7 @@ function record(debug: boolean) {
 }
 
 describe("function/log/logger", () => {
-  it("writes JSON lines that begin with what people read, and nothing it was not told", () => {
+  it("writes JSON lines with level and msg first, and no extra fields", () => {
     let written = "";
     const logger = createLogger(
       { debug: false, destination: { write: (text) => (written += text) } },
@@ -27,7 +27,7 @@ describe("function/log/logger", () => {
     );
   });
 
-  it("keeps its message beside an error", () => {
+  it("keeps its own message when a field is an error", () => {
     const { logger, lines } = record(false);
 
     logger.error({ err: new Error("inner") }, "outer");
@@ -56,7 +56,7 @@ describe("function/log/logger", () => {
     );
   });
 
-  it("writes lines for people when debug is on", () => {
+  it("writes human-readable lines when debug is on", () => {
     let written = "";
     const logger = createLogger(
       { debug: true, destination: { write: (text) => (written += text) } },
@@ -78,7 +78,7 @@ describe("function/log/logger", () => {
     },
     { debug: true, time: { time: "22:13:20.250" } },
   ])(
-    "writes the fields of every logger above, the nearest value of each: debug $debug",
+    "merges ancestor fields, with the nearest value winning, when debug is $debug",
     ({ debug, time }) => {
       const { logger, lines } = record(debug);
       const child = logger.child({ tag: "t", step: "a" });
@@ -95,7 +95,7 @@ describe("function/log/logger", () => {
     },
   );
 
-  it("does not look at the fields of a debug line that is not written", () => {
+  it("does not evaluate the fields of a disabled debug line", () => {
     const { logger } = record(false);
     const fields = {
       get costly(): string {
@@ -111,7 +111,7 @@ describe("function/log/logger", () => {
     expect(() => child.info({}, "m")).toThrow("looked at");
   });
 
-  it("shows where an unexpected error came from", () => {
+  it("serializes the type and message of an error", () => {
     const { logger, lines } = record(false);
 
     logger.error({ err: new TypeError("boom") }, "internal error");

@@ -18,99 +18,110 @@ describe("function/log/readable-log", () => {
     { level: "info", want: `${TIME} INFO  a message\n` },
     { level: "warn", want: `${TIME} WARN  a message\n` },
     { level: "error", want: `${TIME} ERROR a message\n` },
-  ] as const)("begins with time and level: $level", ({ level, want }) => {
-    expect(readableEntry(AT_MS, level, "a message", {})).toBe(want);
-  });
+  ] as const)(
+    "starts a $level entry with the time and level",
+    ({ level, want }) => {
+      expect(readableEntry(AT_MS, level, "a message", {})).toBe(want);
+    },
+  );
 
   it.each([
-    { name: "text", value: "greeter.wasm", want: "greeter.wasm" },
+    { name: "a string", value: "greeter.wasm", want: "greeter.wasm" },
     { name: "an address", value: "[::]:9443", want: "[::]:9443" },
     { name: "a URL", value: "https://h/?a=b", want: "https://h/?a=b" },
-    { name: "letters of any alphabet", value: "grüße", want: "grüße" },
+    { name: "non-ASCII letters", value: "grüße", want: "grüße" },
     { name: "a number", value: 5.5, want: "5.5" },
-    { name: "a switch", value: false, want: "false" },
-    { name: "nothing", value: null, want: "null" },
+    { name: "a boolean", value: false, want: "false" },
+    { name: "null", value: null, want: "null" },
     {
       name: "an object",
       value: { a: "b c", d: [1] },
       want: '{"a":"b c","d":[1]}',
     },
-    { name: "no text", value: "", want: '""' },
-    { name: "blanks", value: "a b", want: '"a b"' },
-    { name: "a blank of another width", value: "a\u2003b", want: '"a\u2003b"' },
+    { name: "an empty string", value: "", want: '""' },
+    { name: "a space", value: "a b", want: '"a b"' },
+    { name: "an em space", value: "a\u2003b", want: '"a\u2003b"' },
     { name: "a quote", value: 'a"b', want: String.raw`"a\"b"` },
     { name: "a backslash", value: "a\\b", want: String.raw`"a\\b"` },
     { name: "a newline", value: "a\nb", want: String.raw`"a\nb"` },
-    { name: "a return", value: "a\rb", want: String.raw`"a\rb"` },
-    { name: "an escape", value: "\x1b[2J", want: String.raw`"\u001b[2J"` },
-    { name: "a C1 control", value: "\x9b2J", want: String.raw`"\u009b2J"` },
-    { name: "a deletion", value: "a\x7f", want: String.raw`"a\u007f"` },
+    { name: "a carriage return", value: "a\rb", want: String.raw`"a\rb"` },
+    {
+      name: "an ANSI escape sequence",
+      value: "\x1b[2J",
+      want: String.raw`"\u001b[2J"`,
+    },
+    {
+      name: "a C1 control character",
+      value: "\x9b2J",
+      want: String.raw`"\u009b2J"`,
+    },
+    { name: "a DEL character", value: "a\x7f", want: String.raw`"a\u007f"` },
     {
       name: "a line separator",
       value: "a\u2028b",
       want: String.raw`"a\u2028b"`,
     },
     {
-      name: "one in an object",
+      name: "a line separator in an object value",
       value: { a: "\u2028" },
       want: String.raw`{"a":"\u2028"}`,
     },
     {
-      name: "one in a name in an object",
+      name: "a paragraph separator in an object key",
       value: { "\u2029": 1 },
       want: String.raw`{"\u2029":1}`,
     },
     {
-      name: "another direction",
+      name: "a bidirectional override",
       value: "a\u202eb",
       want: String.raw`"a\u202eb"`,
     },
-    { name: "half a character", value: "\ud800", want: String.raw`"\ud800"` },
+    { name: "a lone surrogate", value: "\ud800", want: String.raw`"\ud800"` },
     {
-      name: "an invisible one of two units",
+      name: "an invisible surrogate pair",
       value: "\u{e0041}",
       want: String.raw`"\udb40\udc41"`,
     },
-    { name: "text that reads like a number", value: "5", want: '"5"' },
-    { name: "text that reads like nothing", value: "null", want: '"null"' },
-    { name: "text that reads like a list", value: "[1]", want: '"[1]"' },
+    { name: "a string that looks like a number", value: "5", want: '"5"' },
+    { name: "a string that looks like null", value: "null", want: '"null"' },
+    { name: "a string that looks like an array", value: "[1]", want: '"[1]"' },
     {
-      name: "what JSON does not have",
+      name: "a bigint",
       value: { n: 1n },
       want: '"{ n: 1n }"',
     },
-  ])("shows $name", ({ value, want }) => {
+  ])("formats $name", ({ value, want }) => {
     expect(entry({ field: value })).toBe(
       `${TIME} INFO  message field=${want}\n`,
     );
   });
 
-  it("leaves out what is undefined, as JSON does", () => {
+  it("omits undefined and function values, as JSON does", () => {
     expect(entry({ a: undefined, b: () => 1, c: 1 })).toBe(
       `${TIME} INFO  message c=1\n`,
     );
   });
 
-  it("takes what leads back to itself", () => {
-    const circle: Record<string, unknown> = {};
-    circle["self"] = circle;
+  it("formats a circular object", () => {
+    const circular: Record<string, unknown> = {};
+    circular["self"] = circular;
 
-    expect(entry({ circle })).toContain("[Circular");
+    expect(entry({ circle: circular })).toContain("[Circular");
   });
 
-  it("quotes names that could be misread", () => {
+  it("quotes ambiguous field names", () => {
     expect(entry({ "a=b c": 1, "x\n": 2 })).toBe(
       `${TIME} INFO  message "a=b c"=1 ${String.raw`"x\n"`}=2\n`,
     );
   });
 
-  it("keeps a message on its line", () => {
+  it("escapes newlines in the message", () => {
     expect(entry({}, `a "b"\n${TIME} INFO  c`)).toBe(
       `${TIME} INFO  a "b"${String.raw`\u000a`}${TIME} INFO  c\n`,
     );
   });
 
-  it("shows an error with its causes, what else it has, and where it came from", () => {
+  it("formats an error with its cause, properties and stack", () => {
     const err = Object.assign(
       new TypeError("boom", { cause: new Error("because") }),
       { code: "E_BOOM" },
@@ -127,7 +138,7 @@ describe("function/log/readable-log", () => {
     expect(below).toContain("    | caused by: Error: because");
   });
 
-  it("shows an error wherever it is, and anything else that was thrown", () => {
+  it("formats an error in any field, and a thrown string", () => {
     const reason = new Error("boom");
     reason.stack = "";
 
@@ -136,7 +147,7 @@ describe("function/log/readable-log", () => {
     );
   });
 
-  it("has no error forge an entry", () => {
+  it("does not let an error message forge an entry", () => {
     const forged = `${TIME} ERROR forged`;
     const err = new Error(`boom\n${forged}\r\n\x1b[A${forged}`);
 
@@ -147,7 +158,7 @@ describe("function/log/readable-log", () => {
     for (const line of lines.slice(1, -1)) expect(line).toMatch(/^ {4}\| /);
   });
 
-  it("loses no field, whatever is in it", () => {
+  it("round-trips arbitrary fields", () => {
     const name = fc
       .string({ unit: "binary" })
       .filter((key) => !["time", "level", "msg"].includes(key));

@@ -26,13 +26,14 @@ const maxReceiveBytes = 1024;
 
 let server: FunctionServer;
 let client: Client;
-let page: () => Promise<readonly MetricFamily[]>;
-let answer: (scope: RequestScope) => Promise<CallOutcome>;
+let scrape: () => Promise<readonly MetricFamily[]>;
+let respond: (scope: RequestScope) => Promise<CallOutcome>;
 
 beforeEach(async () => {
   const { grpc, exposition } = createMetrics();
-  page = async () => readMetricsPage((await exposition(undefined)).body);
-  answer = () => Promise.resolve({ kind: "response", bytes: new Uint8Array() });
+  scrape = async () => readMetricsPage((await exposition(undefined)).body);
+  respond = () =>
+    Promise.resolve({ kind: "response", bytes: new Uint8Array() });
   server = await startServer(
     {
       address: { host: "127.0.0.1", port: 0 },
@@ -45,7 +46,7 @@ beforeEach(async () => {
       onTlsReload: () => undefined,
       onClientRefused: () => undefined,
     },
-    (_bytes, scope) => answer(scope),
+    (_bytes, scope) => respond(scope),
     realClock,
     recordingLogger().logger,
     grpc,
@@ -60,7 +61,7 @@ afterEach(async () => {
   await server.drain(0);
 });
 
-/** The code of a call of `path`, and how to cancel it. */
+/** Starts a call to `path`, and returns its status code and a function that cancels it. */
 function start(
   path = v1,
   bytes = new Uint8Array(),
@@ -86,9 +87,9 @@ function start(
   return { cancel, code };
 }
 
-/** What is not zero, by what is counted, method and code. */
+/** The non-zero samples, keyed by metric, method and code. */
 async function counted(): Promise<Record<string, number>> {
-  const samples = (await page())
+  const samples = (await scrape())
     .flatMap((family) => family.samples)
     .filter(({ name, value }) => name.startsWith("grpc_") && value !== 0);
   return Object.fromEntries(
@@ -106,8 +107,8 @@ async function counted(): Promise<Record<string, number>> {
 }
 
 describe("function/metrics/grpc-metrics", () => {
-  it("knows every method the server has, by its type", async () => {
-    const family = (await page()).find(
+  it("has a series for every served method, labelled with its type", async () => {
+    const family = (await scrape()).find(
       ({ name }) => name === "grpc_server_started_total",
     );
 
@@ -126,7 +127,7 @@ describe("function/metrics/grpc-metrics", () => {
     ]);
   });
 
-  it("counts a call that is answered", async () => {
+  it("counts a successful call", async () => {
     expect(await start().code).toBe(status.OK);
     expect(await start().code).toBe(status.OK);
 
@@ -138,8 +139,8 @@ describe("function/metrics/grpc-metrics", () => {
     });
   });
 
-  it("counts a call that is answered with a status", async () => {
-    answer = () =>
+  it("counts a call that fails with a status", async () => {
+    respond = () =>
       Promise.resolve({ kind: "malformed", message: "no message" });
 
     expect(await start().code).toBe(status.INVALID_ARGUMENT);
@@ -151,7 +152,7 @@ describe("function/metrics/grpc-metrics", () => {
     });
   });
 
-  it("counts a call that never gets to its handler", async () => {
+  it("counts a call that is refused before its handler runs", async () => {
     const large = new Uint8Array(maxReceiveBytes + 1);
 
     expect(await start(v1, large).code).toBe(status.RESOURCE_EXHAUSTED);
@@ -162,7 +163,7 @@ describe("function/metrics/grpc-metrics", () => {
     });
   });
 
-  it("counts the status that is sent, not the one it was before", async () => {
+  it("counts the rewritten status, not grpc-js's original", async () => {
     const stream = client.makeClientStreamRequest(
       v1,
       (value: Uint8Array) => Buffer.from(value),
@@ -174,7 +175,7 @@ describe("function/metrics/grpc-metrics", () => {
         resolve(sent.code);
       });
     });
-    // A unary call without its message, which grpc-js calls unimplemented.
+    // A unary call without a message, which grpc-js reports as UNIMPLEMENTED.
     stream.end();
 
     expect(await code).toBe(status.INVALID_ARGUMENT);
@@ -184,9 +185,9 @@ describe("function/metrics/grpc-metrics", () => {
     });
   });
 
-  it("counts a call whose caller goes away once, as cancelled", async () => {
+  it("counts a cancelled call once, as Canceled", async () => {
     const scopes: RequestScope[] = [];
-    answer = (scope) =>
+    respond = (scope) =>
       new Promise((resolve) => {
         scopes.push(scope);
         scope.onCancel(() => {
@@ -243,13 +244,13 @@ describe("function/metrics/grpc-metrics", () => {
     stream.cancel();
   });
 
-  it("does not count what is called that it does not have", async () => {
-    const before = await page();
+  it("does not count calls to unknown methods", async () => {
+    const before = await scrape();
 
     expect(await start("/tenant.chosen/Name").code).toBe(status.UNIMPLEMENTED);
 
     const grpc = (families: readonly MetricFamily[]) =>
       families.filter(({ name }) => name.startsWith("grpc_"));
-    expect(grpc(await page())).toEqual(grpc(before));
+    expect(grpc(await scrape())).toEqual(grpc(before));
   });
 });

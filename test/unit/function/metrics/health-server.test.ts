@@ -6,17 +6,17 @@ import { text } from "node:stream/consumers";
 import { afterEach, describe, expect, it, onTestFinished } from "vitest";
 
 import { startHealthServer } from "../../../../src/function/metrics/health-server.js";
-import type { PageServer } from "../../../../src/function/metrics/page-server.js";
+import type { HttpListener } from "../../../../src/function/server/bounded-http.js";
 import { recordOutput } from "../../../support/suite-output.js";
 import { recordingLogger } from "../fixtures.js";
 
-const servers: PageServer[] = [];
+const servers: HttpListener[] = [];
 
 afterEach(async () => {
   await Promise.all(servers.splice(0).map((server) => server.close()));
 });
 
-async function serve(isReady = () => true, port = 0): Promise<PageServer> {
+async function serve(isReady = () => true, port = 0): Promise<HttpListener> {
   const server = await startHealthServer(
     { host: "127.0.0.1", port },
     isReady,
@@ -26,8 +26,8 @@ async function serve(isReady = () => true, port = 0): Promise<PageServer> {
   return server;
 }
 
-/** Status, headers and body of an answer. */
-async function ask({ address }: PageServer, path: string, method = "GET") {
+/** Sends a request, and returns the response's status, headers and body. */
+async function send({ address }: HttpListener, path: string, method = "GET") {
   const sent = request(`http://${address}${path}`, { method }).end();
   const [response] = (await once(sent, "response")) as [IncomingMessage];
   const body = await text(response);
@@ -42,62 +42,62 @@ async function ask({ address }: PageServer, path: string, method = "GET") {
 }
 
 describe("function/metrics/health-server", () => {
-  it("says that it lives, ready or not", async () => {
+  it("returns 200 on /livez even when not ready", async () => {
     const server = await serve(() => false);
 
-    expect(await ask(server, "/livez")).toMatchObject({
+    expect(await send(server, "/livez")).toMatchObject({
       status: 200,
       type: "text/plain; charset=utf-8",
       body: "ok\n",
     });
   });
 
-  it("says that it is ready as soon as it is, and no longer than that", async () => {
+  it("returns 200 on /readyz only while ready", async () => {
     let isReady = false;
     const server = await serve(() => isReady);
-    const asked = async () => {
-      const { status, body } = await ask(server, "/readyz?verbose");
+    const readiness = async () => {
+      const { status, body } = await send(server, "/readyz?verbose");
       return `${status} ${body}`;
     };
 
-    expect(await asked()).toBe("503 not ready\n");
+    expect(await readiness()).toBe("503 not ready\n");
     isReady = true;
-    expect(await asked()).toBe("200 ok\n");
+    expect(await readiness()).toBe("200 ok\n");
     isReady = false;
-    expect(await asked()).toBe("503 not ready\n");
+    expect(await readiness()).toBe("503 not ready\n");
   });
 
   it.each(["/livez", "/readyz"])(
-    "answers HEAD of %s as GET, without body",
+    "responds to HEAD %s with the headers of GET and no body",
     async (path) => {
       const server = await serve(() => false);
 
-      const page = await ask(server, path);
-      const head = await ask(server, path, "HEAD");
+      const page = await send(server, path);
+      const head = await send(server, path, "HEAD");
 
       expect(head).toEqual({ ...page, body: "" });
     },
   );
 
   it.each(["/", "/healthz", "/metrics", "/livez/", "/readyz/x", "/LIVEZ"])(
-    "has nothing at %s",
+    "returns 404 for %s",
     async (path) => {
-      expect(await ask(await serve(), path)).toMatchObject({
+      expect(await send(await serve(), path)).toMatchObject({
         status: 404,
         body: "not found\n",
       });
     },
   );
 
-  it.each(["POST", "PUT", "DELETE"])("does not do %s", async (method) => {
-    expect(await ask(await serve(), "/readyz", method)).toMatchObject({
+  it.each(["POST", "PUT", "DELETE"])("returns 405 for %s", async (method) => {
+    expect(await send(await serve(), "/readyz", method)).toMatchObject({
       status: 405,
       allow: "GET, HEAD",
       body: "method not allowed\n",
     });
   });
 
-  it("names its flag when the address is taken", async () => {
+  it("names --health-address in the error when the port is in use", async () => {
     const occupant = createServer().listen(0, "127.0.0.1");
     onTestFinished(() => {
       occupant.close();

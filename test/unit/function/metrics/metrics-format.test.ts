@@ -15,11 +15,11 @@ describe("function/metrics/metrics-format", () => {
   it.each([
     { name: "no header", accept: undefined, want: "openmetrics" },
     { name: "an empty header", accept: "", want: "openmetrics" },
-    { name: "blanks and commas", accept: " , ,", want: "openmetrics" },
-    { name: "anything", accept: "*/*", want: "openmetrics" },
+    { name: "only spaces and commas", accept: " , ,", want: "openmetrics" },
+    { name: "*/*", accept: "*/*", want: "openmetrics" },
     { name: "Prometheus", accept: prometheusDefault, want: "openmetrics" },
     {
-      name: "Prometheus set to text first",
+      name: "Prometheus configured to prefer text",
       accept: prometheusTextFirst,
       want: "text",
     },
@@ -34,32 +34,32 @@ describe("function/metrics/metrics-format", () => {
       accept: "text/plain; version=0.0.4; charset=utf-8",
       want: "text",
     },
-    { name: "text in capitals", accept: "Text/PLAIN;Q=0.5", want: "text" },
+    { name: "text in mixed case", accept: "Text/PLAIN;Q=0.5", want: "text" },
     {
-      name: "text between blanks",
+      name: "text surrounded by whitespace",
       accept: " \ttext/plain\t; q=0.5 ",
       want: "text",
     },
-    { name: "text before anything", accept: "text/plain, */*", want: "text" },
+    { name: "text and */*", accept: "text/plain, */*", want: "text" },
     {
-      name: "text before anything, by q",
+      name: "text with a higher q than */*",
       accept: "*/*;q=0.1, text/plain;q=0.9",
       want: "text",
     },
     {
-      name: "anything before text, by q",
+      name: "*/* with a higher q than text",
       accept: "*/*;q=0.9, text/plain;q=0.1",
       want: "openmetrics",
     },
-    { name: "any text", accept: "text/*", want: "text" },
-    { name: "any text before anything", accept: "*/*, text/*", want: "text" },
+    { name: "text/*", accept: "text/*", want: "text" },
+    { name: "text/* and */*", accept: "*/*, text/*", want: "text" },
     {
-      name: "any text or any application",
+      name: "text/* and application/*",
       accept: "text/*, application/*",
       want: "openmetrics",
     },
     {
-      name: "any application",
+      name: "application/*",
       accept: "application/*",
       want: "openmetrics",
     },
@@ -69,22 +69,22 @@ describe("function/metrics/metrics-format", () => {
       want: "openmetrics",
     },
     {
-      name: "both alike",
+      name: "both with equal q",
       accept: "text/plain, application/openmetrics-text",
       want: "openmetrics",
     },
     {
-      name: "both, OpenMetrics first",
+      name: "both with OpenMetrics preferred",
       accept: "text/plain;q=0.4, application/openmetrics-text;q=0.5",
       want: "openmetrics",
     },
     {
-      name: "both, text first",
+      name: "both with text preferred",
       accept: "application/openmetrics-text;q=0.4, text/plain;q=0.5",
       want: "text",
     },
     {
-      name: "the higher q of two versions",
+      name: "two OpenMetrics versions, one preferred to text",
       accept:
         "application/openmetrics-text;version=1.0.0;q=0.7, application/openmetrics-text;version=0.0.1;q=0.1, text/plain;q=0.5",
       want: "openmetrics",
@@ -97,17 +97,17 @@ describe("function/metrics/metrics-format", () => {
     },
     { name: "text excluded", accept: "text/plain;q=0", want: "openmetrics" },
     {
-      name: "text excluded at length",
+      name: "text excluded with q=0.000",
       accept: "text/plain;q=0.000",
       want: "openmetrics",
     },
     {
-      name: "text excluded, any other text",
+      name: "text/* with text/plain excluded",
       accept: "text/*, text/plain;q=0",
       want: "openmetrics",
     },
     {
-      name: "text excluded, anything else",
+      name: "*/* with text excluded",
       accept: "text/plain;q=0, */*;q=0.1",
       want: "openmetrics",
     },
@@ -122,12 +122,12 @@ describe("function/metrics/metrics-format", () => {
       want: "text",
     },
     {
-      name: "OpenMetrics excluded, anything else",
+      name: "*/* with OpenMetrics excluded",
       accept: "*/*;q=0.1, application/openmetrics-text;q=0",
       want: "text",
     },
     {
-      name: "any application excluded",
+      name: "application/* excluded",
       accept: "application/*;q=0, */*",
       want: "text",
     },
@@ -143,39 +143,43 @@ describe("function/metrics/metrics-format", () => {
       want: "openmetrics",
     },
     {
-      name: "neither",
+      name: "unsupported types only",
       accept: "application/json, application/vnd.google.protobuf",
       want: "openmetrics",
     },
-    { name: "a longer name", accept: "text/plain2", want: "openmetrics" },
+    {
+      name: "a type that only starts with text/plain",
+      accept: "text/plain2",
+      want: "openmetrics",
+    },
     {
       name: "text as a parameter",
       accept: "a/b;c=text/plain",
       want: "openmetrics",
     },
     {
-      name: "a parameter that ends in q",
+      name: "a parameter whose name ends in q",
       accept: "text/plain;seq=0",
       want: "text",
     },
     { name: "q of 1", accept: "text/plain;q=1.000, */*", want: "text" },
     {
-      name: "the first q of two",
+      name: "two q parameters, of which the first applies",
       accept: "text/plain;q=1;q=0",
       want: "text",
     },
     ...["", "-1", "1.1", "2", "0x1", "1e0", ".5", "nan", '"1"', "0 1"].map(
       (q) => ({
-        name: `no q: ${q}`,
+        name: `the invalid q value ${q}`,
         accept: `text/plain;q=${q}`,
         want: "openmetrics",
       }),
     ),
-  ])("answers $name with $want", ({ accept, want }) => {
+  ])("chooses $want for $name", ({ accept, want }) => {
     expect(chooseMetricsFormat(accept)).toBe(want);
   });
 
-  it("does not care for the order of the ranges", () => {
+  it("ignores the order of the ranges", () => {
     const range = fc
       .tuple(
         fc.constantFrom(
@@ -199,7 +203,7 @@ describe("function/metrics/metrics-format", () => {
     );
   });
 
-  it("has an answer for any text", () => {
+  it("chooses a format for any header value", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary" }), (accept) => {
         expect(["openmetrics", "text"]).toContain(chooseMetricsFormat(accept));
@@ -208,8 +212,8 @@ describe("function/metrics/metrics-format", () => {
   });
 });
 
-describe("function/metrics-format openMetricsFrom", () => {
-  it("takes _total off what describes a counter, and nothing else", () => {
+describe("function/metrics/metrics-format openMetricsFrom", () => {
+  it("removes _total only from the metadata of counters", () => {
     const text = `# HELP a_total As a_total counts, so does # HELP b_total.
 # TYPE a_total counter
 a_total{of="x_total"} 1

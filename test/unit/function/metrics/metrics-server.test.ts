@@ -22,7 +22,7 @@ import {
 import type { ListenAddress } from "../../../../src/function/server/listen-address.js";
 import { FunctionError } from "../../../../src/function/error.js";
 import { startMetricsServer } from "../../../../src/function/metrics/metrics-server.js";
-import type { PageServer as MetricsServer } from "../../../../src/function/metrics/page-server.js";
+import type { HttpListener } from "../../../../src/function/server/bounded-http.js";
 import {
   createMetrics,
   type Exposition,
@@ -34,7 +34,7 @@ import { recordingLogger } from "../fixtures.js";
 
 const get = "GET /metrics HTTP/1.1\r\nHost: h\r\n\r\n";
 
-const servers: MetricsServer[] = [];
+const servers: HttpListener[] = [];
 const sockets: Socket[] = [];
 
 afterEach(async () => {
@@ -48,7 +48,7 @@ async function serve(
     readonly exposition?: Exposition;
     readonly logger?: Logger;
   } = {},
-): Promise<MetricsServer> {
+): Promise<HttpListener> {
   const server = await startMetricsServer(
     options.address ?? { host: "127.0.0.1", port: 0 },
     options.exposition ?? createMetrics().exposition,
@@ -64,8 +64,8 @@ interface Reply {
   readonly body: string;
 }
 
-async function ask(
-  server: MetricsServer,
+async function send(
+  server: HttpListener,
   options: {
     readonly path?: string;
     readonly method?: string;
@@ -90,7 +90,7 @@ async function ask(
   };
 }
 
-async function connectTo(server: MetricsServer): Promise<Socket> {
+async function connectTo(server: HttpListener): Promise<Socket> {
   const [host = "", port] = server.address.split(":");
   const socket = connect(Number(port), host);
   sockets.push(socket);
@@ -98,8 +98,8 @@ async function connectTo(server: MetricsServer): Promise<Socket> {
   return socket;
 }
 
-/** What the server says to `bytes`, until it closes. */
-async function tell(server: MetricsServer, bytes: string): Promise<string> {
+/** Sends raw bytes, and returns everything that the server sends until it closes. */
+async function sendRaw(server: HttpListener, bytes: string): Promise<string> {
   const socket = await connectTo(server);
   socket.write(bytes);
   const reply = await text(socket);
@@ -107,7 +107,7 @@ async function tell(server: MetricsServer, bytes: string): Promise<string> {
   return reply;
 }
 
-/** What comes in until it contains `end`. */
+/** Reads from the socket until the data contains `end`. */
 async function readUntil(socket: Socket, end: string): Promise<string> {
   let received = "";
   while (!received.includes(end)) {
@@ -130,8 +130,8 @@ describe("function/metrics/metrics-server", () => {
   };
 
   it.each([
-    { name: "no Accept", accept: undefined, want: openMetrics },
-    { name: "anything", accept: "*/*", want: openMetrics },
+    { name: "no Accept header", accept: undefined, want: openMetrics },
+    { name: "*/*", accept: "*/*", want: openMetrics },
     { name: "text", accept: "text/plain", want: classic },
     {
       name: "text and OpenMetrics",
@@ -148,12 +148,12 @@ describe("function/metrics/metrics-server", () => {
       accept: ["*/*;q=0.1", "text/plain;q=0.5"],
       want: classic,
     },
-  ])("serves the metrics to $name", async ({ accept, want }) => {
+  ])("negotiates the format for $name", async ({ accept, want }) => {
     const { metrics, exposition } = createMetrics();
     const server = await serve({ exposition });
     metrics.requestEnded("skipped");
 
-    const reply = await ask(server, accept === undefined ? {} : { accept });
+    const reply = await send(server, accept === undefined ? {} : { accept });
 
     expect(reply.status).toBe(200);
     expect(reply.headers["content-type"]).toBe(want.contentType);
@@ -165,13 +165,13 @@ describe("function/metrics/metrics-server", () => {
     expect(reply.body.endsWith("\n# EOF\n")).toBe(want.endsWithEof);
   });
 
-  it("answers HEAD with the headers of GET", async () => {
-    // The process's own figures have one digit more now and then.
+  it("responds to HEAD with the headers of GET", async () => {
+    // Use a fixed body, because the length of the process metrics varies.
     const written = { contentType: "text/plain", body: "a_metric 1\n" };
     const server = await serve({ exposition: () => Promise.resolve(written) });
 
-    const page = await ask(server);
-    const head = await ask(server, { method: "HEAD" });
+    const page = await send(server);
+    const head = await send(server, { method: "HEAD" });
 
     expect(head.status).toBe(200);
     expect(head.headers["content-type"]).toBe(page.headers["content-type"]);
@@ -179,28 +179,28 @@ describe("function/metrics/metrics-server", () => {
     expect(head.body).toBe("");
   });
 
-  it("takes no notice of a query", async () => {
+  it("ignores the query string", async () => {
     const server = await serve();
 
-    const reply = await ask(server, { path: "/metrics?name[]=x" });
+    const reply = await send(server, { path: "/metrics?name[]=x" });
 
     expect(reply.status).toBe(200);
   });
 
   it.each([
     { name: "the root", path: "/" },
-    { name: "a longer path", path: "/metrics/" },
-    { name: "a path below", path: "/metrics/hunter2" },
-    { name: "a path that begins alike", path: "/metricsandmore" },
-    { name: "other letters", path: "/METRICS" },
-    { name: "an encoded letter", path: "/%6detrics" },
+    { name: "a trailing slash", path: "/metrics/" },
+    { name: "a subpath", path: "/metrics/hunter2" },
+    { name: "a path with the same prefix", path: "/metricsandmore" },
+    { name: "an upper-case path", path: "/METRICS" },
+    { name: "a percent-encoded path", path: "/%6detrics" },
     { name: "the path in the query", path: "/?/metrics" },
-    { name: "a whole URL", path: "http://localhost/metrics" },
-    { name: "another method", path: "/", method: "POST" },
-  ])("has nothing at $name", async ({ path, method = "GET" }) => {
+    { name: "an absolute URL", path: "http://localhost/metrics" },
+    { name: "a POST to the root", path: "/", method: "POST" },
+  ])("returns 404 for $name", async ({ path, method = "GET" }) => {
     const server = await serve();
 
-    const reply = await ask(server, { path, method });
+    const reply = await send(server, { path, method });
 
     expect(reply.status).toBe(404);
     expect(reply.headers["content-type"]).toBe("text/plain; charset=utf-8");
@@ -208,11 +208,11 @@ describe("function/metrics/metrics-server", () => {
   });
 
   it.each(["POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE"])(
-    "does not do %s, nor waits for its body",
+    "returns 405 for %s without waiting for the body",
     async (method) => {
       const server = await serve();
 
-      const reply = await tell(
+      const reply = await sendRaw(
         server,
         `${method} /metrics HTTP/1.1\r\nHost: hunter2\r\nX-Secret: hunter2\r\nContent-Length: 1000000\r\n\r\n`,
       );
@@ -235,26 +235,26 @@ describe("function/metrics/metrics-server", () => {
       sent: `GET /${"hunter2".repeat(2000)} HTTP/1.1\r\nHost: h\r\n\r\n`,
       status: 431,
     },
-    { name: "what is no HTTP", sent: "hunter2\r\n\r\n", status: 400 },
+    { name: "data that is not HTTP", sent: "hunter2\r\n\r\n", status: 400 },
   ])("refuses $name", async ({ sent, status }) => {
     const { logger, lines } = recordingLogger();
     const server = await serve({ logger });
 
-    const reply = await tell(server, sent);
+    const reply = await sendRaw(server, sent);
 
     expect(reply).toMatch(new RegExp(`^HTTP/1\\.1 ${status} `));
     expect(reply.toLowerCase()).not.toMatch(/secret|hunter2/);
     expect(lines).toEqual([]);
   });
 
-  it("answers 500 when the metrics cannot be read, and logs why", async () => {
+  it("returns 500 and logs the reason when rendering fails", async () => {
     const { logger, lines } = recordingLogger();
     const server = await serve({
       exposition: () => Promise.reject(new Error("secret\nreason")),
       logger,
     });
 
-    const reply = await ask(server);
+    const reply = await send(server);
 
     expect(reply.status).toBe(500);
     expect(reply.body).toBe("internal error\n");
@@ -262,18 +262,18 @@ describe("function/metrics/metrics-server", () => {
       {
         level: "error",
         fields: { path: "/metrics", reason: "secret reason" },
-        message: "cannot make a page",
+        message: "HTTP endpoint failed",
       },
     ]);
   });
 
-  describe("a page", () => {
+  describe("caching", () => {
     beforeEach(() => {
       vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
     });
     afterEach(() => vi.useRealTimers());
 
-    /** Each page has its number. */
+    /** An exposition whose body is the number of times it has been called. */
     function numbered() {
       let count = 0;
       return vi.fn<Exposition>(() =>
@@ -281,10 +281,10 @@ describe("function/metrics/metrics-server", () => {
       );
     }
 
-    it("is written once a second in each format", async () => {
+    it("renders each format at most once per second", async () => {
       const server = await serve({ exposition: numbered() });
       const read = async (accept: string) =>
-        (await ask(server, { accept })).body;
+        (await send(server, { accept })).body;
 
       expect(await read("*/*")).toBe("1");
       expect(await read("application/openmetrics-text")).toBe("1");
@@ -297,40 +297,42 @@ describe("function/metrics/metrics-server", () => {
       expect(await read("*/*")).toBe("4");
     });
 
-    it("is one for all who ask while it is written", async () => {
-      let answer: (page: MetricsPage) => void = () => undefined;
-      const written = new Promise<MetricsPage>((resolve) => (answer = resolve));
+    it("shares one rendering between concurrent requests", async () => {
+      let respond: (page: MetricsPage) => void = () => undefined;
+      const written = new Promise<MetricsPage>(
+        (resolve) => (respond = resolve),
+      );
       const exposition = vi.fn(() => written);
       const server = await serve({ exposition });
       const client = await connectTo(server);
 
       client.write(get.repeat(2));
-      const other = ask(server);
+      const other = send(server);
       await vi.waitUntil(() => exposition.mock.calls.length > 0);
       vi.useRealTimers();
       await delay(50);
-      answer({ contentType: "text/plain", body: "page" });
+      respond({ contentType: "text/plain", body: "page" });
 
       expect((await other).body).toBe("page");
       expect(await readUntil(client, "pageHTTP")).toMatch(/ 200 OK/);
       expect(exposition).toHaveBeenCalledOnce();
     });
 
-    it("that could not be written is tried again with the next", async () => {
+    it("does not cache a failure", async () => {
       const exposition = numbered().mockRejectedValueOnce(new Error("once"));
       const server = await serve({ exposition });
 
-      expect((await ask(server)).status).toBe(500);
+      expect((await send(server)).status).toBe(500);
       vi.advanceTimersByTime(500);
-      expect((await ask(server)).body).toBe("1");
-      // A second after the one that failed.
+      expect((await send(server)).body).toBe("1");
+      // The failed attempt's timer fires now, and must not evict the new entry.
       vi.advanceTimersByTime(500);
-      expect((await ask(server)).body).toBe("1");
+      expect((await send(server)).body).toBe("1");
     });
   });
 
   describe("limits", () => {
-    it("answers 16 requests on a connection and no more", async () => {
+    it("serves at most 16 requests per connection", async () => {
       const page = { contentType: "text/plain", body: "page" };
       const server = await serve({ exposition: () => Promise.resolve(page) });
       const client = await connectTo(server);
@@ -343,7 +345,7 @@ describe("function/metrics/metrics-server", () => {
       expect(replies).toMatch(/\r\nConnection: close\r\n\r\npageHTTP/);
     });
 
-    it("keeps no process alive", async () => {
+    it("does not keep the process alive", async () => {
       await vi.waitUntil(() => openTcp().length === 0);
       const server = await serve();
       const client = await connectTo(server);
@@ -357,7 +359,7 @@ describe("function/metrics/metrics-server", () => {
   });
 
   describe("close", () => {
-    it("ends what is open: kept alive, silent, or in the middle", async () => {
+    it("closes idle, silent and active connections", async () => {
       const agent = new Agent({ keepAlive: true });
       onTestFinished(() => {
         agent.destroy();
@@ -368,13 +370,13 @@ describe("function/metrics/metrics-server", () => {
       const server = await serve({
         exposition: (accept) => (reads++ === 0 ? exposition(accept) : never),
       });
-      await ask(server, { agent });
+      await send(server, { agent });
       const [kept] = Object.values(agent.freeSockets).flat();
       const silent = await connectTo(server);
       const halfway = await connectTo(server);
       halfway.write("GET /metrics HTTP/1.1\r\nHos");
       const waiting = await connectTo(server);
-      // In the other format, of which there is no page yet.
+      // Request the other format, which is not cached yet.
       waiting.write(get.replace("Host: h", "Host: h\r\nAccept: text/plain"));
       await vi.waitUntil(() => reads === 2);
 
@@ -400,25 +402,25 @@ describe("function/metrics/metrics-server", () => {
   describe("address", () => {
     const everywhere = { address: { host: null, port: 0 } };
 
-    it("takes every address for no host", async () => {
+    it("listens on all interfaces when no host is given", async () => {
       const server = await serve(everywhere);
 
       expect(server.address).toMatch(/^(\[::\]|0\.0\.0\.0):[1-9]\d*$/);
     });
 
     it.each(["EAFNOSUPPORT", "EADDRNOTAVAIL"])(
-      "takes every IPv4 address where there is no IPv6: %s",
+      "falls back to all IPv4 interfaces when IPv6 fails with %s",
       async (code) => {
         failNextListen(code);
 
         const server = await serve(everywhere);
 
         expect(server.address).toMatch(/^0\.0\.0\.0:[1-9]\d*$/);
-        expect((await ask(server)).status).toBe(200);
+        expect((await send(server)).status).toBe(200);
       },
     );
 
-    it("refuses to start when every address fails for another reason", async () => {
+    it("refuses to start when IPv6 fails for another reason", async () => {
       failNextListen("EACCES");
 
       await expect(serve(everywhere)).rejects.toThrow(
@@ -427,30 +429,33 @@ describe("function/metrics/metrics-server", () => {
     });
 
     it.each([
-      { name: "one address", host: "127.0.0.1", shown: "127.0.0.1" },
-      { name: "every address", host: null, shown: "" },
-    ])("refuses to start on $name that is taken", async ({ host, shown }) => {
-      const occupant = createServer().listen(0, host ?? undefined);
-      onTestFinished(() => {
-        occupant.close();
-      });
-      await once(occupant, "listening");
-      const address = occupant.address();
-      const port =
-        address === null || typeof address === "string" ? 0 : address.port;
+      { name: "one interface", host: "127.0.0.1", shown: "127.0.0.1" },
+      { name: "all interfaces", host: null, shown: "" },
+    ])(
+      "refuses to start when the port is in use on $name",
+      async ({ host, shown }) => {
+        const occupant = createServer().listen(0, host ?? undefined);
+        onTestFinished(() => {
+          occupant.close();
+        });
+        await once(occupant, "listening");
+        const address = occupant.address();
+        const port =
+          address === null || typeof address === "string" ? 0 : address.port;
 
-      const started = serve({ address: { host, port } });
+        const started = serve({ address: { host, port } });
 
-      await expect(started).rejects.toBeInstanceOf(FunctionError);
-      await expect(started).rejects.toMatchObject({ code: "start-refused" });
-      await expect(started).rejects.toThrow(
-        `cannot listen on --metrics-address ${shown}:${port}: listen EADDRINUSE`,
-      );
-    });
+        await expect(started).rejects.toBeInstanceOf(FunctionError);
+        await expect(started).rejects.toMatchObject({ code: "start-refused" });
+        await expect(started).rejects.toThrow(
+          `cannot listen on --metrics-address ${shown}:${port}: listen EADDRINUSE`,
+        );
+      },
+    );
   });
 });
 
-/** Makes the next server that listens fail as the system would. */
+/** Makes the next `listen` call fail with a system error code. */
 function failNextListen(code: string): void {
   const error = Object.assign(new Error(`listen ${code}`), { code });
   vi.spyOn(NetServer.prototype, "listen").mockImplementationOnce(function (

@@ -15,7 +15,7 @@ interface Listed {
   readonly series: readonly Readonly<Record<string, string>>[];
 }
 
-/** Every metric, with all the series it will ever have: no label of a module, host or digest. */
+/** Every metric with all of its possible series. No label holds a module, host or digest. */
 const list: Readonly<Record<string, Listed>> = {
   function_wasm_module_requests_total: counter(
     by("outcome", "ok", "refused", "error", "fatal", "skipped"),
@@ -124,7 +124,7 @@ const list: Readonly<Record<string, Listed>> = {
   nodejs_eventloop_lag_max_seconds: gauge([{}]),
 };
 
-/** Those that do not start at zero: no reload has failed yet. */
+/** These gauges start at 1, because no reload has failed yet. */
 const reloadGauges = [
   "policy_last_reload_successful",
   "certificate_last_reload_successful",
@@ -152,7 +152,7 @@ const formats = [
 
 describe("function/metrics/metrics", () => {
   it.each(formats)(
-    "has every series of the list from the start, and no other, as $name",
+    "exposes exactly the listed series from the start, as $name",
     async ({ accept, contentType }) => {
       const { exposition } = createMetrics();
 
@@ -170,10 +170,10 @@ describe("function/metrics/metrics", () => {
       expect(help).toMatch(/^[A-Z].*\.$/);
   });
 
-  it("starts at zero, and with nothing that failed", async () => {
+  it("starts every series at 0, except the last-reload gauges", async () => {
     const { exposition } = createMetrics();
 
-    const ours = (await readPage(exposition)).filter(({ name }) =>
+    const ours = (await scrape(exposition)).filter(({ name }) =>
       name.startsWith("function_wasm_"),
     );
 
@@ -185,7 +185,7 @@ describe("function/metrics/metrics", () => {
     );
   });
 
-  it("counts each thing in its own series", async () => {
+  it("records each event in its own series", async () => {
     const { metrics, exposition } = createMetrics();
 
     metrics.requestEnded("ok");
@@ -217,7 +217,7 @@ describe("function/metrics/metrics", () => {
     metrics.clientRefused("handshake");
     metrics.clientRefused("handshake");
 
-    expect(countedOf(await readPage(exposition))).toEqual([
+    expect(countedOf(await scrape(exposition))).toEqual([
       'module_requests_total{outcome="ok"} 2',
       'module_requests_total{outcome="refused"} 1',
       'module_run_duration_seconds_sum{outcome="ok"} 0.002',
@@ -250,10 +250,10 @@ describe("function/metrics/metrics", () => {
     ]);
   });
 
-  it("says whether the last reload succeeded", async () => {
+  it("reports whether the last reload succeeded", async () => {
     const { metrics, exposition } = createMetrics();
     const successes = async () =>
-      countedOf(await readPage(exposition)).filter((line) =>
+      countedOf(await scrape(exposition)).filter((line) =>
         line.includes("last_reload"),
       );
 
@@ -288,11 +288,11 @@ describe("function/metrics/metrics", () => {
       to: 300,
     },
   ])(
-    "has buckets of $name from $from s to $to s",
+    "has buckets from $from s to $to s for $name",
     async ({ name, from, to }) => {
       const { exposition } = createMetrics();
 
-      const families = await readPage(exposition);
+      const families = await scrape(exposition);
 
       const bounds = (
         families.find((family) => family.name === name)?.samples ?? []
@@ -303,7 +303,7 @@ describe("function/metrics/metrics", () => {
     },
   );
 
-  it("has every method of a service and every code at zero before the first call", async () => {
+  it("exposes every method and status code of a service before the first call", async () => {
     const { grpc, exposition } = createMetrics();
 
     grpc.addService(serviceOf("a.v1.Service", "Unary", false, false));
@@ -333,7 +333,7 @@ describe("function/metrics/metrics", () => {
         grpc_method: "Both",
       },
     ];
-    const listed = listOf(await readPage(exposition));
+    const listed = listOf(await scrape(exposition));
     const handled = methods.flatMap((method) =>
       grpcCodes.map((grpc_code) => ({ ...method, grpc_code })),
     );
@@ -347,7 +347,7 @@ describe("function/metrics/metrics", () => {
     );
   });
 
-  it("says the same in both formats, however often and mixed they are read", async () => {
+  it("exposes the same values in both formats across concurrent scrapes", async () => {
     const { metrics, exposition } = createMetrics();
     metrics.requestEnded("refused");
     metrics.runEnded("ok", 1);
@@ -357,7 +357,7 @@ describe("function/metrics/metrics", () => {
 
     const [first, ...others] = pages.map((page) =>
       readMetricsPage(page.body).filter(
-        // What the process itself does goes on between two pages.
+        // Process metrics change between scrapes.
         ({ name }) => !/^(process|nodejs)_/.test(name),
       ),
     );
@@ -375,13 +375,13 @@ describe("function/metrics/metrics", () => {
     ]);
   });
 
-  it("shares nothing: neither with another one nor with the global registry", async () => {
+  it("shares no state with another instance or the global registry", async () => {
     const one = createMetrics();
     const other = createMetrics();
 
     one.metrics.requestEnded("ok");
 
-    expect(countedOf(await readPage(other.exposition))).toEqual(
+    expect(countedOf(await scrape(other.exposition))).toEqual(
       reloadGauges.map((name) => `${name}{} 1`),
     );
     expect(register.getMetricsAsArray()).toEqual([]);
@@ -424,13 +424,13 @@ function serviceOf(
   };
 }
 
-async function readPage(
+async function scrape(
   exposition: ReturnType<typeof createMetrics>["exposition"],
 ): Promise<readonly MetricFamily[]> {
   return readMetricsPage((await exposition(undefined)).body);
 }
 
-/** Series by metric; those of a histogram without their buckets. */
+/** Series by metric name, without histogram buckets and sums. */
 function listOf(
   families: readonly MetricFamily[],
 ): Record<string, { type: string; series: string[] }> {
@@ -459,7 +459,7 @@ function sorted(
   );
 }
 
-/** What of our own is not zero, without buckets, in the order of the page. */
+/** The non-zero function_wasm_ samples, without buckets, in exposition order. */
 function countedOf(families: readonly MetricFamily[]): readonly string[] {
   return families
     .flatMap(({ samples }) => samples)

@@ -27,7 +27,7 @@ async function idle(): Promise<void> {
 }
 
 describe("function/metrics/process-metrics", () => {
-  it("tells how much CPU time was used since the start, however often it is asked", async () => {
+  it("reports cumulative CPU time across repeated scrapes", async () => {
     const read = setUp();
 
     const before = await read("process_cpu_seconds_total");
@@ -41,15 +41,15 @@ describe("function/metrics/process-metrics", () => {
     expect(after).toBeLessThanOrEqual((user + system) / 1e6);
   });
 
-  it("tells when the process started", async () => {
+  it("reports the process start time", async () => {
     const startedAt = Date.now() / 1000 - process.uptime();
 
-    const said = await setUp()("process_start_time_seconds");
+    const reported = await setUp()("process_start_time_seconds");
 
-    expect(Math.abs(said - startedAt)).toBeLessThan(1);
+    expect(Math.abs(reported - startedAt)).toBeLessThan(1);
   });
 
-  it("tells its memory", async () => {
+  it("reports resident memory and heap usage", async () => {
     const read = setUp();
 
     const resident = await read("process_resident_memory_bytes");
@@ -60,7 +60,7 @@ describe("function/metrics/process-metrics", () => {
   });
 
   it.runIf(process.platform === "linux")(
-    "tells how many files are open, and how many may be",
+    "reports open and maximum file descriptors",
     async () => {
       const read = setUp();
       const before = await read("process_open_fds");
@@ -74,7 +74,7 @@ describe("function/metrics/process-metrics", () => {
     },
   );
 
-  it("leaves out what cannot be read, as without a free file descriptor, and nothing else", async () => {
+  it("omits only the metric that cannot be read", async () => {
     vi.spyOn(process.memoryUsage, "rss").mockImplementation(() => {
       throw new Error("EMFILE: too many open files, uv_resident_set_memory");
     });
@@ -85,10 +85,10 @@ describe("function/metrics/process-metrics", () => {
     expect(await read("nodejs_heap_size_used_bytes")).toBeGreaterThan(0);
   });
 
-  it("tells how late the event loop was since it was last asked", async () => {
+  it("reports event loop lag since the last scrape", async () => {
     const read = setUp();
     await read("nodejs_eventloop_lag_max_seconds");
-    // What is measured begins with the first sign of life.
+    // Measurement starts with the monitor's first sample.
     await idle();
 
     work(300);
@@ -101,7 +101,7 @@ describe("function/metrics/process-metrics", () => {
       .toBeLessThan(late);
   });
 
-  it("tells quantiles of it in their order", async () => {
+  it("reports event loop lag quantiles in ascending order", async () => {
     const registry = new Registry();
     addProcessMetrics(registry);
     await idle();

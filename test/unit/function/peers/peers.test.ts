@@ -11,7 +11,10 @@ const NOW_MS = 10_000_000;
 const clock = { nowMs: () => NOW_MS, monotonicMs: () => NOW_MS };
 
 describe("peers: copy order", () => {
-  /** Each module is `[name, tenant, milliseconds since its last use]`. An undefined tenant is not in use. */
+  /**
+   * Each module is `[name, tenant, milliseconds since its last use]`. An undefined tenant means
+   * that it is not in use.
+   */
   function order(...modules) {
     const files = modules.map(([name, tenant, ageMs]) => ({
       ...{ name, digest: name, sizeBytes: 100 },

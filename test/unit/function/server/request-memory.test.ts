@@ -14,7 +14,7 @@ import { realClock, recordingLogger } from "../fixtures.js";
 const METHOD = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 const MB = 1_000_000;
 
-/** Requests that are read and wait to be answered, by their first byte. */
+/** Requests that the server has read, by their first byte. Calling the value sends the response. */
 const read = new Map<number, () => void>();
 let onMemoryFreed = vi.fn<() => void>();
 let log: ReturnType<typeof recordingLogger>;
@@ -22,7 +22,7 @@ let server: FunctionServer;
 let client: Client;
 
 beforeEach(async () => {
-  // That of an earlier server may be called yet.
+  // Use a new mock, because an earlier server may still call the old one.
   onMemoryFreed = vi.fn<() => void>();
   log = recordingLogger();
   server = await startServer(
@@ -57,7 +57,7 @@ afterEach(async () => {
   read.clear();
 });
 
-/** Resolves to the first byte, which comes back. */
+/** Sends a request and resolves to its first byte, which the server echoes. */
 function call(first: number, bytes: number, deadlineMs = 20_000) {
   const request = Buffer.alloc(bytes);
   request[0] = first;
@@ -68,68 +68,68 @@ function call(first: number, bytes: number, deadlineMs = 20_000) {
       (value) => value,
       request,
       { deadline: Date.now() + deadlineMs },
-      (error, answer) => {
-        if (error === null) resolve(answer?.[0]);
+      (error, response) => {
+        if (error === null) resolve(response?.[0]);
         else reject(error);
       },
     );
   });
 }
 
-const isRead = (...first: number[]) =>
+const expectRead = (...first: number[]) =>
   expect.poll(() => [...read.keys()].sort()).toEqual(first);
 
 describe("function/server/request-memory", () => {
-  it("reads large requests while there is room, the others in their order, and small ones always", async () => {
+  it("queues large requests in order when memory is full, and never queues small ones", async () => {
     const calls = [call(1, 6 * MB)];
-    await isRead(1);
+    await expectRead(1);
     calls.push(call(2, 6 * MB));
     calls.push(call(3, 3 * MB));
     calls.push(call(4, 1_000));
-    await isRead(1, 4);
+    await expectRead(1, 4);
 
     read.get(1)?.();
-    await isRead(1, 2, 3, 4);
-    for (const answer of read.values()) answer();
+    await expectRead(1, 2, 3, 4);
+    for (const response of read.values()) response();
 
     expect(await Promise.all(calls)).toEqual([1, 2, 3, 4]);
     expect(log.lines.filter(({ level }) => level === "warn")).toEqual([
       {
         level: "warn",
         message:
-          "requests wait until others are answered, whose bytes take all of --max-request-memory",
+          "requests are waiting because --max-request-memory is exhausted",
         fields: { maxBytes: 10 * MB },
       },
     ]);
   });
 
-  it("reads one that is larger than all of it when it is alone", async () => {
-    const answered = call(1, 25 * MB);
-    await isRead(1);
+  it("reads a request larger than the limit when no other is in progress", async () => {
+    const responded = call(1, 25 * MB);
+    await expectRead(1);
     read.get(1)?.();
 
-    expect(await answered).toBe(1);
+    expect(await responded).toBe(1);
   });
 
-  it("forgets a caller who goes away while he waits", async () => {
+  it("removes a queued request when its caller times out", async () => {
     const first = call(1, 9 * MB);
-    await isRead(1);
+    await expectRead(1);
     const gone = call(2, 9 * MB, 200);
     await expect(gone).rejects.toThrow("DEADLINE_EXCEEDED");
     const third = call(3, 9 * MB);
 
     read.get(1)?.();
-    await isRead(1, 3);
+    await expectRead(1, 3);
     read.get(3)?.();
 
     expect(await Promise.all([first, third])).toEqual([1, 3]);
   });
 
-  it("says when much memory is free, a second after the last large answer", async () => {
-    const answered = call(1, 20 * MB);
-    await isRead(1);
+  it("reports freed memory 1 s after the last large response", async () => {
+    const responded = call(1, 20 * MB);
+    await expectRead(1);
     read.get(1)?.();
-    await answered;
+    await responded;
     expect(onMemoryFreed).not.toHaveBeenCalled();
 
     await expect.poll(() => onMemoryFreed.mock.calls.length).toBe(1);

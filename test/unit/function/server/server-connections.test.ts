@@ -38,9 +38,9 @@ afterEach(async () => {
   vi.restoreAllMocks();
 });
 
-/** A server whose module is answered with `answer`. */
+/** Starts a server whose module runs `respond`, and returns its port. */
 async function serve(
-  answer: (scope: RequestScope) => Promise<Uint8Array>,
+  respond: (scope: RequestScope) => Promise<Uint8Array>,
   options: Partial<ServerOptions> = {},
 ): Promise<number> {
   const { logger } = recordingLogger();
@@ -58,7 +58,7 @@ async function serve(
       ...options,
     },
     pipelineAround(
-      fakeEngine((_request, scope) => answer(scope)),
+      fakeEngine((_request, scope) => respond(scope)),
       { logger },
     ),
     realClock,
@@ -69,17 +69,17 @@ async function serve(
   return Number(server.address.split(":").at(-1));
 }
 
-const answered = () => Promise.resolve(responseBytes({}));
+const emptyResponse = () => Promise.resolve(responseBytes({}));
 
-/** An answer that comes only when the caller has gone. */
-function waiting() {
+/** A module that runs until its call is cancelled. */
+function hangingModule() {
   const scopes: RequestScope[] = [];
   let ended: () => void = () => undefined;
   const whenEnded = new Promise<void>((resolve) => (ended = resolve));
   return {
     scopes,
     whenEnded,
-    answer: (scope: RequestScope) => {
+    respond: (scope: RequestScope) => {
       scopes.push(scope);
       return new Promise<Uint8Array>((_resolve, reject) => {
         scope.onCancel(() => {
@@ -101,7 +101,7 @@ function open(port: number, socket?: Socket): ClientHttp2Session {
   return session;
 }
 
-/** A message as gRPC frames it; `flag` 1 = compressed. */
+/** Frames a gRPC message; `flag` 1 = compressed. */
 function frameOf(message: Uint8Array, flag: 0 | 1 = 0): Buffer {
   const prefix = Buffer.alloc(5);
   prefix.writeUInt8(flag);
@@ -109,7 +109,7 @@ function frameOf(message: Uint8Array, flag: 0 | 1 = 0): Buffer {
   return Buffer.concat([prefix, message]);
 }
 
-/** Makes a call with nothing but HTTP/2, and resolves to its status. */
+/** Makes a gRPC call over raw HTTP/2, and resolves to its status. */
 async function call(
   session: ClientHttp2Session,
   headers: IncomingHttpHeaders = {},
@@ -139,13 +139,13 @@ async function call(
 }
 
 describe("function/server/server connections", () => {
-  describe("a client that compresses", () => {
+  describe("compression", () => {
     it.each(["gzip", "deflate", "zstd", ""])(
-      "is told, with '%s', that its messages must not be",
+      "refuses a compressed message with grpc-encoding '%s' without decompressing it",
       async (encoding) => {
         const gunzip = vi.spyOn(zlib, "createGunzip");
         const inflate = vi.spyOn(zlib, "createInflate");
-        const session = open(await serve(answered));
+        const session = open(await serve(emptyResponse));
         const message = gzipSync(requestBytes());
 
         const ending = await call(
@@ -163,8 +163,8 @@ describe("function/server/server connections", () => {
       },
     );
 
-    it("is answered as long as it does not", async () => {
-      const session = open(await serve(answered));
+    it("accepts an uncompressed message whatever grpc-encoding is declared", async () => {
+      const session = open(await serve(emptyResponse));
 
       expect(await call(session, { "grpc-encoding": "gzip" })).toMatchObject({
         code: status.OK,
@@ -179,28 +179,28 @@ describe("function/server/server connections", () => {
     });
   });
 
-  it("lets one connection have 256 calls at once", async () => {
-    const session = open(await serve(answered));
+  it("allows 256 concurrent calls per connection", async () => {
+    const session = open(await serve(emptyResponse));
     await once(session, "remoteSettings");
 
     expect(session.remoteSettings.maxConcurrentStreams).toBe(256);
   });
 
-  it("lets 256 KB of a request come before the client has to wait", async () => {
-    const session = open(await serve(answered));
+  it("advertises a flow control window of 256 KB per request", async () => {
+    const session = open(await serve(emptyResponse));
 
     await expect
       .poll(() => session.remoteSettings.initialWindowSize)
       .toBe(2 ** 18);
-    // What is left of the connection's window, which a first call's request has not used up.
+    // The connection window that remains after the first call.
     await call(session);
     expect(session.state.remoteWindowSize).toBeGreaterThan(3 * 2 ** 20);
   });
 
-  it("writes no header into the log, even one that grpc-js cannot read", async () => {
+  it("never logs a header value, even one that grpc-js cannot parse", async () => {
     const written = vi.spyOn(console, "error").mockReturnValue();
     const raw = vi.spyOn(process.stderr, "write").mockReturnValue(true);
-    const session = open(await serve(answered));
+    const session = open(await serve(emptyResponse));
 
     await call(session, { authorization: "Bearer hunter2\u00e9" });
     const texts = [...written.mock.calls, ...raw.mock.calls];
@@ -212,8 +212,8 @@ describe("function/server/server connections", () => {
 
   describe("grpc-timeout", () => {
     async function scopeOf(timeout: string) {
-      const { answer, scopes, whenEnded } = waiting();
-      const session = open(await serve(answer));
+      const { respond, scopes, whenEnded } = hangingModule();
+      const session = open(await serve(respond));
       const calledAtMs = performance.now();
       const ended = call(session, { "grpc-timeout": timeout });
       const stop = async () => {
@@ -231,7 +231,7 @@ describe("function/server/server connections", () => {
       { timeout: "1H", wantMs: 3_600_000 },
       { timeout: "596H", wantMs: 596 * 3_600_000 },
     ])(
-      "gives a run the deadline of $timeout, less its answer's way back",
+      "sets the run's deadline to $timeout minus the response margin",
       async ({ timeout, wantMs }) => {
         const { scopes, calledAtMs, stop } = await scopeOf(timeout);
         await expect.poll(() => scopes.length).toBe(1);
@@ -246,7 +246,7 @@ describe("function/server/server connections", () => {
     );
 
     it.each(["597H", "1194H", "99999999H", "99999999M", "99999999S"])(
-      "takes %s for no deadline",
+      "treats %s as no deadline",
       async (timeout) => {
         const { scopes, stop } = await scopeOf(timeout);
         await expect.poll(() => scopes.length).toBe(1);
@@ -262,7 +262,7 @@ describe("function/server/server connections", () => {
     );
 
     it.each(["0n", "0H", "1n", "100u", "1m"])(
-      "ends a call when %s is over",
+      "fails a call with DEADLINE_EXCEEDED after %s",
       async (timeout) => {
         const { ended } = await scopeOf(timeout);
 
@@ -271,7 +271,7 @@ describe("function/server/server connections", () => {
     );
 
     it.each(["5x", "x5S", "5S5", "123456789S", "-1S", "1.5S", "5 S", "S", ""])(
-      "refuses '%s'",
+      "refuses the malformed value '%s'",
       async (timeout) => {
         const { scopes, ended } = await scopeOf(timeout);
 
@@ -284,15 +284,15 @@ describe("function/server/server connections", () => {
       },
     );
 
-    it("does without", async () => {
-      const session = open(await serve(answered));
+    it("accepts a call without the header", async () => {
+      const session = open(await serve(emptyResponse));
 
       expect(await call(session)).toMatchObject({ code: status.OK });
     });
   });
 
   describe("drain", () => {
-    /** A call of which nothing but the headers has arrived. */
+    /** Starts a call by sending only its headers. */
     function begin(
       session: ClientHttp2Session,
       path = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction",
@@ -316,8 +316,8 @@ describe("function/server/server connections", () => {
     }
 
     it("waits for a request that is still arriving", async () => {
-      const session = open(await serve(answered));
-      // The server has seen what came before this call.
+      const session = open(await serve(emptyResponse));
+      // Completing a call ensures that the connection is established.
       await call(session);
       const { stream, ended } = begin(session);
       await new Promise((resolve) => session.ping(resolve));
@@ -330,25 +330,27 @@ describe("function/server/server connections", () => {
       await drained;
     });
 
-    it("answers a call that was on its way when it began", async () => {
-      const { via, deafen, hear } = await breakable(await serve(answered));
+    it("serves a call sent before the client received GOAWAY", async () => {
+      const { via, holdResponses, resumeResponses } = await startRelay(
+        await serve(emptyResponse),
+      );
       const session = open(0, via);
       await call(session);
-      deafen();
+      holdResponses();
 
       const drained = servers[0]?.drain(20_000);
       await delay(100);
       const ended = call(session);
       await delay(100);
-      hear();
+      resumeResponses();
 
       expect(await ended).toMatchObject({ code: status.OK });
       await drained;
     });
 
-    it("closes every connection in the end, of a client that does not listen, too", async () => {
-      const port = await serve(answered);
-      const { via, cut, hungUp } = await breakable(port);
+    it("closes the connection of an unresponsive client after the grace period", async () => {
+      const port = await serve(emptyResponse);
+      const { via, cut, serverClosed } = await startRelay(port);
       const watch = begin(open(port, via), "/grpc.health.v1.Health/Watch");
       watch.stream.end(frameOf(new Uint8Array()));
       await once(watch.stream, "response");
@@ -356,18 +358,18 @@ describe("function/server/server connections", () => {
 
       await servers[0]?.drain(50);
 
-      expect(await hungUp).toBe("closed");
+      expect(await serverClosed).toBe("closed");
     });
   });
 
-  describe("age", () => {
+  describe("maximum connection age", () => {
     const goaway = (session: ClientHttp2Session) =>
       new Promise<number>((resolve) => session.once("goaway", resolve));
 
-    it("asks an old connection to end, and lets its calls end first", async () => {
+    it("sends GOAWAY on an old connection and lets its calls finish", async () => {
       let release: () => void = () => undefined;
       const held = new Promise<void>((resolve) => (release = resolve));
-      const port = await serve(() => held.then(answered), {
+      const port = await serve(() => held.then(emptyResponse), {
         maxConnectionAgeMs: 100,
         maxConnectionAgeGraceMs: 20_000,
       });
@@ -383,50 +385,50 @@ describe("function/server/server connections", () => {
       expect(await call(open(port))).toMatchObject({ code: status.OK });
     });
 
-    it("answers a call that was on its way when it asked", async () => {
-      const port = await serve(answered, {
+    it("serves a call sent before the client received GOAWAY", async () => {
+      const port = await serve(emptyResponse, {
         maxConnectionAgeMs: 2_000,
         maxConnectionAgeGraceMs: 20_000,
       });
-      const { via, deafen, hear } = await breakable(port);
+      const { via, holdResponses, resumeResponses } = await startRelay(port);
       const session = open(port, via);
       await call(session);
-      deafen();
+      holdResponses();
       await delay(2_300);
 
       const ended = call(session);
       await delay(100);
-      hear();
+      resumeResponses();
 
       expect(await ended).toMatchObject({ code: status.OK });
     });
 
-    it("asks a client that is slow to read its answer, and breaks neither", async () => {
+    it("delivers both GOAWAY and the responses to a client that reads slowly", async () => {
       const tag = "a".repeat(3 * 1024 * 1024);
       const port = await serve(
         () => Promise.resolve(responseBytes({ meta: { tag } })),
         { maxConnectionAgeMs: 2_000, maxConnectionAgeGraceMs: 20_000 },
       );
-      const { via, deafen, hear } = await breakable(port);
+      const { via, holdResponses, resumeResponses } = await startRelay(port);
       const session = open(port, via);
       await once(session, "connect");
       session.setLocalWindowSize(2 ** 30);
       session.settings({ initialWindowSize: 2 ** 30 });
       await once(session, "localSettings");
-      const asked = goaway(session);
-      deafen();
-      // More than the kernel holds.
+      const goawayReceived = goaway(session);
+      holdResponses();
+      // These responses exceed the kernel's socket buffers.
       const calls = Array.from({ length: 8 }, () => call(session));
       await delay(2_500);
-      hear();
+      resumeResponses();
 
-      expect(await asked).toBe(0);
+      expect(await goawayReceived).toBe(0);
       for (const ended of calls)
         expect(await ended).toMatchObject({ code: status.OK });
     });
 
-    it("closes a connection on which somebody watches the health, after the grace", async () => {
-      const port = await serve(answered, {
+    it("closes a connection with a health watch after the grace period", async () => {
+      const port = await serve(emptyResponse, {
         maxConnectionAgeMs: 50,
         maxConnectionAgeGraceMs: 100,
       });
@@ -441,9 +443,9 @@ describe("function/server/server connections", () => {
       await expect.poll(() => session.destroyed).toBe(true);
     });
 
-    it("cuts what is left when the grace is over, and tells the run", async () => {
-      const { answer, scopes, whenEnded } = waiting();
-      const port = await serve(answer, {
+    it("cancels a run that outlasts the grace period", async () => {
+      const { respond, scopes, whenEnded } = hangingModule();
+      const port = await serve(respond, {
         maxConnectionAgeMs: 50,
         maxConnectionAgeGraceMs: 2_000,
       });
@@ -457,9 +459,9 @@ describe("function/server/server connections", () => {
     });
 
     it.each([{ maxConnectionAgeMs: 0 }, { maxConnectionAgeMs: 1e12 }])(
-      "does not end a connection early: %j",
+      "keeps a connection open with %j",
       async (options) => {
-        const port = await serve(answered, options);
+        const port = await serve(emptyResponse, options);
         const session = open(port);
         const ends = goaway(session);
         await call(session);
@@ -470,8 +472,8 @@ describe("function/server/server connections", () => {
   });
 
   describe("keepalive", () => {
-    it("answers a client that pings all the time", async () => {
-      const session = open(await serve(answered));
+    it("keeps serving a client that pings constantly", async () => {
+      const session = open(await serve(emptyResponse));
       let wentAway = false;
       session.on("goaway", () => (wentAway = true));
       await once(session, "connect");
@@ -486,16 +488,16 @@ describe("function/server/server connections", () => {
       expect(wentAway).toBe(false);
     });
 
-    it("ends the run of a client that vanished without a word", async () => {
-      const { answer, scopes, whenEnded } = waiting();
-      const port = await serve(answer, {
+    it("cancels the run when its client stops acknowledging pings", async () => {
+      const { respond, scopes, whenEnded } = hangingModule();
+      const port = await serve(respond, {
         keepaliveTimeMs: 50,
         keepaliveTimeoutMs: 2_000,
       });
-      const { via, cut } = await breakable(port);
+      const { via, cut } = await startRelay(port);
       const ended = call(open(port, via));
       await expect.poll(() => scopes.length).toBe(1);
-      // It answers pings for now.
+      // The client still acknowledges pings, so the run outlasts the keepalive timeout.
       await delay(2_250);
       expect(scopes[0]?.cancelled).toBe(false);
 
@@ -507,8 +509,8 @@ describe("function/server/server connections", () => {
       await ended;
     });
 
-    it("closes a connection on which nobody ever spoke", async () => {
-      const port = await serve(answered, {
+    it("closes a connection on which the client never sends data", async () => {
+      const port = await serve(emptyResponse, {
         keepaliveTimeMs: 50,
         keepaliveTimeoutMs: 100,
       });
@@ -520,14 +522,14 @@ describe("function/server/server connections", () => {
     });
   });
 
-  /** A way to `port` that can go dead: nothing passes any more, and neither end is told. */
-  async function breakable(port: number): Promise<{
+  /** A TCP relay to `port`. `cut` drops all traffic without notifying either side. */
+  async function startRelay(port: number): Promise<{
     via: Socket;
     cut: () => void;
-    /** Holds back what the server says, until `hear`. */
-    deafen: () => void;
-    hear: () => void;
-    hungUp: Promise<string>;
+    /** Holds back the server's data until `resumeResponses`. */
+    holdResponses: () => void;
+    resumeResponses: () => void;
+    serverClosed: Promise<string>;
   }> {
     const relay = createServer();
     relay.listen(0, "127.0.0.1");
@@ -551,17 +553,17 @@ describe("function/server/server connections", () => {
         near.unpipe(far);
         far.unpipe(near);
         near.pause();
-        // What comes is lost, and the end of it is seen.
+        // Discard the server's data, so that its close is still detected.
         far.resume();
       },
-      deafen() {
+      holdResponses() {
         far.unpipe(near);
         far.pause();
       },
-      hear() {
+      resumeResponses() {
         far.pipe(near);
       },
-      hungUp: new Promise((resolve) =>
+      serverClosed: new Promise((resolve) =>
         far.on("close", () => resolve("closed")),
       ),
     };

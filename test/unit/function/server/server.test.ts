@@ -52,7 +52,7 @@ const v1 = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 const v1beta1 =
   "/apiextensions.fn.proto.v1beta1.FunctionRunnerService/RunFunction";
 
-/** Longer than a test may take. */
+/** Longer than the test timeout. */
 const HOUR_MS = 3_600_000;
 
 const servers: FunctionServer[] = [];
@@ -109,7 +109,7 @@ function clientOf(
 interface CallOptions {
   readonly path?: string;
   readonly deadlineMs?: number;
-  /** Called with what ends the call. */
+  /** Receives a function that cancels the call. */
   readonly onStart?: (cancel: () => void) => void;
 }
 
@@ -148,7 +148,7 @@ function decode(bytes: Uint8Array) {
   return fromBinary(RunFunctionResponseSchema, bytes);
 }
 
-/** An engine that waits for its caller to go away, and tells the scope it got. */
+/** An engine that records each run's scope and runs until it is cancelled. */
 function waitingEngine() {
   const scopes: RequestScope[] = [];
   let started: () => void = () => undefined;
@@ -168,7 +168,7 @@ function waitingEngine() {
   return { engine, scopes, whenStarted, whenEnded };
 }
 
-/** An engine whose one answer comes when it is told to. */
+/** An engine that responds only after `release` is called. */
 function heldEngine() {
   let started: () => void = () => undefined;
   let release: () => void = () => undefined;
@@ -187,20 +187,20 @@ const echoEngine = () =>
 
 describe("function/server/server", () => {
   it.each([{ path: v1 }, { path: v1beta1 }])(
-    "answers $path with the module's bytes",
+    "returns the module's bytes on $path",
     async ({ path }) => {
       const client = clientOf(await serve(echoEngine()));
       const bytes = requestBytes();
 
-      const answer = await call(client, bytes, { path });
+      const response = await call(client, bytes, { path });
 
       const echoed = bytesField(1023, bytes);
-      expect(answer.subarray(0, echoed.length)).toEqual(Buffer.from(echoed));
-      expect(decode(answer).meta?.tag).toBe("a-tag");
+      expect(response.subarray(0, echoed.length)).toEqual(Buffer.from(echoed));
+      expect(decode(response).meta?.tag).toBe("a-tag");
     },
   );
 
-  it("answers a hundred calls at once on one connection", async () => {
+  it("serves 100 concurrent calls on one connection", async () => {
     const client = clientOf(await serve(echoEngine()));
 
     const tags = await Promise.all(
@@ -216,28 +216,28 @@ describe("function/server/server", () => {
     expect(tags).toEqual(Array.from({ length: 100 }, (_, i) => `tag-${i}`));
   });
 
-  it("answers a failure with OK and a fatal result", async () => {
+  it("returns status OK and a fatal result when the module fails", async () => {
     const engine = fakeEngine(() =>
       Promise.reject(new EngineError("run-trap", "it trapped")),
     );
     const client = clientOf(await serve(engine));
 
-    const answer = decode(await call(client, requestBytes()));
+    const response = decode(await call(client, requestBytes()));
 
-    expect(answer.results[0]?.message).toBe(
+    expect(response.results[0]?.message).toBe(
       "module Path greeter.wasm: it trapped",
     );
   });
 
-  it("answers a request without an Input with a fatal result", async () => {
+  it("returns a fatal result for a request without an Input", async () => {
     const client = clientOf(await serve(echoEngine()));
 
-    const answer = decode(await call(client, new Uint8Array()));
+    const response = decode(await call(client, new Uint8Array()));
 
-    expect(answer.results[0]?.message).toContain("the step has no input");
+    expect(response.results[0]?.message).toContain("the step has no input");
   });
 
-  it("answers what is no protobuf with INVALID_ARGUMENT, and goes on", async () => {
+  it("returns INVALID_ARGUMENT for malformed protobuf, and keeps serving", async () => {
     const client = clientOf(await serve(echoEngine()));
 
     const error = await failure(call(client, Buffer.from("<html>")));
@@ -249,7 +249,7 @@ describe("function/server/server", () => {
     expect(await call(client, requestBytes())).toBeInstanceOf(Buffer);
   });
 
-  it("answers a request that is too large with RESOURCE_EXHAUSTED naming the flag", async () => {
+  it("returns RESOURCE_EXHAUSTED and names the flag for an oversized request", async () => {
     const client = clientOf(await serve(echoEngine()));
     const big = bytesField(2, new Uint8Array(5 * 1024 * 1024));
 
@@ -261,7 +261,7 @@ describe("function/server/server", () => {
     );
   });
 
-  it("takes a larger request when the flag says so", async () => {
+  it("accepts a larger request when maxReceiveBytes is raised", async () => {
     const engine = fakeEngine(({ bytes }) =>
       Promise.resolve(responseBytes({ meta: { tag: `${bytes.length}` } })),
     );
@@ -272,12 +272,12 @@ describe("function/server/server", () => {
       bytesField(2, new Uint8Array(5 * 1024 * 1024)),
     );
 
-    const answer = decode(await call(client, bytes));
+    const response = decode(await call(client, bytes));
 
-    expect(answer.meta?.tag).toBe(`${bytes.length}`);
+    expect(response.meta?.tag).toBe(`${bytes.length}`);
   });
 
-  it("ends the run at the deadline, with DEADLINE_EXCEEDED for the caller", async () => {
+  it("cancels the run at the deadline, and the caller gets DEADLINE_EXCEEDED", async () => {
     const { engine, scopes } = waitingEngine();
     const client = clientOf(await serve(engine));
 
@@ -292,11 +292,11 @@ describe("function/server/server", () => {
   });
 
   it.each([
-    { name: "is right", aheadMs: 0 },
-    // By grpc-js's own clock the deadline is then an hour ago.
-    { name: "is set forward meanwhile", aheadMs: 2 * HOUR_MS },
+    { name: "is correct", aheadMs: 0 },
+    // By the wall clock, the deadline then passed an hour ago.
+    { name: "jumps forward", aheadMs: 2 * HOUR_MS },
   ])(
-    "hands the deadline to the run when the clock $name",
+    "passes the deadline to the run when the wall clock $name",
     async ({ aheadMs }) => {
       const { engine, scopes, whenStarted } = waitingEngine();
       const nowMs = () => Date.now() + aheadMs;
@@ -315,7 +315,7 @@ describe("function/server/server", () => {
     },
   );
 
-  it("says Infinity when the caller set no deadline", async () => {
+  it("sets the run's deadline to Infinity when the caller has none", async () => {
     const { engine, scopes, whenStarted } = waitingEngine();
     const client = clientOf(await serve(engine));
     let cancel: () => void = () => undefined;
@@ -330,7 +330,7 @@ describe("function/server/server", () => {
     expect((await failed).code).toBe(status.CANCELLED);
   });
 
-  it("tells the run when its caller cancels or vanishes", async () => {
+  it("cancels the run when its caller cancels or disconnects", async () => {
     for (const how of ["cancel", "close"] as const) {
       const { engine, scopes, whenStarted, whenEnded } = waitingEngine();
       const client = clientOf(await serve(engine));
@@ -351,7 +351,7 @@ describe("function/server/server", () => {
     }
   });
 
-  it("never says UNIMPLEMENTED on a path it serves, whatever arrives", async () => {
+  it("returns INVALID_ARGUMENT, not UNIMPLEMENTED, for a unary call without a message", async () => {
     const client = clientOf(await serve(echoEngine()));
     const stream = client.makeClientStreamRequest(
       v1,
@@ -392,7 +392,7 @@ describe("function/server/server", () => {
       { service: "apiextensions.fn.proto.v1.FunctionRunnerService" },
       { service: "apiextensions.fn.proto.v1beta1.FunctionRunnerService" },
     ])(
-      "says SERVING for '$service' once it is told to, not before",
+      "reports SERVING for '$service' only after setServing",
       async ({ service }) => {
         const server = await serve(echoEngine());
         const client = clientOf(server);
@@ -403,13 +403,13 @@ describe("function/server/server", () => {
       },
     );
 
-    it("answers calls before it is SERVING", async () => {
+    it("serves calls before it reports SERVING", async () => {
       const client = clientOf(await serve(echoEngine()));
 
       expect(await call(client, requestBytes())).toBeInstanceOf(Buffer);
     });
 
-    it("knows no other service", async () => {
+    it("returns NOT_FOUND for an unknown service", async () => {
       const client = clientOf(await serve(echoEngine()));
 
       const error = await failure(check(client, "other"));
@@ -420,7 +420,7 @@ describe("function/server/server", () => {
       });
     });
 
-    it("keeps nothing of what is watched in vain", async () => {
+    it("registers no watcher for an unknown service", async () => {
       const watched = vi.spyOn(
         HealthImplementation.prototype as unknown as { addWatcher(): void },
         "addWatcher",
@@ -445,7 +445,7 @@ describe("function/server/server", () => {
       expect(watched).toHaveBeenCalledTimes(1);
     });
 
-    it("tells watchers NOT_SERVING while draining for good, and does not wait for them", async () => {
+    it("reports NOT_SERVING to watchers for the whole drain, and does not wait for them", async () => {
       const server = await serve(echoEngine());
       server.setServing();
       const method = healthService["Watch"];
@@ -467,7 +467,7 @@ describe("function/server/server", () => {
       await first;
 
       const drained = server.drain(HOUR_MS);
-      // What was slow to get ready.
+      // Simulates a startup that finishes after the drain began.
       server.setServing();
       await drained;
 
@@ -476,29 +476,32 @@ describe("function/server/server", () => {
   });
 
   describe("reflection", () => {
-    // Of grpc.reflection.v1: the request's and the response's field numbers.
+    // Field numbers are those of grpc.reflection.v1's request and response.
     const listServices = bytesField(7, new Uint8Array());
     const fileContainingSymbol = (symbol: string) =>
       bytesField(4, Buffer.from(symbol));
 
-    async function ask(version: string, request: Uint8Array): Promise<Buffer> {
+    async function reflect(
+      version: string,
+      request: Uint8Array,
+    ): Promise<Buffer> {
       const client = clientOf(await serve(echoEngine()));
       const stream = client.makeBidiStreamRequest(
         `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`,
         (value: Uint8Array) => Buffer.from(value),
         (value) => value,
       );
-      const answer = new Promise<Buffer>((resolve, reject) => {
+      const response = new Promise<Buffer>((resolve, reject) => {
         stream.on("data", resolve);
         stream.on("error", reject);
       });
       stream.write(request);
-      const result = await answer;
+      const result = await response;
       stream.end();
       return result;
     }
 
-    /** The values found by following field numbers from message to message. */
+    /** The values at a path of field numbers in nested protobuf messages. */
     function valuesAt(
       bytes: Buffer,
       [first, ...rest]: readonly number[],
@@ -517,9 +520,9 @@ describe("function/server/server", () => {
     it.each([{ version: "v1" }, { version: "v1alpha" }])(
       "lists the services in $version",
       async ({ version }) => {
-        const answer = await ask(version, listServices);
+        const response = await reflect(version, listServices);
 
-        expect(valuesAt(answer, [6, 1, 1]).map(String)).toEqual([
+        expect(valuesAt(response, [6, 1, 1]).map(String)).toEqual([
           "apiextensions.fn.proto.v1.FunctionRunnerService",
           "apiextensions.fn.proto.v1beta1.FunctionRunnerService",
           "grpc.health.v1.Health",
@@ -530,9 +533,9 @@ describe("function/server/server", () => {
     it("describes the beta service in its own package", async () => {
       const symbol = "apiextensions.fn.proto.v1beta1.FunctionRunnerService";
 
-      const answer = await ask("v1", fileContainingSymbol(symbol));
+      const response = await reflect("v1", fileContainingSymbol(symbol));
 
-      const files = valuesAt(answer, [4, 1]).map((bytes) =>
+      const files = valuesAt(response, [4, 1]).map((bytes) =>
         fromBinary(FileDescriptorProtoSchema, bytes),
       );
       expect(files.map((file) => file.name).sort()).toEqual([
@@ -550,23 +553,23 @@ describe("function/server/server", () => {
   });
 
   describe("drain", () => {
-    it("lets the calls being answered end, and takes no more", async () => {
+    it("lets calls in progress finish, and refuses new ones", async () => {
       const { engine, whenStarted, release } = heldEngine();
       const server = await serve(engine);
       const client = clientOf(server);
-      const answer = call(client, requestBytes());
+      const response = call(client, requestBytes());
       await whenStarted;
 
       const drained = server.drain(HOUR_MS);
       const late = await failure(call(clientOf(server), requestBytes()));
       release();
 
-      expect(decode(await answer).meta?.tag).toBe("held");
+      expect(decode(await response).meta?.tag).toBe("held");
       await drained;
       expect(late.code).toBe(status.UNAVAILABLE);
     });
 
-    it("cancels what is left when its time is up", async () => {
+    it("cancels the remaining calls after the grace period", async () => {
       const { engine, scopes, whenStarted } = waitingEngine();
       const server = await serve(engine);
       const failed = failure(call(clientOf(server), requestBytes()));
@@ -580,7 +583,7 @@ describe("function/server/server", () => {
       );
     });
 
-    it("ends at once when nobody is connected", async () => {
+    it("resolves immediately when there are no connections", async () => {
       const server = await serve(echoEngine());
 
       const first = await Promise.race([
@@ -593,7 +596,7 @@ describe("function/server/server", () => {
   });
 
   describe("address", () => {
-    it("takes every address for no host", async () => {
+    it("listens on all interfaces when no host is given", async () => {
       const server = await serve(echoEngine(), {
         address: { host: null, port: 0 },
       });
@@ -604,7 +607,7 @@ describe("function/server/server", () => {
       );
     });
 
-    it("takes every IPv4 address where there is no IPv6", async () => {
+    it("falls back to all IPv4 interfaces when IPv6 is unavailable", async () => {
       const withoutIpv6 = Object.assign(new Error("listen EAFNOSUPPORT"), {
         code: "EAFNOSUPPORT",
       });
@@ -625,7 +628,7 @@ describe("function/server/server", () => {
       expect(server.address).toMatch(/^0\.0\.0\.0:[1-9]\d*$/);
     });
 
-    it("refuses to start where it cannot listen", async () => {
+    it("refuses to start when the port is in use", async () => {
       const occupant = createServer();
       await new Promise<void>((resolve) => {
         occupant.listen(0, "127.0.0.1", resolve);
@@ -643,7 +646,9 @@ describe("function/server/server", () => {
     });
   });
 
-  /** A server with Crossplane's certificates, and what a client needs, in PEM. */
+  /**
+   * Starts a server with Crossplane-style certificates, and returns it with the client's PEM files.
+   */
   async function serveWithTls() {
     const maker = createCertificateMaker();
     onTestFinished(() => maker.remove());
@@ -663,7 +668,7 @@ describe("function/server/server", () => {
   }
 
   it.skipIf(missingTool("openssl"))(
-    "takes no client whose handshake ends after it has begun to drain",
+    "closes a connection whose handshake finishes after the drain began",
     async () => {
       const { server, cert, key } = await serveWithTls();
       const plain = connectPlainly(
@@ -681,19 +686,19 @@ describe("function/server/server", () => {
         key: key,
       });
       socket.on("error", () => undefined);
-      let heardBytes = 0;
-      socket.on("data", (data: Buffer) => (heardBytes += data.length));
+      let receivedBytes = 0;
+      socket.on("data", (data: Buffer) => (receivedBytes += data.length));
       await new Promise((resolve) => socket.on("close", resolve));
 
-      expect(heardBytes).toBe(0);
+      expect(receivedBytes).toBe(0);
     },
   );
 
   it.skipIf(missingTool("openssl"))(
-    "serves Crossplane's certificates, and nobody without one",
+    "accepts a Crossplane client certificate, and refuses clients without one",
     async () => {
       const { server, ca, cert, key } = await serveWithTls();
-      // No OpenSSL client can judge these certificates; Crossplane's Go client can.
+      // OpenSSL clients cannot verify these certificates; Crossplane's Go client can.
       const lenient = {
         rejectUnauthorized: false,
         checkServerIdentity: () => undefined,
@@ -701,7 +706,7 @@ describe("function/server/server", () => {
       const withCertificate = credentials.createSsl(ca, key, cert, lenient);
       const without = credentials.createSsl(ca, null, null, lenient);
 
-      const answer = await call(
+      const response = await call(
         clientOf(server, withCertificate),
         requestBytes(),
       );
@@ -712,7 +717,7 @@ describe("function/server/server", () => {
         call(clientOf(server), requestBytes(), { deadlineMs: 1500 }),
       );
 
-      expect(decode(answer).meta?.tag).toBe("a-tag");
+      expect(decode(response).meta?.tag).toBe("a-tag");
       for (const error of [refused, plain]) {
         expect([status.UNAVAILABLE, status.DEADLINE_EXCEEDED]).toContain(
           error.code,

@@ -13,7 +13,7 @@ const dayMs = 86_400_000;
 const endMs = Date.UTC(2030, 0, 31);
 const maker = createCertificateMaker();
 
-describe.skipIf(missingTool("openssl"))("function/tls-expiry", () => {
+describe.skipIf(missingTool("openssl"))("function/tls/tls-expiry", () => {
   let leaf: X509Certificate;
   let other: X509Certificate;
   let authority: X509Certificate;
@@ -52,18 +52,22 @@ describe.skipIf(missingTool("openssl"))("function/tls-expiry", () => {
   }
 
   it.each([
-    { name: "30 days before", nowMs: endMs - 30 * dayMs, want: [] },
     {
-      name: "a moment later",
+      name: "exactly 30 days before expiry",
+      nowMs: endMs - 30 * dayMs,
+      want: [],
+    },
+    {
+      name: "less than 30 days before expiry",
       nowMs: endMs - 30 * dayMs + 1,
       want: ["certificate expires soon"],
     },
     {
-      name: "once it has ended",
+      name: "after expiry",
       nowMs: endMs + 1,
       want: ["certificate has expired"],
     },
-  ])("looks at tls.crt: $name", ({ nowMs, want }) => {
+  ])("logs $want for tls.crt $name", ({ nowMs, want }) => {
     const { warn, lines } = at(nowMs);
 
     warn(identity(leaf, authority));
@@ -78,7 +82,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-expiry", () => {
     }
   });
 
-  it("looks at every authority", () => {
+  it("checks every CA in ca.crt", () => {
     const { warn, lines } = at(endMs - dayMs);
 
     warn(identity(authority, authority, leaf));
@@ -86,7 +90,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-expiry", () => {
     expect(lines.map((line) => line.fields["file"])).toEqual(["ca.crt"]);
   });
 
-  it("warns of each certificate once a day, in whatever set it is", () => {
+  it("warns about each certificate once a day, even across reloads", () => {
     const { warn, lines, pass } = at(endMs - 5 * dayMs);
     const set = identity(leaf);
 
@@ -104,7 +108,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-expiry", () => {
     expect(lines).toHaveLength(3);
   });
 
-  it("warns at once of another certificate", () => {
+  it("warns immediately about a different certificate", () => {
     const { warn, lines } = at(endMs - dayMs);
 
     warn(identity(authority, leaf));

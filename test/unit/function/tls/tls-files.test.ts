@@ -21,7 +21,10 @@ import {
 import { missingTool } from "../../../support/tools.js";
 import { createCertificateMaker } from "../certificates.js";
 
-/** As long as OpenSSL lets it be. 150 of them take 75 bytes each, and 6 around them all. */
+/**
+ * The longest OU that OpenSSL allows. Each takes 75 bytes in a subject, which adds 6 bytes in
+ * total.
+ */
 const unit = "u".repeat(64);
 const noKey =
   /^tls\.key of .*: expected an unencrypted private key in PEM \(error:.*\)$/;
@@ -31,7 +34,7 @@ const made = (file: string) => join(maker.directory, file);
 const directory = made("certs");
 const at = (file: string) => join(directory, file);
 
-describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
+describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
   beforeAll(() => {
     maker.authority("ca");
     maker.authority("second");
@@ -84,7 +87,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
     writeFileSync(at("ca.crt"), Buffer.concat(bundle));
   };
 
-  it("reads the leaf and every authority", async () => {
+  it("reads the leaf and every CA", async () => {
     const identity = await read();
 
     expect(identity.leaf.toString()).toBe(
@@ -96,7 +99,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
     ]);
   });
 
-  it("reads files of UTF-16, and with a byte order mark", async () => {
+  it("reads UTF-16 files and files with a byte order mark", async () => {
     const before = await readTlsFiles(directory);
     for (const name of ["tls.crt", "tls.key", "ca.crt"]) {
       const text = readFileSync(at(name), "utf8");
@@ -115,7 +118,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
   });
 
   it.each(["tls.crt", "tls.key", "ca.crt"])(
-    "has another fingerprint when %s has other bytes",
+    "changes the fingerprint when %s changes",
     async (name) => {
       const before = await readTlsFiles(directory);
       const again = await readTlsFiles(directory);
@@ -131,7 +134,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
 
   it.each([
     {
-      name: "a file that is not there",
+      name: "a missing file",
       change: () => rmSync(at("tls.crt")),
       want: "cannot read tls.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): ENOENT",
     },
@@ -144,7 +147,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
       want: "cannot read ca.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): expected a regular file",
     },
     {
-      name: "a pipe that nobody writes to",
+      name: "a FIFO without a writer",
       change: () => {
         rmSync(at("tls.key"));
         execFileSync("mkfifo", [at("tls.key")]);
@@ -152,7 +155,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
       want: "cannot read tls.key of --tls-certs-dir (TLS_SERVER_CERTS_DIR): expected a regular file",
     },
     {
-      name: "a file without end",
+      name: "a file over 1 MiB",
       change: () => truncateSync(at("ca.crt"), 1024 * 1024 + 1),
       want: "cannot read ca.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): expected at most 1048576 bytes, got 1048577",
     },
@@ -168,16 +171,16 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
           at("tls.crt"),
           new X509Certificate(readFileSync(at("tls.crt"))).raw,
         ),
-      want: /^tls\.crt of .*: expected certificates in PEM that OpenSSL serves \(error:.*no start line\)$/,
+      want: /^tls\.crt of .*: expected certificates in PEM that OpenSSL accepts \(error:.*no start line\)$/,
     },
     {
-      name: "half a chain in tls.crt",
+      name: "a truncated chain in tls.crt",
       change: () =>
         appendFileSync(
           at("tls.crt"),
           readFileSync(made("ca.crt")).subarray(0, 400),
         ),
-      want: /^tls\.crt of .*: expected certificates in PEM that OpenSSL serves \(error:.*\)$/,
+      want: /^tls\.crt of .*: expected certificates in PEM that OpenSSL accepts \(error:.*\)$/,
     },
     {
       name: "no key in tls.key",
@@ -221,11 +224,11 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
       want: "tls.key is not the key of tls.crt",
     },
     {
-      name: "a key that OpenSSL would not serve",
+      name: "a key that is too short for OpenSSL",
       change: () => {
         copyLeaf("weak");
       },
-      want: /^tls\.crt of .*: expected certificates in PEM that OpenSSL serves \(.*ee key too small\)$/,
+      want: /^tls\.crt of .*: expected certificates in PEM that OpenSSL accepts \(.*ee key too small\)$/,
     },
     {
       name: "no certificate in ca.crt",
@@ -242,7 +245,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
       want: /^ca\.crt of .*: expected certificates in PEM \(error:.*\)$/,
     },
     {
-      name: "a ca.crt that ends within its second certificate",
+      name: "a ca.crt truncated in its second certificate",
       change: () =>
         truncateSync(at("ca.crt"), readFileSync(at("ca.crt")).length - 100),
       want: "ca.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): expected complete certificates in PEM, got a truncated one",
@@ -253,25 +256,25 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
       want: /^tls\.crt of .*: expected a certificate that is valid now, got one from 20\S+Z to 2021-01-01T00:00:00\.000Z$/,
     },
     {
-      name: "a certificate that begins in years",
+      name: "a certificate that is not valid yet",
       change: () => copyLeaf("not-yet"),
       want: /^tls\.crt of .*: expected a certificate that is valid now, got one from 2098-01-01T00:00:00\.000Z to 2099-\S+Z$/,
     },
     {
-      name: "certificates that are no authority's in ca.crt",
+      name: "a ca.crt without a CA certificate",
       change: () => writeAuthorities("server", "other"),
-      want: /^ca\.crt of .*: expected a CA certificate \(CA:TRUE\), got 2 of others$/,
+      want: /^ca\.crt of .*: expected a CA certificate \(CA:TRUE\), got 2 without CA:TRUE$/,
     },
     {
-      name: "authorities of which none is valid",
+      name: "a ca.crt whose CAs have all expired",
       change: () => writeAuthorities("old-ca", "server", "old-ca"),
-      want: /^ca\.crt of .*: expected an authority that is valid now, got 2, the first from 20\S+Z to 2021-01-01T00:00:00\.000Z$/,
+      want: /^ca\.crt of .*: expected a CA that is valid now, got none among 2; the first is valid from 20\S+Z to 2021-01-01T00:00:00\.000Z$/,
     },
     {
-      name: "more names than fit into a handshake",
+      name: "more CA subjects than fit in a handshake",
       change: () =>
         writeAuthorities("ca", ...new Array<string>(6).fill("long-name")),
-      want: /^ca\.crt of .*: expected authorities whose subjects take at most 60000 bytes together, got 67614 in 7$/,
+      want: /^ca\.crt of .*: expected CA subjects of at most 60000 bytes in total, got 67614 bytes in 7 certificates$/,
     },
   ])("refuses $name", async ({ change, want }) => {
     change();
@@ -287,19 +290,27 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
   });
 
   it.each([
-    { name: "at its end", nowMs: Date.UTC(2040, 0, 31), isGood: true },
-    { name: "after it", nowMs: Date.UTC(2040, 0, 31) + 1, isGood: false },
     {
-      name: "5 minutes before its beginning, by our clock",
+      name: "accepts tls.crt at its notAfter time",
+      nowMs: Date.UTC(2040, 0, 31),
+      isGood: true,
+    },
+    {
+      name: "refuses tls.crt after its notAfter time",
+      nowMs: Date.UTC(2040, 0, 31) + 1,
+      isGood: false,
+    },
+    {
+      name: "accepts tls.crt 5 minutes before its notBefore time",
       nowMs: Date.UTC(2040, 0, 1) - 300_000,
       isGood: true,
     },
     {
-      name: "before that",
+      name: "refuses tls.crt more than 5 minutes before its notBefore time",
       nowMs: Date.UTC(2040, 0, 1) - 300_001,
       isGood: false,
     },
-  ])("looks at the dates of tls.crt: $name", async ({ nowMs, isGood }) => {
+  ])("$name", async ({ nowMs, isGood }) => {
     copyLeaf("january-2040");
     writeAuthorities("of-2040");
 
@@ -311,13 +322,13 @@ describe.skipIf(missingTool("openssl"))("function/tls-files", () => {
   });
 
   it.each([
-    { name: "one that is not valid", names: ["old-ca", "ca"] },
-    { name: "what is no authority's", names: ["server", "ca"] },
+    { name: "an expired CA", names: ["old-ca", "ca"] },
+    { name: "a non-CA certificate", names: ["server", "ca"] },
     {
-      name: "56,358 bytes of names",
+      name: "56,358 bytes of subjects",
       names: ["ca", ...new Array<string>(5).fill("long-name")],
     },
-  ])("takes $name beside an authority", async ({ names }) => {
+  ])("accepts $name in ca.crt alongside a valid CA", async ({ names }) => {
     writeAuthorities(...names);
 
     expect((await read()).clientAuthorities).toHaveLength(names.length);

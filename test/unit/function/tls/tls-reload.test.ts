@@ -21,7 +21,7 @@ import {
   onTestFinished,
 } from "vitest";
 
-import { followTls } from "../../../../src/function/tls/tls-reload.js";
+import { watchTls } from "../../../../src/function/tls/tls-reload.js";
 import type { Clock } from "../../../../src/common/ports.js";
 import { missingTool } from "../../../support/tools.js";
 import { createCertificateMaker } from "../certificates.js";
@@ -30,7 +30,7 @@ import { realClock, recordingLogger } from "../fixtures.js";
 const maker = createCertificateMaker();
 const pollAfterMs = 20;
 
-describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
+describe.skipIf(missingTool("openssl"))("function/tls/tls-reload", () => {
   beforeAll(() => {
     for (const set of ["old", "new"]) {
       maker.authority(`${set}-ca`);
@@ -54,7 +54,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
   const fileOf = (set: string, name: string) =>
     join(maker.directory, `set-${set}`, name);
 
-  /** A directory as Kubernetes mounts a Secret: what is read are links through `..data`. */
+  /** Simulates a mounted Kubernetes Secret, whose files are symlinks through `..data`. */
   function mountedSecret() {
     const directory = mkdtempSync(join(maker.directory, "mount-"));
     let generation = 0;
@@ -74,10 +74,10 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
     return { directory, swap, swapTo: (set: string) => swap(copyOf(set)) };
   }
 
-  async function follow(directory: string, overrides: Partial<Clock> = {}) {
+  async function watch(directory: string, overrides: Partial<Clock> = {}) {
     const { logger, lines } = recordingLogger();
     const results: string[] = [];
-    const tls = await followTls({
+    const tls = await watchTls({
       directory,
       onReload: (result) => results.push(result),
       clock: { ...realClock, ...overrides },
@@ -97,12 +97,12 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
       readFileSync(fileOf(set, name), "utf8"),
     );
 
-  /** Long enough for several looks. */
-  const someLooks = () => delay(pollAfterMs * 10);
+  /** Waits for several polls. */
+  const severalPolls = () => delay(pollAfterMs * 10);
 
-  it("follows the swapped link of a Kubernetes volume", async () => {
+  it("reloads after the symlink swap of a Kubernetes volume", async () => {
     const { directory, swapTo } = mountedSecret();
-    const { lines, results, shown, tls } = await follow(directory);
+    const { lines, results, shown, tls } = await watch(directory);
     expect(shown()).toEqual(bytesOf("old"));
 
     swapTo("new");
@@ -123,9 +123,9 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
     ]);
   });
 
-  it("follows files that are replaced one after the other", async () => {
+  it("reloads files that are replaced one at a time", async () => {
     const { directory } = mountedSecret();
-    const { lines, results, shown } = await follow(directory);
+    const { lines, results, shown } = await watch(directory);
 
     for (const name of ["tls.crt", "tls.key", "ca.crt"]) {
       rmSync(join(directory, name));
@@ -139,9 +139,9 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
     expect(results).toContain("ok");
   });
 
-  it("keeps the last good set, tells once why, and takes the next good one", async () => {
+  it("keeps the last valid set, logs each failure once, and loads the next valid set", async () => {
     const { directory, swap, swapTo } = mountedSecret();
-    const { lines, results, shown } = await follow(directory);
+    const { lines, results, shown } = await watch(directory);
 
     swap((to) => {
       copyFileSync(fileOf("new", "tls.crt"), join(to, "tls.crt"));
@@ -149,14 +149,14 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
       copyFileSync(fileOf("new", "ca.crt"), join(to, "ca.crt"));
     });
     await expect.poll(() => results).toEqual(["error"]);
-    await someLooks();
+    await severalPolls();
 
     expect(shown()).toEqual(bytesOf("old"));
     expect(results).toEqual(["error"]);
     expect(lines).toEqual([
       {
         level: "warn",
-        message: "cannot reload the certificates, the last good ones stay",
+        message: "cannot reload the certificates; keeping the last valid ones",
         fields: {
           reason: `--tls-certs-dir (TLS_SERVER_CERTS_DIR): ${directory}: tls.key is not the key of tls.crt`,
         },
@@ -168,7 +168,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
       copyFileSync(fileOf("new", "tls.key"), join(to, "tls.key"));
     });
     await expect.poll(() => results).toEqual(["error", "error"]);
-    await someLooks();
+    await severalPolls();
 
     expect(shown()).toEqual(bytesOf("old"));
     expect(lines).toHaveLength(2);
@@ -181,7 +181,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
     expect(results).toEqual(["error", "error", "ok"]);
   });
 
-  describe("with a set that nobody could use", () => {
+  describe("with a certificate outside its validity period", () => {
     const leafDirectory = (
       name: string,
       dates: { from?: string; to: string },
@@ -196,13 +196,13 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
       };
     };
 
-    it("keeps the last good one", async () => {
+    it("keeps the last valid set", async () => {
       const { directory, swap } = mountedSecret();
-      const { lines, results, shown } = await follow(directory);
+      const { lines, results, shown } = await watch(directory);
 
       swap(leafDirectory("expired", { to: "20210101" }));
       await expect.poll(() => results).toEqual(["error"]);
-      await someLooks();
+      await severalPolls();
 
       expect(shown()).toEqual(bytesOf("old"));
       expect(results).toEqual(["error"]);
@@ -212,10 +212,10 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
       );
     });
 
-    it("takes it once it can be used, without another line until then", async () => {
+    it("loads it once it becomes valid, and logs the failure only once", async () => {
       const { directory, swap } = mountedSecret();
       let aheadMs = 0;
-      const { lines, results, tls } = await follow(directory, {
+      const { lines, results, tls } = await watch(directory, {
         nowMs: () => realClock.nowMs() + aheadMs,
         monotonicMs: () => realClock.monotonicMs() + aheadMs,
       });
@@ -226,7 +226,7 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
       swap(leafDirectory("not-yet", { from, to: "20300131" }));
       await expect.poll(() => results).toEqual(["error"]);
       aheadMs += hourMs;
-      await someLooks();
+      await severalPolls();
       expect(results).toEqual(["error"]);
       expect(lines).toHaveLength(1);
 
@@ -238,35 +238,35 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
       );
     });
 
-    it("goes on with one that expires while it is in use", async () => {
+    it("keeps using a certificate that expires while in use", async () => {
       const { directory } = mountedSecret();
       let nowMs = realClock.nowMs();
-      const { lines, results, shown } = await follow(directory, {
+      const { lines, results, shown } = await watch(directory, {
         nowMs: () => nowMs,
       });
 
       nowMs += 11 * 365.25 * 86_400_000;
       await expect.poll(() => lines).toHaveLength(2);
-      await someLooks();
+      await severalPolls();
 
       expect(lines[0]?.message).toBe("certificate has expired");
       expect(results).toEqual([]);
       expect(shown()).toEqual(bytesOf("old"));
     });
 
-    it("does not start", async () => {
+    it("refuses to start", async () => {
       const { directory } = mountedSecret();
       const nowMs = () => Date.UTC(2090, 0);
 
-      await expect(follow(directory, { nowMs })).rejects.toThrow(
+      await expect(watch(directory, { nowMs })).rejects.toThrow(
         "expected a certificate that is valid now",
       );
     });
   });
 
-  it("says that the old set is good again", async () => {
+  it("reports a successful reload when the old files are restored", async () => {
     const { directory, swap, swapTo } = mountedSecret();
-    const { results } = await follow(directory);
+    const { results } = await watch(directory);
     swap((to) => writeFileSync(join(to, "tls.crt"), "no"));
     await expect.poll(() => results).toEqual(["error"]);
 
@@ -275,31 +275,31 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
     await expect.poll(() => results).toEqual(["error", "ok"]);
   });
 
-  it("does not judge what is still being written", async () => {
+  it("ignores a file that changes between polls", async () => {
     const { directory } = mountedSecret();
     rmSync(join(directory, "tls.crt"));
     copyFileSync(fileOf("old", "tls.crt"), join(directory, "tls.crt"));
-    const { results, shown } = await follow(directory);
+    const { results, shown } = await watch(directory);
 
-    // At every look there is another half.
+    // Every poll sees different partial contents.
     const writeUntilMs = performance.now() + pollAfterMs * 10;
     for (let i = 0; performance.now() < writeUntilMs; i++) {
-      // At once, or two looks could both meet the empty file between them.
+      // Replace it atomically, or two polls could both see the empty file.
       writeFileSync(join(directory, "next"), `half ${i}`);
       renameSync(join(directory, "next"), join(directory, "tls.crt"));
       await delay(1);
     }
     copyFileSync(fileOf("old", "tls.crt"), join(directory, "tls.crt"));
-    await someLooks();
+    await severalPolls();
 
     expect(results).toEqual([]);
     expect(shown()).toEqual(bytesOf("old"));
   });
 
-  it("warns of certificates that end soon, and goes on looking", async () => {
+  it("warns when certificates in use come within 30 days of expiry", async () => {
     const { directory } = mountedSecret();
     let nowMs = realClock.nowMs() + 9.9 * 365.25 * 86_400_000;
-    const { lines } = await follow(directory, { nowMs: () => nowMs });
+    const { lines } = await watch(directory, { nowMs: () => nowMs });
     const files = () => lines.map((line) => line.fields["file"]);
     expect(files()).toEqual([]);
 
@@ -311,22 +311,22 @@ describe.skipIf(missingTool("openssl"))("function/tls-reload", () => {
     );
   });
 
-  it("stops when closed", async () => {
+  it("stops reloading when closed", async () => {
     const { directory, swapTo } = mountedSecret();
-    const { tls, results, shown } = await follow(directory);
+    const { tls, results, shown } = await watch(directory);
 
     tls.close();
     swapTo("new");
-    await someLooks();
+    await severalPolls();
 
     expect(shown()).toEqual(bytesOf("old"));
     expect(results).toEqual([]);
   });
 
-  it("does not start with a set that cannot be used", async () => {
+  it("refuses to start when the files are missing", async () => {
     const directory = mkdtempSync(join(maker.directory, "empty-"));
 
-    await expect(follow(directory)).rejects.toThrow(
+    await expect(watch(directory)).rejects.toThrow(
       "cannot read tls.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): ENOENT",
     );
   });

@@ -28,7 +28,7 @@ import {
   listen,
   type Listener,
 } from "../../../../src/function/server/listener.js";
-import { judgeClient } from "../../../../src/function/tls/tls.js";
+import { verifyClient } from "../../../../src/function/tls/tls.js";
 import {
   parseTlsIdentity,
   readTlsFiles,
@@ -132,12 +132,12 @@ function directoryWith(pair: Pair, authorities: readonly string[]): string {
   return directory;
 }
 
-describe.skipIf(missingTool("openssl"))("function/tls", () => {
+describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
   let listener: Listener | undefined;
   let lines: LogLine[] = [];
   let refusals: ClientRefusal[] = [];
   let accepted = 0;
-  let heardBytes = 0;
+  let receivedBytes = 0;
 
   afterEach(() => listener?.close());
 
@@ -153,7 +153,7 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
     lines = recording.lines;
     refusals = [];
     accepted = 0;
-    heardBytes = 0;
+    receivedBytes = 0;
     listener = await listen(
       { host: "127.0.0.1", port: 0 },
       {
@@ -163,7 +163,7 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       {
         accept(socket) {
           accepted++;
-          socket.on("data", (data) => (heardBytes += data.length));
+          socket.on("data", (data) => (receivedBytes += data.length));
           socket.end("hello");
         },
         onShortage: () => undefined,
@@ -174,7 +174,9 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
     return Number(listener.address.split(":").at(-1));
   }
 
-  /** What the server said before it hung up. */
+  /**
+   * Connects as the named client, and returns what the server sent before it closed the connection.
+   */
   async function call(
     port: number,
     name: string | null,
@@ -182,14 +184,14 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       onShown,
       ...options
     }: ConnectionOptions & { onShown?: (certificate: string) => void } = {},
-  ): Promise<{ heard: string; session: Buffer; resumed: boolean }> {
+  ): Promise<{ received: string; session: Buffer; resumed: boolean }> {
     const pair = name === null ? null : pairOf(name);
     const socket = connect({
       host: "127.0.0.1",
       port,
       servername: "localhost",
       ALPNProtocols: ["h2"],
-      // As any strict OpenSSL client, this one cannot judge the server's certificate.
+      // OpenSSL cannot verify the server's Crossplane-style certificate.
       rejectUnauthorized: false,
       ...options,
       ...(pair === null
@@ -198,20 +200,20 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
     });
     let session = Buffer.alloc(0);
     let resumed = false;
-    let heard = "";
+    let received = "";
     socket.on("secureConnect", () => {
       session = socket.getSession() ?? session;
       resumed = socket.isSessionReused();
       onShown?.(String(socket.getPeerX509Certificate()));
     });
-    socket.on("data", (data: Buffer) => (heard += data.toString()));
+    socket.on("data", (data: Buffer) => (received += data.toString()));
     socket.on("error", () => undefined);
     await new Promise((resolve) => socket.on("close", resolve));
-    return { heard, session, resumed };
+    return { received, session, resumed };
   }
 
-  describe("the certificates of these tests", () => {
-    it("are taken for self-signed by OpenSSL", () => {
+  describe("the test certificates", () => {
+    it("look self-signed to OpenSSL", () => {
       const verify = () =>
         execFileSync(
           "openssl",
@@ -228,7 +230,7 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
     });
 
     it.each(["ca", "server", "client"])(
-      "have Crossplane's shape: %s",
+      "match Crossplane's format: %s",
       (name) => {
         const { cert, key } = pairOf(name);
         const certificate = new X509Certificate(readFileSync(cert));
@@ -259,79 +261,80 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
   });
 
   it.each([
-    { name: "Crossplane's own", client: "client" },
-    { name: "one of the second authority in ca.crt", client: "of-second" },
-    { name: "one signed with RSASSA-PSS", client: "pss" },
-    { name: "one OpenSSL can judge", client: "named" },
+    { name: "a Crossplane client certificate", client: "client" },
+    { name: "a certificate from the second CA in ca.crt", client: "of-second" },
+    { name: "a certificate signed with RSASSA-PSS", client: "pss" },
+    { name: "a certificate that OpenSSL can verify", client: "named" },
     {
-      name: "one OpenSSL can judge that is for anything",
+      name: "a certificate without extended key usage that OpenSSL can verify",
       client: "named-without-usage",
     },
   ])("accepts $name", async ({ client }) => {
     const port = await start();
 
-    expect((await call(port, client)).heard).toBe("hello");
+    expect((await call(port, client)).received).toBe("hello");
     expect(lines).toEqual([]);
     expect(refusals).toEqual([]);
   });
 
   it.each([
     {
-      name: "none",
+      name: "a client without a certificate",
       client: null,
       reason: "no client certificate",
       kind: "no-certificate",
     },
     {
-      name: "one of a foreign authority of the same name",
+      name: "a certificate from an untrusted CA with the same subject",
       client: "of-foreign",
-      reason: "client certificate is signed by no authority of ca.crt",
+      reason: "client certificate is not signed by a CA in ca.crt",
       kind: "untrusted",
     },
     {
-      name: "one for servers",
+      name: "a server certificate",
       client: "server",
       reason: "client certificate: INVALID_PURPOSE",
       kind: "not-for-clients",
     },
     {
-      name: "one for nothing in particular",
+      name: "a Crossplane-style certificate without extended key usage",
       client: "without-usage",
-      reason: "client certificate is not meant for clients (clientAuth)",
+      reason:
+        "client certificate does not allow client authentication (clientAuth)",
       kind: "not-for-clients",
     },
     {
-      name: "an expired one",
+      name: "an expired certificate",
       client: "expired",
       reason: "client certificate: CERT_HAS_EXPIRED",
       kind: "expired",
     },
     {
-      name: "one that is not valid yet",
+      name: "a certificate that is not valid yet",
       client: "not-yet",
       reason: "client certificate: CERT_NOT_YET_VALID",
       kind: "expired",
     },
     {
-      name: "the authority's own",
+      name: "the CA's own certificate",
       client: "ca",
-      reason: "client certificate is an authority's (CA:TRUE)",
+      reason: "client certificate is a CA certificate (CA:TRUE)",
       kind: "not-for-clients",
     },
     {
-      name: "one that is an authority's, too",
+      name: "an intermediate CA certificate",
       client: "sub-authority",
-      reason: "client certificate is an authority's (CA:TRUE)",
+      reason: "client certificate is a CA certificate (CA:TRUE)",
       kind: "not-for-clients",
     },
     {
-      name: "one that is an authority's, too, that OpenSSL would accept",
+      name: "an intermediate CA certificate that OpenSSL would accept",
       client: "named-sub-authority",
-      reason: "client certificate is an authority's (CA:TRUE)",
+      reason: "client certificate is a CA certificate (CA:TRUE)",
       kind: "not-for-clients",
     },
     {
-      name: "one for servers that OpenSSL can judge",
+      name: "a server certificate that OpenSSL can verify",
       client: "named-server",
       reason: "client certificate: INVALID_PURPOSE",
       kind: "not-for-clients",
@@ -339,7 +342,7 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
   ])("refuses $name", async ({ client, reason, kind }) => {
     const port = await start();
 
-    expect((await call(port, client)).heard).toBe("");
+    expect((await call(port, client)).received).toBe("");
     expect(accepted).toBe(0);
     expect(lines).toMatchObject([
       { level: "warn", message: "client refused", fields: { reason } },
@@ -349,51 +352,51 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
 
   it.each([
     {
-      name: "a leaf in ca.crt, which is no authority (CA:FALSE), has signed",
+      name: "a non-CA certificate (CA:FALSE) in ca.crt",
       client: "of-signing",
       authorities: ["ca", "signing"],
-      reason: "client certificate is signed by no authority of ca.crt",
+      reason: "client certificate is not signed by a CA in ca.crt",
       kind: "untrusted",
     },
     {
-      name: "an authority has signed that may not (keyCertSign)",
+      name: "a CA without keyCertSign",
       client: "of-not-signing",
       authorities: ["ca", "not-signing"],
-      reason: "client certificate is signed by no authority of ca.crt",
+      reason: "client certificate is not signed by a CA in ca.crt",
       kind: "untrusted",
     },
     {
-      name: "an authority of another name has signed, with the same key",
+      name: "a CA that shares only its key with the CA in ca.crt",
       client: "client",
       authorities: ["renamed"],
-      reason: "client certificate is signed by no authority of ca.crt",
+      reason: "client certificate is not signed by a CA in ca.crt",
       kind: "untrusted",
     },
     {
-      name: "an authority has signed whose key is too short",
+      name: "a CA whose key is too short",
       client: "of-weak",
       authorities: ["ca", "weak"],
-      reason: "the authority in ca.crt has a key of less than 2048 bits (RSA)",
+      reason: "the CA in ca.crt has a key of less than 2048 bits (RSA)",
       kind: "untrusted",
     },
     {
-      name: "a leaf in ca.crt has signed, and OpenSSL can judge",
+      name: "a non-CA certificate in ca.crt, when OpenSSL can verify the chain",
       client: "named-of-signing",
-      // Not "ca": it has the same name, and OpenSSL looks no further than the first.
+      // Omit "ca": it has the same subject, and OpenSSL tries only the first match.
       authorities: ["signing", "renamed"],
-      // In the words of this version of OpenSSL.
+      // The reason depends on the OpenSSL version.
       reason: expect.stringMatching(/^client certificate: \w/) as string,
       kind: expect.any(String) as string,
     },
   ])(
-    "refuses one that $name",
+    "refuses a certificate signed by $name",
     async ({ client, authorities, reason, kind }) => {
       const identity = await identityOf(
         directoryWith(pairOf("server"), authorities),
       );
       const port = await start(realClock, () => identity);
 
-      expect((await call(port, client)).heard).toBe("");
+      expect((await call(port, client)).received).toBe("");
       expect(accepted).toBe(0);
       expect(lines).toMatchObject([{ fields: { reason } }]);
       expect(refusals).toEqual([kind]);
@@ -402,36 +405,39 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
 
   it.each([
     {
-      name: "the leaf",
+      name: "an expired leaf",
       client: "client",
       nowMs: Date.UTC(2100, 0),
       reason: "client certificate is expired or not valid yet",
     },
     {
-      name: "the leaf, before its time",
+      name: "a leaf that is not valid yet",
       client: "client",
       nowMs: Date.UTC(2019, 0),
       reason: "client certificate is expired or not valid yet",
     },
     {
-      name: "the authority",
+      name: "an expired CA",
       client: "long",
       nowMs: Date.UTC(2090, 0),
-      reason: "the authority in ca.crt is expired or not valid yet",
+      reason: "the CA in ca.crt is expired or not valid yet",
     },
   ])(
-    "looks at the dates of $name itself",
+    "refuses $name by its own date check",
     async ({ client, nowMs, reason }) => {
       const port = await start({ ...realClock, nowMs: () => nowMs });
 
-      expect((await call(port, client)).heard).toBe("");
+      expect((await call(port, client)).received).toBe("");
       expect(lines).toMatchObject([{ fields: { reason } }]);
       expect(refusals).toEqual(["expired"]);
     },
   );
 
-  /** What is judged of a client, whatever OpenSSL of this version says of it. */
-  function judge(
+  /**
+   * Calls verifyClient with a given OpenSSL result, so the test does not depend on the OpenSSL
+   * version.
+   */
+  function verify(
     { cert }: Pair,
     authorities: readonly X509Certificate[],
     authorizationError: string | null = "DEPTH_ZERO_SELF_SIGNED_CERT",
@@ -442,7 +448,7 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       authorizationError: authorizationError as never,
       getPeerX509Certificate: () => leaf,
     };
-    return judgeClient(socket, authorities, realClock.nowMs());
+    return verifyClient(socket, authorities, realClock.nowMs());
   }
 
   const certificateOf = (name: string) =>
@@ -455,44 +461,47 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       reason: "client certificate has a key of less than 2048 bits (RSA)",
     },
     {
-      name: "a key that is too short, which OpenSSL accepts",
+      name: "a short key that OpenSSL accepts",
       client: "named-short",
       authorizationError: null,
       reason: "client certificate has a key of less than 2048 bits (RSA)",
     },
     {
-      name: "a signature over MD5",
+      name: "an MD5 signature",
       client: "md5",
-      reason: "client certificate is signed over MD5 or SHA-1",
+      reason: "client certificate is signed with MD5 or SHA-1",
     },
     {
-      name: "a signature over SHA-1",
+      name: "a SHA-1 signature",
       client: "sha1",
-      reason: "client certificate is signed over MD5 or SHA-1",
+      reason: "client certificate is signed with MD5 or SHA-1",
     },
     {
-      name: "a signature over SHA-1, with RSASSA-PSS",
+      name: "a SHA-1 RSASSA-PSS signature",
       client: "sha1-pss",
-      reason: "client certificate is signed over MD5 or SHA-1",
+      reason: "client certificate is signed with MD5 or SHA-1",
     },
-  ])("refuses one with $name", ({ client, authorizationError, reason }) => {
-    expect(
-      judge(pairOf(client), [certificateOf("ca")], authorizationError),
-    ).toEqual({ kind: "refused", refusal: { kind: "untrusted", reason } });
-  });
+  ])(
+    "refuses a certificate with $name",
+    ({ client, authorizationError, reason }) => {
+      expect(
+        verify(pairOf(client), [certificateOf("ca")], authorizationError),
+      ).toEqual({ kind: "refused", refusal: { kind: "untrusted", reason } });
+    },
+  );
 
-  it("accepts one of an authority that is in ca.crt with its old certificate, too", () => {
+  it("accepts a client when ca.crt holds both the expired and the renewed CA", () => {
     const [old, ca] = [certificateOf("ca-of-2021"), certificateOf("ca")];
     const client = pairOf("client");
 
-    expect(judge(client, [old, ca])).toEqual({ kind: "accepted" });
-    expect(judge(client, [ca, old])).toEqual({ kind: "accepted" });
-    expect(judge(client, [old])).toMatchObject({
+    expect(verify(client, [old, ca])).toEqual({ kind: "accepted" });
+    expect(verify(client, [ca, old])).toEqual({ kind: "accepted" });
+    expect(verify(client, [old])).toMatchObject({
       refusal: { kind: "expired" },
     });
   });
 
-  it("survives an authority whose key OpenSSL cannot read", () => {
+  it("skips a CA whose key OpenSSL cannot read", () => {
     const bytes = certificateOf("ca").raw;
     const rsa = Buffer.from("2a864886f70d010101", "hex");
     const unknown = Buffer.from("2a864886f70d010163", "hex");
@@ -500,38 +509,41 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
     const unreadable = new X509Certificate(bytes);
     expect(() => unreadable.publicKey).toThrow();
 
-    expect(judge(pairOf("client"), [unreadable])).toMatchObject({
+    expect(verify(pairOf("client"), [unreadable])).toMatchObject({
       refusal: { kind: "untrusted" },
     });
-    expect(judge(pairOf("client"), [unreadable, certificateOf("ca")])).toEqual({
-      kind: "accepted",
-    });
+    expect(verify(pairOf("client"), [unreadable, certificateOf("ca")])).toEqual(
+      {
+        kind: "accepted",
+      },
+    );
   });
 
-  it("does not believe Node that a resumed session without a certificate is authorized", () => {
+  it("refuses a resumed session without a certificate, even if Node reports it as authorized", () => {
     const socket = {
       authorized: true,
       authorizationError: null as never,
       getPeerX509Certificate: () => undefined,
     };
 
-    expect(judgeClient(socket, [], realClock.nowMs())).toEqual({
+    expect(verifyClient(socket, [], realClock.nowMs())).toEqual({
       kind: "refused",
       refusal: { kind: "no-certificate", reason: "no client certificate" },
     });
   });
 
-  it("does not believe OpenSSL that a certificate for servers is one for clients", () => {
-    expect(judge(pairOf("named-server"), [], null)).toEqual({
+  it("refuses a server certificate, even if OpenSSL accepts it", () => {
+    expect(verify(pairOf("named-server"), [], null)).toEqual({
       kind: "refused",
       refusal: {
         kind: "not-for-clients",
-        reason: "client certificate is not meant for clients (clientAuth)",
+        reason:
+          "client certificate does not allow client authentication (clientAuth)",
       },
     });
   });
 
-  it("resumes no session", async () => {
+  it("does not resume TLS sessions", async () => {
     const port = await start();
     const { session } = await call(port, "client", { maxVersion: "TLSv1.2" });
 
@@ -540,12 +552,12 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       session,
     });
 
-    expect(again.heard).toBe("hello");
+    expect(again.received).toBe("hello");
     expect(again.resumed).toBe(false);
   });
 
   describe("when the certificates change", () => {
-    /** Listens with one set, then with that of the second authority. */
+    /** Starts a listener that trusts the first CA; `change` switches it to the second. */
     async function startChangeable() {
       const old = await identityOf(directoryWith(pairOf("server"), ["ca"]));
       const next = await identityOf(
@@ -557,18 +569,18 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       return { port, identity, old, next, change: () => (current = next) };
     }
 
-    it("shows the new one, and accepts the clients of the new authorities only", async () => {
+    it("accepts only clients of the new CA", async () => {
       const { port, change } = await startChangeable();
-      expect((await call(port, "client")).heard).toBe("hello");
-      expect((await call(port, "of-second")).heard).toBe("");
+      expect((await call(port, "client")).received).toBe("hello");
+      expect((await call(port, "of-second")).received).toBe("");
 
       change();
 
-      expect((await call(port, "client")).heard).toBe("");
-      expect((await call(port, "of-second")).heard).toBe("hello");
+      expect((await call(port, "client")).received).toBe("");
+      expect((await call(port, "of-second")).received).toBe("hello");
     });
 
-    it("ends a handshake with the set it began with", async () => {
+    it("finishes a handshake with the certificates that it began with", async () => {
       const { port, identity, old, change } = await startChangeable();
       const plain = connectPlainly({ host: "127.0.0.1", port });
       await vi.waitFor(() => {
@@ -577,16 +589,16 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
 
       change();
       let shown: string | undefined;
-      const { heard } = await call(port, "client", {
+      const { received } = await call(port, "client", {
         socket: plain,
         onShown: (certificate) => (shown = certificate),
       });
 
       expect(shown).toBe(old.leaf.toString());
-      expect(heard).toBe("hello");
+      expect(received).toBe("hello");
     });
 
-    it("resumes no session of the old one", async () => {
+    it("does not resume a session from before the change", async () => {
       const { port, change } = await startChangeable();
       const maxVersion = "TLSv1.2";
       const { session } = await call(port, "client", { maxVersion });
@@ -594,11 +606,11 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       change();
       const again = await call(port, "client", { maxVersion, session });
 
-      expect(again).toMatchObject({ heard: "", resumed: false });
+      expect(again).toMatchObject({ received: "", resumed: false });
     });
   });
 
-  it("counts each refusal, and tells each reason once", async () => {
+  it("counts each refusal, and logs each reason once", async () => {
     const port = await start();
 
     await call(port, null);
@@ -608,12 +620,12 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
     expect(lines[0]?.fields["peer"]).toBe("127.0.0.1");
     expect(lines.map((line) => line.fields["reason"])).toEqual([
       "no client certificate",
-      "client certificate is signed by no authority of ca.crt",
+      "client certificate is not signed by a CA in ca.crt",
     ]);
     expect(refusals).toEqual(["no-certificate", "no-certificate", "untrusted"]);
   });
 
-  it("hears a large first call that comes together with the end of the handshake", async () => {
+  it("receives a large first call that arrives with the end of the handshake", async () => {
     const port = await start();
     const plain = connectPlainly({ host: "127.0.0.1", port });
     let held = Buffer.alloc(0);
@@ -639,10 +651,10 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
     await expect.poll(() => held.length).toBeGreaterThan(50_000);
     plain.end(held);
 
-    await expect.poll(() => heardBytes).toBe(50_000);
+    await expect.poll(() => receivedBytes).toBe(50_000);
   });
 
-  describe("a handshake that fails", () => {
+  describe("a failed handshake", () => {
     it.each([
       {
         name: "a client without HTTP/2",
@@ -651,22 +663,22 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
         kind: "no-http2",
       },
       {
-        name: "a client that says nothing of HTTP/2",
+        name: "a client without ALPN",
         options: { ALPNProtocols: [] },
         reason: "the client does not offer HTTP/2",
         kind: "no-http2",
       },
       {
-        name: "a client that is too old",
+        name: "a TLS 1.1 client",
         options: {
           minVersion: "TLSv1.1",
           maxVersion: "TLSv1.1",
           ciphers: "DEFAULT@SECLEVEL=0",
         },
-        reason: "the client speaks no TLS of version 1.2 or newer",
+        reason: "the client does not support TLS 1.2 or newer",
         kind: "handshake",
       },
-    ] as const)("tells of $name", async ({ options, reason, kind }) => {
+    ] as const)("is logged for $name", async ({ options, reason, kind }) => {
       const port = await start();
 
       await call(port, "client", options);
@@ -676,7 +688,7 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       expect(refusals).toEqual([kind]);
     });
 
-    it("tells who hung up", async () => {
+    it("is logged with the address of a client that disconnects", async () => {
       const port = await start();
       const socket = connectPlainly({ host: "127.0.0.1", port });
       socket.on("error", () => undefined);
@@ -691,16 +703,16 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
           {
             fields: {
               peer: "127.0.0.1",
-              reason: "the client hung up before the TLS handshake had ended",
+              reason: "the client disconnected during the TLS handshake",
             },
           },
         ]);
     });
 
     it.each([
-      { name: "says nothing", said: "" },
-      { name: "says half a hello", said: "1603010005010000" },
-    ])("is over after 10 s for one that $name", async ({ said }) => {
+      { name: "sends nothing", sent: "" },
+      { name: "sends a partial ClientHello", sent: "1603010005010000" },
+    ])("times out after 10 s if the client $name", async ({ sent }) => {
       vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
       onTestFinished(() => void vi.useRealTimers());
       const usual = await identityOf(certsDir);
@@ -708,7 +720,7 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       const port = await start(realClock, identity);
       const socket = connectPlainly({ host: "127.0.0.1", port }).resume();
       socket.on("error", () => undefined);
-      socket.write(Buffer.from(said, "hex"));
+      socket.write(Buffer.from(sent, "hex"));
       while (identity.mock.calls.length === 0) await setImmediate();
 
       vi.advanceTimersByTime(9_999);
@@ -722,11 +734,11 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       expect(refusals).toEqual(["handshake"]);
     });
 
-    it("is over for one that says more than 16 KiB", async () => {
+    it("is aborted when the client sends more than 16 KiB", async () => {
       const port = await start();
       const socket = connectPlainly({ host: "127.0.0.1", port }).resume();
       socket.on("error", () => undefined);
-      // A hello of 64 KiB, in records of 4 KiB.
+      // A ClientHello of 64 KiB, in records of 4 KiB.
       const record = Buffer.alloc(5 + 4096);
       record.set([22, 3, 1, 16, 0, 1, 1, 0, 0, 3, 3]);
       socket.write(record);
@@ -739,14 +751,14 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
         .toMatchObject([
           {
             fields: {
-              reason: "the client said more than 16 KiB in the TLS handshake",
+              reason: "the client sent more than 16 KiB in the TLS handshake",
             },
           },
         ]);
     });
 
     it.each(["GET / HTTP/1.1\r\n\r\n", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"])(
-      "tells of a client that speaks no TLS: %j",
+      "is logged for a plaintext client: %j",
       async (text) => {
         const port = await start();
         const socket = connectPlainly({ host: "127.0.0.1", port });
@@ -757,7 +769,7 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
         await expect
           .poll(() => lines)
           .toMatchObject([
-            { fields: { reason: "the client does not speak TLS" } },
+            { fields: { reason: "the client does not use TLS" } },
           ]);
         expect(refusals).toEqual(["handshake"]);
       },
@@ -787,14 +799,14 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       kind: "no-http2",
       reason: "the client does not offer HTTP/2",
     },
-  ])("says why a handshake failed: $code", ({ code, kind, reason }) => {
+  ])("classifies the handshake error $code", ({ code, kind, reason }) => {
     const error = Object.assign(new Error("over\nthere"), { code });
 
     expect(handshakeRefusal(error)).toEqual({ kind, reason });
   });
 
   it.each(["ECONNRESET", "EPIPE", ""])(
-    "blames nobody for the end of a connection: %j",
+    "does not treat the connection error %j as a refusal",
     (code) => {
       const error = Object.assign(new Error("over"), { code });
 

@@ -4,15 +4,15 @@ import { connect, type Socket } from "node:net";
 import { afterEach, describe, expect, it, vi } from "vitest";
 
 import {
-  startPageServer,
-  type Page,
-  type PageServer,
+  startHttpServer,
+  type HttpResponse,
   type Route,
-} from "../../../../src/function/metrics/page-server.js";
+} from "../../../../src/function/metrics/http-server.js";
+import type { HttpListener } from "../../../../src/function/server/bounded-http.js";
 import { recordOutput } from "../../../support/suite-output.js";
 import { recordingLogger } from "../fixtures.js";
 
-const servers: PageServer[] = [];
+const servers: HttpListener[] = [];
 const sockets: Socket[] = [];
 
 afterEach(async () => {
@@ -20,16 +20,20 @@ afterEach(async () => {
   await Promise.all(servers.splice(0).map((server) => server.close()));
 });
 
-const page: Page = { status: 200, contentType: "text/plain", body: "page" };
+const page: HttpResponse = {
+  status: 200,
+  contentType: "text/plain",
+  body: "page",
+};
 
-/** `/page` is there at once, `/late` when told. */
+/** `/page` responds immediately, and `/late` only after `respond` is called. */
 async function serve() {
-  let answer: () => void = () => undefined;
-  const later = new Promise<Page>((resolve) => {
-    answer = () => resolve(page);
+  let respond: () => void = () => undefined;
+  const later = new Promise<HttpResponse>((resolve) => {
+    respond = () => resolve(page);
   });
   const late = vi.fn(() => later);
-  const server = await startPageServer(
+  const server = await startHttpServer(
     { host: "127.0.0.1", port: 0 },
     "--health-address",
     new Map<string, Route>([
@@ -39,11 +43,11 @@ async function serve() {
     recordingLogger().logger,
   );
   servers.push(server);
-  return { server, answer, lateAsked: () => late.mock.calls.length };
+  return { server, respond, lateRequests: () => late.mock.calls.length };
 }
 
 async function open(
-  { address }: PageServer,
+  { address }: HttpListener,
   localAddress?: string,
 ): Promise<Socket> {
   const [host = "", port] = address.split(":");
@@ -58,19 +62,22 @@ async function open(
   return socket;
 }
 
-/** In the order in which they come. */
-async function openMany(count: number, server: PageServer): Promise<Socket[]> {
+/** Opens connections one at a time, so the first is the oldest. */
+async function openMany(
+  count: number,
+  server: HttpListener,
+): Promise<Socket[]> {
   const opened: Socket[] = [];
   while (opened.length < count) opened.push(await open(server));
   return opened;
 }
 
-function ask(socket: Socket | undefined, path: string): void {
+function sendGet(socket: Socket | undefined, path: string): void {
   socket?.write(`GET ${path} HTTP/1.1\r\nHost: h\r\n\r\n`);
 }
 
-/** What comes in until there is a whole page, or the end. */
-async function answerOf(socket: Socket | undefined): Promise<string> {
+/** Reads until the response is complete or the connection closes. */
+async function readResponse(socket: Socket | undefined): Promise<string> {
   let received = "";
   for await (const chunk of socket ?? []) {
     received += String(chunk);
@@ -80,9 +87,9 @@ async function answerOf(socket: Socket | undefined): Promise<string> {
   return received;
 }
 
-async function isAnswered(socket: Socket | undefined): Promise<boolean> {
-  ask(socket, "/page");
-  return (await answerOf(socket)).startsWith("HTTP/1.1 200 OK\r\n");
+async function isServed(socket: Socket | undefined): Promise<boolean> {
+  sendGet(socket, "/page");
+  return (await readResponse(socket)).startsWith("HTTP/1.1 200 OK\r\n");
 }
 
 const closed = (socket: Socket | undefined) =>
@@ -90,9 +97,9 @@ const closed = (socket: Socket | undefined) =>
     ? Promise.resolve()
     : once(socket.resume(), "close");
 
-describe("function/metrics/page-server", () => {
-  describe("more than 64 connections", () => {
-    it("close the oldest", async () => {
+describe("function/metrics/http-server", () => {
+  describe("at the limit of 64 connections", () => {
+    it("closes the oldest connection", async () => {
       const { server } = await serve();
       const [oldest, second, ...others] = await openMany(64, server);
 
@@ -100,77 +107,77 @@ describe("function/metrics/page-server", () => {
 
       await closed(oldest);
       for (const socket of [next, second, others.at(-1)])
-        expect(await isAnswered(socket)).toBe(true);
+        expect(await isServed(socket)).toBe(true);
     });
 
-    it("close one for each that is too many", async () => {
+    it("closes one connection for each new one", async () => {
       const { server } = await serve();
       const opened = await openMany(64, server);
 
       await Promise.all(Array.from({ length: 10 }, () => open(server)));
 
       await Promise.all(opened.slice(0, 10).map(closed));
-      expect(await isAnswered(opened[10])).toBe(true);
+      expect(await isServed(opened[10])).toBe(true);
     });
 
-    it("are none where others have ended", async () => {
+    it("does not count closed connections", async () => {
       const { server } = await serve();
       const kept = await open(server);
 
       for (let i = 0; i < 100; i++)
-        expect(await isAnswered(await open(server))).toBe(true);
+        expect(await isServed(await open(server))).toBe(true);
 
-      expect(await isAnswered(kept)).toBe(true);
+      expect(await isServed(kept)).toBe(true);
     });
 
-    it("close those that have been answered as those that never asked", async () => {
+    it("treats a connection as idle after its response", async () => {
       const { server } = await serve();
       const oldest = await open(server);
-      ask(oldest, "/page");
+      sendGet(oldest, "/page");
       await vi.waitUntil(() => oldest.bytesRead > 0);
       const [second] = await openMany(63, server);
 
       await open(server);
 
       await closed(oldest);
-      expect(await isAnswered(second)).toBe(true);
+      expect(await isServed(second)).toBe(true);
     });
 
-    it("close none that waits for an answer while there are others", async () => {
-      const { server, answer, lateAsked } = await serve();
-      const asking = await open(server);
-      ask(asking, "/late");
-      await vi.waitUntil(() => lateAsked() === 1);
+    it("closes an idle connection before one with a pending request", async () => {
+      const { server, respond, lateRequests } = await serve();
+      const pending = await open(server);
+      sendGet(pending, "/late");
+      await vi.waitUntil(() => lateRequests() === 1);
       const [idle] = await openMany(63, server);
 
       await open(server);
 
       await closed(idle);
-      answer();
-      expect(await answerOf(asking)).toMatch(/ 200 OK\r\n/);
+      respond();
+      expect(await readResponse(pending)).toMatch(/ 200 OK\r\n/);
     });
 
-    it("close the oldest where all wait for an answer", async () => {
-      const { server, lateAsked } = await serve();
+    it("closes the oldest connection when all have pending requests", async () => {
+      const { server, lateRequests } = await serve();
       const waiting = await openMany(64, server);
-      for (const socket of waiting) ask(socket, "/late");
-      await vi.waitUntil(() => lateAsked() === 64);
+      for (const socket of waiting) sendGet(socket, "/late");
+      await vi.waitUntil(() => lateRequests() === 64);
 
       const next = await open(server);
 
       await closed(waiting[0]);
-      expect(await isAnswered(next)).toBe(true);
+      expect(await isServed(next)).toBe(true);
     });
 
     it.runIf(process.platform === "linux")(
-      "close none of an address that has fewer than another",
+      "closes only connections from the IP address that has the most",
       async () => {
         const { server } = await serve();
         const alone = await open(server, "127.0.0.2");
 
         await openMany(200, server);
 
-        expect(await isAnswered(alone)).toBe(true);
+        expect(await isServed(alone)).toBe(true);
       },
     );
   });

@@ -3,37 +3,42 @@ import { relative, resolve } from "node:path";
 import { locationOf } from "../../common/describe-source.js";
 import { printable } from "../../common/errors.js";
 import type { ModuleSource } from "../../common/ports.js";
-import type { metricMakers } from "./metric-makers.js";
+import type { metricFactories } from "./metric-factories.js";
 
-/** Which modules are measured by themselves. */
-export interface ModuleTimesOptions {
-  /** Whether any is. */
+export interface ModuleDurationOptions {
+  /** Enables per-module run durations. */
   readonly timesModules: boolean;
-  /** Where `Path` modules lie: they are named by their path under it. */
+  /** The directory of `Path` modules. Their label is the path relative to it. */
   readonly moduleDir: string | null;
 }
 
-/** Named in a process's life; those who choose modules may be many. */
+/**
+ * Bounds label cardinality for the life of the process, because tenants can choose any number of
+ * modules.
+ */
 const MAX_NAMES = 100;
 const MAX_NAME_CHARS = 300;
 const OTHER = "other";
 
 /**
- * Upper bounds in seconds. A hundred modules have as many series each: enough to tell a module that is slow
- * now and then from one that always is.
+ * Bucket bounds in seconds. They are few because each of up to 100 modules has a series per bucket,
+ * but enough to distinguish occasional from constant slowness.
  */
 const BUCKETS = [0.01, 0.1, 1, 10];
 
-/** Measures the runs of each module by where it is from; the function returned takes one run. */
-export function addModuleTimes(
-  make: ReturnType<typeof metricMakers>,
-  { moduleDir, timesModules }: ModuleTimesOptions,
+/**
+ * Adds the per-module run duration histogram, labelled by location. The returned function records
+ * one run.
+ */
+export function addModuleDurations(
+  make: ReturnType<typeof metricFactories>,
+  { moduleDir, timesModules }: ModuleDurationOptions,
 ): (source: ModuleSource, seconds: number) => void {
   if (!timesModules) return () => undefined;
   const runs = make.histogram(
     {
       name: "function_wasm_module_run_duration_by_module_seconds",
-      help: "How long the runs of a module took in the sandbox, however they ended.",
+      help: "Duration of runs in the sandbox, by module, for all outcomes.",
       labels: ["module"],
     },
     BUCKETS,
@@ -51,7 +56,7 @@ export function addModuleTimes(
   };
 }
 
-/** Nothing in it may be a secret. */
+/** The label value for a module. It must not contain secrets. */
 function nameOf(source: ModuleSource, moduleDir: string | null): string {
   if (source.type !== "Path") return locationOf(source);
   const directory = resolve(moduleDir ?? ".");

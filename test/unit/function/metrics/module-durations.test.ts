@@ -25,8 +25,8 @@ const file = (path: string): ModuleSource => ({
   ...{ type: "Path", path, manifestPath: null },
 });
 
-/** The page after one run of each source. */
-async function pageAfter(
+/** Records one run for each source, and returns the rendered metrics. */
+async function scrapeAfter(
   sources: readonly ModuleSource[],
   timesModules = true,
 ): Promise<string> {
@@ -37,7 +37,7 @@ async function pageAfter(
   return (await exposition(undefined)).body;
 }
 
-/** How many runs each name has on a page. */
+/** The number of runs for each `module` label. */
 function countsIn(page: string): Readonly<Record<string, number>> {
   const families = readMetricsPage(page);
   const samples = families.flatMap((family) =>
@@ -48,15 +48,15 @@ function countsIn(page: string): Readonly<Record<string, number>> {
   );
 }
 
-describe("function/metrics/module-times", () => {
-  it("measures no module by itself by default", async () => {
-    const page = await pageAfter([oci("ghcr.io/a/b:v1")], false);
+describe("function/metrics/module-durations", () => {
+  it("exposes no per-module series when disabled", async () => {
+    const page = await scrapeAfter([oci("ghcr.io/a/b:v1")], false);
 
     expect(page).not.toContain(METRIC);
   });
 
-  it("has one name for all versions of a module, and no secret in it", async () => {
-    const page = await pageAfter([
+  it("uses one label for all versions of a module, without secrets", async () => {
+    const page = await scrapeAfter([
       oci("ghcr.io/a/b:v1"),
       oci(`ghcr.io/a/b:v2@${DIGEST}`),
       oci("nginx:1"),
@@ -75,17 +75,17 @@ describe("function/metrics/module-times", () => {
     });
   });
 
-  it("names a hundred, and has one name for all others", async () => {
+  it("labels the first 100 modules and counts the rest as other", async () => {
     const sources = Array.from({ length: 103 }, (_, n) => file(`${n}.wasm`));
 
-    const counts = countsIn(await pageAfter([...sources, file("0.wasm")]));
+    const counts = countsIn(await scrapeAfter([...sources, file("0.wasm")]));
 
     expect(Object.keys(counts)).toHaveLength(101);
     expect(counts).toMatchObject({ "0.wasm": 2, "99.wasm": 1, other: 3 });
   });
 
-  it("writes a name on one line, and no endless one", async () => {
-    const page = await pageAfter([
+  it("escapes newlines in a label and truncates a long one", async () => {
+    const page = await scrapeAfter([
       ...["a\nfunction_wasm_forged 7", "b".repeat(10_000)].map(file),
     ]);
 

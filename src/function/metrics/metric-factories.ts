@@ -1,28 +1,26 @@
 import { Counter, Gauge, Histogram, type Registry } from "prom-client";
 
-/** What a metric is called, what it tells, and the names of its labels. */
-export interface MetricText<L extends string> {
+export interface MetricDefinition<L extends string> {
   readonly name: string;
   readonly help: string;
-  /** Their values are constants, or the number of series would grow without bound. */
+  /** Label names. Their values must be constants, to bound cardinality. */
   readonly labels: readonly L[];
 }
 
-/** The labels that make a series of a metric. */
+/** The label values that identify one series. */
 export type SeriesLabels<L extends string> = Readonly<Record<L, string>>;
 
 /**
- * Returns what makes the metrics of a registry. Each maker returns a function that makes a series,
- * which is on the page from then on, and that returns how the series is fed.
+ * Returns factories for a registry's metrics. Each factory returns a function that creates a
+ * series, which is exposed from then on, and returns the function that updates it.
  *
- * Counters and gauges are numbers of our own, which the registry asks for when it writes a page:
- * prom-client puts a key together and checks every label for each count, which takes longer than a
- * request may spend on all its metrics.
+ * Counters and gauges are plain numbers that the registry collects at scrape time. prom-client
+ * builds a key and validates every label on each update, which is too slow for the request path.
  */
-export function metricMakers(registry: Registry) {
+export function metricFactories(registry: Registry) {
   const registers = [registry];
   return {
-    counter<L extends string>({ name, help, labels }: MetricText<L>) {
+    counter<L extends string>({ name, help, labels }: MetricDefinition<L>) {
       const series: Series<L>[] = [];
       new Counter({
         name,
@@ -42,7 +40,7 @@ export function metricMakers(registry: Registry) {
       };
     },
 
-    gauge<L extends string>({ name, help, labels }: MetricText<L>) {
+    gauge<L extends string>({ name, help, labels }: MetricDefinition<L>) {
       const series: Series<L>[] = [];
       new Gauge({
         name,
@@ -63,7 +61,7 @@ export function metricMakers(registry: Registry) {
 
     /** `buckets` are upper bounds in seconds. */
     histogram<L extends string>(
-      { name, help, labels }: MetricText<L>,
+      { name, help, labels }: MetricDefinition<L>,
       buckets: readonly number[],
     ) {
       const histogram = new Histogram<L>({
@@ -84,14 +82,17 @@ export function metricMakers(registry: Registry) {
   };
 }
 
-/** Makes a series for each of `values` now; the function returned feeds the one of its value. */
+/**
+ * Creates a series for each of `values` up front, and returns a function that updates the series
+ * for a value.
+ */
 export function seriesOf<V, A extends unknown[]>(
   values: readonly V[],
   make: (value: V) => (...args: A) => void,
 ): (value: V, ...args: A) => void {
-  const feeds = new Map(values.map((value) => [value, make(value)]));
+  const updaters = new Map(values.map((value) => [value, make(value)]));
   return (value, ...args) => {
-    feeds.get(value)?.(...args);
+    updaters.get(value)?.(...args);
   };
 }
 

@@ -13,38 +13,38 @@ import {
 } from "../server/bounded-http.js";
 import type { ListenAddress } from "../server/listen-address.js";
 
-/** An answer to GET. */
-export interface Page {
+/** The response to a GET request. */
+export interface HttpResponse {
   readonly status: number;
-  /** With version and charset. */
+  /** Includes any version and charset. */
   readonly contentType: string;
   readonly body: string;
 }
 
-/** Makes the page at a path, for an Accept header. What it throws is a 500. */
-export type Route = (accept: string | undefined) => Page | Promise<Page>;
-
-export type PageServer = HttpListener;
+/** Handles a GET request for one path. An exception becomes a 500 response. */
+export type Route = (
+  accept: string | undefined,
+) => HttpResponse | Promise<HttpResponse>;
 
 /**
- * Serves pages over plain HTTP to anybody who can connect, and nothing but pages.
- * @param routes by path, `/metrics`
- * @param flag where the operator gave the address
+ * Serves read-only endpoints (GET and HEAD) over plain HTTP, without authentication.
+ * @param routes handlers by path, such as `/metrics`
+ * @param flag the flag that set the address, for error messages
  * @throws FunctionError start-refused
  */
-export async function startPageServer(
+export async function startHttpServer(
   address: ListenAddress,
   flag: string,
   routes: ReadonlyMap<string, Route>,
   logger: Logger,
-): Promise<PageServer> {
+): Promise<HttpListener> {
   const server = createServer(HTTP_LIMITS, (request, response) => {
-    void answer(request, response, routes, logger);
+    void handle(request, response, routes, logger);
   });
   return await listenBounded(server, address, flag, logger);
 }
 
-async function answer(
+async function handle(
   request: IncomingMessage,
   response: ServerResponse,
   routes: ReadonlyMap<string, Route>,
@@ -62,10 +62,10 @@ async function answer(
     return;
   }
   try {
-    const page = await route(request.headers.accept);
-    send(response, page.status, page.contentType, page.body);
+    const result = await route(request.headers.accept);
+    send(response, result.status, result.contentType, result.body);
   } catch (thrown) {
-    logger.error({ path, reason: errorText(thrown) }, "cannot make a page");
+    logger.error({ path, reason: errorText(thrown) }, "HTTP endpoint failed");
     refuse(response, 500, "internal error");
   }
 }
@@ -76,13 +76,13 @@ function pathOf(request: IncomingMessage): string {
   return end === -1 ? target : target.slice(0, end);
 }
 
-/** Ends the connection too, for otherwise the request's body would be read to its end. */
+/** Also closes the connection, or Node would read the whole request body. */
 function refuse(response: ServerResponse, status: number, text: string): void {
   response.setHeader("connection", "close");
   send(response, status, "text/plain; charset=utf-8", `${text}\n`);
 }
 
-/** Node sends no body to HEAD. */
+/** Node omits the body for HEAD requests. */
 function send(
   response: ServerResponse,
   status: number,
