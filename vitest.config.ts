@@ -13,7 +13,6 @@ const unitAlone = [
   "test/unit/loader/loader-full-disk.test.ts",
   "test/unit/loader/oci/archives/unzstd-process.test.ts",
   "test/unit/loader/store/temporary-file.test.ts",
-  "test/unit/support/tools.test.ts",
 ];
 
 /** These have the machine to themselves. */

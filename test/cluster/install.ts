@@ -97,8 +97,8 @@ export function functionPods() {
 }
 
 /**
- * The value of one series on a pod's metrics page.
- * @param series its name and labels, as the page writes them
+ * The value of one series at a pod's /metrics.
+ * @param series its name and labels, in the exposition format
  */
 export function metricOf(pod: string, series: string): number {
   const path = `/api/v1/namespaces/crossplane-system/pods/${pod}:8080/proxy/metrics`;

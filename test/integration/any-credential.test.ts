@@ -18,9 +18,14 @@ const PERMIT_ALL =
 
 /** A module that reports whether its request has the credential `name`. */
 function detector(name: string) {
-  const saying = (message: string) => ({ results: [{ severity: 3, message }] });
+  const responseWith = (message: string) => ({
+    results: [{ severity: 3, message }],
+  });
   const when = `value-of-${name}`;
-  return cannedModule(saying("absent"), { when, then: saying("present") });
+  return cannedModule(responseWith("absent"), {
+    when,
+    then: responseWith("present"),
+  });
 }
 
 describe('requires.credentials: ["*"]', () => {

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 
 const PROGRAM = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
 
-/** The built program, as a shell runs it. */
+/** Runs the built program. */
 function run(...argv: string[]) {
   const { status, stdout, stderr } = spawnSync(
     process.execPath,
@@ -16,7 +16,7 @@ function run(...argv: string[]) {
 }
 
 describe("integration/command-line", () => {
-  it("takes a mistyped command for one", () => {
+  it("suggests the closest command for a typo", () => {
     expect(run("validat", "f.yaml", "--xr", "x.yaml")).toEqual({
       code: 2,
       stdout: "",
@@ -24,7 +24,7 @@ describe("integration/command-line", () => {
     });
   });
 
-  it("says that serve takes no argument", () => {
+  it("refuses a positional argument to serve", () => {
     expect(run("serve", "extra")).toEqual({
       code: 2,
       stdout: "",
@@ -33,7 +33,7 @@ describe("integration/command-line", () => {
     });
   });
 
-  it("says that serve is the default", () => {
+  it("names serve as the default command in --help", () => {
     const { code, stdout, stderr } = run("--help");
 
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });

@@ -26,14 +26,14 @@ interface Recipe {
   readonly title: string;
   readonly composition: string;
   readonly xr: string;
-  /** `src/function.ts`, where there is one. */
+  /** `src/function.ts`, or empty. */
   readonly source: string;
   readonly command: string;
   /** YAML blocks after the Composition and the XR's spec. */
   readonly otherYaml: readonly string[];
-  /** `policy.cedar`, where there is one. */
+  /** `policy.cedar`, or empty. */
   readonly policy: string;
-  /** What is shown when it goes wrong. */
+  /** The error message that the recipe shows. */
   readonly message: string;
 }
 
@@ -41,7 +41,10 @@ interface Composition {
   readonly spec: { pipeline: { readonly input: JsonObject }[] };
 }
 
-/** What docs/cookbook.md promises. Nothing here fetches a module: no host that the page names is ever asked. */
+/**
+ * Tests the recipes of docs/cookbook.md. No module is fetched, so the page's hosts are never
+ * contacted.
+ */
 describe.concurrent("integration/cookbook", () => {
   let dir = "";
 
@@ -62,7 +65,7 @@ describe.concurrent("integration/cookbook", () => {
     },
   );
 
-  it("refuses another team's module, and does without a hook", async () => {
+  it("refuses another team's module, and admits an XR without a hook", async () => {
     const foreign = teams.xr.replace("acme/team-a/", "acme/team-b/");
     const none = hook.xr.replace(/^spec:.*/msu, "spec: {}");
 
@@ -73,12 +76,12 @@ describe.concurrent("integration/cookbook", () => {
     expect(admitted.output).toContain("\n1 admitted, 0 refused, ");
   });
 
-  it("has a hook that adds a ConfigMap, and may change nothing else", async () => {
+  it("lets the hook add a ConfigMap, and refuses any other change", async () => {
     const bucket = stateWithBucket("eu-west-1");
     const other = stateWithBucket("us-east-1");
 
-    const added = await answer(hook, { observed: bucket, desired: bucket });
-    const changed = await answer(hook, { observed: bucket, desired: other });
+    const added = await runRecipe(hook, { observed: bucket, desired: bucket });
+    const changed = await runRecipe(hook, { observed: bucket, desired: other });
 
     expect(added.desired?.resources["hook-settings"]?.resource).toMatchObject({
       kind: "ConfigMap",
@@ -88,11 +91,11 @@ describe.concurrent("integration/cookbook", () => {
     expect((await render(hook, changed)).output).toContain(hook.message);
   });
 
-  it("labels everything, and asks for the cost center", async () => {
+  it("labels every resource, and requires a cost center", async () => {
     const desired = stateWithBucket("eu-west-1");
 
-    const labelled = await answer(labels, { desired });
-    const refused = await answer({ ...labels, xr: "spec: {}" }, { desired });
+    const labelled = await runRecipe(labels, { desired });
+    const refused = await runRecipe({ ...labels, xr: "spec: {}" }, { desired });
 
     expect(labelled.desired?.resources["bucket"]?.resource).toMatchObject({
       metadata: {
@@ -103,12 +106,12 @@ describe.concurrent("integration/cookbook", () => {
     expect(refused.results).toMatchObject([{ message: labels.message }]);
   });
 
-  it("has a gate that keeps to Europe, and may change nothing", async () => {
+  it("lets the gate accept only European regions, and refuses any change by it", async () => {
     const european = stateWithBucket("eu-west-1");
     const american = stateWithBucket("us-east-1");
 
-    const passed = await answer(gate, { desired: european });
-    const refused = await answer(gate, { desired: american });
+    const passed = await runRecipe(gate, { desired: european });
+    const refused = await runRecipe(gate, { desired: american });
     const changed = await render(gate, { ...refused, results: [] });
 
     expect(passed).toMatchObject({ results: [], desired: european });
@@ -116,13 +119,15 @@ describe.concurrent("integration/cookbook", () => {
     expect(changed.output).toContain("does not permit (composeResource)");
   });
 
-  it("has a function that reads the EnvironmentConfig", async () => {
+  it("reads the EnvironmentConfig from the context", async () => {
     const [, config] = parseAllDocuments(environment.composition);
     const { data } = config?.toJS() as { data: JsonObject };
     const key = "apiextensions.crossplane.io/environment";
 
-    const configured = await answer(environment, { context: { [key]: data } });
-    const refused = await answer(environment, { context: { [key]: {} } });
+    const configured = await runRecipe(environment, {
+      context: { [key]: data },
+    });
+    const refused = await runRecipe(environment, { context: { [key]: {} } });
 
     expect(configured.desired?.resources["settings"]?.resource).toMatchObject({
       data: { DOMAIN: "example.com" },
@@ -192,7 +197,7 @@ describe.concurrent("integration/cookbook", () => {
     expect(refused.output).toContain(lookup.message);
   });
 
-  /** Runs a command of function-wasm as a reader does, in a folder of its own. */
+  /** Runs a function-wasm command in a new directory. */
   async function run(
     command: string | readonly string[],
     composition: string,
@@ -221,8 +226,8 @@ describe.concurrent("integration/cookbook", () => {
     });
   }
 
-  /** What the recipe's function answers to its Input and XR, without WebAssembly. */
-  async function answer(
+  /** Runs the recipe's function on its Input and XR in Node, without WebAssembly. */
+  async function runRecipe(
     { source, composition, xr }: Recipe,
     request: {
       readonly observed?: ReturnType<typeof stateWithBucket>;
@@ -247,7 +252,7 @@ describe.concurrent("integration/cookbook", () => {
     return fromBinary(RunFunctionResponseSchema, bytes);
   }
 
-  /** Renders a bucket, and then the recipe's own step with a module that gives this answer. */
+  /** Renders a bucket, and then the recipe's step with a module that returns `response`. */
   async function render(
     { composition, xr }: Recipe,
     response: RunFunctionResponse,

@@ -35,7 +35,7 @@ describe.skipIf(missingTool("openssl"))("integration/egress failures", () => {
     await rm(dir, { recursive: true });
   });
 
-  /** @param abi that of the manifest; null = no manifest */
+  /** @param abi the manifest's ABI, or null for no manifest */
   async function run(module: Uint8Array, abi: 1 | 2 | null, ...args: string[]) {
     await writeFile(join(dir, "m.wasm"), module);
     const manifest = join(dir, "manifest.yaml");

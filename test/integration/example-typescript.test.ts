@@ -34,14 +34,14 @@ const example = fileURLToPath(
 );
 const NAME = "team-labels";
 
-/** Installing and building takes half a minute on a quiet machine. */
+/** Installing and building takes half a minute on an idle machine. */
 const TIMEOUT_MS = 600_000;
 
-/** The folder as `module init` writes it, in a place and with a name of its own. */
+/** The template as `module init` writes it, with another name and location. */
 describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
   let dir: string;
   let folder: string;
-  let built: Ended;
+  let built: CommandResult;
 
   beforeAll(async () => {
     dir = await mkdtemp(join(tmpdir(), "example-typescript-"));
@@ -54,8 +54,11 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
   });
 
   /** Runs a program in the folder. */
-  async function run(command: string, ...args: string[]): Promise<Ended> {
-    return await end(command, args, {
+  async function run(
+    command: string,
+    ...args: string[]
+  ): Promise<CommandResult> {
+    return await execute(command, args, {
       cwd: folder,
       env: { ...process.env, XDG_CACHE_HOME: join(dir, "cache") },
     });
@@ -69,7 +72,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     );
   });
 
-  it("has unit tests that need no WebAssembly, and types that hold", async () => {
+  it("passes its unit tests and type check without WebAssembly", async () => {
     const [tests, types] = await Promise.all([
       run("npm", "test"),
       run("npm", "run", "check"),
@@ -80,7 +83,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     expect(types).toMatchObject({ code: 0 });
   });
 
-  it("is run by module run", async () => {
+  it("runs with module run", async () => {
     const args = ["module", "run", `out/${NAME}.wasm`, "--xr", "xr.yaml"];
     const greeted = await run(program, ...args, "--config", "{greeting: hi}");
     const refused = await run(
@@ -97,7 +100,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     );
   });
 
-  it("is rendered with its Composition", async () => {
+  it("renders with its Composition", async () => {
     const { code, stdout } = await run(
       program,
       ...["render", "xr.yaml", "composition.yaml", "--module-dir", "out"],
@@ -114,8 +117,8 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
 
   it.each([
     { name: "without Node", programs: {} },
-    { name: "with an old one", programs: { node: "exit 1", npm: "exit 0" } },
-  ])("exits with 69 and one sentence $name", async ({ name, programs }) => {
+    { name: "with an old Node", programs: { node: "exit 1", npm: "exit 0" } },
+  ])("exits with 69 and a one-line error $name", async ({ name, programs }) => {
     const bin = join(dir, name);
     await mkdir(bin);
     for (const [file, script] of Object.entries({
@@ -126,7 +129,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
         mode: 0o755,
       });
 
-    const { code, stderr } = await end("/bin/bash", ["build"], {
+    const { code, stderr } = await execute("/bin/bash", ["build"], {
       cwd: folder,
       env: { PATH: bin },
     });
@@ -149,7 +152,7 @@ describe(
       };
       await writeLegacyProject(dir);
 
-      expect(await end("./build", [], options)).toMatchObject({ code: 0 });
+      expect(await execute("./build", [], options)).toMatchObject({ code: 0 });
       const args = [
         "module",
         "run",
@@ -157,7 +160,7 @@ describe(
         "--xr",
         join(example, "xr.yaml"),
       ];
-      const greeted = await end(
+      const greeted = await execute(
         program,
         [...args, "--config", "{greeting: hi}"],
         options,
@@ -233,17 +236,17 @@ describe("integration/example-typescript/helpers", () => {
   });
 });
 
-interface Ended {
+interface CommandResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-async function end(
+async function execute(
   command: string,
   args: readonly string[],
   options: { cwd: string; env: NodeJS.ProcessEnv },
-): Promise<Ended> {
+): Promise<CommandResult> {
   return await new Promise((resolve) => {
     execFile(command, args, options, (error, stdout, stderr) => {
       resolve({ code: Number(error?.code ?? 0), stdout, stderr });
@@ -251,14 +254,14 @@ async function end(
   });
 }
 
-/** Copies the folder with another word for `greeter`. */
+/** Copies the template, and replaces `greeter` with `name`. */
 async function copyAs(name: string, to: string): Promise<void> {
-  const made = ["node_modules", "wasmfn/node_modules", "out"].map((made) =>
-    join(example, made),
+  const generated = ["node_modules", "wasmfn/node_modules", "out"].map(
+    (generated) => join(example, generated),
   );
   await cp(example, to, {
     recursive: true,
-    filter: (source) => !made.includes(source),
+    filter: (source) => !generated.includes(source),
   });
   for (const entry of await readdir(to, {
     recursive: true,

@@ -15,7 +15,7 @@ import { missingTool } from "../support/tools.js";
 
 describe.skipIf(missingTool("go"))("integration/examples-go", () => {
   it.each(["go-raw", "go"])(
-    "%s greets like every other example, from quick code and from its snapshot",
+    "%s returns the expected greeting from baseline code and from its snapshot",
     async (example) => {
       const dir = await mkdtemp(join(tmpdir(), "examples-test-"));
       onTestFinished(() => rm(dir, { recursive: true, force: true }));

@@ -173,7 +173,7 @@ describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
     });
   }
 
-  /** What every client does. */
+  /** The tests that every HTTP client must pass. */
   function itSendsRequests(language: Language, defaults: JsonObject = {}) {
     const send = async (config: JsonObject, isGranted = true) =>
       (await sendAll(language, { ...defaults, ...config }, isGranted))[0];
@@ -254,7 +254,7 @@ describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
       },
     );
 
-    it("follows redirects unless told not to", async () => {
+    it("follows redirects unless they are disabled", async () => {
       const url = `${servers.http}/redirect?status=307&to=${servers.https}/echo`;
       const request = { method: "POST", url, body: GREETING };
 

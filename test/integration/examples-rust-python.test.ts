@@ -39,7 +39,7 @@ import { missingTool } from "../support/tools.js";
 const TIMEOUT_MS = 900_000;
 const program = join(root, "dist/main.js");
 
-/** What `greeter` becomes: a name that other things have, too. */
+/** Replaces `greeter`. It deliberately collides with a standard library module. */
 const NAME = "json";
 
 const examples = [
@@ -48,7 +48,7 @@ const examples = [
     isSkipped: () => missingTool("rustc"),
     invalidLabel: "config.labels.team: expected a string, got number",
     env: { CARGO_TARGET_DIR: join(root, "build/examples-rust") },
-    /** Adds tests of the helpers to those that come with the example, and says how to run them. */
+    /** Adds the helpers' tests to the template's, and returns the test command. */
     async addTests(dir: string): Promise<string> {
       await copyTests("rust/wasmfn_tests.rs", join(dir, "src/wasmfn_tests.rs"));
       await appendFile(
@@ -67,7 +67,7 @@ const examples = [
   },
 ] as const;
 
-/** Each is copied, built, tested and run, as by somebody who begins with it. */
+/** Copies, builds, tests and runs each template as a new module author would. */
 describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
   let parent = "";
   beforeAll(async () => {
@@ -92,7 +92,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
         expect(code, output).toBe(0);
       }, TIMEOUT_MS);
 
-      it("passes its tests, and its helpers pass theirs", async () => {
+      it("passes its own tests and those of its helpers", async () => {
         const command = await addTests(at(""));
 
         const { code, output } = await run(`${command} 2>&1`);
@@ -101,7 +101,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
         expect(output).toMatch(/wasmfn_tests|test_fn/);
       });
 
-      it("greets in module run", async () => {
+      it("returns a greeting with module run", async () => {
         const { code, output } = await run(
           `node ${program} module run out/${NAME}.wasm --xr xr.yaml --config '{greeting: hi}' --output json`,
         );
@@ -113,7 +113,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
         });
       });
 
-      it("is rendered with its Composition", async () => {
+      it("renders with its Composition", async () => {
         const { code, output } = await run(
           `node ${program} render xr.yaml composition.yaml --xrd xrd.yaml --module-dir out`,
         );
@@ -133,21 +133,24 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
         });
       });
 
-      it("keeps what it does not know, and all that is desired when it fails", async () => {
+      it("preserves unknown fields, and keeps the desired state on failure", async () => {
         const engine = await startEngine({ fastFirstCompile: true });
         try {
           const bytes = await readFile(at(`out/${NAME}.wasm`));
           const module = await engine.load(bytes);
-          const answer = async (config: JsonObject) => {
-            const request = toBinary(RunFunctionRequestSchema, asking(config));
-            const call = { request, memoryBytes: 256 * MiB };
-            const response = await engine.run(module, call);
-            expect(await engine.run(module, call)).toEqual(response);
+          const call = async (config: JsonObject) => {
+            const request = toBinary(
+              RunFunctionRequestSchema,
+              requestWith(config),
+            );
+            const options = { request, memoryBytes: 256 * MiB };
+            const response = await engine.run(module, options);
+            expect(await engine.run(module, options)).toEqual(response);
             return fromBinary(RunFunctionResponseSchema, response);
           };
 
-          const good = await answer({ labels: { team: "platform" } });
-          const bad = await answer({ labels: { team: 7 } });
+          const good = await call({ labels: { team: "platform" } });
+          const bad = await call({ labels: { team: 7 } });
 
           for (const { meta, context } of [good, bad]) {
             expect(meta).toMatchObject({ tag: "tag", ttl: { seconds: 60n } });
@@ -174,7 +177,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
               $unknown,
             }),
           );
-          expect(bad.desired).toEqual(asking({}).desired);
+          expect(bad.desired).toEqual(requestWith({}).desired);
           expect(bad.results).toMatchObject([
             {
               severity: Severity.FATAL,
@@ -208,7 +211,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
       tools: { python3: "exit 1" },
       want: "this needs Python 3.11 or newer with venv: install python3 and python3-venv",
     },
-  ])("says what to install for $language: $want", async (row) => {
+  ])("names the missing toolchain for $language: $want", async (row) => {
     const dir = await mkdtemp(join(parent, "missing-"));
     await copyExample(row.language, dir);
     for (const [tool, script] of Object.entries(row.tools))
@@ -227,7 +230,7 @@ const $unknown: UnknownField[] = [
   { no: 100, wireType: WireType.Varint, data: new Uint8Array([7]) },
 ];
 
-function asking(config: JsonObject): RunFunctionRequest {
+function requestWith(config: JsonObject): RunFunctionRequest {
   return create(RunFunctionRequestSchema, {
     meta: { tag: "tag" },
     observed: { composite: { resource: { metadata: { name: "world" } } } },
@@ -250,7 +253,7 @@ async function copyTests(name: string, to: string): Promise<void> {
   await copyFile(join(root, "test/guests/examples", name), to);
 }
 
-/** As `module init` does: with another name in every file. */
+/** Copies a template and renames the module in every file, as `module init` does. */
 async function copyExample(language: string, to: string): Promise<void> {
   const from = `examples/${language}/`;
   for (const file of committedFiles()) {

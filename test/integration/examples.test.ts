@@ -19,7 +19,7 @@ import {
 } from "../support/examples.js";
 import { missingTool, type Tool } from "../support/tools.js";
 
-/** Every example is built from source, served by the program and rendered by the program. */
+/** Builds each example from source, and runs it with the built program's `serve` and `render`. */
 describe("integration/examples", () => {
   let dir: string;
   let server: ServerProcess;
@@ -45,7 +45,7 @@ describe("integration/examples", () => {
   ];
   for (const { example, abi, tool } of greeters) {
     it.skipIf(tool !== undefined && missingTool(tool))(
-      `${example} greets like every other example (ABI v${abi})`,
+      `${example} returns the expected greeting (ABI v${abi})`,
       async () => {
         await build(example);
 
@@ -109,11 +109,11 @@ describe("integration/examples", () => {
     900_000,
   );
 
-  it("keeps what an earlier step desired, and adds labels to it", async () => {
+  it("passes the greeter's desired state through a later step", async () => {
     await build("typescript");
     await build("wat");
 
-    // The echo must hand on what the greeter desired.
+    // The echo module must return the greeter's desired state.
     const { code, output } = await render("typescript", {
       thenStep: "wat",
     });
@@ -122,7 +122,7 @@ describe("integration/examples", () => {
     expect(documents(output)).toEqual(expectedDocuments);
   }, 600_000);
 
-  it("answers a greeting that is no string with a fatal result", async () => {
+  it("returns a fatal result for a greeting that is not a string", async () => {
     await build("typescript");
 
     const { code, output } = await render("typescript", {

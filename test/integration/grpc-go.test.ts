@@ -32,7 +32,7 @@ import { missingTool } from "../support/tools.js";
 
 const MB = 1024 * 1024;
 
-/** Crossplane's own client, over the network, against the built program. */
+/** Calls the built program with grpc-go, the client that Crossplane uses. */
 describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
   let dir: string;
   let client: string;
@@ -103,7 +103,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
         method: "v1beta1",
         modulePath: "echo-component.wasm",
       },
-    ])("answers $name", async ({ method, modulePath }) => {
+    ])("serves $name", async ({ method, modulePath }) => {
       const request = runFunctionRequest({ modulePath, timeout: "5s" });
 
       const result = await call(server, request, "--method", method);
@@ -115,7 +115,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       expect(hex(response.desired)).toBe(hex(smallState()));
     });
 
-    it("answers 100 calls at once on one connection, all alike", async () => {
+    it("returns identical responses to 100 concurrent calls on one connection", async () => {
       const file = join(dir, "concurrent");
       const request = runFunctionRequest({
         modulePath: "echo.wasm",
@@ -146,7 +146,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       expect(hex(response.desired)).toBe(hex(treeState(100_000)));
     });
 
-    it("ends a module that never returns when the call's deadline passes", async () => {
+    it("stops an endless module at the call's deadline", async () => {
       const request = runFunctionRequest({
         modulePath: "spin.wasm",
         timeout: "20s",
@@ -154,7 +154,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
 
       const result = await call(server, request, "--deadline", "300ms");
 
-      // Either side may notice first; what counts is that somebody says so.
+      // Either the client or the server may detect the deadline first.
       const fatal =
         result.code === "OK"
           ? readResponse(Buffer.from(result.responseHex, "hex")).fatal
@@ -165,7 +165,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       ).toBe(true);
     });
 
-    it("cuts a module at the Input's limits.timeout and says so", async () => {
+    it("stops a module at the Input's limits.timeout, and names the limit", async () => {
       const request = runFunctionRequest({
         modulePath: "spin.wasm",
         timeout: "200ms",
@@ -197,7 +197,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       });
     });
 
-    it("refuses bytes that are no protobuf with INVALID_ARGUMENT", async () => {
+    it("refuses a request that is not protobuf with INVALID_ARGUMENT", async () => {
       const result = await call(
         server,
         Buffer.from("<html>no protobuf</html>"),
@@ -206,7 +206,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       expect(result.code).toBe("InvalidArgument");
     });
 
-    it("answers a module that does not exist with a fatal result that names it", async () => {
+    it("returns a fatal result that names a missing module", async () => {
       const result = await call(
         server,
         runFunctionRequest({ modulePath: "absent.wasm", timeout: "5s" }),
@@ -237,7 +237,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       { name: "a core module", modulePath: "echo.wasm" },
       { name: "a component", modulePath: "echo-component.wasm" },
     ])(
-      "answers a request with 11 MB of observed state: $name",
+      "serves a request with 11 MB of observed state: $name",
       async ({ modulePath }) => {
         const request = runFunctionRequest({
           modulePath,
@@ -255,7 +255,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       },
     );
 
-    it("ends a run that its caller cancels, and gives its slot to the next", async () => {
+    it("stops a cancelled run and frees its slot", async () => {
       const spin = runFunctionRequest({
         modulePath: "spin.wasm",
         timeout: "1h",
@@ -269,7 +269,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       const next = await call(server, echo);
 
       expect(cancelled.code).toBe("Canceled");
-      // The only slot is free again only when the cancelled run has really ended.
+      // There is one slot, so this call succeeds only if the cancelled run has stopped.
       expect(next).toMatchObject({ code: "OK" });
       expect(
         readResponse(Buffer.from(next.responseHex, "hex")).fatal,
@@ -280,7 +280,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
   describe("a server with Crossplane's certificates", () => {
     let server: ServerProcess;
     let certs: string;
-    /** Of another authority with the same name. */
+    /** Certificates from another CA with the same name. */
     let foreign: string;
 
     beforeAll(async () => {
@@ -291,17 +291,22 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       server = await serve("--tls-certs-dir", join(certs, "server"));
     });
 
-    /** The flags of a client that trusts one authority and shows a certificate, or none. */
-    const flagsOf = (trusted: string, shown: string | null) => [
+    /** The flags for a client that trusts one CA and optionally presents a certificate. */
+    const flagsOf = (trusted: string, presented: string | null) => [
       ...["--ca", join(trusted, "client", "ca.crt")],
       ...["--server-name", "function-wasm.crossplane-system"],
-      ...(shown === null
+      ...(presented === null
         ? []
-        : ["--cert", join(shown, "tls.crt"), "--key", join(shown, "tls.key")]),
+        : [
+            "--cert",
+            join(presented, "tls.crt"),
+            "--key",
+            join(presented, "tls.key"),
+          ]),
     ];
 
     it.skipIf(missingTool("openssl"))(
-      "has leaves that OpenSSL takes for self-signed",
+      "generates leaf certificates that OpenSSL considers self-signed",
       () => {
         for (const name of ["server", "client"]) {
           const verify = () =>
@@ -320,13 +325,14 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
     );
 
     it.each(["server", "client"])(
-      "has leaves of Crossplane's shape: %s",
+      "generates a leaf certificate like Crossplane's: %s",
       async (name) => {
         const read = (file: string) => readFile(join(certs, name, file));
         const authority = new X509Certificate(await read("ca.crt"));
         const leaf = new X509Certificate(await read("tls.crt"));
         const ends = new Date(leaf.validTo);
-        // Of subjectKeyIdentifier and authorityKeyIdentifier, 2.5.29.14 and .35, in DER.
+        // The DER encodings of subjectKeyIdentifier (2.5.29.14) and authorityKeyIdentifier
+        // (2.5.29.35).
         const identifiers = ["0603551d0e", "0603551d23"];
 
         expect(leaf.subject.split("\n").sort()).toEqual([
@@ -354,7 +360,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
     );
 
     it.each(["v1", "v1beta1"])(
-      "answers a client that shows its certificate: %s",
+      "serves a client with a valid certificate: %s",
       async (method) => {
         const result = await call(
           server,
@@ -373,40 +379,44 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
     it.each([
       { name: "no certificate", trusted: "certs", shown: null },
       {
-        name: "one of another authority with the same name",
+        name: "a certificate from another CA with the same name",
         trusted: "certs",
         shown: "foreign/client",
       },
-      { name: "one for servers", trusted: "certs", shown: "certs/server" },
+      { name: "a server certificate", trusted: "certs", shown: "certs/server" },
       {
-        name: "its own, but does not accept the server's",
+        name: "a valid certificate but does not trust the server's",
         trusted: "foreign",
         shown: "certs/client",
       },
-    ])("refuses a client that shows $name", async ({ trusted, shown }) => {
-      // One that has refused another lets nobody of that address in for a while.
-      const strict = await serve("--tls-certs-dir", join(certs, "server"));
-      const result = await call(
-        strict,
-        runFunctionRequest({ modulePath: "echo.wasm", timeout: "5s" }),
-        ...flagsOf(
-          join(dir, trusted),
-          shown === null ? null : join(dir, shown),
-        ),
-        ...["--connect-within", "100ms", "--deadline", "500ms"],
-      );
+    ])(
+      "does not serve a client that presents $name",
+      async ({ trusted, shown: presented }) => {
+        // Use a new server: after a refusal, it throttles handshakes from that address.
+        const strict = await serve("--tls-certs-dir", join(certs, "server"));
+        const result = await call(
+          strict,
+          runFunctionRequest({ modulePath: "echo.wasm", timeout: "5s" }),
+          ...flagsOf(
+            join(dir, trusted),
+            presented === null ? null : join(dir, presented),
+          ),
+          ...["--connect-within", "100ms", "--deadline", "500ms"],
+        );
 
-      // Such a connection is closed: before the call it makes the call wait, within it end.
-      expect(["DeadlineExceeded", "Unavailable"]).toContain(result.code);
-    });
+        // The server closes the connection: a pending call waits until its deadline, and a started
+        // call fails.
+        expect(["DeadlineExceeded", "Unavailable"]).toContain(result.code);
+      },
+    );
 
-    it("answers a call that waits while its client is refused, once it is trusted", async () => {
+    it("serves a waiting call once a CA rotation makes its client trusted", async () => {
       const mounted = join(dir, "mounted");
       await cp(join(certs, "server"), mounted, { recursive: true });
       await cp(join(foreign, "server", "ca.crt"), join(mounted, "ca.crt"));
       const strict = await serve("--tls-certs-dir", mounted);
 
-      const answer = call(
+      const pending = call(
         strict,
         runFunctionRequest({ modulePath: "echo.wasm", timeout: "5s" }),
         ...flagsOf(certs, join(certs, "client")),
@@ -415,10 +425,10 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       await strict.logged("client refused");
       await cp(join(certs, "server", "ca.crt"), join(mounted, "ca.crt"));
 
-      expect((await answer).code).toBe("OK");
+      expect((await pending).code).toBe("OK");
     });
 
-    it("lets a plaintext client wait until its deadline", async () => {
+    it("does not serve a plaintext client", async () => {
       const result = await call(
         server,
         runFunctionRequest({ modulePath: "echo.wasm", timeout: "5s" }),
@@ -428,11 +438,11 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       expect(result.code).toBe("DeadlineExceeded");
     });
 
-    it("ends with code 0 when told to", async () => {
+    it("exits with 0 on SIGTERM", async () => {
       expect(await server.stop()).toBe(0);
     });
 
-    describe("whose connections grow old", () => {
+    describe("with --max-connection-age", () => {
       let aging: ServerProcess;
       let relay: Relay;
 
@@ -445,11 +455,11 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       });
       afterAll(() => relay.close());
 
-      it("fails no call while they roll over", async () => {
+      it("fails no call while connections are recycled", async () => {
         const file = join(dir, "aging-request");
         await writeFile(
           file,
-          // grpc-go repeats what was refused only up to 256 KB.
+          // grpc-go retries refused streams only for requests up to 256 KB.
           runFunctionRequest({
             modulePath: "echo.wasm",
             timeout: "5s",
@@ -470,11 +480,11 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
           firstError: "",
           differentAnswers: 0,
         });
-        // Four at the start, and about as many every 300 ms.
+        // Four initial connections, and about four more every 300 ms.
         expect(relay.connections()).toBeGreaterThan(20);
       });
 
-      it("lets a call end that is older than its connection may get", async () => {
+      it("completes a call that outlives the maximum connection age", async () => {
         const before = relay.connections();
 
         const result = await call(
@@ -488,7 +498,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
           readResponse(Buffer.from(result.responseHex, "hex")).fatal,
         ).toContain("spin.wasm");
         expect(result.elapsedUs).toBeGreaterThan(3_900_000);
-        // The client has a new connection while the old one still has the call.
+        // The client reconnects while the old connection still carries the call.
         expect(relay.connections()).toBeGreaterThan(before + 1);
       });
     });
@@ -581,7 +591,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
   });
 });
 
-/** Passes connections on, and counts them. */
+/** A TCP relay that counts connections. */
 interface Relay {
   readonly address: string;
   connections(): number;

@@ -36,7 +36,7 @@ const MANIFEST = {
   config: { schema: { required: ["greeting"] } },
 };
 
-/** The guest `v2/wrapped` in the world that modules for guestfn are made for. */
+/** The guest `v2/wrapped`, built for guestfn's WIT world. */
 async function guestfnComponent(): Promise<Uint8Array> {
   const read = (file: string) =>
     readFile(new URL(`../guests/v2/${file}`, import.meta.url), "utf8");
@@ -82,7 +82,7 @@ describe("integration/guestfn", () => {
     });
     const ref = `${registry.authority}/example/greeter@${manifestDigest}`;
     const { logger, lines } = createLogCollector();
-    const answer = await pipelineAround(engine.engine, { loader, logger })(
+    const outcome = await pipelineAround(engine.engine, { loader, logger })(
       requestBytes({
         input: {
           apiVersion: "wasm.fn.crossplane.io/v1",
@@ -93,34 +93,34 @@ describe("integration/guestfn", () => {
       }),
       openScope(),
     );
-    if (answer.kind !== "response") throw new Error(`got ${answer.kind}`);
-    const { results } = fromBinary(RunFunctionResponseSchema, answer.bytes);
+    if (outcome.kind !== "response") throw new Error(`got ${outcome.kind}`);
+    const { results } = fromBinary(RunFunctionResponseSchema, outcome.bytes);
     return {
       refusal: results[0]?.message.replace(ref, "<ref>"),
       said: lines.map(({ message }) => message),
     };
   }
 
-  it("runs a module as it was published for guestfn", async () => {
-    const { refusal, said } = await run(MANIFEST, { greeting: "hi" });
+  it("runs a module that was published for guestfn", async () => {
+    const { refusal, said: logged } = await run(MANIFEST, { greeting: "hi" });
 
     expect(refusal).toBeUndefined();
-    expect(said).toContain("guest log");
+    expect(logged).toContain("guest log");
     const compiled = engine.lines.find(({ message }) => message === "compiled");
     expect(compiled?.fields["kind"]).toBe("inner");
   });
 
-  it("holds its step to its manifest", async () => {
-    const { refusal, said } = await run(MANIFEST, {});
+  it("validates the step's config against the module manifest", async () => {
+    const { refusal, said: logged } = await run(MANIFEST, {});
 
     expect(refusal).toBe(
       'module OCI <ref>: config does not match the module\'s schema: /: missing property "greeting"',
     );
-    expect(said).not.toContain("guest log");
+    expect(logged).not.toContain("guest log");
   });
 
-  it("runs none whose contract it does not know", async () => {
-    const { refusal, said } = await run(
+  it("refuses a module with an unknown contract", async () => {
+    const { refusal, said: logged } = await run(
       { ...MANIFEST, contract: "wasm@2.0" },
       { greeting: "hi" },
     );
@@ -128,6 +128,6 @@ describe("integration/guestfn", () => {
     expect(refusal).toBe(
       'module OCI <ref>: its manifest is invalid: contract: expected wasm@1.0, got "wasm@2.0"',
     );
-    expect(said).not.toContain("guest log");
+    expect(logged).not.toContain("guest log");
   });
 });

@@ -39,7 +39,7 @@ interface Outcome {
   readonly stderr: string;
 }
 
-/** The built program against a registry that wants a login and has a certificate of its own. */
+/** Runs the built program against a registry with authentication and a private CA. */
 describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
   let registry: DockerRegistry;
   let dir: string;
@@ -72,7 +72,7 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
     await rm(dir, { recursive: true, force: true });
   });
 
-  it("pushes a component, tells what it is, and pulls the same bytes", async () => {
+  it("pushes a component, inspects it, and pulls the same bytes", async () => {
     const pushed = await run(["push", join(dir, "v2/greeter.wasm"), ref("v2")]);
     const pinned = PINNED.exec(pushed.stdout)?.groups?.["pinned"] ?? "";
     const inspected = await run(["inspect", pinned]);
@@ -98,11 +98,10 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
     expect(await readFile(join(dir, "wasmfn.yaml"), "utf8")).toContain(
       "- cmdb\n",
     );
-    // What was pulled can be published again as it is.
     await rm(join(dir, "wasmfn.yaml"));
   });
 
-  it("makes the same digest of the same files, which is there already then", async () => {
+  it("pushes the same files with the same digest, and skips an existing artifact", async () => {
     const argv = ["push", join(dir, "v1/greeter.wasm")];
 
     const first = await run([...argv, ref("r1"), "--output=json"]);
@@ -128,39 +127,42 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
     expect(digestIn(later)).not.toBe(digestIn(first));
   });
 
-  it("publishes nothing that the runtime refuses", async () => {
+  it("does not push a module that the runtime would refuse", async () => {
     const outcome = await run(["push", join(dir, "broken.wasm"), ref("b")]);
-    const asked = await run(["inspect", ref("b")]);
+    const inspected = await run(["inspect", ref("b")]);
 
     expect(outcome).toMatchObject({ code: 1, stdout: "" });
     expect(outcome.stderr).toMatch(
       /\nmodule push: module \S+broken\.wasm cannot be loaded: export wasmfn_run: expected a function .*\n$/,
     );
-    expect(asked).toMatchObject({ code: 2, stdout: "" });
+    expect(inspected).toMatchObject({ code: 2, stdout: "" });
   });
 
   it.each([
     { name: "a wrong credential", config: "bad" },
     { name: "no credential", config: "anonymous" },
-  ])("says so with $name, and shows no secret", async ({ config }) => {
-    const env = { DOCKER_CONFIG: join(dir, config) };
+  ])(
+    "reports an authentication error with $name, without printing a secret",
+    async ({ config }) => {
+      const env = { DOCKER_CONFIG: join(dir, config) };
 
-    const outcomes = [
-      await run(["push", join(dir, "v1/greeter.wasm"), ref("x")], env),
-      await run(["inspect", ref("v2")], env),
-      await run(["pull", ref("v2"), `--output-file=${dir}/x.wasm`], env),
-    ];
+      const outcomes = [
+        await run(["push", join(dir, "v1/greeter.wasm"), ref("x")], env),
+        await run(["inspect", ref("v2")], env),
+        await run(["pull", ref("v2"), `--output-file=${dir}/x.wasm`], env),
+      ];
 
-    for (const { code, stdout, stderr } of outcomes) {
-      expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
-      expect(stderr).toMatch(new RegExp(`${registry.authority}.*credential`));
-      expect(timesIn(lastLine(stderr), registry.authority)).toBe(1);
-      expect(stderr).not.toContain("hunter2-wrong");
-    }
-    expect(await readdir(dir)).not.toContain("x.wasm");
-  });
+      for (const { code, stdout, stderr } of outcomes) {
+        expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
+        expect(stderr).toMatch(new RegExp(`${registry.authority}.*credential`));
+        expect(timesIn(lastLine(stderr), registry.authority)).toBe(1);
+        expect(stderr).not.toContain("hunter2-wrong");
+      }
+      expect(await readdir(dir)).not.toContain("x.wasm");
+    },
+  );
 
-  it("trusts no other certificate authority than that of --registry-ca", async () => {
+  it("refuses a certificate from a CA other than --registry-ca", async () => {
     const maker = createCertificateMaker();
     const other = maker.authority("other");
 
@@ -178,7 +180,7 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
     );
   });
 
-  it("says once where nobody answers", async () => {
+  it("names an unreachable registry only once", async () => {
     const gone = "127.0.0.1:1/team/greeter:x";
 
     const outcome = await run(["push", join(dir, "v1/greeter.wasm"), gone]);
@@ -189,7 +191,7 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
     );
   });
 
-  it("pulls nothing when the manifest's directory is not there", async () => {
+  it("pulls nothing when the manifest's output directory is missing", async () => {
     const outcome = await run([
       ...["pull", ref("v2"), `--output-file=${dir}/x.wasm`],
       `--manifest-file=${dir}/gone/wasmfn.yaml`,
@@ -203,11 +205,11 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
     expect(await readdir(dir)).not.toContain("x.wasm");
   });
 
-  it("leaves nothing behind", async () => {
+  it("leaves no temporary files", async () => {
     expect(await readdir(join(dir, "tmp"))).toEqual([]);
   });
 
-  it("explains itself", async () => {
+  it("lists its subcommands and exit codes in --help", async () => {
     const group = await run(["--help"]);
     const { code, stdout, stderr } = await run(["push", "--help"]);
 

@@ -17,7 +17,6 @@ import { committedFiles, root, textOf } from "../repo/committed-files.js";
 
 const LANGUAGES = ["go", "rust", "typescript", "python"];
 
-/** The built program, as somebody who begins with a module runs it. */
 describe("integration/module init", () => {
   let dir = "";
 
@@ -73,23 +72,26 @@ describe("integration/module init", () => {
       );
   });
 
-  it.each(LANGUAGES)("gives a module in %s its name everywhere", (lang) => {
-    const { code, stderr } = init(`${lang}-tags`, "--lang", lang);
+  it.each(LANGUAGES)(
+    "replaces the template's name in every file of a %s module",
+    (lang) => {
+      const { code, stderr } = init(`${lang}-tags`, "--lang", lang);
 
-    expect(code, stderr).toBe(0);
-    const written = join(dir, `${lang}-tags`);
-    const files = filesIn(written);
-    expect(files.join()).not.toContain("greeter");
-    const texts = files.map((file) =>
-      readFileSync(join(written, file), "utf8"),
-    );
-    expect(texts.join("\n")).not.toContain("greeter");
-    expect(readFileSync(join(written, "wasmfn.yaml"), "utf8")).toContain(
-      `name: "${lang}-tags"\n`,
-    );
-  });
+      expect(code, stderr).toBe(0);
+      const written = join(dir, `${lang}-tags`);
+      const files = filesIn(written);
+      expect(files.join()).not.toContain("greeter");
+      const texts = files.map((file) =>
+        readFileSync(join(written, file), "utf8"),
+      );
+      expect(texts.join("\n")).not.toContain("greeter");
+      expect(readFileSync(join(written, "wasmfn.yaml"), "utf8")).toContain(
+        `name: "${lang}-tags"\n`,
+      );
+    },
+  );
 
-  it("makes an existing Go function a module, and changes no file of it", () => {
+  it("converts an existing Go function without changing its files", () => {
     const own = {
       "go.mod": "module github.com/example/function-hello/v2\n\ngo 1.25\n",
       "fn.go":
@@ -238,7 +240,7 @@ describe("integration/module init", () => {
     });
   });
 
-  it("names a folder of Go that has no function", () => {
+  it("refuses a Go module that has no function", () => {
     mkdirSync(join(dir, "tool"));
     writeFileSync(join(dir, "tool/go.mod"), "module example.com/tool\n");
 
@@ -251,7 +253,7 @@ describe("integration/module init", () => {
     expect(filesIn(join(dir, "tool"))).toEqual(["go.mod"]);
   });
 
-  it("leaves a folder alone that is there already", () => {
+  it("refuses an existing directory and does not change it", () => {
     mkdirSync(join(dir, "mine"));
 
     const { code, stderr } = init("mine", "--lang", "rust");
@@ -273,7 +275,7 @@ describe("integration/module init", () => {
     },
   );
 
-  it("says which languages there are", () => {
+  it("lists the supported languages for an unknown --lang", () => {
     expect(init("new", "--lang", "cobol")).toMatchObject({
       code: 2,
       stderr: expect.stringContaining("go, rust, typescript, python"),

@@ -32,7 +32,6 @@ const OTHER = {
   since: "a later version",
 };
 
-/** The built program, beside a directory that a server recorded to. */
 describe("integration/module recorded", () => {
   let dir = "";
   const at = (name: string) => join(dir, name);
@@ -44,21 +43,21 @@ describe("integration/module recorded", () => {
   });
 
   async function run(...args: readonly string[]) {
-    // Without a home directory, as in the image.
+    // No home directory, as in the image.
     const child = spawn(process.execPath, [PROGRAM, "module", ...args], {
       stdio: ["ignore", "pipe", "pipe"],
       env: { XDG_CACHE_HOME: at("cache") },
     });
-    const said = { stdout: "", stderr: "" };
+    const output = { stdout: "", stderr: "" };
     for (const name of ["stdout", "stderr"] as const)
       child[name].setEncoding("utf8").on("data", (text: string) => {
-        said[name] += text;
+        output[name] += text;
       });
     const [code] = (await once(child, "close")) as [number];
-    return { code, ...said };
+    return { code, ...output };
   }
 
-  it("prints each as it is on a line, from any depth, and reads its own output", async () => {
+  it("prints recordings from nested directories as JSON Lines, and reads its own output", async () => {
     writeFileSync(at("b.json"), JSON.stringify(OTHER, null, 2));
     mkdirSync(at("a"));
     writeFileSync(at("a/a.json"), JSON.stringify(GREETER, null, 2));
@@ -77,7 +76,7 @@ describe("integration/module recorded", () => {
     expect(await run("recorded", at("all.jsonl"))).toEqual(printed);
   });
 
-  it("says what it passes over, and why", async () => {
+  it("reports each skipped recording with the reason", async () => {
     writeFileSync(at("a.json"), JSON.stringify({ ...GREETER, version: 2 }));
     writeFileSync(at("b.jsonl"), `${JSON.stringify(GREETER)}\n{"kind":\n`);
     const { code, stdout, stderr } = await run("recorded", dir);
@@ -93,7 +92,7 @@ describe("integration/module recorded", () => {
     ]);
   });
 
-  it("narrows to a module, and names those that there are", async () => {
+  it("filters by --module, and lists the recorded modules if none matches", async () => {
     writeFileSync(
       at("all.jsonl"),
       [GREETER, OTHER].map((one) => `${JSON.stringify(one)}\n`).join(""),
@@ -114,7 +113,7 @@ describe("integration/module recorded", () => {
     });
   });
 
-  it("tells an empty directory from a missing one", async () => {
+  it("distinguishes an empty directory from a missing one", async () => {
     expect(await run("recorded", dir)).toEqual({
       ...{ code: 0, stdout: "" },
       stderr: `module recorded: no request is recorded in ${dir} yet\n`,
@@ -125,7 +124,7 @@ describe("integration/module recorded", () => {
     });
   });
 
-  it("is what `module run --request` takes, its config where the module finds it", async () => {
+  it("replays a recording with `module run --request`, including its resolved config", async () => {
     writeFileSync(at("echo.wasm"), await guest("v1/echo"));
     const input = { configFrom: "spec.config", config: { a: 2 } };
     const request = { ...GREETER.request, input };

@@ -19,7 +19,6 @@ import { guest } from "../support/guests.js";
 
 const PROGRAM = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
 
-/** The built program, as a module's author runs it. */
 describe("integration/module run", () => {
   let dir = "";
   const at = (name: string) => join(dir, name);
@@ -50,24 +49,27 @@ describe("integration/module run", () => {
       stdio: ["ignore", "pipe", "pipe"],
       env: { PATH: process.env["PATH"], XDG_CACHE_HOME: at("cache"), ...env },
     });
-    const said = { stdout: "", stderr: "" };
+    const output = { stdout: "", stderr: "" };
     for (const name of ["stdout", "stderr"] as const)
       child[name].setEncoding("utf8").on("data", (text: string) => {
-        said[name] += text;
+        output[name] += text;
       });
-    return { child, said };
+    return { child, said: output };
   }
 
   async function run(...args: readonly string[]) {
-    return await endOf(start(...args));
+    return await waitForExit(start(...args));
   }
 
-  async function endOf({ child, said }: ReturnType<typeof startProgram>) {
+  async function waitForExit({
+    child,
+    said: output,
+  }: ReturnType<typeof startProgram>) {
     const [code] = (await once(child, "close")) as [number];
-    return { code, ...said };
+    return { code, ...output };
   }
 
-  it("prints what the module says, and keeps its machine code for the next time", async () => {
+  it("prints the module's results, and caches its compiled code", async () => {
     const first = await run(at("hello.wasm"), "--xr", at("xr.yaml"));
 
     expect(first).toMatchObject({ code: 0, stderr: "" });
@@ -76,17 +78,17 @@ describe("integration/module run", () => {
       ...{ kind: "Result", severity: "SEVERITY_NORMAL" },
       message: "hello world",
     });
-    const kept = () => readdirSync(at("cache"), { recursive: true });
-    const before = kept();
+    const cacheFiles = () => readdirSync(at("cache"), { recursive: true });
+    const before = cacheFiles();
     expect(before.some((name) => String(name).includes("sha256-"))).toBe(true);
     expect(await run(at("hello.wasm"))).toMatchObject({ code: 0 });
-    expect(kept()).toEqual(before);
+    expect(cacheFiles()).toEqual(before);
   });
 
-  it("leaves nothing behind where there is no place to keep it", async () => {
+  it("leaves no temporary files when there is no cache directory", async () => {
     const TMPDIR = at("tmp");
     mkdirSync(TMPDIR);
-    const { code } = await endOf(
+    const { code } = await waitForExit(
       startIn(
         { TMPDIR, XDG_CACHE_HOME: undefined },
         ...["module", "run", at("hello.wasm")],
@@ -96,14 +98,14 @@ describe("integration/module run", () => {
     expect({ code, left: readdirSync(TMPDIR) }).toEqual({ code: 0, left: [] });
   });
 
-  it("ends with 1 for a module that crashes, and says how", async () => {
+  it("exits with 1 and prints the trap when the module crashes", async () => {
     const { code, stderr } = await run(at("abort.wasm"));
 
     expect(code).toBe(1);
     expect(stderr).toMatch(/^module run: .*abort/mu);
   });
 
-  it("tells programs in one object, the log included", async () => {
+  it("prints one JSON object, including the log, with --output json", async () => {
     const { code, stdout, stderr } = await run(
       ...[at("log.wasm"), "--output", "json"],
     );
@@ -114,7 +116,7 @@ describe("integration/module run", () => {
     expect(report.log.length).toBeGreaterThan(0);
   });
 
-  it("gives the module what the files say", async () => {
+  it("builds the request from --xr, --observed and --config", async () => {
     writeFileSync(
       at("observed.yaml"),
       "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\n  annotations: {crossplane.io/composition-resource-name: db}\n",
@@ -125,7 +127,7 @@ describe("integration/module run", () => {
       ...["--observed", at("observed.yaml"), "--config", "{a: 1}"],
     );
 
-    // What it observes is at the place of what a response desires, and the input at that of the context.
+    // The module echoes the request, so `observed` is read as `desired` and `input` as `context`.
     expect(JSON.parse(stdout)).toMatchObject({
       composite: { kind: "XApp", spec: { region: "eu" } },
       resources: { db: { kind: "ConfigMap" } },
@@ -133,7 +135,7 @@ describe("integration/module run", () => {
     });
   });
 
-  it("takes a recorded request, and a manifest from above the module", async () => {
+  it("accepts a recorded request, and a manifest in a parent directory", async () => {
     writeFileSync(
       at("request.json"),
       '{"observed": {"composite": {"resource": {"kind": "XRecorded"}}}, "input": {"config": {"a": 2}}}',
@@ -155,7 +157,7 @@ describe("integration/module run", () => {
     });
   });
 
-  it("finds what the module asks Crossplane for, and says what it asked", async () => {
+  it("resolves required resources, and prints the requirements", async () => {
     writeFileSync(
       at("required.yaml"),
       "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n",
@@ -168,7 +170,7 @@ describe("integration/module run", () => {
     expect(stdout).toMatch(/^kind: Requirements$/mu);
   });
 
-  it("runs the steps of a Composition for render, too", async () => {
+  it("runs a Composition's steps in-process for render", async () => {
     writeFileSync(
       at("composition.yaml"),
       `apiVersion: apiextensions.crossplane.io/v1
@@ -185,7 +187,7 @@ spec:
         module: {type: Path, path: hello.wasm}
 `,
     );
-    const { code, stdout } = await endOf(
+    const { code, stdout } = await waitForExit(
       startProgram(
         ...["render", at("xr.yaml"), at("composition.yaml")],
         ...["--module-dir", dir, "--include-function-results"],
@@ -219,8 +221,8 @@ spec:
           ? ["render", at("xr.yaml"), at("log.yaml"), "--module-dir", dir]
           : ["module", "run", at("log.wasm")];
 
-      const plain = await endOf(startIn({ DEBUG: "true" }, ...args));
-      const debug = await endOf(startProgram(...args, "--debug"));
+      const plain = await waitForExit(startIn({ DEBUG: "true" }, ...args));
+      const debug = await waitForExit(startProgram(...args, "--debug"));
 
       expect(plain.stderr).toContain("info: rendered");
       expect(plain.stderr).not.toContain("details");
@@ -230,12 +232,12 @@ spec:
 
   it("runs again when the module changes", async () => {
     writeFileSync(at("watched.wasm"), await guest("v1/log"));
-    const { child, said } = start(at("watched.wasm"), "--watch");
+    const { child, said: output } = start(at("watched.wasm"), "--watch");
     const closed = once(child, "close");
     try {
-      await expect.poll(() => said.stderr).not.toBe("");
+      await expect.poll(() => output.stderr).not.toBe("");
       writeFileSync(at("watched.wasm"), await guest("v1/hello"));
-      await expect.poll(() => said.stdout).toContain("hello world");
+      await expect.poll(() => output.stdout).toContain("hello world");
     } finally {
       child.kill("SIGTERM");
       await closed;
@@ -247,7 +249,7 @@ spec:
     { args: ["hello.wasm", "--xr", "gone.yaml"], want: "--xr" },
     { args: ["hello.wasm", "--config", "[1]"], want: "[1]" },
     { args: ["hello.wasm", "--config", "{a: 1"], want: "--config" },
-  ])("says what is wrong with $args", async ({ args, want }) => {
+  ])("names the invalid argument in $args", async ({ args, want }) => {
     const [file = "", ...flags] = args;
     const { code, stdout, stderr } = await run(at(file), ...flags);
 

@@ -16,7 +16,7 @@ const PROGRAM = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
 const programs = usePrograms("test");
 const signer = createSigner();
 
-/** As a pipeline renders it. */
+/** A manifest as a delivery pipeline writes it. */
 const greeter = (generation: number, rest: string) => `\
 schema: codefly/module-manifest/v1
 binding: example-org.prod.greeter
@@ -35,7 +35,7 @@ endpoints:
 
 const at = (name: string) => join(programs.dir(), name);
 
-/** Signs with the program, as a pipeline does, and delivers it. */
+/** Signs a manifest with `manifest sign`, and writes it to the watched directory. */
 function deliver(manifest: string): void {
   writeFileSync(at("greeter.yaml"), manifest);
   const argv = ["manifest", "sign", at("greeter.yaml")];
@@ -68,7 +68,7 @@ describe("integration/signed-manifests", () => {
     ];
   });
 
-  it("runs what a signed manifest declares, nothing else, and nothing after its withdrawal", async () => {
+  it("runs only declared modules, and stops running one after its removal", async () => {
     deliver(greeter(1, live));
     const program = await programs.start([
       ...flags,
@@ -92,7 +92,7 @@ describe("integration/signed-manifests", () => {
     await program.stop();
   });
 
-  it("runs everything in an audit, and says what it would refuse", async () => {
+  it("runs undeclared modules in audit mode, and logs what it would refuse", async () => {
     const program = await programs.start([
       ...flags,
       "--signed-manifests=audit",
@@ -110,7 +110,7 @@ describe("integration/signed-manifests", () => {
 
   it.each([
     {
-      name: "a gate that was set up and not closed",
+      name: "signed-manifest flags but no --signed-manifests",
       more: [],
       want: "--host-coordinate is set and --signed-manifests (SIGNED_MANIFESTS) is not",
     },
@@ -120,7 +120,7 @@ describe("integration/signed-manifests", () => {
       want: "--signed-manifest-keys",
     },
     {
-      name: "keys that cannot be read",
+      name: "an unreadable keys file",
       more: [
         "--signed-manifests=enforce",
         "--signed-manifest-keys",
@@ -136,7 +136,7 @@ describe("integration/signed-manifests", () => {
     expect(stderr).toContain(want);
   });
 
-  it("is signed as the documentation says, also with a key that is elsewhere", async () => {
+  it("signs a manifest with the manual's commands, including with an external signer", async () => {
     const page = readFileSync(
       new URL("../../docs/signed-module-manifests.md", import.meta.url),
       "utf8",
@@ -183,7 +183,7 @@ describe("integration/signed-manifests", () => {
     }
   });
 
-  it("validates Inputs in the server's words", async () => {
+  it("validate refuses an undeclared module with the server's message", async () => {
     deliver(greeter(1, live));
     const input = (name: string) =>
       JSON.stringify({

@@ -7,7 +7,7 @@ import { buildGrpcGoClient } from "../../bench/grpc-go-client.js";
 import { missingTool } from "../support/tools.js";
 
 const SOAK = fileURLToPath(new URL("../../bench/soak.ts", import.meta.url));
-/** Its servers' logs are searched for secrets, too. */
+/** Records the output of the soak test's servers for the secret search. */
 const RECORD_PROGRAMS = new URL(
   "../support/record-programs.ts",
   import.meta.url,
@@ -15,15 +15,18 @@ const RECORD_PROGRAMS = new URL(
 
 const MAX_RUN_MS = 58_000;
 
-/** That it works; whether the figures are kept is for whoever runs it on a quiet machine. */
+/**
+ * Checks that the soak test runs. Its timing targets need an idle machine, so they are relaxed
+ * here.
+ */
 describe.skipIf(missingTool("go"))("integration/soak", () => {
-  // Takes minutes where nothing is cached, and a moment afterwards.
+  // Takes minutes with a cold Go cache.
   beforeAll(buildGrpcGoClient, 300_000);
 
-  it("finds nothing wrong but what no process can keep", async () => {
+  it("meets every target except a deliberately impossible one", async () => {
     const { code, stdout, stderr } = await soak(
       ...["--requests", "1000", "--minutes", "0.5"],
-      // Resident memory that all but vanishes.
+      // An impossible target: resident memory would have to shrink by 100%.
       ...["--max-growth=-100", "--max-health", "5000"],
     );
 
@@ -44,7 +47,7 @@ function soak(
   const imports = ["--import", "tsx", "--import", RECORD_PROGRAMS];
   const child = spawn(process.execPath, [...imports, SOAK, ...args], {
     stdio: ["ignore", "pipe", "pipe"],
-    // A group of its own, so that its servers can be ended with it.
+    // A new process group, so that one signal also kills its servers.
     detached: true,
   });
   const timer = setTimeout(() => {

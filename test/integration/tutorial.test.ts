@@ -21,7 +21,7 @@ import {
 } from "../support/docker-registry.js";
 import { linkInstalled } from "../support/typescript-example.js";
 
-/** What a reader does, from top to bottom. */
+/** Matches the tutorial's steps: code blocks and edit instructions. */
 const PARTS =
   /```(?<language>\w+)\n(?<text>.*?)```|[Ii]n\s`(?<file>[^`]+)`,\sreplace\s`(?<from>[^`]+)`\swith\s`(?<to>[^`]+)`/gsu;
 
@@ -45,7 +45,7 @@ describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
     rmSync(dir, { recursive: true });
   });
 
-  it("works as it is written, command by command", async () => {
+  it("runs each command and edit of the tutorial, with the documented output", async () => {
     const folder = join(dir, "greeter");
     // `npm run test:cluster` runs the rest.
     const [tutorial = ""] = textOf("docs/tutorial.md")
@@ -78,7 +78,7 @@ describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
           });
           if (isInit) await linkInstalled(folder);
           if (status !== 0) failed.push(`${line}: ${String(status)}`);
-          // The last one is what the text goes on about.
+          // The tutorial shows the output of a block's last command.
           output = `${stdout}${stderr}`;
         }
       }

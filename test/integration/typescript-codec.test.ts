@@ -12,7 +12,10 @@ import {
 import { root } from "../repo/committed-files.js";
 import { importFromTemplate } from "../support/typescript-example.js";
 
-/** The runtime's imports, as the reference library does them. engine/struct-json.test.ts tests the real ones. */
+/**
+ * The runtime's imports, implemented with protobuf-es. engine/struct-json.test.ts tests the real
+ * ones.
+ */
 const HOST = `
   import { fromBinary, fromJsonString, toBinary, toJsonString } from "@bufbuild/protobuf";
   import { StructSchema } from "@bufbuild/protobuf/wkt";

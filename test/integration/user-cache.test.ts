@@ -20,7 +20,7 @@ import { connect } from "./loader/caller.js";
 
 const PROGRAM = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
 
-/** The built program on somebody's own machine, where all commands share what they compile. */
+/** Outside a cluster, all commands share the compiled code in the user's cache. */
 describe("integration/user-cache", () => {
   let dir = "";
   const at = (name: string) => join(dir, name);
@@ -50,7 +50,7 @@ describe("integration/user-cache", () => {
     return { code, stderr: stderr() };
   }
 
-  /** What a server logs that is called once, by its messages. */
+  /** Starts a server, calls it once, and returns its log messages. */
   async function serveOnce(env: NodeJS.ProcessEnv = {}) {
     const { child, stderr } = start(
       [
@@ -81,7 +81,7 @@ describe("integration/user-cache", () => {
       .map(String)
       .filter((name) => name.includes("sha256-"));
 
-  it("has what a check compiled for a run and a server", async () => {
+  it("reuses code from `module inspect --compile` in module run and serve", async () => {
     const checked = await run(
       "module",
       "inspect",
@@ -101,7 +101,7 @@ describe("integration/user-cache", () => {
     expect(messages).not.toContain("compiled");
   });
 
-  it("has what a server compiled for the next one, whose pages are for this machine", async () => {
+  it("reuses a server's compiled code after a restart, and binds HTTP endpoints to loopback", async () => {
     expect((await serveOnce()).messages).toContain("compiled");
 
     const { listening, messages } = await serveOnce();
@@ -134,7 +134,7 @@ describe("integration/user-cache", () => {
     expect(cacheFiles()).toEqual(before);
   });
 
-  it("is nothing to a server in a cluster", async () => {
+  it("is not used by a server in a cluster", async () => {
     await run("module", "run", at("hello.wasm"));
 
     const { messages } = await serveOnce({

@@ -21,7 +21,6 @@ import { guest } from "../support/guests.js";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
-/** The built program, as a shell runs it. */
 describe("integration/validate", () => {
   let dir: string;
 
@@ -41,7 +40,7 @@ describe("integration/validate", () => {
     await rm(dir, { recursive: true, force: true });
   });
 
-  it("ends with 0, and writes nothing but its report", async () => {
+  it("exits with 0, and prints only its report", async () => {
     const file = await write("good.yaml", composition({ path: "v1.wasm" }));
 
     expect(await validate([file])).toEqual({
@@ -55,7 +54,7 @@ ${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s 
     });
   });
 
-  it("ends with 1 when a step is refused", async () => {
+  it("exits with 1 when a step is refused", async () => {
     const text = composition({ path: "v1.wasm" }) + composition({ pth: "x" });
     const { code, stdout, stderr } = await validate(["-"], text);
 
@@ -68,7 +67,7 @@ ${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s 
 
   it.each([
     {
-      name: "a file that is not there",
+      name: "a missing file",
       argv: ["/nowhere.yaml"],
       want: /^validate: cannot read "\/nowhere\.yaml": ENOENT.*\n$/,
     },
@@ -78,12 +77,12 @@ ${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s 
       want: /^validate: nothing to check: .*\n$/,
     },
     {
-      name: "a flag that does not parse",
+      name: "an invalid flag value",
       argv: ["-", "--module-timeout=x"],
       want: /^validate: --module-timeout: expected .*\n$/,
     },
     {
-      name: "a flag that there is not",
+      name: "an unknown flag",
       argv: ["-", "--nope"],
       want: /^error: unknown option '--nope'\n/,
     },
@@ -98,7 +97,7 @@ ${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s 
       want: /^validate: cannot read the operator policy .*\n$/,
     },
     {
-      name: "aliases of aliases",
+      name: "an alias bomb",
       argv: ["-"],
       stdin: bomb(),
       want: /^validate: <stdin>, line \d: the aliases repeat more than 1000000 values\n$/,
@@ -110,19 +109,19 @@ ${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s 
       want: /^validate: <stdin>, line 1: it nests deeper than 256 levels\n$/,
     },
     {
-      name: "a key that comes twice",
+      name: "a duplicate key",
       argv: ["-"],
       stdin: "a: 1\r\nb: 2\r\na: 3\r\n",
       want: /^validate: <stdin>, line 3: the key "a" comes twice\n$/,
     },
-  ])("ends with 2 for $name", async ({ argv, stdin = "", want }) => {
+  ])("exits with 2 for $name", async ({ argv, stdin = "", want }) => {
     const { code, stdout, stderr } = await validate(argv, stdin);
 
     expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
     expect(stderr).toMatch(want);
   });
 
-  it("explains itself", async () => {
+  it("lists its exit codes and flags in --help, without the server's flags", async () => {
     const { code, stdout, stderr } = await validate(["--help"]);
 
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
@@ -133,7 +132,7 @@ ${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s 
     expect(stdout).not.toContain("--address");
   });
 
-  it("annotates a pull request by the step that its page shows", async () => {
+  it("annotates a pull request with the workflow step from the manual", async () => {
     const page = await readFile(join(root, "docs/validate.md"), "utf8");
     const [, shown = ""] = /^```yaml\n([^]*?)^```$/m.exec(page) ?? [];
     const [step] = parse(shown) as { name: string; run: string }[];
@@ -165,7 +164,7 @@ ${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s 
     );
   });
 
-  it("compiles modules with --resolve, and leaves nothing behind", async () => {
+  it("compiles modules with --resolve, and leaves no temporary files", async () => {
     const steps = ["v1", "v2", "shape", "text", "gone"].map((name) =>
       composition({ path: `${name}.wasm` }),
     );
@@ -216,7 +215,7 @@ ${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s 
     expect(refused.code).toBe(1);
   });
 
-  it("judges thousands of steps", async () => {
+  it("validates 2,000 steps", async () => {
     const text = Array.from({ length: 2000 }, (_, i) =>
       composition({ path: `m-${i}.wasm` }),
     ).join("");
@@ -236,7 +235,7 @@ ${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s 
     expect(stdout).toMatch(/\n[1-9]\d* admitted, 0 refused, /);
   });
 
-  it("does not take a report that nobody reads for a success", async () => {
+  it("exits with 2 when stdout is closed", async () => {
     const text = Array.from({ length: 2000 }, () =>
       composition({ path: "v1.wasm" }),
     ).join("");
@@ -280,7 +279,7 @@ ${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s 
         written[name] += chunk;
       });
     }
-    // It may have ended already.
+    // The process may have exited already.
     child.stdin.on("error", () => undefined).end(stdin);
     const [code] = (await once(child, "close")) as [number | null];
     return { code, ...written };
@@ -293,7 +292,7 @@ ${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s 
   }
 });
 
-/** A document: a Composition of one step, whose module is this Path source. */
+/** A YAML document with a one-step Composition that uses this Path source. */
 function composition(
   module: Readonly<Record<string, string>>,
   credentials: readonly unknown[] = [],
@@ -315,7 +314,7 @@ function composition(
   return `---\n${JSON.stringify(object)}\n`;
 }
 
-/** A few hundred bytes that stand for more than 10^8 values. */
+/** A few hundred bytes of aliases that expand to more than 10^8 values. */
 function bomb(): string {
   const names = "bcdefgh".split("");
   const lines = names.map((name, i) => {

@@ -5,18 +5,18 @@ import { fileURLToPath } from "node:url";
 
 import { buildSync } from "esbuild";
 
-/** Ignored by git, and below the packages. */
+/** Ignored by git. It is inside the repository, so that bundles can resolve node_modules. */
 const DIR = fileURLToPath(
   new URL("../../build/test-programs/", import.meta.url),
 );
-const made = new Map<string, string>();
+const bundles = new Map<string, string>();
 
 /**
- * Makes a TypeScript program and the sources it imports into one file, and says where that is: it
- * starts in a fraction of the time that it takes with tsx.
+ * Bundles a TypeScript program into one file and returns its path. A bundle starts much faster than
+ * tsx.
  */
 export function bundled(program: string): string {
-  const known = made.get(program);
+  const known = bundles.get(program);
   if (known !== undefined) return known;
   const { outputFiles } = buildSync({
     entryPoints: [program],
@@ -30,12 +30,12 @@ export function bundled(program: string): string {
   const name = createHash("sha256").update(code).digest("hex").slice(0, 16);
   const file = path.join(DIR, `${path.basename(program, ".ts")}-${name}.mjs`);
   if (!existsSync(file)) {
-    // Several test processes may make it at once.
-    const unfinished = `${file}.${process.pid}`;
+    // Write atomically: several test processes may bundle the same program.
+    const temporary = `${file}.${process.pid}`;
     mkdirSync(DIR, { recursive: true });
-    writeFileSync(unfinished, code);
-    renameSync(unfinished, file);
+    writeFileSync(temporary, code);
+    renameSync(temporary, file);
   }
-  made.set(program, file);
+  bundles.set(program, file);
   return file;
 }

@@ -2,14 +2,14 @@ import { vi } from "vitest";
 
 import { recordOutput } from "./suite-output.js";
 
-/** What a command that runs in this process has written so far. */
+/** The output so far of a command that runs in this process. */
 export interface CapturedWrites {
   readonly written: { stdout: string; stderr: string };
-  /** Lets it go to the terminal again. */
+  /** Stops capturing. */
   readonly restore: () => void;
 }
 
-/** Keeps what this process writes to its standard streams, from now on, from the terminal. */
+/** Captures this process's stdout and stderr. */
 export function captureWrites(): CapturedWrites {
   const written = { stdout: "", stderr: "" };
   const spies = (["stdout", "stderr"] as const).map((name) =>

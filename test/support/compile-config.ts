@@ -7,7 +7,7 @@ import {
   type Environment,
 } from "../../src/config/config.js";
 
-/** The configuration of `serve` for a command line and an environment. */
+/** Parses a command line and an environment into the configuration of `serve`. */
 export function compileConfig(argv: readonly string[], env: Environment) {
   const command = addFlags(new Command())
     .exitOverride()

@@ -27,7 +27,7 @@ function isCompiling(pid: number): boolean {
   return readFileSync(`/proc/${pid}/cmdline`, "utf8").includes('{"compile":');
 }
 
-/** Processes that this one started and that have not ended. */
+/** The IDs of this process's running children. */
 export function children(): string[] {
   return readdirSync("/proc")
     .filter((pid) => /^\d+$/.test(pid))

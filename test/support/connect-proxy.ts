@@ -8,26 +8,26 @@ import {
 import { createServer as createTlsServer } from "node:https";
 import { type AddressInfo, connect, type Socket } from "node:net";
 
-/** A proxy on this machine that makes tunnels, and knows where all names lead. */
+/** A local HTTP proxy that routes every target to a local port. */
 export interface ConnectProxy {
-  /** `127.0.0.1:<port>`, or with TLS `localhost:<port>`, which certificates can name. */
+  /** `127.0.0.1:<port>`, or `localhost:<port>` with TLS, to match the certificate. */
   readonly authority: string;
-  /** What it was asked to reach, as `host:port`, in order. */
+  /** The `host:port` of each CONNECT request, in order. */
   readonly targets: readonly string[];
   /** The method and URL of each request that it received without CONNECT. */
   readonly forwarded: readonly string[];
-  /** The user and password of each of these requests; null = none. */
+  /** The `user:password` of each request, or null without Proxy-Authorization. */
   readonly logins: readonly (string | null)[];
   stop(): Promise<void>;
 }
 
 /**
- * Starts one on a free port.
- * @param lead the port of this machine that a target is at, or the status to refuse it with
+ * Starts a proxy on a free port.
+ * @param route returns the local port for a target, or the status to refuse it with
  * @param tls PEM; default plain HTTP
  */
 export async function startConnectProxy(
-  lead: (
+  route: (
     target: string,
     kind: "connect" | "forward",
   ) => { port: number } | { status: number },
@@ -37,27 +37,30 @@ export async function startConnectProxy(
   const forwarded: string[] = [];
   const logins: (string | null)[] = [];
   const sockets = new Set<Socket>();
-  const keep = (socket: Socket): void => {
+  const track = (socket: Socket): void => {
     sockets.add(socket);
     socket.on("error", () => undefined);
     socket.once("close", () => sockets.delete(socket));
   };
   const server: Server =
     tls === undefined ? createServer() : createTlsServer(tls);
-  server.on("connection", keep);
+  server.on("connection", track);
   server.on("request", (request, response) => {
     const { host, pathname } = new URL(request.url ?? "");
     forwarded.push(`${request.method ?? ""} ${request.url ?? ""}`);
     logins.push(loginOf(request));
-    const led = lead(host, "forward");
-    if ("status" in led) return void response.writeHead(led.status).end();
+    const routed = route(host, "forward");
+    if ("status" in routed) return void response.writeHead(routed.status).end();
     const { method, headers } = request;
-    const target = { host: "127.0.0.1", port: led.port, path: pathname };
+    const target = { host: "127.0.0.1", port: routed.port, path: pathname };
     const upstream = sendRequest(
       { ...target, method, headers, agent: false },
-      (answer) =>
-        answer.pipe(
-          response.writeHead(answer.statusCode ?? 502, answer.headers),
+      (upstreamResponse) =>
+        upstreamResponse.pipe(
+          response.writeHead(
+            upstreamResponse.statusCode ?? 502,
+            upstreamResponse.headers,
+          ),
         ),
     );
     request.pipe(upstream).on("error", () => response.destroy());
@@ -66,16 +69,16 @@ export async function startConnectProxy(
     const target = request.url ?? "";
     targets.push(target);
     logins.push(loginOf(request));
-    const led = lead(target, "connect");
-    if ("status" in led) {
-      client.end(`HTTP/1.1 ${led.status} No\r\ncontent-length: 0\r\n\r\n`);
+    const routed = route(target, "connect");
+    if ("status" in routed) {
+      client.end(`HTTP/1.1 ${routed.status} No\r\ncontent-length: 0\r\n\r\n`);
       return;
     }
-    const upstream = connect(led.port, "127.0.0.1", () => {
+    const upstream = connect(routed.port, "127.0.0.1", () => {
       client.write("HTTP/1.1 200 OK\r\n\r\n");
       upstream.pipe(client).pipe(upstream);
     });
-    keep(upstream);
+    track(upstream);
     client.on("error", () => upstream.destroy());
     client.once("close", () => upstream.destroy());
     upstream.once("close", () => client.destroy());

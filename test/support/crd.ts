@@ -8,7 +8,7 @@ import {
   type JsonValue,
 } from "../../src/util/json.js";
 
-/** The part of a CustomResourceDefinition that decides about objects. */
+/** The fields of a CustomResourceDefinition that validation needs. */
 export interface Crd {
   readonly spec: {
     readonly group: string;
@@ -20,7 +20,7 @@ export interface Crd {
   };
 }
 
-/** A Kubernetes structural schema, as far as these tests look into it. */
+/** The fields of a Kubernetes structural schema that these tests read. */
 export interface StructuralSchema {
   readonly type?: string;
   readonly properties?: Readonly<Record<string, StructuralSchema>>;
@@ -38,7 +38,7 @@ export type Verdict =
   | { readonly kind: "admitted" }
   | { readonly kind: "refused"; readonly reason: string };
 
-/** Kubernetes matches patterns with RE2, whose syntax and `$` are not JavaScript's. */
+/** Kubernetes matches patterns with RE2, whose syntax and `$` differ from JavaScript's. */
 const re2 = Object.assign((pattern: string) => RE2JS.compile(pattern), {
   code: "re2",
 });
@@ -49,37 +49,38 @@ const CEL_TYPES: Readonly<Record<string, string>> = {
   integer: "int",
 };
 
-/** Reads a CustomResourceDefinition from YAML; `structuralProblems` says whether it is a good one. */
+/** Parses a CustomResourceDefinition without validating it; see `structuralProblems`. */
 export function readCrd(yaml: string): Crd {
   return parse(yaml) as Crd;
 }
 
 /**
- * Judges objects as an API server with strict field validation does: the version is chosen by
- * `apiVersion`; null in a known field counts as absent, because no field here is nullable; an
- * unknown field is refused (without strict validation it would be pruned); then the schema; and,
- * when that holds, every CEL rule, where a rule that fails to evaluate refuses. `metadata` is left
- * alone: it has the API server's own schema.
+ * Validates objects as an API server with strict field validation does:
+ * - `apiVersion` selects the version.
+ * - Null in a known field is treated as absent, because no field here is nullable.
+ * - An unknown field is refused. Without strict validation it would be pruned.
+ * - CEL rules run after the schema passes. A rule that fails to evaluate refuses the object.
+ * - `metadata` is not validated: the API server has its own schema for it.
  */
 export function createCrdJudge(crd: Crd): (object: JsonObject) => Verdict {
   const { group, names, versions } = crd.spec;
-  const judges = new Map(
+  const validators = new Map(
     versions.map(({ name, schema }) => [
       `${group}/${name}`,
-      createSchemaJudge(schema.openAPIV3Schema),
+      createSchemaValidator(schema.openAPIV3Schema),
     ]),
   );
   return (object) => {
     const { apiVersion, kind } = object;
-    const judge =
-      typeof apiVersion === "string" ? judges.get(apiVersion) : undefined;
-    if (judge === undefined || kind !== names.kind)
+    const validate =
+      typeof apiVersion === "string" ? validators.get(apiVersion) : undefined;
+    if (validate === undefined || kind !== names.kind)
       return refused("no such apiVersion and kind");
-    return judge(object);
+    return validate(object);
   };
 }
 
-/** An environment in which `self` has the type that a schema gives it. */
+/** A CEL environment in which `self` has the schema's type. */
 export function celEnvironment(schema: StructuralSchema): Environment {
   const type = celType(schema);
   return typeof type === "string"
@@ -87,7 +88,7 @@ export function celEnvironment(schema: StructuralSchema): Environment {
     : new Environment().registerVariable({ name: "self", schema: type });
 }
 
-function createSchemaJudge(
+function createSchemaValidator(
   schema: StructuralSchema,
 ): (object: JsonObject) => Verdict {
   const ajv = new Ajv({
@@ -104,7 +105,7 @@ function createSchemaJudge(
   };
 }
 
-/** Says in JSON Schema what the extensions say, and that objects are closed. */
+/** Translates the Kubernetes extensions to JSON Schema, and forbids additional properties. */
 function jsonSchema(schema: StructuralSchema): AnySchemaObject {
   const { properties, ...keywords } = schema;
   const standard = Object.entries(keywords).filter(
@@ -135,7 +136,10 @@ function withoutNulls(value: JsonValue, schema: StructuralSchema): JsonValue {
   );
 }
 
-/** The rules of a schema and those below it; yields the message of each that a value breaks. */
+/**
+ * Compiles the CEL rules of a schema and its properties. The result yields the message of each
+ * failed rule.
+ */
 function compileRules(
   schema: StructuralSchema,
 ): (value: JsonValue) => Iterable<string> {

@@ -8,18 +8,17 @@ const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 5;
 const RETRY_MS = 100;
 
-/** A registry that listens. */
 export interface RegistryProcess {
   readonly port: number;
-  /** How long its log was before. */
+  /** The log's length when this process started. */
   readonly logStart: number;
-  /** Returns when it has ended. */
+  /** Resolves after the process exits. */
   readonly kill: () => Promise<void>;
 }
 
 /**
- * Starts docker-registry and waits until it listens; while its port is taken, it tries again.
- * @throws Error with its log, when it ends or takes more than 10 seconds
+ * Starts docker-registry and waits until it listens. Retries while the port is in use.
+ * @throws Error with the log, when it exits or does not listen within 30 seconds
  */
 export async function startRegistryProcess(
   configFile: string,
@@ -55,7 +54,7 @@ function spawnRegistry(configFile: string, logFile: string): Child {
   const logStart = readLog(logFile).length;
   const child = spawn("docker-registry", ["serve", configFile], {
     stdio: ["ignore", log, log],
-    // It takes more configuration from REGISTRY_ variables.
+    // Do not inherit REGISTRY_* variables, which override the configuration.
     env: { PATH: process.env["PATH"] },
   });
   closeSync(log);
@@ -85,7 +84,7 @@ function spawnRegistry(configFile: string, logFile: string): Child {
   };
 }
 
-/** `null` when it ended, or has not begun to listen in time. */
+/** Returns null if the process exits or the deadline passes first. */
 async function listeningPort(
   child: Child,
   deadlineAtMs: number,

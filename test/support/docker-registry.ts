@@ -16,51 +16,50 @@ import {
 } from "./docker-registry-process.js";
 import { missingTool } from "./tools.js";
 
-/** The one login that a registry with `auth` takes. */
+/** The only login that a registry with `auth` accepts. */
 export const DOCKER_REGISTRY_LOGIN = {
   username: "tester",
   password: "hunter2-registry",
 } as const;
 
-// The registry takes bcrypt only, which neither Node nor OpenSSL has.
+// The registry accepts only bcrypt, which neither Node nor OpenSSL implements.
 const HTPASSWD =
   "tester:$2b$04$GP/Guf/jLdzaz4NiDXepL.KvJsAwHfuU7lKhRAkm68Iu5fC947WGK\n";
 
-/** What {@link startDockerRegistry} takes. */
 export interface DockerRegistryOptions {
-  /** Wants this login with every request; default none. */
+  /** Requires this login for every request. Default: no authentication. */
   readonly auth?: typeof DOCKER_REGISTRY_LOGIN;
-  /** With a certificate for localhost by an authority of its own; needs openssl. Default false. */
+  /** Serves a certificate for localhost from a new CA; needs openssl. Default: false. */
   readonly tls?: boolean;
-  /** An existing directory, which is not removed; default one of its own. */
+  /** An existing directory, which is not removed. Default: a temporary directory. */
   readonly storageDir?: string;
-  /** Default a free one. */
+  /** Default: a free port. */
   readonly port?: number;
 }
 
-/** Debian's docker-registry, which is the distribution registry, in a process of its own. */
+/** Debian's docker-registry (CNCF Distribution), running as a child process. */
 export interface DockerRegistry {
   /** `127.0.0.1:<port>`, or with TLS `localhost:<port>`. */
   readonly authority: string;
   readonly port: number;
   readonly storageDir: string;
-  /** Where the authority's certificate is, and what is in there; `null` = plain HTTP. */
+  /** The CA certificate's path and content; null for plain HTTP. */
   readonly caFile: string | null;
   readonly caPem: string | null;
-  /** All requests since the first start, in the order in which they ended; waits for the last. */
+  /** All requests since the first start, in order of completion. Waits for those in flight. */
   requests(): Promise<readonly LoggedRequest[]>;
-  /** Kills it, waits for its end, and removes its files unless it will be started again. */
+  /** Kills the registry, and removes its files unless `keepFiles` is set. */
   stop(options?: { readonly keepFiles: boolean }): Promise<void>;
-  /** Kills it if it still runs, and starts it on the same port with the same files. */
+  /** Restarts the registry on the same port with the same files. */
   restart(): Promise<void>;
 }
 
-/** Whether there is one, as {@link missingTool} says: in CI there must be. */
+/** Whether docker-registry is installed. Always true in CI; see {@link missingTool}. */
 export function haveDockerRegistry(): boolean {
   return !missingTool("docker-registry");
 }
 
-/** Starts one on 127.0.0.1, and waits until it listens. */
+/** Starts a registry on 127.0.0.1, and waits until it listens. */
 export async function startDockerRegistry(
   options: DockerRegistryOptions = {},
 ): Promise<DockerRegistry> {
@@ -68,7 +67,7 @@ export async function startDockerRegistry(
   const storageDir = options.storageDir ?? join(dir, "storage");
   const logFile = join(dir, "log");
   writeFileSync(logFile, "");
-  const certificates = options.tls === true ? certify() : null;
+  const certificates = options.tls === true ? createCertificates() : null;
   const auth = options.auth === undefined ? null : htpasswdIn(dir);
   let running: RegistryProcess | null = null;
 
@@ -111,7 +110,7 @@ export async function startDockerRegistry(
     caFile: certificates?.caFile ?? null,
     caPem: certificates?.caPem ?? null,
     async requests() {
-      // A request that its process did not live to answer has no end.
+      // Skip earlier processes: their requests in flight never complete.
       const since = running?.logStart ?? Infinity;
       await waitForRequests(() => readLog(logFile, since));
       return requestsIn(readLog(logFile));
@@ -133,7 +132,7 @@ function htpasswdIn(dir: string) {
   return { htpasswd: { realm: "docker-registry", path } };
 }
 
-function certify() {
+function createCertificates() {
   const maker = createCertificateMaker();
   const caFile = maker.authority("authority");
   const { cert, key } = maker.leaf({

@@ -10,7 +10,6 @@ import { stringify } from "yaml";
 import { createCertificateAuthorities } from "../unit/loader/transport/certificates.js";
 import { createServers } from "../unit/loader/transport/servers.js";
 
-/** A request as the servers received it. */
 export interface ReceivedRequest {
   readonly method: string;
   /** Path and query. */

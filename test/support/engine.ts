@@ -46,16 +46,15 @@ export { createLogCollector, type LogLine };
 
 export const MiB = 1024 * 1024;
 
-/** Longer than any test may take: a limit that must not be what ends a run. */
+/** Longer than any test. Use it for a limit that must not fire. */
 export const HOUR_MS = 3_600_000;
 
-/** The real time. */
 export const clock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),
 };
 
-/** How a module is called; what is left out is generous. */
+/** The default limits are generous. */
 export interface CallOptions {
   readonly onEgressFailures?: RunRequest["onEgressFailures"];
   /** RunFunctionRequest bytes. */
@@ -68,44 +67,44 @@ export interface CallOptions {
   readonly egress?: RunEgress;
   readonly privateTmp?: boolean;
   readonly hasSecrets?: boolean;
-  /** From now. */
+  /** Relative to the start of the call. */
   readonly deadlineMs?: number;
   readonly signal?: AbortSignal;
   readonly logger?: Logger;
-  /** By default the call is the platform's. */
+  /** Default: the platform. */
   readonly tenant?: string;
 }
 
-/** A real engine with a cache and modules of its own, under one temporary directory. */
+/** A real engine whose cache and modules are in one temporary directory. */
 export interface TestEngine {
   readonly engine: Engine;
   readonly cacheDir: string;
   readonly moduleDir: string;
-  /** What the engine itself logged. */
+  /** The engine's own log lines. */
   readonly lines: readonly LogLine[];
-  /** Writes a module to a file of its own. */
+  /** Writes a module to a new file. */
   write(module: Uint8Array): Promise<LocalModule>;
   /** Writes and loads a guest (by name) or bytes. */
   load(module: string | Uint8Array): Promise<ModuleLease>;
   run(lease: ModuleLease, options?: CallOptions): Promise<Uint8Array>;
-  /** Loads, runs, releases. */
+  /** Loads a module, runs it and releases it. */
   call(module: string | Uint8Array, options?: CallOptions): Promise<Uint8Array>;
-  /** How often the compiler made an artifact. */
+  /** The number of successful compiles. */
   compiles(): number;
-  /** How often the compiler ran, including failures. */
+  /** The number of compiles, including failures. */
   compileAttempts(): number;
-  /** How many runs hold a slot. A run keeps it until its guest has stopped. */
+  /** The number of occupied run slots. A run holds its slot until the guest has stopped. */
   runsInFlight(): number;
-  /** Ends the engine and, unless another one needs it, removes its directory. */
+  /** Closes the engine, and removes its directory unless `keepFiles` is set. */
   close(options?: { readonly keepFiles: boolean }): Promise<void>;
 }
 
-/** What {@link startEngine} takes; a `cacheDir` is not removed at the end. */
+/** A given `cacheDir` is not removed on close. */
 export type TestEngineOptions = Partial<EngineOptions> & {
   readonly metrics?: Metrics;
 };
 
-/** Starts the engine the program starts, with room for what tests do. */
+/** Starts the production engine with limits that suit tests. */
 export async function startEngine({
   metrics = noMetrics,
   ...options
@@ -201,7 +200,10 @@ export async function startEngine({
   return started;
 }
 
-/** The line that says how taking a snapshot ended, the last one when there are to be `count`. */
+/**
+ * Waits for `count` snapshot outcomes in the log. Returns the last, whose message must contain
+ * `message`.
+ */
 export async function snapshotEnded(
   { lines }: TestEngine,
   message: string,
@@ -223,15 +225,15 @@ export async function snapshotEnded(
   return line;
 }
 
-/** A module that lies where it was found. */
+/** A module on the local disk. */
 export type LocalModule = FoundModule & ModuleFile;
 
-/** What the loader makes of a file that is here already. */
+/** Wraps a local file as the loader would. */
 export function localModule(file: ModuleFile): LocalModule {
   return { ...file, locate: () => Promise.resolve(file) };
 }
 
-/** Writes a module below `dir` and says what the loader would say of it. */
+/** Writes a module under `dir` and describes it as the loader would. */
 export async function writeModule(
   dir: string,
   description: string,
@@ -248,7 +250,7 @@ export async function writeModule(
   });
 }
 
-/** A caller that waits `deadlineMs` from now. */
+/** A request scope with a deadline `deadlineMs` from now. */
 export function scope(
   deadlineMs = Infinity,
   signal: AbortSignal = new AbortController().signal,
@@ -256,7 +258,7 @@ export function scope(
   return scopeFromSignal(clock.monotonicMs() + deadlineMs, signal);
 }
 
-/** The error a promise must reject with. */
+/** Asserts that a promise rejects with a well-formed EngineError, and returns it. */
 export async function refusal(promise: Promise<unknown>): Promise<EngineError> {
   const outcome = await promise.then(
     () => "no error",
@@ -272,8 +274,8 @@ export async function refusal(promise: Promise<unknown>): Promise<EngineError> {
 const oneSentence = /^[^\p{Cc}]*[^\p{Cc}.]$/u;
 
 /**
- * The outcome of the work, whichever, and how long it took. Assert only a lower bound on that, and
- * pass a function then, so that the measurement starts before the work does.
+ * Settles the work and measures its duration. Assert only lower bounds on the duration, and pass a
+ * function for that, so that the measurement starts first.
  */
 export async function timed<T>(
   work: Promise<T> | (() => Promise<T>),
@@ -319,15 +321,15 @@ export function desired(response: Uint8Array): State | undefined {
 }
 
 /**
- * Resident bytes of this process beside V8's heap, which comes and goes by tens of MiB: what the
- * addon and its guests hold.
+ * This process's resident memory without V8's heap, which varies by tens of MiB. The rest belongs
+ * to the addon and its guests.
  */
 export function residentBytes(): number {
   const { rss, heapTotal } = process.memoryUsage();
   return rss - heapTotal;
 }
 
-/** The artifacts below a cache directory, snapshots included. */
+/** The paths of the compiled artifacts in a cache directory, including snapshots. */
 export async function artifactPaths(cacheDir: string): Promise<string[]> {
   const entries = await readdir(join(cacheDir, "compiled"), {
     recursive: true,
@@ -337,7 +339,7 @@ export async function artifactPaths(cacheDir: string): Promise<string[]> {
     entries
       .filter((entry) => !entry.isDirectory())
       .map((entry) => join(entry.parentPath, entry.name))
-      // An empty one says that a module has no snapshot.
+      // An empty file marks a module without a snapshot.
       .filter((path) => !path.endsWith(".snapshot") || statSync(path).size > 0)
       .sort()
   );

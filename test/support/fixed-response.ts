@@ -6,7 +6,7 @@ import {
 } from "../../src/gen/run_function_pb.js";
 import { assembleText } from "./guests.js";
 
-/** A module that gives the same answer to every request. */
+/** A module that returns the same response to every request. */
 export async function moduleAnswering(
   response: RunFunctionResponse,
 ): Promise<Uint8Array> {

@@ -15,8 +15,8 @@ const run = promisify(execFile);
 const PREVIEW_1 = "wasi_snapshot_preview1";
 
 /**
- * `test/guests/go-component/` as the tools of Go authors make it: Go's core module, our world, and the
- * adapter that turns WASI preview 1 into 0.2. What is built on the way is left in `dir`.
+ * Builds `test/guests/go-component/` as Go authors do: Go's core module, our world, and the adapter
+ * from WASI preview 1 to 0.2. Intermediate files stay in `dir`.
  */
 export async function buildGoComponent(dir: string): Promise<Uint8Array> {
   const core = join(dir, "go-component.wasm");
@@ -40,14 +40,16 @@ export async function buildGoComponent(dir: string): Promise<Uint8Array> {
   return await componentNew(embedded, [[PREVIEW_1, await adapter()]]);
 }
 
-/** The same component with a core module that nobody uses, which `wit-component` would not write:
- * the engine runs it as a whole, over WASI 0.2. */
+/**
+ * Appends an unused core module. The engine then no longer recognises `wit-component`'s layout, and
+ * runs the whole component over WASI 0.2.
+ */
 export function wiredOtherwise(component: Uint8Array): Uint8Array {
   const unused = Buffer.from("\x01\x08\0asm\x01\0\0\0", "latin1");
   return Buffer.concat([component, unused]);
 }
 
-/** Of the wasmtime version that the engine is built with: its Rust tests bring it. */
+/** The adapter for the engine's wasmtime version, from a dependency of its Rust tests. */
 async function adapter(): Promise<Uint8Array> {
   const { stdout: rustc } = await run("rustc", ["-vV"]);
   const host = /^host: (?<triple>.+)$/m.exec(rustc)?.groups?.["triple"] ?? "";
@@ -66,7 +68,8 @@ async function adapter(): Promise<Uint8Array> {
   const provider = packages.find(
     ({ name }) => name === "wasi-preview1-component-adapter-provider",
   );
-  if (provider === undefined) throw new Error("cargo knows no adapter");
+  if (provider === undefined)
+    throw new Error("cargo metadata does not list the WASI adapter");
   return await readFile(
     join(
       dirname(provider.manifest_path),

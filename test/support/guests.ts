@@ -22,8 +22,8 @@ export function guestNames(): string[] {
 }
 
 /**
- * The bytes of `test/guests/<name>.wat`, assembled once. With a `<name>.wit` beside it, the text is
- * the core of a component whose world that file describes.
+ * Assembles and caches `test/guests/<name>.wat`. If `<name>.wit` exists, the result is a component
+ * with that world.
  */
 export function guest(name: string): Promise<Uint8Array> {
   let bytes = assembled.get(name);
@@ -34,7 +34,7 @@ export function guest(name: string): Promise<Uint8Array> {
   return bytes;
 }
 
-/** Assembles WebAssembly text, of a module or a component. Does not validate it. */
+/** Assembles the WebAssembly text of a module or component, without validating it. */
 export async function assembleText(text: string): Promise<Uint8Array> {
   try {
     return await parse(text);
@@ -55,7 +55,9 @@ async function assemble(name: string): Promise<Uint8Array> {
   }
 }
 
-/** A component of the text of a core module and of the world `guest`, as `wit-component` makes it. */
+/**
+ * Wraps the text of a core module in a component with the world `guest`, as `wit-component` does.
+ */
 export async function wrapText(
   core: string,
   witSource: string,
@@ -69,7 +71,7 @@ function source(file: string): string {
   return readFileSync(join(guestsDir, file), "utf8");
 }
 
-/** The tools throw plain objects that carry the sentence. */
+/** The tools throw plain objects with the message in `payload`. */
 function reason(thrown: unknown): string {
   if (thrown instanceof Error && !("payload" in thrown)) return thrown.message;
   const { payload } = thrown as { payload?: unknown };

@@ -9,35 +9,34 @@ import {
 
 const nothing: FunctionBody = { locals: 0, code: new Uint8Array() };
 
-/** A module with that many more functions, all of them empty. */
+/** A module with `count` extra empty functions. */
 export function manyFunctions(count: number): Uint8Array {
   const extraFunctions = new Array<FunctionBody>(count).fill(nothing);
   return assembleCoreModule({ extraFunctions });
 }
 
-/** A function with that many locals. */
+/** A module with a function that has `count` locals. */
 export function manyLocals(count: number): Uint8Array {
   return assembleCoreModule({
     extraFunctions: [{ ...nothing, locals: count }],
   });
 }
 
-/** A module with that many data segments, all of them empty. */
+/** A module with `count` empty data segments. */
 export function manyDataSegments(count: number): Uint8Array {
   return assembleCoreModule({ dataSegments: count });
 }
 
-/** A good module with a custom section of that size, which means nothing. */
+/** A valid module padded with a custom section. */
 export function largeCustomSection(sizeBytes: number): Uint8Array {
   return assembleCoreModule({ customBytes: sizeBytes });
 }
 
-/** A module with one export name of that length. */
 export function longExportName(lengthBytes: number): Uint8Array {
   return assembleCoreModule({ exportNames: ["x".repeat(lengthBytes)] });
 }
 
-/** A function of blocks inside blocks: compilers that recurse die of it. */
+/** Deeply nested blocks, which overflow the stack of a recursive compiler. */
 export function nestedBlocks(depth: number): Uint8Array {
   const open = Buffer.alloc(depth * 2);
   for (let index = 0; index < depth; index++) {
@@ -48,15 +47,15 @@ export function nestedBlocks(depth: number): Uint8Array {
   return assembleCoreModule({ extraFunctions: [{ locals: 0, code }] });
 }
 
-/** One function whose body has about that many bytes of arithmetic. */
+/** A module with one function of about `sizeBytes` of arithmetic. */
 export function hugeFunction(sizeBytes: number): Uint8Array {
   const code = arithmetic(sizeBytes, 1);
   return assembleCoreModule({ extraFunctions: [{ locals: 4, code }] });
 }
 
 /**
- * A few KB whose compilation needs `locals` × `loops` values: each loop is entered with a value of
- * each local, and each of them may come around again.
+ * A few KB whose compilation needs `locals` × `loops` SSA values: every loop header gets a block
+ * parameter for every local.
  */
 export function compileBomb(locals: number, loops: number): Uint8Array {
   const parts: Uint8Array[] = [];
@@ -82,8 +81,8 @@ export function compileBomb(locals: number, loops: number): Uint8Array {
 }
 
 /**
- * A good module of about that size that takes the compiler a while, some seconds for 4 MB. `seed`
- * makes it another module.
+ * A valid module that is slow to compile: a few seconds for 4 MB. Each `seed` gives a different
+ * digest.
  */
 export function slowModule(sizeBytes: number, seed = 0): Uint8Array {
   return assembleCoreModule({
@@ -91,13 +90,13 @@ export function slowModule(sizeBytes: number, seed = 0): Uint8Array {
   });
 }
 
-/** As {@link slowModule}, but without the exports of any ABI. */
+/** Like {@link slowModule}, without the ABI's exports. */
 export function wrongShapeModule(sizeBytes: number): Uint8Array {
   const extraFunctions = plainFunctions(sizeBytes, 0);
   return assembleCoreModule({ extraFunctions, withoutExports: true });
 }
 
-/** As {@link slowModule}, but with an import of the host that has another type there. */
+/** Like {@link slowModule}, with a host import of the wrong type. */
 export function wrongImportModule(sizeBytes: number): Uint8Array {
   return assembleCoreModule({
     extraFunctions: plainFunctions(sizeBytes, 0),
@@ -106,8 +105,8 @@ export function wrongImportModule(sizeBytes: number): Uint8Array {
 }
 
 /**
- * The text of a component that instantiates a module of so many globals so many times, and then is
- * a good one with an empty answer.
+ * The text of a component that instantiates a module with `globals` globals `instances` times, and
+ * otherwise returns an empty response.
  */
 export function manyInstances(globals: number, instances: number): string {
   return componentWith(
@@ -116,7 +115,7 @@ export function manyInstances(globals: number, instances: number): string {
   );
 }
 
-/** The text of a component that makes `times` instances of a component of `times` instances. */
+/** The text of a component with `times` inner components, each with `times` core instances. */
 export function nestedInstances(times: number): string {
   return componentWith(
     `(component $inner
@@ -127,8 +126,9 @@ export function nestedInstances(times: number): string {
 }
 
 /**
- * The text of a good component with an empty answer, and `definitions` before its own. Its core may
- * import functions `(i32) -> i32` from "host", which `definitions` makes: `(core instance $host …)`.
+ * The text of a valid component that returns an empty response, with extra `definitions`. Its core
+ * module may import `(i32) -> i32` functions from "host" if `definitions` has `(core instance $host
+ * …)`.
  */
 export function componentWith(
   definitions: string,
@@ -156,8 +156,8 @@ export function componentWith(
 }
 
 /**
- * The text of a component with `count` inner modules, each with a memory of its own that it grows
- * page by page until refused; answers with the pages all of them hold, as eight hex digits.
+ * The text of a component with `count` inner modules. Each grows its own memory until that is
+ * denied. The response has the total number of pages as eight hex digits.
  */
 export function manyMemories(count: number): string {
   const each = (line: (index: number) => string) =>
@@ -202,12 +202,12 @@ export function manyMemories(count: number): string {
     (export "run" (func $run)))`;
 }
 
-/** An HTML page, as a proxy or a wrong URL gives it. */
+/** An HTML page, as a proxy or a wrong URL returns. */
 export function htmlPage(): Uint8Array {
   return Buffer.from("<!DOCTYPE html>\n<html><body>404</body></html>\n");
 }
 
-/** The header of a file as wasmtime's own compiler writes it: an ELF object of its own ABI. */
+/** The header of a precompiled wasmtime module: an ELF object with wasmtime's OS ABI. */
 export function precompiledFile(): Uint8Array {
   const header = Buffer.alloc(64);
   // Magic, 64-bit, little-endian, version 1, OS ABI of wasmtime.
@@ -229,7 +229,7 @@ function plainFunctions(sizeBytes: number, seed: number): FunctionBody[] {
   return new Array<FunctionBody>(count).fill({ locals: 4, code });
 }
 
-/** Straight-line code on four locals of about that many bytes. */
+/** About `sizeBytes` of straight-line code on four locals. */
 function arithmetic(sizeBytes: number, seed: number): Uint8Array {
   const operators = [op.i32Add, op.i32Mul, op.i32Xor, op.i32Rotl];
   const parts: number[] = [];

@@ -1,4 +1,4 @@
-/** An entry of the program's log; one of JSON has its time in `ts`, too. */
+/** A parsed log entry. JSON entries also have their time in `ts`. */
 export interface LogEntry {
   readonly level: string;
   readonly msg: string;
@@ -7,14 +7,17 @@ export interface LogEntry {
 
 const ENTRY =
   /^(?<time>\d\d:\d\d:\d\d\.\d{3}) (?<level>DEBUG|INFO|WARN|ERROR) +(?<text>\S.*)$/;
-/** JSON has blanks in strings only, as it is written there. */
+/** Compact JSON has spaces only inside strings. */
 const STRING = String.raw`"(?:[^"\\]|\\.)*"`;
 const FIELD = new RegExp(
   String.raw` (?<key>${STRING}|[\w.-]+)=(?<value>(?:${STRING}|[^\s"])+)`,
   "y",
 );
 
-/** Reads a line, whether it was written with --debug or without; null = it begins no entry. */
+/**
+ * Parses a JSON or human-readable (--debug) log line. Returns null if the line does not start an
+ * entry.
+ */
 export function readLogLine(line: string): LogEntry | null {
   if (line.startsWith("{"))
     return line.endsWith("}") ? (JSON.parse(line) as LogEntry) : null;
@@ -30,7 +33,7 @@ export function readLogLine(line: string): LogEntry | null {
   };
 }
 
-/** @throws Error when there is something else */
+/** @throws Error when the text is not a list of key=value pairs */
 function readFields(text: string, start: number): Record<string, unknown> {
   const fields: [string, unknown][] = [];
   FIELD.lastIndex = start;

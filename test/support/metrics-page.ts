@@ -1,24 +1,22 @@
-/** A page of metrics in either format, as a scraper reads it. */
+/** Parses a /metrics response in the Prometheus or OpenMetrics text format. */
 import { recordOutput } from "./suite-output.js";
 
-/** A metric as it is described. */
 export interface MetricFamily {
-  /** With `_total` for counters, in either format. */
+  /** Includes `_total` for counters, in both formats. */
   readonly name: string;
   readonly type: string;
   readonly help: string;
   readonly samples: readonly Sample[];
 }
 
-/** One line. */
 export interface Sample {
-  /** As in a query: with `_total`, `_bucket`, `_sum` or `_count`. */
+  /** Includes the suffix `_total`, `_bucket`, `_sum` or `_count`. */
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number;
 }
 
-/** @throws what is no line of a page */
+/** @throws Error for a malformed line */
 export function readMetricsPage(body: string): readonly MetricFamily[] {
   recordOutput("page", body);
   const families: MutableFamily[] = [];
@@ -31,7 +29,7 @@ export function readMetricsPage(body: string): readonly MetricFamily[] {
       const [, name = "", text = ""] = help;
       families.push({ name, type: "", help: text, samples: [] });
     } else if (last === undefined) {
-      throw new Error(`no metric is described: ${line}`);
+      throw new Error(`no HELP line before: ${line}`);
     } else if (type !== null && last.name === type[1]) {
       last.type = type[2] ?? "";
       const isBare = last.type === "counter" && !last.name.endsWith("_total");
@@ -43,7 +41,7 @@ export function readMetricsPage(body: string): readonly MetricFamily[] {
   return families;
 }
 
-/** The value of the series with exactly these labels; `undefined` when there is none. */
+/** The value of the series with exactly these labels, if it exists. */
 export function sampleOf(
   families: readonly MetricFamily[],
   name: string,
@@ -56,7 +54,7 @@ export function sampleOf(
     ?.value;
 }
 
-/** A series' labels as they are written, in alphabetic order. */
+/** Formats labels as in the exposition format, sorted by name. */
 export function keyOf(labels: Readonly<Record<string, string>>): string {
   const pairs = Object.entries(labels).map(
     ([name, value]) => `${name}="${value}"`,
@@ -80,14 +78,14 @@ function readSample(line: string, family: MetricFamily): Sample {
   const suffixes =
     family.type === "histogram" ? ["_bucket", "_sum", "_count"] : [""];
   if (!name.startsWith(family.name) || !suffixes.includes(suffix))
-    throw new Error(`no sample of ${family.name}: ${line}`);
+    throw new Error(`not a sample of ${family.name}: ${line}`);
   const pairs = labels === "" ? [] : labels.split(",");
   return {
     name,
     labels: Object.fromEntries(
       pairs.map((pair) => {
         const [, label = "", text = ""] = /^(\w+)="([^"]*)"$/.exec(pair) ?? [];
-        if (label === "") throw new Error(`no label: ${line}`);
+        if (label === "") throw new Error(`malformed label: ${line}`);
         return [label, text];
       }),
     ),

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 
 const PROGRAM = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
 
-/** Runs the built program's `module run` with more environment variables. */
+/** Runs the built program's `module run` with only PATH and `env` in its environment. */
 export async function moduleRun(
   args: readonly string[],
   env: NodeJS.ProcessEnv,

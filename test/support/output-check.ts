@@ -1,6 +1,6 @@
 /**
- * Set up once around a run of the suite: when all tests are over, searches what the programs under
- * test wrote for the secrets that tests plant. No log, page or terminal may have one.
+ * Global setup. After the last test, searches all recorded program output for planted secrets. No
+ * log, HTTP response or terminal output may contain one.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -19,22 +19,21 @@ import {
 const CONTEXT_CHARS = 80;
 const MAX_FINDINGS = 20;
 
-/** What a test file had written. */
+/** The output recorded during one test file. */
 export interface RecordedOutput {
   readonly testFile: string;
   readonly kind: OutputKind;
   readonly bytes: Buffer;
 }
 
-/** What was run. */
 export interface FinishedRun {
   /** Paths of test files. */
   readonly testFiles: readonly string[];
-  /** Whether these are all that there are, with all their tests. */
+  /** Whether the run covered the whole suite, without filters. */
   readonly isWhole: boolean;
 }
 
-/** Called by vitest, for each of its projects. What it returns is called after the last test. */
+/** Vitest calls this for each project, and calls the returned function after the last test. */
 export function setup(project: TestProject): (() => Promise<void>) | undefined {
   if (!project.isRootProject()) return undefined;
   const dir = mkdtempSync(join(tmpdir(), "suite-output-"));
@@ -44,7 +43,7 @@ export function setup(project: TestProject): (() => Promise<void>) | undefined {
       const run = await finishedRun(project);
       const problems = problemsIn(readRecorded(dir), run);
       if (problems.length === 0) return;
-      // An error is no more than printed here.
+      // Vitest only prints a teardown error, and would still exit with 0.
       process.exitCode = 1;
       throw new Error(problems.join("\n"));
     } finally {
@@ -53,7 +52,7 @@ export function setup(project: TestProject): (() => Promise<void>) | undefined {
   };
 }
 
-/** One line for each thing that is wrong; no line has a secret. */
+/** Returns one line for each problem, with secrets masked. */
 export function problemsIn(
   recorded: readonly RecordedOutput[],
   { testFiles, isWhole }: FinishedRun,
@@ -63,10 +62,12 @@ export function problemsIn(
   if (found.length > problems.length)
     problems.push(`${found.length - problems.length} more planted secrets`);
 
-  const begun = new Set(recorded.map(({ testFile }) => testFile));
+  const started = new Set(recorded.map(({ testFile }) => testFile));
   for (const file of testFiles) {
-    if (begun.has(file)) continue;
-    problems.push(`${file} ran without record-output.ts: nothing was kept`);
+    if (started.has(file)) continue;
+    problems.push(
+      `${file} ran without record-output.ts: no output was recorded`,
+    );
   }
   if (!isWhole) return problems;
   const seen = new Set(
@@ -74,12 +75,12 @@ export function problemsIn(
   );
   for (const kind of OUTPUT_KINDS) {
     if (seen.has(kind)) continue;
-    problems.push(`the whole suite has kept no output of the kind "${kind}"`);
+    problems.push(`the suite recorded no output of the kind "${kind}"`);
   }
   return problems;
 }
 
-/** What lies in a directory that suite-output.ts has written to. */
+/** Reads a directory that suite-output.ts wrote. */
 export function readRecorded(dir: string): RecordedOutput[] {
   const mark = Buffer.from(`\n${TEST_FILE_MARK}`);
   return readdirSync(dir).flatMap((name) => {

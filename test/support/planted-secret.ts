@@ -1,14 +1,16 @@
 /**
- * What every secret that a test plants contains, so that one search finds it wherever it turns up:
- * passwords, tokens, keys, what is in a Docker config, the query of a URL.
+ * Every test secret contains this marker, so that one search finds any leak: passwords, tokens,
+ * keys, Docker configs and URL queries.
  */
 export const PLANTED_SECRET = "hunter2";
 
-/** How a planted secret is written somewhere. Private keys are made by openssl, which plants none. */
+/**
+ * The encoding of a leaked secret. Private keys come from openssl, so they are matched by their PEM
+ * header.
+ */
 export type SecretForm =
   "text" | "base64" | "hex" | "decimal bytes" | "private key";
 
-/** A place where a planted secret is. */
 export interface SecretFinding {
   readonly form: SecretForm;
   /** In bytes. */
@@ -16,11 +18,11 @@ export interface SecretFinding {
   readonly length: number;
 }
 
-/** Planted secrets in whatever was written, by offset. */
+/** Finds the planted secrets in program output, sorted by offset. */
 export function findPlantedSecrets(
   output: string | Uint8Array,
 ): SecretFinding[] {
-  // One character for each byte, so that an offset is one of bytes.
+  // Latin-1 has one character per byte, so offsets are in bytes.
   const text = Buffer.from(output).toString("latin1");
   return PATTERNS.flatMap(({ form, pattern }) =>
     Array.from(text.matchAll(pattern), ({ index, 0: { length } }) => ({
@@ -31,7 +33,7 @@ export function findPlantedSecrets(
   ).sort((a, b) => a.offset - b.offset);
 }
 
-/** The text with every planted secret replaced by `***`. */
+/** Replaces every planted secret with `***`. */
 export function maskPlantedSecrets(text: string): string {
   return PATTERNS.reduce(
     (rest, { pattern }) => rest.replace(pattern, "***"),
@@ -42,12 +44,12 @@ export function maskPlantedSecrets(text: string): string {
 const BYTES = Array.from(Buffer.from(PLANTED_SECRET));
 
 const PATTERNS: readonly { form: SecretForm; pattern: RegExp }[] = [
-  // JSON escapes none of its characters, and a URL neither.
+  // Neither JSON nor URL encoding changes the marker.
   { form: "text", pattern: new RegExp(PLANTED_SECRET, "gi") },
   { form: "base64", pattern: new RegExp(base64Parts().join("|"), "g") },
   {
     form: "hex",
-    // As `inspect` writes a Buffer, too.
+    // Also matches a Buffer printed by `inspect`.
     pattern: new RegExp(
       BYTES.map((byte) => byte.toString(16)).join("[\\s:]?"),
       "gi",
@@ -55,7 +57,7 @@ const PATTERNS: readonly { form: SecretForm; pattern: RegExp }[] = [
   },
   {
     form: "decimal bytes",
-    // As JSON has a Buffer or a Uint8Array, and Rust a Vec.
+    // Matches a Buffer or Uint8Array in JSON, and a Rust Vec.
     pattern: new RegExp(
       `(?<!\\d)${BYTES.join(String.raw`,\s*(?:"\d+":\s*)?`)}(?!\\d)`,
       "g",
@@ -65,8 +67,8 @@ const PATTERNS: readonly { form: SecretForm; pattern: RegExp }[] = [
 ];
 
 /**
- * The characters that stand for the secret alone, whatever is before and after it: one text for
- * each place at which it can begin in a group of three bytes, in either alphabet.
+ * The base64 characters that depend only on the marker, for each of the three byte alignments and
+ * both alphabets.
  */
 function base64Parts(): string[] {
   const parts = [0, 1, 2].flatMap((offset) => {

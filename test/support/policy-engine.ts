@@ -16,7 +16,7 @@ const program = new URL(
   import.meta.url,
 );
 
-/** The real policy engine, whose thread runs the source as it is. */
+/** The real policy engine, with a worker thread bundled from the current source. */
 export function createTestPolicyEngine(
   options: Partial<PolicyEngineOptions> = {},
 ): PolicyEngine {
@@ -27,7 +27,7 @@ export function createTestPolicyEngine(
   });
 }
 
-/** A thread that runs `policy-worker.ts` without a build. */
+/** Starts `policy-worker.ts` without needing dist/. */
 export function startSourceWorker(): PolicyWorker {
   return startPolicyThread(bundled(fileURLToPath(program)));
 }

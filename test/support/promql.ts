@@ -1,10 +1,9 @@
-/** As much of PromQL as our dashboard and alerts are written in. */
+/** Parses the subset of PromQL that our dashboard and alerts use. */
 
-/** A metric an expression asks for. */
 export interface Selector {
   readonly name: string;
   readonly matchers: readonly Matcher[];
-  /** Whether `rate` or `increase` is taken of it. */
+  /** Whether it is the argument of `rate` or `increase`. */
   readonly isRate: boolean;
 }
 
@@ -13,16 +12,15 @@ interface Matcher {
   readonly matches: (value: string) => boolean;
 }
 
-/** What {@link readPromql} finds. */
 export interface Promql {
   readonly selectors: readonly Selector[];
-  /** Labels of `by`, `on` and the like. */
+  /** The labels in `by`, `on` and similar clauses. */
   readonly labels: readonly string[];
 }
 
 const operators = ["and", "or", "unless", "bool", "offset"];
 
-/** @throws when a matcher cannot be read */
+/** @throws Error for a malformed matcher */
 export function readPromql(expression: string): Promql {
   const labels: string[] = [];
   const rest = expression.replace(
@@ -55,7 +53,7 @@ function readMatchers(text: string): readonly Matcher[] {
         matcher,
       )?.groups;
     const { label, operator = "", value = "" } = parts ?? {};
-    if (label === undefined) throw new Error(`no matcher: ${matcher}`);
+    if (label === undefined) throw new Error(`malformed matcher: ${matcher}`);
     const whole = new RegExp(`^(?:${value})$`);
     return {
       label,

@@ -1,7 +1,7 @@
 /**
- * Set up in front of each test file: properties are tried with the same values in every run, so that
- * one fails for whoever broke it. To look for more by hand: `PROPERTY_RUNS=100000 npx vitest run <file>`,
- * with `PROPERTY_SEED` for other values.
+ * Runs before each test file. Property tests use a fixed seed, so that a failure points to the
+ * change that caused it. To fuzz, run `PROPERTY_RUNS=100000 npx vitest run <file>`, and set
+ * `PROPERTY_SEED` for other values.
  */
 import fc from "fast-check";
 

@@ -1,4 +1,4 @@
-/** Set up in front of each test file: keeps what the programs that it starts write. */
+/** Runs before each test file, and records the output of its child processes. */
 import { relative } from "node:path";
 
 import { expect } from "vitest";

@@ -1,7 +1,6 @@
 /**
- * Importing this keeps what the programs write that this process starts from now on, whether their
- * output is piped, ignored or inherited. A Node program, as ours are, is not started when its output
- * would not be seen.
+ * Importing this file records the output of child processes, whether it is piped, ignored or
+ * inherited. Starting a Node program whose output cannot be recorded throws.
  */
 import childProcess, { ChildProcess } from "node:child_process";
 import { syncBuiltinESMExports } from "node:module";
@@ -10,11 +9,17 @@ import type { Readable } from "node:stream";
 
 import { recordOutput } from "./suite-output.js";
 
-/** Some of these print secrets, as they are meant to. */
-const NOT_OURS = ["docker-registry", "git", "go", "openssl", "skopeo"];
+/** Some of these print secrets by design. */
+const THIRD_PARTY_PROGRAMS = [
+  "docker-registry",
+  "git",
+  "go",
+  "openssl",
+  "skopeo",
+];
 const CREDENTIAL_HELPER = "docker-credential-";
 
-/** More than a line of a log ever has; longer ones are kept in parts. */
+/** Longer than any log line. Longer lines are recorded in parts. */
 const MAX_LINE_BYTES = 1024 * 1024;
 
 interface StartOptions {
@@ -27,7 +32,7 @@ const prototype = ChildProcess.prototype as ChildProcess & {
 };
 const { spawn } = prototype;
 
-/** What `spawn`, `exec`, `execFile` and `fork` all come down to. */
+/** `spawn`, `exec`, `execFile` and `fork` all call this method. */
 prototype.spawn = function (options) {
   if (!isOurs(options.file)) return spawn.call(this, options);
   const stdio = Array.isArray(options.stdio)
@@ -64,7 +69,7 @@ childProcess.spawnSync = function (...call: [string, ...never[]]) {
   return result;
 } as typeof spawnSync;
 
-// It does not tell what went to stderr when all was well.
+// execFileSync does not return stderr on success.
 childProcess.execFileSync = function (...call: [string, ...never[]]) {
   refuseUnseen(call[0]);
   return execFileSync(...call);
@@ -82,7 +87,9 @@ interface SyncResult {
 
 function isOurs(file: string): boolean {
   const name = basename(file);
-  return !NOT_OURS.includes(name) && !name.startsWith(CREDENTIAL_HELPER);
+  return (
+    !THIRD_PARTY_PROGRAMS.includes(name) && !name.startsWith(CREDENTIAL_HELPER)
+  );
 }
 
 function destinationOf(
@@ -103,37 +110,37 @@ function destinationOf(
   }
 }
 
-/** @throws Error when the program may be one of ours */
+/** @throws Error for a Node program, which may be ours */
 function refuseUnseen(program: string): void {
   if (basename(program) !== basename(process.execPath)) return;
   throw new Error(
-    "what this program writes would not be searched for secrets: use spawn or spawnSync, and pipe its output",
+    "this program's output would not be searched for secrets: use spawn or spawnSync, and pipe its output",
   );
 }
 
-/** Keeps a stream's lines without reading it: whoever does that notices nothing. */
+/** Records a stream's lines without consuming it. */
 function recordStream(stream: Readable): void {
   let rest: Buffer[] = [];
   let restBytes = 0;
-  const keep = () => {
+  const flush = () => {
     if (restBytes > 0) recordOutput("process", Buffer.concat(rest));
     rest = [];
     restBytes = 0;
   };
   const push = stream.push.bind(stream);
   stream.push = (chunk: Buffer | null, encoding?: BufferEncoding) => {
-    if (chunk === null) keep();
+    if (chunk === null) flush();
     else {
-      // Lines of several programs go to one file, so they are kept whole.
+      // Several programs share one file, so record only complete lines.
       const end = chunk.lastIndexOf(0x0a) + 1;
       rest.push(chunk.subarray(0, end));
       restBytes += end;
-      if (end > 0) keep();
+      if (end > 0) flush();
       rest.push(chunk.subarray(end));
       restBytes += chunk.length - end;
-      if (restBytes > MAX_LINE_BYTES) keep();
+      if (restBytes > MAX_LINE_BYTES) flush();
     }
     return push(chunk, encoding);
   };
-  stream.once("close", keep);
+  stream.once("close", flush);
 }

@@ -2,15 +2,14 @@ import { createLogger } from "../../src/function/log/logger.js";
 import type { LogFields, Logger } from "../../src/common/ports.js";
 import { recordOutput } from "./suite-output.js";
 
-/** One line that was logged. */
 export interface LogLine {
   readonly level: "debug" | "info" | "warn" | "error";
   readonly message: string;
-  /** With those of the loggers above. */
+  /** Includes the fields of parent loggers. */
   readonly fields: LogFields;
 }
 
-/** Write as the program does, in either way, to what is searched for secrets when the suite has run. */
+/** Production loggers in both formats, whose output is searched for secrets after the suite. */
 const searched = [false, true].map((debug) =>
   createLogger(
     { debug, destination: { write: (line) => recordOutput("log", line) } },
@@ -18,7 +17,7 @@ const searched = [false, true].map((debug) =>
   ),
 );
 
-/** A logger and what it was told. */
+/** A logger that records its lines. */
 export function recordingLogger(): { logger: Logger; lines: LogLine[] } {
   const lines: LogLine[] = [];
   const loggerWith = (bound: LogFields): Logger => {

@@ -3,30 +3,27 @@ import { randomUUID } from "node:crypto";
 import { PLANTED_SECRET } from "./planted-secret.js";
 import type { Answer, RegistryRequest } from "./registry-exchange.js";
 
-/** Who may pull. */
 export interface Login {
   readonly username: string;
   readonly password: string;
 }
 
-/** What a token service gives tokens for. */
 export interface BearerOptions {
-  /** Default none is said. Nothing expires by itself: see {@link Tokens.revoke}. */
+  /** `expires_in`; omitted by default. Tokens never really expire: see {@link Tokens.revoke}. */
   readonly tokenTtlSeconds?: number;
-  /** A refresh token that is as good as the login. */
+  /** A refresh token that is accepted instead of the login. */
   readonly identityToken?: string;
 }
 
-/** The tokens that were given out. */
 export interface Tokens {
-  /** From now on no token given out so far is taken. */
+  /** Invalidates all tokens issued so far. */
   revoke(): void;
 }
 
-/** Refuses a request, answers it itself, or lets it through. */
+/** Returns a response, or "pass" to let the request through. */
 export type Guard = (request: RegistryRequest) => Answer | "pass";
 
-/** Wants the login with every request. */
+/** Requires Basic authentication for every request. */
 export function basicGuard(login: Login): Guard {
   return ({ headers }) =>
     headers.authorization === basic(login)
@@ -35,33 +32,33 @@ export function basicGuard(login: Login): Guard {
 }
 
 /**
- * Wants a token that is good for the repository, and gives them out at /token as Docker's token
- * specification says: GET with Basic, POST with a form.
- * @param login `null` = everybody gets one
- * @param url of the registry
+ * Requires a token for the repository. Issues tokens at /token as in Docker's token specification:
+ * GET with Basic authentication, or POST with a form.
+ * @param login null issues tokens anonymously
+ * @param url the registry's URL
  */
 export function bearerGuard(
   login: Login | null,
   url: string,
   { tokenTtlSeconds, identityToken }: BearerOptions,
 ): { guard: Guard; tokens: Tokens } {
-  const given = new Map<string, ReadonlySet<string>>();
+  const issued = new Map<string, ReadonlySet<string>>();
 
-  function giveToken(key: "token" | "access_token", scopes: string[]): Answer {
+  function issueToken(key: "token" | "access_token", scopes: string[]): Answer {
     const token = `${PLANTED_SECRET}-${randomUUID()}`;
-    given.set(token, permissionsIn(scopes));
+    issued.set(token, permissionsIn(scopes));
     return json(200, { [key]: token, expires_in: tokenTtlSeconds });
   }
 
   function tokenFor({ method, query, headers, body }: RegistryRequest): Answer {
     if (method === "GET") {
       return login === null || headers.authorization === basic(login)
-        ? giveToken("token", query.getAll("scope"))
+        ? issueToken("token", query.getAll("scope"))
         : json(401, { details: "incorrect username or password" });
     }
     const form = new URLSearchParams(Buffer.from(body).toString());
     return mayHaveToken(form, login, identityToken)
-      ? giveToken("access_token", form.getAll("scope"))
+      ? issueToken("access_token", form.getAll("scope"))
       : json(401, { error: "invalid_grant" });
   }
 
@@ -73,7 +70,7 @@ export function bearerGuard(
     }`;
     const { authorization } = request.headers;
     if (authorization === undefined) return refused(challenge);
-    const permissions = given.get(authorization.replace(/^Bearer /iu, ""));
+    const permissions = issued.get(authorization.replace(/^Bearer /iu, ""));
     if (permissions === undefined) {
       return refused(`${challenge},error="invalid_token"`);
     }
@@ -82,7 +79,7 @@ export function bearerGuard(
       : refused(`${challenge},error="insufficient_scope"`);
   }
 
-  return { guard, tokens: { revoke: () => given.clear() } };
+  return { guard, tokens: { revoke: () => issued.clear() } };
 }
 
 function mayHaveToken(
@@ -127,14 +124,14 @@ function basic({ username, password }: Login): string {
 }
 
 function refused(challenge: string): Answer {
-  const answer = registryError(401, "UNAUTHORIZED");
+  const response = registryError(401, "UNAUTHORIZED");
   return {
-    ...answer,
-    headers: { ...answer.headers, "www-authenticate": challenge },
+    ...response,
+    headers: { ...response.headers, "www-authenticate": challenge },
   };
 }
 
-/** An error as registries answer with. */
+/** An error response in the format of the distribution specification. */
 export function registryError(status: number, code: string): Answer {
   return json(status, { errors: [{ code, message: code.toLowerCase() }] });
 }

@@ -4,42 +4,38 @@ import type { Digest } from "../../src/common/ports.js";
 
 const OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json";
 
-/** Bytes under their digest, as a registry hands them out. */
 export interface Content {
   readonly bytes: Uint8Array;
   readonly digest: Digest;
   readonly mediaType: string;
 }
 
-/** A module to be published. */
 export interface ModuleContent {
   readonly wasm: Uint8Array;
-  /** JSON, for a layer of its own. */
+  /** The module manifest as JSON, stored as a separate layer. */
   readonly manifest?: string;
-  /** Default that of `module push`. */
+  /** Default: the media type that `module push` uses. */
   readonly manifestMediaType?: string;
   readonly tag?: string;
-  /** Default application/wasm; with `tar` an OCI tar layer. */
+  /** Default: application/wasm, or an OCI tar layer if `tar` is set. */
   readonly layerMediaType?: string;
-  /** The layer's bytes, where they are not the module's. */
+  /** The layer's bytes, if they differ from the module's. */
   readonly tar?: Uint8Array;
 }
 
-/** What {@link RegistryContent.addModule} made. */
 export interface PublishedModule {
   readonly manifestDigest: Digest;
-  /** Of the layer that holds the module. */
+  /** The digest of the layer that contains the module. */
   readonly layerDigest: Digest;
-  /** Of the module itself. */
   readonly moduleDigest: Digest;
 }
 
-/** What a registry holds. Every repository has every blob. */
+/** A registry's storage. All repositories share all blobs. */
 export interface RegistryContent {
   addBlob(bytes: Uint8Array): Digest;
   /**
-   * Bytes are stored as they are. A tag that exists is moved.
-   * @param mediaType default what the object says, else an OCI image manifest
+   * Stores a manifest. Bytes are stored unchanged, and an existing tag is moved.
+   * @param mediaType default: the object's `mediaType`, or an OCI image manifest
    */
   addManifest(
     repository: string,
@@ -47,14 +43,14 @@ export interface RegistryContent {
     tag?: string,
     mediaType?: string,
   ): Digest;
-  /** Stores a module, its manifest if it has one, and the image manifest that lists them. */
+  /** Stores a module, its optional module manifest, and the OCI manifest that lists them. */
   addModule(repository: string, module: ModuleContent): PublishedModule;
   blob(digest: string): Content | null;
   /** @param reference a tag or a digest */
   manifest(repository: string, reference: string): Content | null;
 }
 
-/** An empty store, in memory. */
+/** Creates an empty in-memory store. */
 export function createRegistryContent(): RegistryContent {
   const blobs = new Map<string, Content>();
   const manifests = new Map<string, Content>();

@@ -7,38 +7,35 @@ import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 
-/** A request as it came. */
 export interface RegistryRequest {
   readonly method: string;
-  /** As sent, without the query. */
+  /** Not decoded, and without the query string. */
   readonly path: string;
   readonly query: URLSearchParams;
   readonly headers: IncomingHttpHeaders;
-  /** Whether there is an Authorization header, whatever it says. */
   readonly hasAuthorization: boolean;
   readonly body: Uint8Array;
 }
 
-/** A response to be sent. */
 export interface Answer {
   readonly status: number;
   /**
-   * A Content-Length is sent as it is, right or wrong. Without one, bytes that end well have their
-   * own, and all else is chunked.
+   * A given Content-Length is sent even if it is wrong. Otherwise a complete byte body gets its
+   * length, and any other body is chunked.
    */
   readonly headers?: Readonly<
     Record<string, number | string | readonly string[]>
   >;
-  /** Chunks are written for as long as the client takes them, so they may be endless. */
+  /** An iterable may be endless: chunks are written until the client stops reading. */
   readonly body?: string | Uint8Array | AsyncIterable<Uint8Array>;
-  /** After the body: end the response, drop the connection, or send nothing more. Default end. */
+  /** After the body: end the response (default), drop the connection, or hang. */
   readonly ending?: "end" | "drop" | "hang";
 }
 
-/** Answers a request, leaves it to the next one, drops its connection, or never answers. */
+/** Respond, pass to the next handler, drop the connection, or hang. */
 export type Reaction = Answer | "pass" | "drop" | "hang";
 
-/** @throws what the stream throws when the client goes away in the middle */
+/** @throws the stream's error if the client disconnects */
 export async function readRequest(
   message: IncomingMessage,
 ): Promise<RegistryRequest> {
@@ -54,8 +51,8 @@ export async function readRequest(
   };
 }
 
-/** Writes an answer; it is no failure that the client goes away in the middle. */
-export async function sendAnswer(
+/** Sends a response. A client disconnect is not an error. */
+export async function sendResponse(
   { status, headers = {}, body = "", ending = "end" }: Answer,
   response: ServerResponse,
 ): Promise<void> {
@@ -87,7 +84,7 @@ async function written(
     await pipeline(Readable.from(chunks), response, { end: false });
     return true;
   } catch (error) {
-    // What a body throws is the test's mistake, unless it throws because nobody reads it any more.
+    // An error from the body is a bug in the test, unless the client disconnected.
     if (response.destroyed) return false;
     throw error;
   }

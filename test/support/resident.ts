@@ -1,6 +1,6 @@
 import { residentBytes } from "./engine.js";
 
-/** Watches how far the process grows from here; `stop` says how many bytes it was at most. */
+/** Samples resident memory. `stop` returns the peak growth in bytes. */
 export function watchResident(): { stop(): number } {
   const before = residentBytes();
   let peak = 0;

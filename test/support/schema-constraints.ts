@@ -5,14 +5,14 @@ const REMOVABLE = [
   ...["minLength", "maxLength", "minimum", "maximum"],
 ];
 
-/** One thing that a schema refuses by. */
+/** One validation rule of a schema. */
 export interface Constraint {
   readonly name: string;
-  /** Takes it out of a copy of the schema it was found in. */
+  /** Removes the rule from a copy of the schema. */
   readonly remove: (root: StructuralSchema) => void;
 }
 
-/** Everything a schema refuses by, but that objects are objects and hold nothing unknown. */
+/** Lists a schema's validation rules, except `type: object` and the ban on unknown fields. */
 export function constraintsOf(
   schema: StructuralSchema,
   path: readonly string[] = [],

@@ -18,48 +18,47 @@ import {
 } from "./registry-content.js";
 import {
   readRequest,
-  sendAnswer,
+  sendResponse,
   type Answer,
   type Reaction,
   type RegistryRequest,
 } from "./registry-exchange.js";
 
-/** Says what becomes of a request. What it throws fails the test run. */
+/** Decides how to handle a request. An exception fails the test run. */
 export type Intercept = (
   request: RegistryRequest,
 ) => Reaction | Promise<Reaction>;
 
 /**
- * A registry in this process that does what it is told, for what a real one cannot be made to do.
- * It serves manifests and blobs to GET and HEAD.
+ * An in-process registry for faults that a real one cannot produce. It serves manifests and blobs
+ * for GET and HEAD.
  */
 export interface ScriptedRegistry extends Pick<
   RegistryContent,
   "addBlob" | "addManifest" | "addModule"
 > {
-  /** `127.0.0.1:<port>`, or with TLS `localhost:<port>`, which certificates can name. */
+  /** `127.0.0.1:<port>`, or `localhost:<port>` with TLS, to match the certificate. */
   readonly authority: string;
-  /** The authority with its scheme, no slash at the end. */
+  /** The origin, without a trailing slash. */
   readonly url: string;
-  /** All that came, in order, those that were dropped as well. */
+  /** All requests in order, including dropped ones. */
   readonly requests: readonly RegistryRequest[];
-  /** Is asked before all others that were set earlier, before authentication and content. */
+  /** Adds a handler that runs before earlier handlers, authentication and content. */
   intercept(handler: Intercept): void;
-  /** Refuses whatever comes without the login. */
   requireBasic(login: Login): void;
   /**
-   * Refuses whatever comes without a token from its own /token.
-   * @param login `null` = everybody gets a token
+   * Requires a token from the registry's own /token.
+   * @param login null issues tokens anonymously
    */
   requireBearer(login: Login | null, options?: BearerOptions): Tokens;
-  /** Closes every connection, too; after that, nobody listens on the port. */
+  /** Stops listening and closes every connection. */
   stop(): Promise<void>;
   /** Listens on the same port again. */
   restart(): Promise<void>;
 }
 
 /**
- * Starts one on a free port of 127.0.0.1.
+ * Starts a registry on a free port of 127.0.0.1.
  * @param options.tls PEM; default plain HTTP
  */
 export async function startScriptedRegistry(
@@ -87,7 +86,7 @@ export async function startScriptedRegistry(
         const reaction = await react(request);
         if (reaction === "drop") message.socket.destroy();
         else if (typeof reaction === "object") {
-          await sendAnswer(reaction, response);
+          await sendResponse(reaction, response);
         }
       } catch (error) {
         message.socket.destroy();
@@ -155,7 +154,7 @@ async function listenWith(
 ) {
   const server =
     tls === undefined ? createServer(listener) : createTlsServer(tls, listener);
-  // The server's own list lacks those whose TLS handshake is under way.
+  // `closeAllConnections` misses sockets that are still in the TLS handshake.
   const sockets = new Set<Socket>();
   server.on("connection", (socket: Socket) => {
     sockets.add(socket);

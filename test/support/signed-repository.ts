@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from "node:fs";
 
-/** A repository with a module that was signed, as its registry held it. */
+/** A dump of a repository with a module that cosign signed. */
 export interface SignedRepository {
   /** The version of cosign. */
   readonly madeBy: string;
@@ -10,15 +10,15 @@ export interface SignedRepository {
   readonly subject: string;
   /** Digests by tag. */
   readonly tags: Readonly<Record<string, string>>;
-  /** Texts by digest. */
+  /** JSON texts by digest. */
   readonly manifests: Readonly<Record<string, string>>;
-  /** In base64, by digest. */
+  /** Base64 contents by digest. */
   readonly blobs: Readonly<Record<string, string>>;
 }
 
 const fixtures = new URL("../fixtures/cosign/", import.meta.url);
 
-/** Every repository that `scripts/sign-fixtures.ts` has written, by how its module was signed. */
+/** The fixtures that `scripts/sign-fixtures.ts` wrote, by signing method. */
 export function signedRepositories(): ReadonlyMap<string, SignedRepository> {
   return new Map(
     readdirSync(fixtures).map((file) => [
@@ -30,7 +30,7 @@ export function signedRepositories(): ReadonlyMap<string, SignedRepository> {
   );
 }
 
-/** Puts one into a registry, as if it had been signed there. */
+/** Uploads a fixture to a registry. */
 export async function publishSigned(
   authority: string,
   repository: string,
@@ -43,7 +43,7 @@ export async function publishSigned(
     url.searchParams.set("digest", digest);
     await put(url.href, Buffer.from(bytes, "base64"));
   }
-  // What an index names must be there first.
+  // Upload an index after the manifests that it references.
   const byKind = Object.entries(manifests).sort(
     ([, a], [, b]) => Number(isIndex(a)) - Number(isIndex(b)),
   );

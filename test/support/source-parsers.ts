@@ -1,6 +1,6 @@
 import { createSourceParsers } from "../../src/loader/index.js";
 
-/** The parsers of a runtime whose operator named no host. */
+/** Source parsers with no registry flags set. */
 export const sourceParsers = createSourceParsers({
   insecureHosts: [],
   registryCas: new Map(),

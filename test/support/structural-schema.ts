@@ -13,18 +13,17 @@ const EXTENSIONS = [
   "x-kubernetes-int-or-string",
 ];
 const TYPES = ["object", "string", "integer", "boolean"];
-/** What the API server gives rules, as far as it is cheap: nothing here loops. */
+/** The API server's constant-cost CEL functions. */
 const CEL_FUNCTIONS = ["has", "size", "contains", "startsWith", "endsWith"];
 const MAX_TEXT_CHARS = 4096;
 const MAX_POLICY_CHARS = 1024 * 1024;
 
 /**
- * What is wrong with the schema of a version: against Kubernetes' rules for structural schemas and
- * CEL, which are stricter than JSON Schema's, and against this repository's: every field is
- * described, every text is bounded, and only `config` may hold anything.
+ * Checks a schema against Kubernetes' rules for structural schemas and CEL, which are stricter than
+ * JSON Schema's. Also checks this repository's rules: every field has a description, every string
+ * is bounded, and only `config` is free-form.
  *
- * A list of what is allowed, not of what is forbidden: a keyword that is needed one day and that
- * Kubernetes takes is added here.
+ * Keywords are allow-listed. Add one here when it is needed and Kubernetes accepts it.
  */
 export function structuralProblems(schema: StructuralSchema): string[] {
   return [...problemsAt(schema, ""), ...rootProblems(schema)];
@@ -32,7 +31,8 @@ export function structuralProblems(schema: StructuralSchema): string[] {
 
 function* rootProblems(schema: StructuralSchema): Iterable<string> {
   if (schema.type !== "object") yield ": the root must be an object";
-  // Anything more is refused: the API server has a schema of its own for it, description included.
+  // The API server has its own schema for `metadata`, and rejects anything more, even a
+  // description.
   const metadata = JSON.stringify(schema.properties?.["metadata"]);
   if (metadata !== '{"type":"object"}')
     yield "metadata: must be an object and say nothing else";
@@ -92,7 +92,10 @@ function* textProblems(schema: StructuralSchema, at: string): Iterable<string> {
     yield `${at}: must have a maxLength of at most ${String(most)}`;
 }
 
-/** Of a schema, and of those that `allOf` and the like nest in it: they may only validate values. */
+/**
+ * Checks value validations. Schemas nested in `allOf` and similar keywords may contain nothing
+ * else.
+ */
 function* validationProblems(
   schema: StructuralSchema,
   around: StructuralSchema,
@@ -148,7 +151,7 @@ function* ruleProblems(
     return;
   }
   for (const node of nodesOf(environment.parse(rule.rule).ast)) {
-    // The library looks for a field when it evaluates, the API server when it compiles.
+    // The library resolves fields during evaluation, but the API server does so at compile time.
     if (node.op === "." && schemaAt(node, schema) === undefined)
       yield `the rule must not use ${node.args[1]}, which does not exist`;
     if (node.op === "call" || node.op === "rcall") {
@@ -158,7 +161,7 @@ function* ruleProblems(
   }
 }
 
-/** The schema of what `self.a.b` selects. */
+/** The schema of the field that `self.a.b` selects. */
 function schemaAt(
   node: ASTNode,
   self: StructuralSchema,

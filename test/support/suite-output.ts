@@ -1,19 +1,19 @@
-/** What the programs under test write, kept until the whole suite has run: see output-check.ts. */
+/** Records program output for the secret search in output-check.ts. */
 import { openSync, writeSync } from "node:fs";
 import { join } from "node:path";
 
-/** The environment variable that names the directory to keep it in; without it nothing is kept. */
+/** The environment variable with the output directory. If it is unset, nothing is recorded. */
 export const OUTPUT_DIR_VARIABLE = "SUITE_OUTPUT_DIR";
 const TEST_FILE_VARIABLE = "SUITE_OUTPUT_TEST_FILE";
 
 /**
- * Where output came from: a process, a Logger in memory, a command run in the test's own process,
- * a page of the metrics or health server.
+ * The source of output: a child process, an in-memory Logger, an in-process command, or an HTTP
+ * endpoint.
  */
 export const OUTPUT_KINDS = ["process", "log", "command", "page"] as const;
 export type OutputKind = (typeof OUTPUT_KINDS)[number];
 
-/** Begins the line that says which test file the output after it comes from. */
+/** The prefix of the line that names the test file of the following output. */
 export const TEST_FILE_MARK = "\0test file: ";
 
 const dir = process.env[OUTPUT_DIR_VARIABLE];
@@ -24,13 +24,13 @@ interface OpenFile {
 }
 const files = new Map<OutputKind, OpenFile>();
 
-/** Says which test file the output from now on comes from, that of processes started here as well. */
+/** Attributes further output to a test file, including that of child processes. */
 export function beginTestFile(path: string): void {
   process.env[TEST_FILE_VARIABLE] = path;
   recordOutput("process", "");
 }
 
-/** Keeps output. Writes at once: what runs the tests is killed at the end. */
+/** Records output synchronously, because vitest kills its workers at the end. */
 export function recordOutput(
   kind: OutputKind,
   output: string | Uint8Array,
@@ -50,6 +50,6 @@ export function recordOutput(
   if (output.length === 0) return;
   const bytes = Buffer.from(output);
   writeSync(file.fd, bytes);
-  // What ends here must not run into what comes next.
+  // Separate this output from the next.
   if (bytes.at(-1) !== 0x0a) writeSync(file.fd, "\n");
 }

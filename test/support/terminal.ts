@@ -1,19 +1,19 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 
-/** A program in a terminal of its own, in whose foreground it runs. */
+/** A program in the foreground of its own pseudo-terminal. */
 export interface Terminal {
-  /** What the program has written to it. */
+  /** The program's output so far. */
   readonly screen: () => string;
-  /** Closes the window, whatever runs in it. */
+  /** Closes the terminal, even if the program is still running. */
   close(): void;
-  /** The program's exit code, below zero that of the signal which ended it. */
+  /** The program's exit code, or the negated number of the signal that killed it. */
   readonly ended: Promise<number>;
 }
 
 /**
- * Reads a terminal and closes it when its own input ends, or the program. Not when nobody has the
- * terminal open any more: nohup lets go of it before it can bear to see it closed.
+ * Copies a terminal's output, and closes the terminal when stdin closes or the program exits. EOF
+ * on the terminal does not close it: nohup detaches from it before it ignores SIGHUP.
  */
 const WINDOW = `
 import os, pty, select, sys

@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 
-/** Programs beside Node and Rust that some tests need. */
+/** Programs other than Node that some tests need. */
 export type Tool =
   | "go"
   | "clang"
@@ -18,7 +18,7 @@ export type Tool =
   | "wasm32-wasip2";
 
 interface Probe {
-  /** The program to run, unless it is the tool's name. */
+  /** Default: the tool's name. */
   readonly command?: string;
   readonly args: readonly string[];
   readonly input?: string;
@@ -27,7 +27,7 @@ interface Probe {
 
 const PROBES: Readonly<Record<Tool, Probe>> = {
   go: { args: ["version"], missing: "go is not installed" },
-  // As `examples/c/build` does: a clang without wasi-libc is of no use.
+  // Link as `examples/c/build` does, to detect a clang without wasi-libc.
   clang: {
     args: [
       ...["--target=wasm32-wasi", "-mexec-model=reactor"],
@@ -53,7 +53,7 @@ const PROBES: Readonly<Record<Tool, Probe>> = {
     args: ["-c", "import pty"],
     missing: "there is no python3 that opens terminals",
   },
-  // To the standard output: rustc would put a file in the place of /dev/null.
+  // Emit to stdout: rustc would replace /dev/null with a regular file.
   rustc: {
     args: [
       ...["--target=wasm32-wasip1", "--crate-type=lib"],
@@ -63,7 +63,7 @@ const PROBES: Readonly<Record<Tool, Probe>> = {
     missing: "there is no Rust for wasm32-wasip1",
   },
   skopeo: { args: ["--version"], missing: "skopeo is not installed" },
-  // Whether mounts of one's own can be made, which takes root.
+  // Creating a mount namespace needs root.
   unshare: {
     args: ["--mount", "true"],
     missing: "unshare cannot make mounts here",
@@ -84,19 +84,19 @@ const PROBES: Readonly<Record<Tool, Probe>> = {
 const found = new Map<Tool, boolean>();
 
 /**
- * Whether tests that need `tool` are to be skipped, with one warning that says so. Never in CI,
- * where they fail without it.
+ * Whether to skip tests that need `tool`; warns once. Always false in CI, where a missing tool must
+ * fail.
  */
 export function missingTool(tool: Tool): boolean {
   if (process.env["CI"] !== undefined) return false;
-  let isThere = found.get(tool);
-  if (isThere === undefined) {
+  let isInstalled = found.get(tool);
+  if (isInstalled === undefined) {
     const { command = tool, args, input, missing } = PROBES[tool];
-    isThere = spawnSync(command, args, { input }).status === 0;
-    found.set(tool, isThere);
-    if (!isThere) {
+    isInstalled = spawnSync(command, args, { input }).status === 0;
+    found.set(tool, isInstalled);
+    if (!isInstalled) {
       console.warn(`${missing}: the tests that need it are skipped`);
     }
   }
-  return !isThere;
+  return !isInstalled;
 }

@@ -1,32 +1,31 @@
-/** A module under construction: what it has beside the exports every ABI v1 module has. */
+/** Additions to a minimal ABI v1 module. */
 export interface CoreModuleParts {
-  /** Locals and instructions, without the final `end`, of functions of type `() -> ()`. */
+  /** Functions of type `() -> ()`. */
   readonly extraFunctions?: Iterable<FunctionBody>;
   readonly dataSegments?: number;
-  /** Export names beside the usual ones; each exports the memory. */
+  /** Extra export names, all for the memory. */
   readonly exportNames?: readonly string[];
-  /** Bytes of a custom section named "padding". */
+  /** The size of a custom section named "padding". */
   readonly customBytes?: number;
   /** Imports of functions `() -> ()`. */
   readonly imports?: readonly {
     readonly module: string;
     readonly name: string;
   }[];
-  /** Leave the exports out: a module of the wrong shape. */
+  /** Omits the ABI's exports. */
   readonly withoutExports?: boolean;
 }
 
-/** One function body. */
 export interface FunctionBody {
-  /** Locals of type i32. */
+  /** The number of i32 locals. */
   readonly locals: number;
   /** Instructions without the final `end`. */
   readonly code: Uint8Array;
 }
 
 /**
- * Assembles a valid ABI v1 module with constant `wasmfn_alloc` and empty response, and whatever
- * `parts` add. For modules that text cannot express at a bearable size.
+ * Assembles a valid ABI v1 module with a constant `wasmfn_alloc`, an empty response and the given
+ * parts. Use it for modules that are too large as text.
  */
 export function assembleCoreModule(parts: CoreModuleParts = {}): Uint8Array {
   const bodies = [
@@ -71,7 +70,7 @@ export function assembleCoreModule(parts: CoreModuleParts = {}): Uint8Array {
   ]);
 }
 
-/** Wraps components into each other as custom content of `outer`, `depth` levels deep. */
+/** Appends `depth` levels of nested empty components to `outer`. */
 export function nestComponents(outer: Uint8Array, depth: number): Uint8Array {
   let inner: Uint8Array = componentPreamble;
   for (let level = 1; level < depth; level++) {
@@ -80,7 +79,7 @@ export function nestComponents(outer: Uint8Array, depth: number): Uint8Array {
   return concat([outer, section(4, [inner])]);
 }
 
-/** A component of one type that declares a type that declares a type, and so on: three bytes each. */
+/** A component with `depth` levels of nested type declarations, three bytes each. */
 export function nestTypes(
   kind: "component" | "instance",
   depth: number,
@@ -96,7 +95,6 @@ export function nestTypes(
   ]);
 }
 
-/** Opcodes that generators use. */
 export const op = {
   block: 0x02,
   loop: 0x03,
@@ -131,7 +129,7 @@ export function leb128(value: number): Uint8Array {
   return Uint8Array.from(bytes);
 }
 
-/** Joins byte arrays and plain numbers. */
+/** Concatenates byte arrays, or converts a list of numbers. */
 export function concat(
   parts: readonly Uint8Array[] | readonly number[],
 ): Uint8Array {

@@ -49,15 +49,15 @@ describe.skipIf(missingTool("go"))(
     });
     afterAll(() => rm(dir, { recursive: true }));
 
-    async function build(habit: string): Promise<string> {
-      const file = join(dir, `${habit}.wasm`);
+    async function build(behaviour: string): Promise<string> {
+      const file = join(dir, `${behaviour}.wasm`);
       await promisify(execFile)(
         "go",
         [
           "build",
           "-buildmode=c-shared",
           "-trimpath",
-          `-ldflags=-s -w -X main.habit=${habit}`,
+          `-ldflags=-s -w -X main.habit=${behaviour}`,
           "-o",
           file,
           ".",
@@ -67,14 +67,14 @@ describe.skipIf(missingTool("go"))(
       return file;
     }
 
-    async function load(habit: string, snapshots = true) {
+    async function load(behaviour: string, snapshots = true) {
       const misses: string[] = [];
       const snapshotMissed = (reason: string) => void misses.push(reason);
       const engine = await startEngine({
         snapshots,
         metrics: { ...noMetrics, snapshotMissed },
       });
-      const lease = await engine.load(await readFile(await build(habit)));
+      const lease = await engine.load(await readFile(await build(behaviour)));
       const taken =
         snapshots && (await snapshotEnded(engine, "snapshot taken"));
       const ask = async (request: string, options: CallOptions = {}) =>
@@ -163,7 +163,7 @@ describe.skipIf(missingTool("go"))(
         );
       });
 
-      it("still fits what fits only with Go's default collector", async () => {
+      it("retries with Go's default collector when a run is denied memory", async () => {
         module.misses.length = 0;
 
         await module.ask("allocate 16 48", { memoryBytes: 64 * MiB });
@@ -200,7 +200,7 @@ describe.skipIf(missingTool("go"))(
       );
     });
 
-    it("postpones collection without a snapshot too, and still fits the same", async () => {
+    it("postpones collection without a snapshot too, and still retries when denied memory", async () => {
       const { ask, engine, misses } = await load("plain", false);
       onTestFinished(() => engine.close());
 
@@ -216,8 +216,8 @@ describe.skipIf(missingTool("go"))(
       ["breaks", "the sample is not JSON"],
     ])(
       "keeps the state before the warm-up of a module that %s",
-      async (habit, reason) => {
-        const { ask, engine, misses, warmUpSkipped } = await load(habit);
+      async (behaviour, reason) => {
+        const { ask, engine, misses, warmUpSkipped } = await load(behaviour);
         onTestFinished(() => engine.close());
 
         expect(warmUpSkipped).toContain(reason);
@@ -251,8 +251,8 @@ describe.skipIf(missingTool("go"))(
         /no snapshot.*does not opt in/u,
       ],
     ])(
-      "module run says whether a %s module with `%s` has a snapshot",
-      async (habit, manifest, note) => {
+      "module run reports whether a %s module with `%s` has a snapshot",
+      async (behaviour, manifest, note) => {
         await writeFile(join(dir, "wasmfn.yaml"), `abi: 1\n${manifest}\n`);
         const policy = join(dir, "policy.cedar");
         await writeFile(
@@ -261,7 +261,7 @@ describe.skipIf(missingTool("go"))(
         );
 
         const { code, stderr } = await moduleRun(
-          [await build(habit), "--sandbox-policy-file", policy],
+          [await build(behaviour), "--sandbox-policy-file", policy],
           {
             XDG_CACHE_HOME: join(dir, "cache"),
           },

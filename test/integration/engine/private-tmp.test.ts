@@ -29,19 +29,19 @@ const source = fileURLToPath(
 );
 const TIMEOUT_MS = 600_000;
 
-/** What the guest says of what it did, line by line. */
-async function told(
+/** Runs a scenario in the guest, and returns its report line by line. */
+async function runScenario(
   engine: TestEngine,
   lease: ModuleLease,
   request: string,
   options: CallOptions = {},
 ): Promise<string[]> {
-  const answer = await engine.run(lease, {
+  const response = await engine.run(lease, {
     request: Buffer.from(request),
     privateTmp: true,
     ...options,
   });
-  return messages(answer).flatMap((message) => message.trimEnd().split("\n"));
+  return messages(response).flatMap((message) => message.trimEnd().split("\n"));
 }
 
 describe.skipIf(missingTool("clang"))(
@@ -65,8 +65,8 @@ describe.skipIf(missingTool("clang"))(
       await rm(dir, { recursive: true, force: true });
     });
 
-    it("has files and directories", async () => {
-      expect(await told(engine, lease, "use")).toMatchInlineSnapshot(`
+    it("supports file and directory operations", async () => {
+      expect(await runScenario(engine, lease, "use")).toMatchInlineSnapshot(`
         [
           "/tmp:",
           "/tmp/a.txt: hello, world",
@@ -94,10 +94,11 @@ describe.skipIf(missingTool("clang"))(
       `);
     });
 
-    // Of wasmtime's advisories these are GHSA-vqjp-4c8c-hfgg, GHSA-2r75-cxrj-cmph, GHSA-4ch3 and
-    // GHSA-m9f7: a slash after a link, links that are followed, renames across, writes by a reader.
-    it("leads to nothing of the host", async () => {
-      expect(await told(engine, lease, "escape")).toMatchInlineSnapshot(`
+    // Covers wasmtime's advisories GHSA-vqjp-4c8c-hfgg, GHSA-2r75-cxrj-cmph, GHSA-4ch3 and
+    // GHSA-m9f7: a trailing slash after a link, followed links, renames across directories, and
+    // writes through a read-only descriptor.
+    it("gives no access to the host's files", async () => {
+      expect(await runScenario(engine, lease, "escape")).toMatchInlineSnapshot(`
         [
           "/etc/passwd: Operation not permitted",
           "../etc/passwd: Operation not permitted",
@@ -128,24 +129,24 @@ describe.skipIf(missingTool("clang"))(
       `);
     });
 
-    it("is empty in the next run, whatever became of the last one", async () => {
-      const error = await refusal(told(engine, lease, "trap"));
-      const left = await told(engine, lease, "use");
+    it("is empty in each run, also after a trap", async () => {
+      const error = await refusal(runScenario(engine, lease, "trap"));
+      const left = await runScenario(engine, lease, "use");
 
       expect(error.code).toBe("run-trap");
       expect(left[0]).toBe("/tmp:");
-      expect(await told(engine, lease, "list")).toEqual(["/tmp:"]);
+      expect(await runScenario(engine, lease, "list")).toEqual(["/tmp:"]);
     });
 
     it.each([
       { memoryBytes: 32 * MiB, wantMiB: 16 },
       { memoryBytes: 512 * MiB, wantMiB: 64 },
     ])(
-      "has $wantMiB MiB of $memoryBytes bytes",
+      "is limited to $wantMiB MiB under a memory limit of $memoryBytes bytes",
       async ({ memoryBytes, wantMiB }) => {
         const before = residentBytes();
 
-        const lines = await told(engine, lease, "fill", { memoryBytes });
+        const lines = await runScenario(engine, lease, "fill", { memoryBytes });
 
         expect(lines).toEqual([
           "10 GB: No space left on device",
@@ -159,8 +160,8 @@ describe.skipIf(missingTool("clang"))(
       },
     );
 
-    it("has 1,024 files, of which a listing misses none", async () => {
-      expect(await told(engine, lease, "many")).toEqual([
+    it("is limited to 1,024 files, and lists all of them", async () => {
+      expect(await runScenario(engine, lease, "many")).toEqual([
         "a million files: No space left on device",
         "1024 files",
         "a directory: No space left on device",
@@ -169,8 +170,10 @@ describe.skipIf(missingTool("clang"))(
       ]);
     });
 
-    it("is not there unless it is given", async () => {
-      const lines = await told(engine, lease, "use", { privateTmp: false });
+    it("does not exist unless it is granted", async () => {
+      const lines = await runScenario(engine, lease, "use", {
+        privateTmp: false,
+      });
 
       expect(lines).toEqual([
         "/tmp: No such file or directory",
@@ -211,21 +214,21 @@ describe.skipIf(missingTool("go"))(
       "No space left on device",
     ].join("; ");
 
-    it("is there through preview 1, also once there is a snapshot without it", async () => {
+    it("works through WASI preview 1, also after a snapshot that was taken without it", async () => {
       const lease = await engine.load(component);
 
-      expect(await told(engine, lease, "tmp")).toEqual([used]);
+      expect(await runScenario(engine, lease, "tmp")).toEqual([used]);
       await snapshotEnded(engine, "snapshot taken");
       await engine.run(lease, { request: Buffer.from("size") });
-      expect(await told(engine, lease, "tmp")).toEqual([used]);
+      expect(await runScenario(engine, lease, "tmp")).toEqual([used]);
       lease.release();
     });
 
-    it("is there through WASI 0.2", async () => {
+    it("works through WASI 0.2", async () => {
       const lease = await engine.load(wiredOtherwise(component));
 
-      expect(await told(engine, lease, "tmp")).toEqual([used]);
-      expect(await told(engine, lease, "tmp")).toEqual([used]);
+      expect(await runScenario(engine, lease, "tmp")).toEqual([used]);
+      expect(await runScenario(engine, lease, "tmp")).toEqual([used]);
       lease.release();
     });
   },

@@ -59,9 +59,9 @@ describe.skipIf(missingTool("go"))(
       return engine;
     }
 
-    async function build(habit: string, name = ""): Promise<Buffer> {
-      const file = join(dir, `${habit}-${name}.wasm`);
-      const names = `-X main.habit=${habit} -X main.name=${name}`;
+    async function build(behaviour: string, name = ""): Promise<Buffer> {
+      const file = join(dir, `${behaviour}-${name}.wasm`);
+      const names = `-X main.habit=${behaviour} -X main.name=${name}`;
       await promisify(execFile)(
         "go",
         [
@@ -76,16 +76,17 @@ describe.skipIf(missingTool("go"))(
       return await readFile(file);
     }
 
-    it("keeps of a start what is constant, and is not used with an environment", async () => {
+    it("restores deterministic state, reseeds randomness and clocks, and is skipped for a run with an environment", async () => {
       const startedAtMs = performance.now();
       const engine = await start();
       const lease = await engine.load(await build("tells"));
-      const plain = await told(engine, lease);
+      const plain = await readReport(engine, lease);
 
       await snapshotEnded(engine, "snapshot taken");
       const beforeMs = Date.now();
       const runs = [];
-      for (let run = 0; run < 20; run++) runs.push(await told(engine, lease));
+      for (let run = 0; run < 20; run++)
+        runs.push(await readReport(engine, lease));
 
       const values = (name: string) => runs.map((run) => run.get(name));
       for (const name of [
@@ -93,7 +94,7 @@ describe.skipIf(missingTool("go"))(
         ...["nanoseconds", "seconds", "time-chacha8"],
       ])
         expect(new Set(values(name)).size, name).toBe(runs.length);
-      // There are not that many orders.
+      // A small map has few iteration orders.
       expect(new Set(values("map")).size).toBeGreaterThan(2);
       for (const name of ["constant", "constant-pcg", "constant-chacha8"])
         expect(new Set(values(name)), name).toEqual(new Set([plain.get(name)]));
@@ -106,26 +107,26 @@ describe.skipIf(missingTool("go"))(
       expect(now).toBeLessThanOrEqual(Date.now());
       expect(runs.at(-1)?.get("environment")).toBe("");
       const env = [{ name: "GREETING", value: "hello" }];
-      const withEnv = await told(engine, lease, { env });
+      const withEnv = await readReport(engine, lease, { env });
       expect(withEnv.get("environment")).toBe("hello");
     });
 
-    // Module authors are told so. It also shows which runs begin with the snapshot.
-    it("keeps what a start drew at random, for the runs that begin with it", async () => {
+    // This limitation is documented. It also reveals which runs start from the snapshot.
+    it("repeats random values drawn during initialization, only in runs that start from the snapshot", async () => {
       const engine = await start();
       const file = await engine.write(await build("tells"));
       const lease = await engine.engine.load(file, scope());
-      const plain = await told(engine, lease);
+      const plain = await readReport(engine, lease);
       await snapshotEnded(engine, "snapshot taken");
 
-      const one = await told(engine, lease);
-      const another = await told(engine, lease);
+      const one = await readReport(engine, lease);
+      const another = await readReport(engine, lease);
       const off = await engine.engine.load(file, scope(), false);
       const env = [{ name: "GREETING", value: "hello" }];
       const started = [
         plain,
-        await told(engine, off),
-        await told(engine, lease, { env }),
+        await readReport(engine, off),
+        await readReport(engine, lease, { env }),
       ];
 
       for (const name of ["drawn", "time-pcg", "maphash"]) {
@@ -142,17 +143,19 @@ describe.skipIf(missingTool("go"))(
       ["keeps", 0, []],
       ["speaks", 1, ["started"]],
     ])(
-      "begins each run of a module that %s after %i answers, and nobody notices",
-      async (habit, answers, want) => {
+      "snapshots a module that %s after %i warm-up calls, without changing its responses or logs",
+      async (behaviour, warmUpCalls, want) => {
         const engine = await start();
-        const lease = await engine.load(await build(habit));
+        const lease = await engine.load(await build(behaviour));
         await snapshotEnded(engine, "snapshot taken");
 
-        expect(await ask(engine, lease, "answered")).toBe(String(answers));
+        expect(await callModule(engine, lease, "answered")).toBe(
+          String(warmUpCalls),
+        );
         for (const request of ["one", "another"]) {
           const { logger, lines } = createLogCollector();
-          const answer = await ask(engine, lease, request, { logger });
-          expect(answer.trimStart()).toBe(hex(request));
+          const response = await callModule(engine, lease, request, { logger });
+          expect(response.trimStart()).toBe(hex(request));
           expect(lines.map(({ fields }) => fields["guest"])).toEqual(want);
         }
       },
@@ -163,7 +166,7 @@ describe.skipIf(missingTool("go"))(
       const lease = await engine.load(await build("configures"));
       await snapshotEnded(engine, "snapshot taken");
 
-      expect(await ask(engine, lease, "probe")).toBe("true");
+      expect(await callModule(engine, lease, "probe")).toBe("true");
     });
 
     it("takes a snapshot for a step although another loaded the module with `snapshot: off`", async () => {
@@ -176,23 +179,25 @@ describe.skipIf(missingTool("go"))(
       const on = await engine.engine.load(file, scope());
       await snapshotEnded(engine, "snapshot taken");
 
-      expect(await ask(engine, on, "answered")).toBe("1");
-      expect(await ask(engine, off, "answered")).toBe("0");
+      expect(await callModule(engine, on, "answered")).toBe("1");
+      expect(await callModule(engine, off, "answered")).toBe("0");
       expect(misses).toEqual(["disabled"]);
     });
 
-    it("keeps no answer of a server from before the first request", async () => {
+    it("does not keep an HTTP response from the warm-up", async () => {
       const engine = await start();
       const lease = await engine.load(await build("asks"));
       await snapshotEnded(engine, "snapshot taken");
 
       const rig = await rigs.http(echo);
-      const answer = await ask(engine, lease, "one", { egress: rig.open() });
+      const response = await callModule(engine, lease, "one", {
+        egress: rig.open(),
+      });
 
-      expect(answer).toContain('"status":202');
+      expect(response).toContain('"status":202');
     });
 
-    it("never mixes the runs of several modules", async () => {
+    it("keeps 10,000 concurrent runs of four modules separate", async () => {
       const engine = await start();
       const modules: [string, ModuleLease][] = [];
       for (const name of ["north", "east", "south", "west"])
@@ -206,8 +211,8 @@ describe.skipIf(missingTool("go"))(
           const run = next++;
           const [name, lease] = modules[run % modules.length] ?? fail();
           const request = `request ${String(run)}`;
-          const answer = await ask(engine, lease, request);
-          if (answer !== `${name} ${hex(request)}`) wrong.push(answer);
+          const response = await callModule(engine, lease, request);
+          if (response !== `${name} ${hex(request)}`) wrong.push(response);
         }
       };
       await Promise.all(Array.from({ length: 16 }, work));
@@ -222,23 +227,23 @@ describe.skipIf(missingTool("go"))(
       ["spins", "it does not start (timeout"],
       ["swells", "it does not start (memory"],
     ])(
-      "runs a module that %s at its start as it is, says why, and does not try again",
-      async (habit, reason) => {
+      "runs a module that %s during initialization without a snapshot, logs why, and does not retry",
+      async (behaviour, reason) => {
         const artifactKey = Buffer.alloc(32, 7);
-        const cacheDir = join(dir, `cache-${habit}`);
+        const cacheDir = join(dir, `cache-${behaviour}`);
         const outcomes: string[] = [];
         const engine = await start({
           ...{
             artifactKey,
             cacheDir,
-            timeoutLimitMs: habit === "spins" ? 1_000 : 60_000,
+            timeoutLimitMs: behaviour === "spins" ? 1_000 : 60_000,
           },
           metrics: {
             ...noMetrics,
             snapshotEnded: (outcome) => outcomes.push(outcome),
           },
         });
-        const module = await build(habit, "plain");
+        const module = await build(behaviour, "plain");
         const lease = await engine.load(module);
 
         const line = await snapshotEnded(engine, "no snapshot");
@@ -250,29 +255,31 @@ describe.skipIf(missingTool("go"))(
           reason,
         );
         const env = [{ name: "GREETING", value: "hello" }];
-        expect(await ask(engine, lease, "x", { env })).toBe(
+        expect(await callModule(engine, lease, "x", { env })).toBe(
           `plain ${hex("x")}`,
         );
         const later = await start({ artifactKey, cacheDir });
         await later.load(module);
         await vi.waitFor(() => {
-          const said = later.lines.map(({ message }) => message);
-          expect(said).toContain("a module runs without snapshot");
+          const logged = later.lines.map(({ message }) => message);
+          expect(logged).toContain("a module runs without snapshot");
         });
         expect(later.compiles()).toBe(0);
       },
     );
 
-    it("gives a run the module itself when its snapshot has more memory than that may use", async () => {
+    it("skips the snapshot when it exceeds the run's memory limit", async () => {
       const engine = await start();
       const lease = await engine.load(await build("hoards", "small"));
       await snapshotEnded(engine, "snapshot taken");
 
       const limits = { memoryBytes: 16 * MiB };
-      expect(await ask(engine, lease, "x", limits)).toBe(`small ${hex("x")}`);
+      expect(await callModule(engine, lease, "x", limits)).toBe(
+        `small ${hex("x")}`,
+      );
     });
 
-    it("takes none where nobody wants any", async () => {
+    it("takes no snapshot when the engine or the manifest disables it", async () => {
       const off = await start({ snapshots: false });
       const module = await build("repeats", "plain");
       await off.call(module);
@@ -281,27 +288,27 @@ describe.skipIf(missingTool("go"))(
       const on = await start();
       const file = await on.write(module);
       const lease = await on.engine.load(file, scope(), false);
-      expect(await ask(on, lease, "x")).toBe(`plain ${hex("x")}`);
+      expect(await callModule(on, lease, "x")).toBe(`plain ${hex("x")}`);
       expect(await artifactPaths(on.cacheDir)).toHaveLength(1);
     });
 
-    it("answers from code that was made quickly until the other is ready", async () => {
+    it("serves baseline code until the optimized code is ready", async () => {
       const engine = await start({ fastFirstCompile: true });
       const module = await build("repeats", "soon");
 
       const early = await engine.load(module);
       expect(engine.compiles()).toBe(1);
-      expect(await ask(engine, early, "x")).toBe(`soon ${hex("x")}`);
+      expect(await callModule(engine, early, "x")).toBe(`soon ${hex("x")}`);
       await snapshotEnded(engine, "snapshot taken");
       const late = await engine.load(module);
 
       expect(engine.compiles()).toBe(2);
       for (const lease of [early, late])
-        expect(await ask(engine, lease, "y")).toBe(`soon ${hex("y")}`);
+        expect(await callModule(engine, lease, "y")).toBe(`soon ${hex("y")}`);
       expect(await artifactPaths(engine.cacheDir)).toHaveLength(2);
     });
 
-    it("serves a later process, which takes those that an earlier version has not", async () => {
+    it("adds a snapshot to a cache without one, and reuses it after a restart", async () => {
       const artifactKey = Buffer.alloc(32, 7);
       const cacheDir = join(dir, "kept");
       const module = await build("repeats", "kept");
@@ -316,33 +323,35 @@ describe.skipIf(missingTool("go"))(
       const later = await start({ cacheDir, artifactKey });
       const lease = await later.load(module);
 
-      expect(await ask(later, lease, "x")).toBe(`kept ${hex("x")}`);
+      expect(await callModule(later, lease, "x")).toBe(`kept ${hex("x")}`);
       expect(later.compiles()).toBe(0);
       expect(await artifactPaths(cacheDir)).toHaveLength(2);
     });
   },
 );
 
-async function ask(
+async function callModule(
   engine: TestEngine,
   lease: ModuleLease,
   request: string,
   options: CallOptions = {},
 ): Promise<string> {
-  const answer = await engine.run(lease, {
+  const response = await engine.run(lease, {
     request: Buffer.from(request),
     ...options,
   });
-  return messages(answer).join();
+  return messages(response).join();
 }
 
-/** What the guest tells, by name. */
-async function told(
+/** Runs the guest, and parses its `name value` lines. */
+async function readReport(
   engine: TestEngine,
   lease: ModuleLease,
   options: CallOptions = {},
 ): Promise<ReadonlyMap<string, string>> {
-  const lines = (await ask(engine, lease, "", options)).trimEnd().split("\n");
+  const lines = (await callModule(engine, lease, "", options))
+    .trimEnd()
+    .split("\n");
   return new Map(
     lines.map((line) => {
       const [name = "", value = ""] = line.split(" ");
@@ -352,7 +361,7 @@ async function told(
 }
 
 function fail(): never {
-  throw new Error("there is none");
+  throw new Error("no such module");
 }
 
 function hex(text: string): string {

@@ -19,10 +19,10 @@ import { echo, useRigs } from "../../unit/egress/rig.js";
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const sources = join(root, "test/guests/toolchains");
 
-/** Building and compiling takes half a minute on a quiet machine. */
+/** Building and compiling takes half a minute on an idle machine. */
 const TIMEOUT_MS = 600_000;
 
-/** What compilers make of ordinary programs, and what these find in the sandbox. */
+/** Ordinary programs, built with real toolchains. */
 describe("integration/engine/toolchains", { timeout: TIMEOUT_MS }, () => {
   const rigs = useRigs();
   let dir: string;
@@ -52,7 +52,7 @@ describe("integration/engine/toolchains", { timeout: TIMEOUT_MS }, () => {
   }
 
   describe.skipIf(missingTool("go"))("Go", () => {
-    it("knows time zones that it brings, and that a file is missing", async () => {
+    it("uses embedded time zone data, and gets ENOENT for a missing file", async () => {
       const module = await build("go", "go", [
         ...["build", "-buildmode=c-shared", "-tags=timetzdata"],
       ]);
@@ -62,24 +62,24 @@ describe("integration/engine/toolchains", { timeout: TIMEOUT_MS }, () => {
       ]);
     });
 
-    it("asks a server by wasmfn.http", async () => {
+    it("sends an HTTP request with wasmfn.http", async () => {
       const module = await build("go-http", "go", [
         ...["build", "-buildmode=c-shared"],
       ]);
       const rig = await rigs.http(echo, {});
 
-      const answer = await engine.call(module, {
+      const response = await engine.call(module, {
         egress: rig.open(),
         request: Buffer.from("http://api.example.com/v1?a=b"),
       });
 
-      expect(messages(answer)).toEqual([
+      expect(messages(response)).toEqual([
         "202 [of test] POST /v1?a=b go, wasm: from Go",
       ]);
       expect(rig.lookedUp).toEqual(["api.example.com"]);
     });
 
-    it("is refused as a program, with the flag that makes it a module", async () => {
+    it("refuses a command build, and names the -buildmode flag", async () => {
       const module = await build("go", "go", ["build", "-ldflags=-s -w"]);
       const compiles = engine.compiles();
 

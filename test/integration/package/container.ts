@@ -11,26 +11,24 @@ const GIB = 1024 * 1024 * 1024;
 const START_TIMEOUT_MS = 60_000;
 const POLL_MS = 20;
 
-/** What a container of an image is run with. */
 export interface ContainerOptions {
   /** The unpacked image. */
   readonly tree: string;
   readonly image: Image;
   readonly uid: number;
-  /** Absolute paths in the container to directories outside. */
+  /** Host directories by their absolute path in the container. */
   readonly writable: Readonly<Record<string, string>>;
   readonly readOnly: Readonly<Record<string, string>>;
-  /** After the image's ENTRYPOINT, as Kubernetes' `args` are. */
+  /** Appended to the image's ENTRYPOINT, like Kubernetes' `args`. */
   readonly args: readonly string[];
 }
 
-/** A process in a container. */
 export interface Container {
   readonly pid: number;
   stderr(): string;
-  /** Waits for a line of its log with that message. */
+  /** Waits for a log line with this message. */
   logged(msg: string): Promise<Readonly<Record<string, unknown>>>;
-  /** Sends the signal; returns how it ended. */
+  /** Sends the signal and waits for the exit. */
   end(
     signal: "SIGTERM" | "SIGKILL",
   ): Promise<{ code: number | null; signal: NodeJS.Signals | null }>;
@@ -52,9 +50,9 @@ export async function unpackImage(image: Image, tree: string): Promise<void> {
 }
 
 /**
- * Runs the image's program as a container runtime would: in its tree, which is mounted read-only,
- * with its environment and no other, as a user that no passwd file knows, without capabilities and
- * without a way to more privileges. Needs root.
+ * Runs the image's entry point as a container runtime would: on a read-only root, with only the
+ * image's environment, as a UID without a passwd entry, without capabilities and with no_new_privs.
+ * Needs root.
  */
 export async function startContainer(
   options: ContainerOptions,
@@ -66,19 +64,21 @@ export async function startContainer(
     readonly WorkingDir: string;
   };
   const mounts = Object.entries({ ...readOnly, ...writable });
-  for (const [place] of mounts) await mkdir(path.join(tree, place));
-  // The PATH is the image's.
+  for (const [mountPath] of mounts) await mkdir(path.join(tree, mountPath));
+  // An absolute path, because PATH comes from the image.
   const mount = "/bin/mount";
   const script = [
     "set -eu",
     `${mount} --bind ${tree} ${tree}`,
     `${mount} --rbind /dev ${tree}/dev`,
     `${mount} --rbind /proc ${tree}/proc`,
-    ...mounts.map(([place, dir]) => `${mount} --bind ${dir} ${tree}${place}`),
-    ...[...Object.keys(readOnly), ""].map(
-      (place) => `${mount} -o remount,bind,ro ${tree}${place}`,
+    ...mounts.map(
+      ([mountPath, dir]) => `${mount} --bind ${dir} ${tree}${mountPath}`,
     ),
-    // Each replaces the one before, so a signal reaches the program.
+    ...[...Object.keys(readOnly), ""].map(
+      (mountPath) => `${mount} -o remount,bind,ro ${tree}${mountPath}`,
+    ),
+    // Each command execs the next, so that signals reach the program.
     `exec /usr/bin/setpriv --no-new-privs /usr/bin/unshare --root=${tree} --wd=${settings.WorkingDir} --setgid=${uid} --setuid=${uid} -- "$@"`,
   ].join("\n");
   const child = spawn(

@@ -7,7 +7,7 @@ const root = path.resolve(import.meta.dirname, "../../..");
 const examples = path.join(root, "examples/package");
 
 describe("examples/package", () => {
-  it("has a Composition, a composite resource and a policy that validate finds nothing wrong with", () => {
+  it("has a Composition, an XR and a policy that pass validate", () => {
     const { status, stdout, stderr } = spawnSync(
       process.execPath,
       [

@@ -21,8 +21,8 @@ import { missingPythonTools } from "../../support/python-project.js";
 
 const execute = promisify(execFile);
 
-/** Each installs the clone below `dir` and says where the command is. */
-const ways = [
+/** Each method installs the clone under `dir` and returns the command's path. */
+const installMethods = [
   {
     name: "npm pack and npm install --global",
     async install(dir: string) {
@@ -64,15 +64,15 @@ let dir: string;
 
 beforeEach(async () => {
   dir = await mkdtemp(path.join(tmpdir(), "npm-test-"));
-  // Root uses the command as another user.
+  // When the tests run as root, the command runs as another user.
   await chmod(dir, 0o755);
 });
 
 afterEach(() => rm(dir, { recursive: true, force: true }));
 
 describe("integration/package", () => {
-  it.each(ways)(
-    "$name gives a command that serves, renders and inspects",
+  it.each(installMethods)(
+    "$name installs a command that serves, renders and inspects",
     async ({ install }) => {
       const command = await install(dir);
       const work = path.join(dir, "work");
@@ -89,7 +89,7 @@ describe("integration/package", () => {
   );
 
   it.skipIf(missingPythonTools())(
-    "scripts/build-npm-package.mjs makes a package that needs no registry, and tells the oldest system",
+    "scripts/build-npm-package.mjs builds a package that installs offline, and prints the minimum OS version",
     async () => {
       const made = await script("build-npm-package", "--output", dir);
       const [archive = ""] = await readdir(dir);
@@ -102,7 +102,7 @@ describe("integration/package", () => {
         /^function-wasm-[\d.]+-(linux|darwin)-(x64|arm64)\.tgz: [\d.]+ MB, needs (glibc|macOS) [\d.]+ or newer\n$/,
       );
       expect(checked).toMatch(/^\S+: is a good package\n$/);
-      // There, and nowhere else, the documentation says which.
+      // The manual states the minimum glibc only for Debian 12.
       if (await isDebian12()) {
         const oldest = /glibc [\d.]+/.exec(made)?.[0] ?? "";
         expect(textOf("docs/install.md")).toContain(
@@ -120,7 +120,7 @@ async function isDebian12(): Promise<boolean> {
   return /^VERSION_CODENAME=bookworm$/m.test(text);
 }
 
-/** What `module init` writes. npm leaves this one out of the packages that it makes. */
+/** The templates of `module init`, without .npmrc, which npm never packs. */
 async function initFiles(dist: string): Promise<string[]> {
   const names = await readdir(path.join(dist, "init"), { recursive: true });
   return names.filter((name) => path.basename(name) !== ".npmrc").sort();

@@ -22,11 +22,11 @@ import { missingTool } from "../../support/tools.js";
 import { connect } from "../loader/caller.js";
 import { type Container, startContainer, unpackImage } from "./container.js";
 
-/** What is in no passwd file, here or in the image. */
+/** A UID that is in neither the host's nor the image's passwd file. */
 const UID = 31_337;
 const root = path.resolve(import.meta.dirname, "../../..");
 
-/** The whole way from the built clone to a running container, but for Docker and Kubernetes. */
+/** Builds the image and the package, and runs them without Docker or Kubernetes. */
 describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
   "integration/package",
   () => {
@@ -37,7 +37,7 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
 
     beforeAll(async () => {
       dir = await mkdtemp(path.join(tmpdir(), "package-test-"));
-      // As root makes directories for others: all the way down to the tree, they can be passed.
+      // The container's user must be able to traverse the path to its root.
       await promisify(execFile)("chmod", ["755", dir]);
       const archive = path.join(dir, "image.tar");
       const xpkg = path.join(dir, "f.xpkg");
@@ -54,7 +54,7 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       await rm(dir, { recursive: true, force: true });
     });
 
-    it("holds what runs, and neither development packages nor anything else of the clone", async () => {
+    it("contains only runtime files, without development packages", async () => {
       const packages = await readdir(path.join(tree, "app/node_modules"));
 
       expect((await readdir(path.join(tree, "app"))).sort()).toEqual([
@@ -76,7 +76,7 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       expect(text).toMatch(/^wasmtime [\d.]+ \(Rust\): .*\n\nApache License/mu);
     });
 
-    it("has nothing that others than root can change, and all that they can read", async () => {
+    it("makes every file world-readable, and writable only by root", async () => {
       const names = await readdir(tree, { recursive: true });
 
       const wrong: string[] = [];
@@ -90,7 +90,7 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       expect(wrong).toEqual([]);
     });
 
-    it("answers as any user, without HOME, on a read-only root, and ends with 0 on SIGTERM", async () => {
+    it("serves as an arbitrary UID without HOME on a read-only root, and exits with 0 on SIGTERM", async () => {
       const [cache, modules] = ["cache", "modules"].map((name) =>
         path.join(dir, name),
       ) as [string, string];
@@ -112,15 +112,15 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       const { address } = await container.logged("listening");
       const caller = connect(String(address));
 
-      const answer = await caller.call({
+      const result = await caller.call({
         module: { type: "Path", path: "echo.wasm" },
       });
-      const facts = await factsOf(container.pid);
+      const facts = await processInfo(container.pid);
       caller.close();
       const end = await container.end("SIGTERM");
 
-      expect(answer.messages).toEqual([]);
-      expect(answer.response.meta?.tag).toBe("c0ffee");
+      expect(result.messages).toEqual([]);
+      expect(result.response.meta?.tag).toBe("c0ffee");
       expect(facts).toEqual({
         uids: `${UID} ${UID} ${UID} ${UID}`,
         groups: "",
@@ -132,7 +132,7 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       });
       expect(end).toEqual({ code: 0, signal: null });
       expect(container.stderr()).toContain('"msg":"stopped"');
-      // What was compiled is there, and of the user.
+      // The cache has compiled code that the container's user owns.
       const compiled = await readdir(cache, { recursive: true });
       expect(compiled.length).toBeGreaterThan(1);
       expect((await stat(path.join(cache, compiled[0] ?? ""))).uid).toBe(UID);
@@ -140,8 +140,8 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
   },
 );
 
-/** What Linux says of a process. */
-async function factsOf(pid: number) {
+/** Reads a process's identity and mounts from /proc. */
+async function processInfo(pid: number) {
   const proc = `/proc/${pid}`;
   const status = new Map(
     (await readFile(`${proc}/status`, "utf8")).split("\n").map((line) => {

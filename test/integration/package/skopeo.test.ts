@@ -28,23 +28,23 @@ interface Inspected {
   readonly Layers: readonly string[];
 }
 
-/** The packages that scripts/build-xpkg.mjs makes, read by a tool that is not ours. */
+/** Reads the output of scripts/build-xpkg.mjs with an independent tool. */
 describe.skipIf(missingTool("skopeo"))("integration/package/skopeo", () => {
   let dir: string;
-  const place = (name: string) => path.join(dir, name);
+  const pathTo = (name: string) => path.join(dir, name);
 
   beforeAll(() => {
     dir = mkdtempSync(path.join(tmpdir(), "skopeo-test-"));
     for (const name of ["amd64", "arm64"])
-      writeFileSync(place(`${name}.tar`), imageArchive(smallImage(name)));
-    const amd64 = ["--image", place("amd64.tar")];
+      writeFileSync(pathTo(`${name}.tar`), imageArchive(smallImage(name)));
+    const amd64 = ["--image", pathTo("amd64.tar")];
     build(
       ...amd64,
-      ...["--output", place("f.xpkg"), "--oci-layout", place("oci")],
+      ...["--output", pathTo("f.xpkg"), "--oci-layout", pathTo("oci")],
     );
     build(
-      ...[...amd64, "--image", place("arm64.tar")],
-      ...["--oci-layout", place("both")],
+      ...[...amd64, "--image", pathTo("arm64.tar")],
+      ...["--oci-layout", pathTo("both")],
     );
   });
 
@@ -52,31 +52,31 @@ describe.skipIf(missingTool("skopeo"))("integration/package/skopeo", () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  it("is read as an archive", () => {
-    const inspected = inspect(`docker-archive:${place("f.xpkg")}`);
+  it("reads the package as a Docker archive", () => {
+    const inspected = inspect(`docker-archive:${pathTo("f.xpkg")}`);
 
     expect(inspected).toMatchObject({ Architecture: "amd64", Os: "linux" });
     expect(inspected.Layers).toHaveLength(2);
     expect(packageLabels(inspected)).toHaveLength(1);
   });
 
-  it("is read as an OCI layout, whose label is the digest of a layer", () => {
-    const inspected = inspect(`oci:${place("oci")}`);
+  it("reads the package as an OCI layout, whose xpkg label has a layer's digest", () => {
+    const inspected = inspect(`oci:${pathTo("oci")}`);
 
     const index = JSON.parse(
-      readFileSync(path.join(place("oci"), "index.json"), "utf8"),
+      readFileSync(path.join(pathTo("oci"), "index.json"), "utf8"),
     ) as { manifests: [{ digest: string }] };
     expect(inspected.Digest).toBe(index.manifests[0].digest);
     expect(packageLabels(inspected)).toEqual([inspected.Layers[1]]);
     expect(inspected.Labels["kept"]).toBe("yes");
   });
 
-  it("is copied as an OCI layout with annotation, label and digest as they are", () => {
-    const copy = place("copy");
-    skopeo("copy", `oci:${place("oci")}`, `oci:${copy}`);
+  it("copies the OCI layout with its annotation, label and digest unchanged", () => {
+    const copy = pathTo("copy");
+    skopeo("copy", `oci:${pathTo("oci")}`, `oci:${copy}`);
 
     expect(inspect(`oci:${copy}`).Digest).toBe(
-      inspect(`oci:${place("oci")}`).Digest,
+      inspect(`oci:${pathTo("oci")}`).Digest,
     );
     const manifest = JSON.parse(
       skopeo("inspect", "--raw", `oci:${copy}`),
@@ -86,31 +86,34 @@ describe.skipIf(missingTool("skopeo"))("integration/package/skopeo", () => {
     });
   });
 
-  it.each(["amd64", "arm64"])("is read as an index for %s", (name) => {
-    const inspected = inspect(
-      `oci:${place("both")}`,
-      ...["--override-arch", name, "--override-os", "linux"],
-    );
+  it.each(["amd64", "arm64"])(
+    "selects %s from a multi-platform index",
+    (name) => {
+      const inspected = inspect(
+        `oci:${pathTo("both")}`,
+        ...["--override-arch", name, "--override-os", "linux"],
+      );
 
-    expect(inspected.Architecture).toBe(name);
-    expect(packageLabels(inspected)).toEqual([inspected.Layers[1]]);
-  });
+      expect(inspected.Architecture).toBe(name);
+      expect(packageLabels(inspected)).toEqual([inspected.Layers[1]]);
+    },
+  );
 
-  it("is made of an archive that skopeo saved, too", () => {
+  it("builds from an image archive that skopeo saved", () => {
     const image = smallImage();
-    writeLayout(place("image"), ociLayout([image]));
-    const saved = place("saved.tar");
-    skopeo("copy", `oci:${place("image")}`, `docker-archive:${saved}`);
+    writeLayout(pathTo("image"), ociLayout([image]));
+    const saved = pathTo("saved.tar");
+    skopeo("copy", `oci:${pathTo("image")}`, `docker-archive:${saved}`);
 
-    // skopeo decompresses the layers, and they are compressed again as they were.
+    // skopeo decompresses the layers, and recompressing them gives the original digests.
     expect(readImageArchive(readFileSync(saved))).toEqual(image);
   });
 
-  it("loses what Crossplane needs when the archive is converted, which the layout is for", () => {
-    const converted = place("converted");
-    skopeo("copy", `docker-archive:${place("f.xpkg")}`, `oci:${converted}`);
+  it("loses Crossplane's layer marker when it converts the archive, so the OCI layout is needed", () => {
+    const converted = pathTo("converted");
+    skopeo("copy", `docker-archive:${pathTo("f.xpkg")}`, `oci:${converted}`);
 
-    // The reason for writing both, as docs/releasing.md says.
+    // This is why the release writes both formats.
     expect(checkXpkg(converted)).not.toEqual([]);
   });
 
@@ -134,7 +137,7 @@ function packageLabels({ Labels }: Inspected): string[] {
 }
 
 function skopeo(...args: string[]): string {
-  // Debian's package brings no policy for pulls when recommendations are left out.
+  // Debian's package has no policy.json when it is installed without recommended packages.
   const { status, stdout, stderr } = spawnSync(
     "skopeo",
     ["--insecure-policy", ...args],

@@ -16,7 +16,7 @@ const advisory = {
   vulnerable_versions: "*",
 };
 
-/** As a registry describes a package. */
+/** A registry's package document. */
 const undici = {
   name: "undici",
   versions: { "7.0.0": { name: "undici", version: "7.0.0" } },
@@ -37,7 +37,7 @@ afterEach(() => {
 describe("scripts/audit", () => {
   it.each([
     {
-      name: "nothing is known",
+      name: "there are no advisories",
       npm: {},
       cargo: 0,
       want: { code: 0, lines: ["npm audit: 0 known", "cargo audit: 0 known"] },
@@ -49,7 +49,7 @@ describe("scripts/audit", () => {
       want: { code: 1, lines: ["npm audit: 1 known", advisory.title] },
     },
     {
-      name: "a crate has one, and npm's registry has no list",
+      name: "a crate has an advisory, and the npm registry has no audit endpoint",
       npm: null,
       cargo: 2,
       want: {
@@ -58,12 +58,12 @@ describe("scripts/audit", () => {
       },
     },
     {
-      name: "there is no cargo audit",
+      name: "cargo-audit is not installed",
       npm: {},
       cargo: null,
       want: { code: 2, lines: ["cargo audit: NOT looked up: no such command"] },
     },
-  ])("ends with $want.code when $name", async ({ npm, cargo, want }) => {
+  ])("exits with $want.code when $name", async ({ npm, cargo, want }) => {
     await serveAdvisories(npm);
     writeCargo(cargo);
 
@@ -74,19 +74,19 @@ describe("scripts/audit", () => {
   });
 });
 
-/** What npm's own client asks; `null` = this registry does not answer that. */
+/** Serves npm's audit endpoint; null makes it respond with 405. */
 async function serveAdvisories(advisories: object | null): Promise<void> {
   registry = createServer((request, response) => {
     request.resume();
     response.statusCode = advisories === null ? 405 : 200;
     const isPackage = request.method === "GET";
-    const answer = isPackage ? undici : (advisories ?? {});
-    response.end(JSON.stringify(answer));
+    const body = isPackage ? undici : (advisories ?? {});
+    response.end(JSON.stringify(body));
   }).listen(0, "127.0.0.1");
   await once(registry, "listening");
 }
 
-/** A stand-in for cargo and the advisories' list, which is a git repository far away. */
+/** Fakes `cargo audit`, which would download its advisory database. */
 function writeCargo(known: number | null): void {
   const report = JSON.stringify({ vulnerabilities: { count: known } });
   const script =

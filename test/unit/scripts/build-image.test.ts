@@ -61,7 +61,7 @@ afterEach(() => {
 });
 
 describe("scripts/build-image", () => {
-  it("adds the program to the base, readable for all and owned by root, and nothing else of the clone", () => {
+  it("adds only the program's files to the base image, world-readable and owned by root", () => {
     const base = smallImage();
 
     const image = runtimeImage(root, base);
@@ -88,7 +88,7 @@ describe("scripts/build-image", () => {
     ]);
   });
 
-  it("starts the program as a user that is not root, and keeps the base's settings", () => {
+  it("runs the program as a non-root user, and keeps the base image's settings", () => {
     const image = runtimeImage(root, smallImage());
 
     expect(image.config).toMatchObject({
@@ -116,7 +116,7 @@ describe("scripts/build-image", () => {
     });
   });
 
-  it("gives the same bytes whatever the umask and the order of files were", () => {
+  it("is reproducible regardless of umask and file order", () => {
     const first = runtimeImage(root, smallImage());
     rmSync(path.join(root, "dist"), { recursive: true });
     write("dist/deep/er.js", "er", 0o644);
@@ -127,7 +127,7 @@ describe("scripts/build-image", () => {
     expect(second).toEqual(first);
   });
 
-  it("finds Node where other base images have it", () => {
+  it("finds Node at /usr/local/bin in another base image", () => {
     const layer = layerOf([
       {
         path: "usr/local/bin/node",
@@ -176,7 +176,7 @@ describe("scripts/build-image", () => {
       want: "there is no build/native/wasmtime-node.node: run npm run build first",
     },
     {
-      name: "a link, which could lead to a secret",
+      name: "a symlink, which could point to a secret",
       arrange: () => {
         symlinkSync("../secret.pem", path.join(root, "dist/link"));
         return smallImage();
@@ -199,7 +199,7 @@ describe("scripts/build-image", () => {
 });
 
 describe("scripts/lib/xpkg/elf", () => {
-  it("knows this machine's Node", () => {
+  it("detects the architecture of the running Node", () => {
     const want = { x64: "amd64", arm64: "arm64" }[process.arch as string];
 
     expect(architectureOf(readFileSync(process.execPath), "node")).toBe(want);
@@ -208,17 +208,17 @@ describe("scripts/lib/xpkg/elf", () => {
   it.each([
     { name: "arm64", bytes: elf(0xb7), want: "arm64" },
     { name: "amd64", bytes: elf(AMD64), want: "amd64" },
-  ])("knows $name", ({ bytes, want }) => {
+  ])("detects $name", ({ bytes, want }) => {
     expect(architectureOf(bytes, "x")).toBe(want);
   });
 
-  it("refuses others", () => {
+  it("refuses other architectures", () => {
     expect(() => architectureOf(elf(3), "x")).toThrow(/^x is not built for /);
   });
 });
 
 describe("scripts/lib/xpkg/shared-libraries", () => {
-  it("takes the paths that ldd names, and not the kernel's own library", () => {
+  it("parses ldd's library paths, and skips the vDSO", () => {
     const text =
       "\tlinux-vdso.so.1 (0x00007f801f3e1000)\n" +
       "\tlibdl.so.2 => /lib/x86_64-linux-gnu/libdl.so.2 (0x00007f801f3cb000)\n" +
@@ -232,7 +232,7 @@ describe("scripts/lib/xpkg/shared-libraries", () => {
     ]);
   });
 
-  it("says which one is missing", () => {
+  it("names a missing library", () => {
     expect(() => librariesIn("\tlibx.so.1 => not found\n")).toThrow(
       "a shared library is missing: libx.so.1",
     );
@@ -243,7 +243,7 @@ function addedFiles({ layers }: Image): ReadEntry[] {
   return readTar(gunzipSync(layers.at(-1)?.gzip ?? ""));
 }
 
-/** As much of an ELF header as is looked at. */
+/** The ELF header fields that the builder reads. */
 function elf(machine: number): Buffer {
   const bytes = Buffer.alloc(64);
   bytes.write("\x7fELF", "latin1");

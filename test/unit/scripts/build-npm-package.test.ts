@@ -112,7 +112,7 @@ describe("scripts/build-npm-package", () => {
       wanted: { os: ["darwin"], cpu: ["arm64"] },
     },
   ])(
-    "makes $file, which npm refuses elsewhere",
+    "builds $file with the matching os, cpu and libc fields",
     ({ native, file, system, wanted }) => {
       for (const name of NATIVE_FILES) write(name, native());
 
@@ -128,7 +128,7 @@ describe("scripts/build-npm-package", () => {
     },
   );
 
-  it("holds the program, what it reads from packages and all licences, and nothing else", () => {
+  it("contains only the program, its runtime files and all licences", () => {
     const files = filesIn(npmPackage(root, extensions).bytes);
 
     const cedar = "package/dist/node_modules/@cedar-policy/cedar-wasm";
@@ -160,7 +160,7 @@ describe("scripts/build-npm-package", () => {
     );
   });
 
-  it("gives the same bytes for the same input", () => {
+  it("is reproducible", () => {
     expect(npmPackage(root, extensions)).toEqual(npmPackage(root, extensions));
   });
 
@@ -195,7 +195,7 @@ describe("scripts/build-npm-package", () => {
       arrange: () => write(addon, elf(ARM64)),
       want: `${addon} is not linked with glibc: build it on a system that has it`,
     },
-  ])("says what to do about $name", ({ arrange, want }) => {
+  ])("reports an actionable error for $name", ({ arrange, want }) => {
     arrange();
 
     expect(() => npmPackage(root, extensions)).toThrow(want);
@@ -203,9 +203,9 @@ describe("scripts/build-npm-package", () => {
 });
 
 function write(file: string, content: string | Buffer): void {
-  const place = path.join(root, file);
-  mkdirSync(path.dirname(place), { recursive: true });
-  writeFileSync(place, content);
+  const target = path.join(root, file);
+  mkdirSync(path.dirname(target), { recursive: true });
+  writeFileSync(target, content);
 }
 
 function filesIn(archive: Buffer): Map<string, string> {
@@ -217,7 +217,7 @@ function filesIn(archive: Buffer): Map<string, string> {
   );
 }
 
-/** A library's first bytes, and the part that names the versions of the symbols it wants. */
+/** An ELF header followed by glibc symbol version names. */
 function elf(machine: number, ...glibc: string[]): Buffer {
   const header = Buffer.alloc(64);
   header.writeUInt32BE(0x7f454c46);
@@ -229,7 +229,7 @@ function elf(machine: number, ...glibc: string[]): Buffer {
   ]);
 }
 
-/** Apple's header, a load command that is of no interest, and the one with the oldest macOS. */
+/** A Mach-O header with an unrelated load command and LC_BUILD_VERSION. */
 function machO(major: number, minor: number): Buffer {
   const words = [0xfeedfacf, 0x0100000c, 0, 6, 2, 40, 0, 0];
   const uuid = [0x1b, 16, 0, 0];

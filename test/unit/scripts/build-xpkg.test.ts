@@ -44,7 +44,7 @@ afterEach(() => {
 });
 
 describe("scripts/build-xpkg", () => {
-  it("makes an archive and a layout of the same blobs, the same each time, that check-xpkg accepts", () => {
+  it("builds a reproducible archive and OCI layout that share blobs and pass check-xpkg", () => {
     const image = save("image.tar", smallImage());
 
     const builds = ["a", "b"].map((name) => {
@@ -69,7 +69,7 @@ describe("scripts/build-xpkg", () => {
     const shared = archived
       .map((bytes) => digestOf(bytes))
       .filter((digest) => stored.includes(digest));
-    // The configuration, the image's layer and the package's.
+    // The config, the image's layer and the package layer.
     expect(shared).toHaveLength(3);
     expect(
       script("check-xpkg", first?.output ?? "", first?.layout ?? ""),
@@ -79,7 +79,7 @@ describe("scripts/build-xpkg", () => {
     });
   });
 
-  it("makes an archive for each architecture and one index of all", () => {
+  it("builds one archive per architecture and a multi-platform index", () => {
     const images = ["arm64", "amd64"].flatMap((name) => [
       "--image",
       save(`${name}.tar`, smallImage(name)),
@@ -96,8 +96,8 @@ describe("scripts/build-xpkg", () => {
     const archives = ["f-amd64.xpkg", "f-arm64.xpkg"].map((name) =>
       path.join(scratch, name),
     );
-    for (const place of [...archives, layout]) {
-      expect(checkXpkg(place)).toEqual([]);
+    for (const target of [...archives, layout]) {
+      expect(checkXpkg(target)).toEqual([]);
     }
     const [top] = manifestsIn(readFileSync(path.join(layout, "index.json")));
     const index = readFileSync(
@@ -109,7 +109,7 @@ describe("scripts/build-xpkg", () => {
     ]);
   });
 
-  it("leaves the image as it is, but for the layer, its label and its history", () => {
+  it("adds only the package layer, its label and a history entry", () => {
     const image = smallImage();
     image.config["history"] = [{ created_by: "before" }];
     const file = save("image.tar", image);
@@ -136,7 +136,7 @@ describe("scripts/build-xpkg", () => {
     ).toEqual([{ name: "package.yaml", mode: 0o644, kind: "file" }]);
   });
 
-  it("takes the digest of the compressed layer for the label", () => {
+  it("labels the image with the compressed layer's digest", () => {
     const image = smallPackage();
     const [label] = Object.keys(labelsOf(image.config)).filter((name) =>
       name.startsWith("io.crossplane.xpkg:"),
@@ -147,7 +147,7 @@ describe("scripts/build-xpkg", () => {
     );
   });
 
-  it("writes gzip without time or operating system", () => {
+  it("writes gzip headers without a timestamp or OS", () => {
     for (const { gzip } of smallPackage().layers) {
       expect(gzip.subarray(0, 4)).toEqual(Buffer.from([0x1f, 0x8b, 8, 0]));
       expect(gzip.subarray(4, 8)).toEqual(Buffer.alloc(4));
@@ -167,7 +167,7 @@ describe("scripts/build-xpkg", () => {
       args: ["--imgae", "x"],
       want: /^Unknown option '--imgae'/,
     },
-  ])("says how to use it with $name", ({ args, want }) => {
+  ])("prints the usage for $name", ({ args, want }) => {
     const { code, output } = script("build-xpkg", ...args);
 
     expect(code).toBe(2);
@@ -197,7 +197,7 @@ describe("scripts/build-xpkg", () => {
       want: () => "--image: cannot read /nowhere: ENOENT\n",
     },
     {
-      name: "a file that is cut off",
+      name: "a truncated file",
       args: () => {
         const file = save("image.tar", smallImage());
         truncateSync(file, 700);
@@ -244,7 +244,7 @@ describe("scripts/build-xpkg", () => {
       want: () => `--oci-layout: cannot read ${scratch}/image.tar: ENOTDIR\n`,
     },
     {
-      name: "a layout directory that the system does not make",
+      name: "a layout directory that cannot be created",
       args: () => {
         const file = save("image.tar", smallImage());
         return ["--image", file, "--oci-layout", "/proc/x/y"];
@@ -265,12 +265,12 @@ describe("scripts/build-xpkg", () => {
 
   it.each([
     {
-      name: "no directory for it",
+      name: "a path in a missing directory",
       output: () => "/nonexist/x",
       want: () => "--output: cannot write /nonexist/x: ENOENT\n",
     },
     {
-      name: "a directory in its place",
+      name: "a directory",
       output: () => dist(),
       want: () => `--output: cannot write ${dist()}: EISDIR\n`,
     },
@@ -282,7 +282,7 @@ describe("scripts/build-xpkg", () => {
     ).toEqual({ code: 1, output: want() });
   });
 
-  it("refuses an archive that would lie in the layout", () => {
+  it("refuses an --output inside --oci-layout", () => {
     const image = save("image.tar", smallImage());
     const file = path.join(dist(), "f.xpkg");
 
@@ -300,12 +300,12 @@ describe("scripts/build-xpkg", () => {
 describe("scripts/build-image", () => {
   it.each([
     {
-      name: "--output in no directory, before it does anything else",
+      name: "--output in a missing directory, before reading --base",
       args: ["--output", "/nonexist/x", "--base", "/nowhere"],
       want: "--output: cannot write /nonexist/x: ENOENT\n",
     },
     {
-      name: "--base that is not there",
+      name: "a missing --base",
       args: ["--output", "/tmp/never-written.tar", "--base", "/nowhere"],
       want: "--base: cannot read /nowhere: ENOENT\n",
     },
@@ -321,7 +321,7 @@ describe("scripts/lib/xpkg/command", () => {
       { name, args: ["-h"] },
       { name, args: ["--imgae", "x", "--help"] },
     ]),
-  )("$name $args says how to use it, and does nothing", ({ name, args }) => {
+  )("$name $args only prints the usage", ({ name, args }) => {
     expect(script(name, ...args)).toEqual({
       code: 0,
       output: expect.stringMatching(
@@ -330,7 +330,7 @@ describe("scripts/lib/xpkg/command", () => {
     });
   });
 
-  it("takes --help for an argument where it is one", () => {
+  it("treats --help after -- as a file name", () => {
     expect(script("check-xpkg", "--", "--help")).toEqual({
       code: 1,
       output: "--help: cannot read --help: ENOENT\n",
@@ -349,7 +349,7 @@ describe("scripts/lib/xpkg/image-archive", () => {
     expect(read).toEqual({ config, layers });
   });
 
-  it("keeps a layer that is compressed, whoever did it", () => {
+  it("keeps an already compressed layer unchanged", () => {
     const { config, layers } = smallImage();
     const gzip = gzipSync(gunzipSync(layers[0]?.gzip ?? ""), { level: 1 });
 
@@ -372,7 +372,7 @@ describe("scripts/lib/xpkg/image-archive", () => {
       want: "the archive must hold one image, and holds 2",
     },
     {
-      name: "a layer that is not there",
+      name: "a missing layer",
       archive: () =>
         tarOf([
           file("manifest.json", '[{"Config":"c","Layers":["l\\u202e"]}]'),
@@ -381,7 +381,7 @@ describe("scripts/lib/xpkg/image-archive", () => {
       want: 'the archive has no file "l\\u202e"',
     },
     {
-      name: "a configuration that is another one than its name says",
+      name: "a config whose digest does not match its name",
       archive: () =>
         tarOf([
           file(
@@ -393,7 +393,7 @@ describe("scripts/lib/xpkg/image-archive", () => {
       want: `the archive's "${"0".repeat(64)}.json" is not what its name is`,
     },
     {
-      name: "a layer of zstd",
+      name: "a zstd layer",
       archive: () => {
         const zstd = Buffer.from("28b52ffd00", "hex");
         return archiveOf(smallImage().config, [zstd], "");
@@ -406,7 +406,7 @@ describe("scripts/lib/xpkg/image-archive", () => {
       want: "the image's layers are not those of its configuration",
     },
     {
-      name: "a layer that is not the configuration's",
+      name: "a layer that does not match diff_ids",
       archive: () => archiveOf(smallImage().config, [tarOf([])], ""),
       want: "the image's layers are not those of its configuration",
     },
@@ -425,7 +425,7 @@ describe("scripts/lib/xpkg/image-archive", () => {
 });
 
 describe("scripts/lib/xpkg/package-stream", () => {
-  it("has the package first, then the rest by path, the same in YAML 1.1 and 1.2", () => {
+  it("puts the Function first and other files in path order, and parses equally as YAML 1.1 and 1.2", () => {
     mkdirSync(path.join(scratch, "z"));
     const crd = (plural: string) =>
       `# gone\napiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\n` +
@@ -457,7 +457,7 @@ describe("scripts/lib/xpkg/package-stream", () => {
     expect(stream.startsWith("---\n")).toBe(true);
   });
 
-  it("refuses what is no YAML", () => {
+  it("refuses invalid YAML", () => {
     writeFileSync(path.join(scratch, "crossplane.yaml"), "a: {");
 
     expect(() => packageStream(scratch)).toThrow(
@@ -474,12 +474,12 @@ function dist(): string {
 }
 
 function save(name: string, image: Image): string {
-  const place = path.join(scratch, name);
-  writeFileSync(place, imageArchive(image));
-  return place;
+  const target = path.join(scratch, name);
+  writeFileSync(target, imageArchive(image));
+  return target;
 }
 
-/** An archive whose files are called as docker save does it. */
+/** An archive with the file names that `docker save` uses. */
 function archiveOf(config: object, layers: Buffer[], prefix: string): Buffer {
   const stored = [Buffer.from(JSON.stringify(config)), ...layers].map((bytes) =>
     file(`${prefix}${digestOf(bytes).slice(7)}`, bytes),

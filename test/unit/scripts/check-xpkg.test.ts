@@ -43,7 +43,7 @@ afterEach(() => {
 describe("scripts/check-xpkg of an archive", () => {
   it.each<{ name: string; archive: () => Buffer; want: unknown[] }>([
     {
-      name: "nothing that is wrong",
+      name: "a valid package",
       archive: () => imageArchive(smallPackage()),
       want: [],
     },
@@ -53,7 +53,7 @@ describe("scripts/check-xpkg of an archive", () => {
         edited((files) => {
           const [name = ""] = layerNames(files);
           const layer = Buffer.from(files.get(name) ?? "");
-          // The time in gzip's header: it can be read as before.
+          // Changes gzip's timestamp, so the layer still decompresses.
           layer[4] = 1;
           files.set(name, layer);
         }),
@@ -64,7 +64,7 @@ describe("scripts/check-xpkg of an archive", () => {
       ],
     },
     {
-      name: "a layer that was cut off",
+      name: "a truncated layer",
       archive: () =>
         edited((files) => {
           const [name = ""] = layerNames(files);
@@ -94,7 +94,7 @@ describe("scripts/check-xpkg of an archive", () => {
       ],
     },
     {
-      name: "a file that nothing names",
+      name: "an unreferenced file",
       archive: () =>
         edited((files) => files.set("st\u202eray", Buffer.from(""))),
       want: ['nothing names "st\\u202eray" in the archive'],
@@ -115,7 +115,7 @@ describe("scripts/check-xpkg of an archive", () => {
       want: [`${NO_LABEL} 2`],
     },
     {
-      name: "a label of a layer that went",
+      name: "a label for a removed layer",
       archive: () => {
         const { config, layers } = smallPackage();
         const { rootfs } = smallImage().config;
@@ -166,7 +166,7 @@ describe("scripts/check-xpkg of an archive", () => {
       ],
     })),
     ...["65532", "1000:0"].map((user) => ({
-      name: `nothing, with the user ${user}`,
+      name: `the valid user ${user}`,
       archive: () => imageArchive(withSettings(smallPackage(), { User: user })),
       want: [],
     })),
@@ -202,14 +202,14 @@ describe("scripts/check-xpkg of an archive", () => {
       archive: () => Buffer.from("PK"),
       want: ["the tar archive is cut off"],
     },
-  ])("says what is wrong with $name", ({ archive, want }) => {
+  ])("lists the problems of $name", ({ archive, want }) => {
     const file = path.join(scratch, "f.xpkg");
     writeFileSync(file, archive());
 
     expect(checkXpkg(file)).toEqual(want);
   });
 
-  it("says that there is none", () => {
+  it("reports a missing file", () => {
     expect(checkXpkg("/nowhere")).toEqual(["cannot read /nowhere: ENOENT"]);
   });
 });
@@ -221,7 +221,7 @@ describe("scripts/check-xpkg of an OCI layout", () => {
     edit: (files: Map<string, Buffer>) => void;
     want: unknown[];
   }>([
-    { name: "nothing that is wrong", edit: () => undefined, want: [] },
+    { name: "a valid layout", edit: () => undefined, want: [] },
     {
       name: "a changed blob",
       edit: (files) => {
@@ -247,7 +247,7 @@ describe("scripts/check-xpkg of an OCI layout", () => {
       ],
     },
     {
-      name: "a blob that nothing names",
+      name: "an unreferenced blob",
       edit: (files) => files.set("blobs/sha256/stray", Buffer.from("")),
       want: ['nothing names "blobs/sha256/stray"'],
     },
@@ -288,7 +288,7 @@ describe("scripts/check-xpkg of an OCI layout", () => {
       want: [ANNOTATION],
     },
     {
-      name: "another platform than the image's",
+      name: "a platform that differs from the image's",
       edit: (files) => {
         const text = files.get("index.json")?.toString() ?? "";
         files.set("index.json", Buffer.from(text.replace("amd64", "arm64")));
@@ -308,7 +308,7 @@ describe("scripts/check-xpkg of an OCI layout", () => {
       want: ["the index has two images for one platform"],
     },
     {
-      name: "two images at the top",
+      name: "two top-level images",
       edit: (files) =>
         files.set("index.json", Buffer.from('{"manifests":[{},{}]}')),
       want: ["index.json must name one image or index, and names 2"],
@@ -319,7 +319,7 @@ describe("scripts/check-xpkg of an OCI layout", () => {
       want: ["the layout's version is not 1.0.0"],
     },
     {
-      name: "a digest that leads out of the layout",
+      name: "a digest with path traversal",
       edit: (files) =>
         files.set(
           "index.json",
@@ -334,7 +334,7 @@ describe("scripts/check-xpkg of an OCI layout", () => {
       ],
     },
   ])(
-    "says what is wrong with $name",
+    "lists the problems of $name",
     ({ images = [smallPackage()], edit, want }) => {
       const files = ociLayout(images);
       edit(files);
@@ -347,7 +347,7 @@ describe("scripts/check-xpkg of an OCI layout", () => {
 });
 
 describe("scripts/check-xpkg of a directory", () => {
-  it("says that it is no layout, without reading what is in it", () => {
+  it("refuses a directory without oci-layout before reading its files", () => {
     symlinkSync("/nowhere", path.join(scratch, "dangling"));
 
     expect(checkXpkg(scratch)).toEqual([
@@ -355,7 +355,7 @@ describe("scripts/check-xpkg of a directory", () => {
     ]);
   });
 
-  it("names the file in a layout that cannot be read", () => {
+  it("names an unreadable file in a layout", () => {
     writeLayout(path.join(scratch, "oci"), ociLayout([smallPackage()]));
     symlinkSync("/nowhere", path.join(scratch, "oci/dangling"));
 
@@ -364,7 +364,7 @@ describe("scripts/check-xpkg of a directory", () => {
     ]);
   });
 
-  it("finds an image for one other architecture good, which has no index to choose from", () => {
+  it("accepts a single arm64 image without an index", () => {
     writeLayout(path.join(scratch, "oci"), ociLayout([smallPackage("arm64")]));
 
     expect(checkXpkg(path.join(scratch, "oci"))).toEqual([]);
@@ -382,7 +382,7 @@ describe("scripts/lib/xpkg/image-rules", () => {
     ]);
   });
 
-  it("refuses a package.yaml that not everybody can read", () => {
+  it("refuses a package.yaml that is not world-readable", () => {
     const bytes = Buffer.from(STREAM);
 
     expect(
@@ -424,7 +424,7 @@ describe("scripts/lib/xpkg/package-rules", () => {
       name: "capabilities",
       documents: [meta({ capabilities: ["operation", "composition"] })],
     },
-  ])("finds nothing wrong with $name", ({ documents }) => {
+  ])("accepts $name", ({ documents }) => {
     expect(packageProblems(documents)).toEqual([]);
   });
 
@@ -455,7 +455,7 @@ describe("scripts/lib/xpkg/package-rules", () => {
       want: 'a CustomResourceDefinition must be called "inputs.example.org", got "x"',
     },
     {
-      name: "a name that no Service can have",
+      name: "a name that is not a DNS label",
       documents: [meta(undefined, "Function_WASM")],
       want: 'the Function\'s metadata.name must be a DNS label, got "Function_WASM"',
     },
@@ -465,7 +465,7 @@ describe("scripts/lib/xpkg/package-rules", () => {
       want: `the Function's metadata.name must begin with function-, got "${name}"`,
     })),
     {
-      name: "a name that is the beginning alone",
+      name: "a name that is only the prefix",
       documents: [meta(undefined, "function-")],
       want: 'the Function\'s metadata.name must be a DNS label, got "function-"',
     },
@@ -510,7 +510,7 @@ function shownJson(value: unknown): string {
   return value === undefined ? "nothing" : JSON.stringify(value);
 }
 
-/** A package with any text for a package.yaml, and other files in its layer. */
+/** A package with the given package.yaml and extra files in its layer. */
 function packageOf(
   text: string,
   others: Parameters<typeof layerOf>[0] = [],
@@ -529,19 +529,19 @@ interface Manifest {
   layers: { annotations?: Record<string, string> }[];
 }
 
-/** Changes the manifest of a layout of one image, so that only what was changed is wrong. */
+/** Edits the manifest of a single-image layout, and updates its digest and size. */
 function editManifest(edit: (manifest: Manifest) => void) {
   return (files: Map<string, Buffer>) => {
     const index = files.get("index.json")?.toString() ?? "";
     const { digest } = (
       JSON.parse(index) as { manifests: [{ digest: string }] }
     ).manifests[0];
-    const place = `blobs/sha256/${digest.slice(7)}`;
-    const old = files.get(place) ?? Buffer.alloc(0);
+    const blobPath = `blobs/sha256/${digest.slice(7)}`;
+    const old = files.get(blobPath) ?? Buffer.alloc(0);
     const manifest = JSON.parse(old.toString()) as Manifest;
     edit(manifest);
     const bytes = Buffer.from(JSON.stringify(manifest));
-    files.delete(place);
+    files.delete(blobPath);
     files.set(`blobs/sha256/${digestOf(bytes).slice(7)}`, bytes);
     files.set(
       "index.json",

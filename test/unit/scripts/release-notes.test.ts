@@ -33,7 +33,7 @@ afterEach(() => {
 });
 
 describe("scripts/release-notes", () => {
-  it("says what changed, where the package is, and what the files hash to", () => {
+  it("lists the changes, the package reference and the file hashes", () => {
     const file = path.join(root, "a.tgz");
     writeFileSync(file, "abc");
 

@@ -28,7 +28,7 @@ afterEach(() => {
 });
 
 describe("scripts/setup", () => {
-  it("installs, builds the addon and compiles once, then does nothing until something changes", async () => {
+  it("installs, builds and bundles once, and does nothing on the next run", async () => {
     const clone = newClone("a");
 
     await setup(clone.machine, { install: true });
@@ -53,7 +53,7 @@ describe("scripts/setup", () => {
     { name: "tsconfig.json", want: ["bundle"] },
     { name: "examples/go/main.go", want: ["bundle"] },
     { name: "README.md", want: [] },
-  ])("redoes only what a change of $name asks for", async ({ name, want }) => {
+  ])("repeats only the steps that depend on $name", async ({ name, want }) => {
     const clone = newClone("a");
     await setup(clone.machine, { install: true });
     clone.calls();
@@ -65,7 +65,7 @@ describe("scripts/setup", () => {
   });
 
   it.each(["node_modules", "dist", "build"])(
-    "makes %s again when it was deleted",
+    "restores a deleted %s",
     async (dir) => {
       const clone = newClone("a");
       await setup(clone.machine, { install: true });
@@ -79,7 +79,7 @@ describe("scripts/setup", () => {
     },
   );
 
-  it("keeps the program in dist/ until the next one is compiled", async () => {
+  it("keeps the previous dist/ until the new bundle succeeds", async () => {
     const clone = newClone("a");
     await setup(clone.machine, { install: true });
     clone.write("dist/renamed-away.js", "");
@@ -101,7 +101,7 @@ describe("scripts/setup", () => {
     expect(clone.exists("dist.old")).toBe(false);
   });
 
-  it("installs again when an install was cut short", async () => {
+  it("installs again after an interrupted install", async () => {
     const clone = newClone("a");
     clone.write("node_modules/half/index.js", "");
 
@@ -110,7 +110,7 @@ describe("scripts/setup", () => {
     expect(clone.calls()).toContain("npm ci --include=dev");
   });
 
-  it("leaves node_modules to the caller when told so", async () => {
+  it("does not install with --no-install", async () => {
     const clone = newClone("a");
 
     await expect(setup(clone.machine, { install: false })).rejects.toThrow(
@@ -120,7 +120,7 @@ describe("scripts/setup", () => {
     expect(clone.calls()).toEqual([]);
   });
 
-  it("builds from the workspace, locked, without a target triple, in the shared directory", async () => {
+  it("runs cargo on the workspace with --locked, no target triple and the shared target directory", async () => {
     const clone = newClone("a", { CARGO_BUILD_TARGET: "wasm32-wasip1" });
 
     await setup(clone.machine, { install: true });
@@ -148,7 +148,7 @@ describe("scripts/setup", () => {
       env: (dir: string) => ({ XDG_CACHE_HOME: "x", HOME: `${dir}/home` }),
       want: "home/.cache/function-wasm/cargo",
     },
-  ])("keeps cargo's output where $name says", async ({ env, want }) => {
+  ])("derives cargo's target directory from $name", async ({ env, want }) => {
     const clone = newClone("a", env(scratch));
 
     await setup(clone.machine, { install: true });
@@ -157,7 +157,7 @@ describe("scripts/setup", () => {
     expect(existsSync(built)).toBe(true);
   });
 
-  it("takes a finished build of the same sources, even where no Rust is", async () => {
+  it("reuses a build of the same sources without a Rust toolchain", async () => {
     const first = newClone("a");
     await setup(first.machine, { install: true });
     const second = newClone("b");
@@ -171,7 +171,7 @@ describe("scripts/setup", () => {
     expect(second.read("build/native/wasmtime-node.node")).toBe("addon: one");
   });
 
-  it("makes cargo see what differs from the clone that was built before", async () => {
+  it("touches the files that differ from the previously built clone, so that cargo rebuilds them", async () => {
     const first = newClone("a");
     await setup(first.machine, { install: true });
     const second = newClone("b");
@@ -189,7 +189,7 @@ describe("scripts/setup", () => {
     expect(second.touchedAt("native/Cargo.toml")).toBe(OLD.getTime());
   });
 
-  it("touches the changed files again after a build that failed", async () => {
+  it("touches the changed files again after a failed build", async () => {
     const clone = newClone("a");
     await setup(clone.machine, { install: true });
     const file = "native/engine/src/lib.rs";
@@ -251,7 +251,7 @@ describe("scripts/setup", () => {
       want: /^a C linker is missing: cc is not on the PATH, get it with .*$/,
     },
     {
-      name: "nothing at all, one line for each",
+      name: "several missing tools, one line each",
       arrange: () => {
         removeTool("cargo");
         removeTool("rustc");
@@ -266,7 +266,7 @@ describe("scripts/setup", () => {
       },
       want: /^the native addon builds on linux and darwin only, found win32$/,
     },
-  ])("says what to do about $name", async ({ arrange, want }) => {
+  ])("reports an actionable error for $name", async ({ arrange, want }) => {
     const clone = newClone("a");
     arrange(clone);
 
@@ -276,7 +276,7 @@ describe("scripts/setup", () => {
     expect(clone.exists("build")).toBe(false);
   });
 
-  it("says at the start how long a first build takes", async () => {
+  it("logs the expected duration of a first build", async () => {
     const clone = newClone("a");
 
     await setup(clone.machine, { install: true });
@@ -300,7 +300,7 @@ interface Clone {
   touchedAt(file: string): number;
 }
 
-/** A clone of a small project, on a machine whose tools write down that they ran. */
+/** A small project with fake tools that log their calls. */
 function newClone(name: string, env: Record<string, string> = {}): Clone {
   const root = path.join(scratch, name);
   const at = (file: string): string => path.join(root, file);
@@ -382,7 +382,7 @@ function writeTools(): void {
      v=1.0.0; /bin/grep -q 2.0.0 package-lock.json && v=2.0.0
      echo "${installed}" > node_modules/.package-lock.json`,
   );
-  // Like the real one, it lets nobody else build in the directory, and holds one output for all.
+  // Like real cargo, it has one output for all clones in the shared target directory.
   writeTool(
     "cargo",
     `if [ "$1" = --version ]; then echo 'cargo 1.95.0 (abc 2026-01-01)'; exit; fi

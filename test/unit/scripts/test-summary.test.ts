@@ -59,7 +59,7 @@ describe("scripts/test-summary", () => {
     expect(countVitest(json, exitCode)).toEqual(want);
   });
 
-  it("names what failed", () => {
+  it("lists the failed tests", () => {
     const failed = failedTests(
       report(passingFile, failingFile, fileThatDoesNotLoad),
       ".",
@@ -71,7 +71,7 @@ describe("scripts/test-summary", () => {
     ]);
   });
 
-  it("names nothing in a report that is not there", () => {
+  it("lists nothing for a missing report", () => {
     expect(failedTests("", ".")).toEqual([]);
   });
 

@@ -7,7 +7,7 @@ import {
 } from "../../../scripts/lib/xpkg/image.mjs";
 import { addPackage } from "../../../scripts/lib/xpkg/package-layer.mjs";
 
-/** A package.yaml as small as can be. */
+/** A minimal package.yaml. */
 export const STREAM = `---
 apiVersion: meta.pkg.crossplane.io/v1
 kind: Function
@@ -15,7 +15,7 @@ metadata:
   name: function-wasm
 `;
 
-/** An image of one layer that has a file where Node would be. */
+/** A single-layer image with a placeholder for Node. */
 export function smallImage(architecture = "amd64"): Image {
   const layer = layerOf([
     {
@@ -33,7 +33,7 @@ export function smallImage(architecture = "amd64"): Image {
   });
 }
 
-/** The same as a package. */
+/** {@link smallImage} with a package layer. */
 export function smallPackage(architecture = "amd64"): Image {
   return addPackage(smallImage(architecture), STREAM);
 }

@@ -16,7 +16,7 @@ const root = resolve(import.meta.dirname, "../../..");
 
 let dir: string;
 beforeEach(() => {
-  // Below the root, so that it finds vitest.
+  // Inside the repository, so that vitest can be resolved.
   mkdirSync(join(root, "build"), { recursive: true });
   dir = mkdtempSync(join(root, "build/output-check-"));
 });
@@ -38,11 +38,11 @@ const everyKind = (["process", "log", "command", "page"] as const).map((kind) =>
 const whole = { testFiles: ["a.test.ts"], isWhole: true };
 
 describe("support/output-check problemsIn", () => {
-  it("finds nothing wrong with a whole run that kept output of every kind", () => {
+  it("accepts a full run that recorded every kind of output", () => {
     expect(problemsIn(everyKind, whole)).toEqual([]);
   });
 
-  it("says where a secret is, and masks it and its neighbours", () => {
+  it("reports each secret's location, and masks it and nearby secrets", () => {
     const base64 = Buffer.from("u:hunter2").toString("base64");
     const output = [
       recorded("log", `${"x".repeat(200)}"p":"hunter2"${"y".repeat(200)}`),
@@ -65,32 +65,32 @@ describe("support/output-check problemsIn", () => {
     expect(problems.at(-1)).toBe("980 more planted secrets");
   });
 
-  it("misses a test file that nothing was recorded for", () => {
+  it("reports a test file without recorded output", () => {
     const run = { testFiles: ["a.test.ts", "b.test.ts"], isWhole: false };
 
     expect(problemsIn([recorded("process", "")], run)).toEqual([
-      "b.test.ts ran without record-output.ts: nothing was kept",
+      "b.test.ts ran without record-output.ts: no output was recorded",
     ]);
   });
 
   it.each(["process", "log", "command", "page"] as const)(
-    "misses output of the kind %s in a whole run only",
+    "requires output of the kind %s only in a full run",
     (kind) => {
       const others = everyKind.filter((each) => each.kind !== kind);
-      const begun = recorded("process", "");
+      const started = recorded("process", "");
 
-      expect(problemsIn([...others, begun], whole)).toEqual([
-        `the whole suite has kept no output of the kind "${kind}"`,
+      expect(problemsIn([...others, started], whole)).toEqual([
+        `the suite recorded no output of the kind "${kind}"`,
       ]);
       expect(
-        problemsIn([...others, begun], { ...whole, isWhole: false }),
+        problemsIn([...others, started], { ...whole, isWhole: false }),
       ).toEqual([]);
     },
   );
 });
 
 describe("support/output-check readRecorded", () => {
-  it("tells apart what test files in one process have written", () => {
+  it("splits one process's output by test file", () => {
     writeFileSync(
       join(dir, "7.log"),
       "\n\0test file: a.test.ts\none\ntwo\n\n\0test file: b.test.ts\nthree\n",
@@ -148,21 +148,21 @@ async function runSuite(
   return { code, output: stdout + stderr };
 }
 
-/** Starts a program that says the words. */
-function says(words: string): string {
+/** Code that starts a program which prints `words`. */
+function printing(words: string): string {
   const program = JSON.stringify(`console.error(${JSON.stringify(words)})`);
   return `spawnSync(process.execPath, ["--eval", ${program}]);`;
 }
 
-const fine = says("fine");
+const fine = printing("fine");
 const fails = "throw new Error('no');";
 const isNotHandled = `
   void Promise.reject(new Error("not handled"));
   await new Promise((resolve) => setTimeout(resolve, 10));`;
 
 describe("support/output-check in a run of vitest", () => {
-  it("fails a whole run whose tests pass when a program wrote a secret, and none a log", async () => {
-    const bodies = { a: says("password hunter2"), b: fine };
+  it("fails a full run of passing tests for a leaked secret and for missing log output", async () => {
+    const bodies = { a: printing("password hunter2"), b: fine };
 
     const { code, output } = await runSuite(bodies);
 
@@ -170,12 +170,12 @@ describe("support/output-check in a run of vitest", () => {
     expect(output).toContain(
       "planted secret (as text) in the output of a.test.ts (process): password *** ",
     );
-    expect(output).toContain('has kept no output of the kind "log"');
+    expect(output).toContain('recorded no output of the kind "log"');
     expect(output).not.toContain("hunter2");
     expect(code).toBe(1);
   });
 
-  it("leaves a run of some files alone, whatever they wrote, if it is no secret", async () => {
+  it("passes a partial run without secrets", async () => {
     const { code, output } = await runSuite({ a: fine, b: fine }, "a");
 
     expect(output).toMatch(/1 passed/);
@@ -184,8 +184,8 @@ describe("support/output-check in a run of vitest", () => {
 
   it.each([
     { name: "a test", a: fails },
-    { name: "nothing, but nobody handled an error", a: isNotHandled },
-  ])("tells by the exit code that $name failed", async ({ a }) => {
+    { name: "an unhandled rejection", a: isNotHandled },
+  ])("keeps the failing exit code for $name", async ({ a }) => {
     const { code, output } = await runSuite({ a, b: fine }, "a");
 
     expect(code, output).toBe(1);

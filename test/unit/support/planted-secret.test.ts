@@ -10,7 +10,7 @@ import {
 
 const bytes = Buffer.from(PLANTED_SECRET);
 
-/** What comes before it decides how base64 cuts it. */
+/** The prefix length determines the base64 alignment. */
 const alignments = ["", "u", "u:"].flatMap((before) =>
   ["", ":", "::", "-cmdb"].map((after) => ({
     before,
@@ -22,7 +22,7 @@ const alignments = ["", "u", "u:"].flatMap((before) =>
 describe("support/planted-secret", () => {
   it.each([
     { name: "itself", output: "password hunter2!", form: "text" },
-    { name: "other letters", output: "HUNTER2 Hunter2", form: "text" },
+    { name: "other letter cases", output: "HUNTER2 Hunter2", form: "text" },
     {
       name: "JSON in JSON",
       output: JSON.stringify(JSON.stringify({ password: "hunter2\n" })),
@@ -89,7 +89,7 @@ describe("support/planted-secret", () => {
     },
   );
 
-  it("says where all of them are, in bytes", () => {
+  it("returns byte offsets for all matches", () => {
     const output = `ä ${hexWith("")} hunter2`;
 
     expect(findPlantedSecrets(output)).toEqual([
@@ -100,9 +100,9 @@ describe("support/planted-secret", () => {
 
   it.each([
     { name: "nothing", output: "" },
-    { name: "a part of it", output: "hunter 2, hunter, unter2, aHVudGVy" },
+    { name: "a partial match", output: "hunter 2, hunter, unter2, aHVudGVy" },
     {
-      name: "other bytes that end alike",
+      name: "other byte values with the same digits",
       output: "[1104,117,110,116,101,114,50] [104,117,110,116,101,114,500]",
     },
     { name: "a certificate", output: "-----BEGIN CERTIFICATE-----" },
@@ -110,7 +110,7 @@ describe("support/planted-secret", () => {
     expect(findPlantedSecrets(output)).toEqual([]);
   });
 
-  it("masks every one and nothing else", () => {
+  it("masks every secret and nothing else", () => {
     expect(maskPlantedSecrets("a hunter2, HUNTER2-b, (u) é")).toBe(
       "a ***, ***-b, (u) é",
     );

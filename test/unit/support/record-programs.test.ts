@@ -29,8 +29,8 @@ const RECORD_PROGRAMS = new URL(
   import.meta.url,
 ).href;
 
-/** Writes what it is told to either stream, at once and in two parts. */
-const SPEAKER = `
+/** Writes its argument to stdout in one chunk, and to stderr in two. */
+const PRINTER = `
 const [, word] = process.argv;
 process.stdout.write("out " + word + "\\n");
 process.stderr.write("err ");
@@ -45,13 +45,13 @@ afterAll(() => {
   rmSync(dir, { recursive: true, force: true });
 });
 
-const speak = (word: string) => ["--eval", SPEAKER, word];
+const printerArgs = (word: string) => ["--eval", PRINTER, word];
 
-/** Both are kept: stdout, and stderr in one piece. */
+/** The expected lines. The two chunks of stderr form one line. */
 const linesOf = (word: string) => [`err ${word} ${word}`, `out ${word}`];
 
-/** The lines with the word in them that were kept by a process, sorted. */
-function kept(word: string, pid = process.pid): string[] {
+/** A process's recorded lines that contain `word`, sorted. */
+function recordedLines(word: string, pid = process.pid): string[] {
   const file = join(process.env[OUTPUT_DIR_VARIABLE] ?? "", `${pid}.process`);
   const lines = readFileSync(file, "utf8").split("\n");
   return lines.filter((line) => line.includes(word)).sort();
@@ -63,36 +63,36 @@ async function ended(child: ChildProcess): Promise<void> {
 
 describe("support/record-programs", () => {
   it.each([
-    { name: "nothing said", stdio: undefined },
+    { name: "default stdio", stdio: undefined },
     { name: "pipes", stdio: "pipe" },
-    { name: "nobody who listens", stdio: "ignore" },
-    { name: "pipes and ignored ones", stdio: ["ignore", "ignore", "pipe"] },
+    { name: "ignored stdio", stdio: "ignore" },
+    { name: "mixed stdio", stdio: ["ignore", "ignore", "pipe"] },
     { name: "null", stdio: [null, null, null] },
-  ] as const)("keeps what a process writes with $name", async (row) => {
+  ] as const)("records a child's output with $name", async (row) => {
     const word = `async-${row.name.replaceAll(" ", "-")}`;
-    const child = spawn(process.execPath, speak(word), {
+    const child = spawn(process.execPath, printerArgs(word), {
       stdio: row.stdio as "pipe",
     });
-    // As whoever pipes it would.
+    // Drain the pipes, as a caller would.
     for (const stream of [child.stdout, child.stderr])
       (stream as typeof stream | null)?.resume();
 
     await ended(child);
 
-    expect(kept(word)).toEqual(linesOf(word));
+    expect(recordedLines(word)).toEqual(linesOf(word));
   });
 
   it.each([
     { name: "inherit", stdio: "inherit" },
-    { name: "its own", stdio: [0, 1, 2] },
+    { name: "descriptor numbers", stdio: [0, 1, 2] },
   ])(
-    "keeps what goes to a process's own streams, by $name, and hands it on",
+    "records and forwards output that is inherited through $name",
     async ({ name, stdio }) => {
       const word = `inherited-${name.replaceAll(" ", "-")}`;
       const program = `
         import "${RECORD_PROGRAMS}";
         import { spawn } from "node:child_process";
-        spawn(process.execPath, ${JSON.stringify(speak(word))}, { stdio: ${JSON.stringify(stdio)} });
+        spawn(process.execPath, ${JSON.stringify(printerArgs(word))}, { stdio: ${JSON.stringify(stdio)} });
       `;
       const running = promisify(execFile)(process.execPath, [
         ...["--import", "tsx", "--input-type=module", "--eval", program],
@@ -102,46 +102,46 @@ describe("support/record-programs", () => {
 
       expect(stdout).toBe(`out ${word}\n`);
       expect(stderr).toBe(`err ${word} ${word}`);
-      expect(kept(word, running.child.pid)).toEqual(linesOf(word));
+      expect(recordedLines(word, running.child.pid)).toEqual(linesOf(word));
     },
   );
 
-  it("changes nothing for whoever reads it", async () => {
+  it("does not change what the caller reads", async () => {
     const { stdout, stderr } = await promisify(execFile)(
       process.execPath,
-      speak("read-ü"),
+      printerArgs("read-ü"),
     );
 
     expect(stdout).toBe("out read-ü\n");
     expect(stderr).toBe("err read-ü read-ü");
-    expect(kept("read-ü")).toEqual(linesOf("read-ü"));
+    expect(recordedLines("read-ü")).toEqual(linesOf("read-ü"));
   });
 
-  it("keeps what a process writes that is waited for, and that is forked", async () => {
+  it("records the output of spawnSync and fork", async () => {
     writeFileSync(
       join(dir, "forked.cjs"),
-      SPEAKER.replace("[, word]", "[,,word]"),
+      PRINTER.replace("[, word]", "[,,word]"),
     );
 
-    spawnSync(process.execPath, speak("waited"), { encoding: "utf8" });
+    spawnSync(process.execPath, printerArgs("waited"), { encoding: "utf8" });
     await ended(fork(join(dir, "forked.cjs"), ["forked"], { silent: true }));
 
-    expect(kept("waited")).toEqual(linesOf("waited"));
-    expect(kept("forked")).toEqual(linesOf("forked"));
+    expect(recordedLines("waited")).toEqual(linesOf("waited"));
+    expect(recordedLines("forked")).toEqual(linesOf("forked"));
   });
 
-  it("keeps what a program behind others writes", async () => {
+  it("records a program that a shell starts", async () => {
     const child = spawn("/bin/sh", [
-      ...["-c", 'exec "$0" "$@"', process.execPath, ...speak("behind")],
+      ...["-c", 'exec "$0" "$@"', process.execPath, ...printerArgs("behind")],
     ]);
 
     await ended(child);
 
-    expect(kept("behind")).toEqual(linesOf("behind"));
+    expect(recordedLines("behind")).toEqual(linesOf("behind"));
   });
 
   it.each(["docker-registry", "docker-credential-x"])(
-    "leaves %s alone, which is none of ours",
+    "does not record the third-party program %s",
     async (name) => {
       const file = join(dir, name);
       writeFileSync(file, `#!/bin/sh\necho ${name}-says-so\n`);
@@ -152,11 +152,11 @@ describe("support/record-programs", () => {
       await ended(spawn(file, { stdio: ["ignore", log, "ignore"] }));
       spawnSync(file, { stdio: "ignore" });
 
-      expect(kept(`${name}-says-so`)).toEqual([]);
+      expect(recordedLines(`${name}-says-so`)).toEqual([]);
     },
   );
 
-  it("starts no program of ours whose output nobody would see", () => {
+  it("refuses to start Node if its output cannot be recorded", () => {
     const log = openSync(join(dir, "log"), "a");
     const node = join(dir, "node");
     symlinkSync(process.execPath, node);
@@ -174,7 +174,7 @@ describe("support/record-programs", () => {
     expect(execFileSync("echo", ["fine"], { encoding: "utf8" })).toBe("fine\n");
   });
 
-  it("fails like Node when there is no such program", async () => {
+  it("preserves ENOENT for a missing program", async () => {
     const missing = join(dir, "missing");
 
     const [error] = (await once(spawn(missing), "error")) as [

@@ -15,7 +15,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { copyInitFiles } from "../../../../scripts/lib/init-files.mjs";
 
-const OF_THE_EXAMPLES = [
+const EXAMPLE_FILES = [
   "go/main.go",
   "python/gitignore",
   "python/pkg/gitignore",
@@ -41,7 +41,7 @@ afterEach(() => {
 });
 
 describe("scripts/lib/init-files", () => {
-  it("copies what git tracks, and nothing that lies beside it", () => {
+  it("copies only files that git tracks", () => {
     git("init", "--quiet");
     git("add", "--all");
     write("examples/go/.env");
@@ -49,19 +49,19 @@ describe("scripts/lib/init-files", () => {
     git("add", "examples/go/gone.go");
     rmSync(path.join(root, "examples/go/gone.go"));
 
-    expect(copied()).toEqual(OF_THE_EXAMPLES);
+    expect(copied()).toEqual(EXAMPLE_FILES);
   });
 
-  it("leaves out what builds make where there is no git", () => {
+  it("skips build output outside a git repository", () => {
     for (const dir of [
       ...["out", "node_modules", "target", ".venv", "build", "__pycache__"],
     ])
       write(`examples/rust/${dir}/made`);
 
-    expect(copied()).toEqual(OF_THE_EXAMPLES);
+    expect(copied()).toEqual(EXAMPLE_FILES);
   });
 
-  it("does not ask the repository in which the files lie as a package", () => {
+  it("ignores an enclosing git repository when installed as a package", () => {
     git("init", "--quiet");
     const outer = root;
     root = path.join(outer, "node_modules/function-wasm");
@@ -72,7 +72,7 @@ describe("scripts/lib/init-files", () => {
     root = outer;
   });
 
-  it("keeps contents, and executable files executable for all", () => {
+  it("preserves contents, and normalizes modes to 644 and 755", () => {
     const files = copied();
 
     const text = readFileSync(path.join(root, "copy/go/main.go"), "utf8");
@@ -85,9 +85,9 @@ describe("scripts/lib/init-files", () => {
 });
 
 function write(file: string): void {
-  const place = path.join(root, file);
-  mkdirSync(path.dirname(place), { recursive: true });
-  writeFileSync(place, file);
+  const target = path.join(root, file);
+  mkdirSync(path.dirname(target), { recursive: true });
+  writeFileSync(target, file);
 }
 
 function git(...args: string[]): void {

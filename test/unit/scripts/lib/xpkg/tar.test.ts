@@ -43,7 +43,7 @@ afterEach(() => {
 });
 
 describe("scripts/lib/xpkg/tar", () => {
-  it("writes what GNU tar unpacks, owned by root and of 1970", () => {
+  it("writes an archive that GNU tar unpacks, with owner root and time 0", () => {
     const file = path.join(scratch, "a.tar");
     writeFileSync(file, tarOf(ENTRIES));
 
@@ -62,7 +62,7 @@ describe("scripts/lib/xpkg/tar", () => {
     }
   });
 
-  it("reads what it writes", () => {
+  it("round-trips its entries", () => {
     const read = readTar(tarOf(ENTRIES));
 
     expect(read).toEqual(
@@ -91,7 +91,7 @@ describe("scripts/lib/xpkg/tar", () => {
     ]);
   });
 
-  it("reads a path longer than any ustar has", () => {
+  it("reads a path that is too long for ustar, and refuses to write one", () => {
     const deep = Array.from({ length: 40 }, () => "0123456789").join("/");
     mkdirSync(path.join(scratch, path.dirname(deep)), { recursive: true });
     writeFileSync(path.join(scratch, deep), "");
@@ -124,8 +124,8 @@ describe("scripts/lib/xpkg/tar", () => {
         records: ["path=one", "path=two"],
         want: "two",
       },
-      { name: "none but others", records: ["mtime=1"], want: "header" },
-    ])("name what GNU tar names: $name", ({ records, want }) => {
+      { name: "no path record", records: ["mtime=1"], want: "header" },
+    ])("give the same path as in GNU tar: $name", ({ records, want }) => {
       const archive = withPax("x", records);
       const file = path.join(scratch, "a.tar");
       writeFileSync(file, archive);
@@ -134,7 +134,7 @@ describe("scripts/lib/xpkg/tar", () => {
       expect(tar("-tf", file)).toBe(`${want}\n`);
     });
 
-    it("count only if no other follows", () => {
+    it("are overridden by a following pax header", () => {
       const archive = Buffer.concat([
         headerOf("x", paxRecord("path=one")),
         withPax("x", ["mtime=1"]),
@@ -146,7 +146,7 @@ describe("scripts/lib/xpkg/tar", () => {
       expect(tar("-tf", file)).toBe("header\n");
     });
 
-    it("name one entry", () => {
+    it("apply only to the next entry", () => {
       const archive = Buffer.concat([
         headerOf("x", paxRecord("path=one")),
         tarOf([EMPTY, { ...EMPTY, path: "after" }]),
@@ -158,7 +158,7 @@ describe("scripts/lib/xpkg/tar", () => {
       ]);
     });
 
-    it("are refused beside a long name of GNU's, for readers differ", () => {
+    it("are refused together with a GNU long name, because readers disagree", () => {
       const archive = Buffer.concat([
         headerOf("L", "gnu\0"),
         withPax("x", ["path=pax"]),
@@ -169,13 +169,13 @@ describe("scripts/lib/xpkg/tar", () => {
       );
     });
 
-    it("may be for every entry, if they name none", () => {
+    it("may be global if they have no path", () => {
       const archive = withPax("g", ["comment=a commit"]);
 
       expect(readTar(archive)).toMatchObject([{ path: "header" }]);
     });
 
-    it("may have binary values, as those of file capabilities are", () => {
+    it("may have binary values, such as file capabilities", () => {
       const capability = "SCHILY.xattr.security.capability=\u0001\0\0\u0002";
 
       expect(readTar(withPax("x", ["path=one", capability]))).toMatchObject([
@@ -189,7 +189,7 @@ describe("scripts/lib/xpkg/tar", () => {
       { type: "x", record: "GNU.sparse.name=other", key: "GNU.sparse" },
       { type: "x", record: "GNU.sparse.realsize=3", key: "GNU.sparse" },
     ])(
-      "are refused where others read another file: $type $record",
+      "are refused if other readers would see different content: $type $record",
       ({ type, record, key }) => {
         expect(() => readTar(withPax(type, ["path=one", record]))).toThrow(
           `the tar archive has a pax header with ${key}, which is not read here: write it without`,
@@ -203,7 +203,7 @@ describe("scripts/lib/xpkg/tar", () => {
       );
     });
 
-    it("are refused where others name every entry to come", () => {
+    it("are refused if they are global and have a path", () => {
       expect(() => readTar(withPax("g", ["path=other"]))).toThrow(
         "the tar archive has a global pax header with path, which is not read here: write it without",
       );
@@ -227,17 +227,17 @@ describe("scripts/lib/xpkg/tar", () => {
 
   it.each([
     {
-      name: "cut off within a file",
+      name: "that is truncated within a file",
       damage: (archive: Buffer) => archive.subarray(0, 2000),
       want: "the tar archive is cut off",
     },
     {
-      name: "without an end",
+      name: "without an end marker",
       damage: (archive: Buffer) => archive.subarray(0, -1024),
       want: "the tar archive is cut off",
     },
     {
-      name: "with another name in its first header",
+      name: "with a wrong header checksum",
       damage: (archive: Buffer) => {
         archive.write("x", 0);
         return archive;
@@ -245,7 +245,7 @@ describe("scripts/lib/xpkg/tar", () => {
       want: "the tar archive is damaged: a header's sum is wrong",
     },
     {
-      name: "with a size that is no number",
+      name: "with a non-numeric size",
       damage: (archive: Buffer) => {
         archive.write("zz", 124);
         return archive;
@@ -268,19 +268,19 @@ function withPaxText(type: string, text: string): Buffer {
   return Buffer.concat([headerOf(type, text), tarOf([EMPTY])]);
 }
 
-/** An entry of another type than a file's. */
+/** A header block and content with the given type flag. */
 function headerOf(type: string, text: string): Buffer {
   const bytes = Buffer.from(text);
   const archive = tarOf([{ path: "other", mode: 0o644, bytes }]);
   archive.write(type, 156);
-  // The sum of the header's bytes, its own taken as blanks.
+  // The checksum treats its own field as spaces.
   archive.write(" ".repeat(8), 148);
   const sum = archive.subarray(0, 512).reduce((total, byte) => total + byte, 0);
   archive.write(`${sum.toString(8).padStart(6, "0")}\0 `, 148);
   return archive.subarray(0, -1024);
 }
 
-/** With its own length before it. */
+/** Prefixes a record with its length. */
 function paxRecord(record: string): string {
   const rest = ` ${record}\n`;
   const length = rest.length + 1;
