@@ -12,8 +12,8 @@ import type {
   ModuleKind,
   PublishedCode,
 } from "../common/ports.js";
-import { createCompileJobs } from "./compile-jobs.js";
-import { createCompileQueue } from "./compile-queue.js";
+import { createCompileJobs } from "./compile/compile-jobs.js";
+import { createCompileQueue } from "./compile/compile-queue.js";
 import {
   runCompiler,
   SNAPSHOT_SUFFIX,
@@ -24,47 +24,57 @@ import {
   type CompileTask,
   type PackedCode,
   type SnapshotBounds,
-} from "./compiler-process.js";
-import type { IncrementalCompile } from "./incremental-cache.js";
+} from "./compile/compiler-process.js";
+import type { IncrementalCompile } from "./compile/incremental-cache.js";
 
-/** Modules up to this size have a lane of their own and never wait behind a large one. */
+/** Modules up to this size have their own queue, so they never wait behind a large module. */
 export const SMALL_MODULE_BYTES = 2 * 1024 * 1024;
-/** Checks take milliseconds and wait for no compile; each holds a module's bytes meanwhile. */
+/** Checks take milliseconds and never wait for a compile. Each holds a whole module in memory. */
 const MAX_CONCURRENT_CHECKS = 2;
 const MEBIBYTE = 1024 * 1024;
 /**
- * 77 MB take 1.8 GB of address space and 90 CPU seconds with their snapshot; a bomb gets what its size
- * allows. The base has the 64 MiB that the C library sets aside for what other threads allocate.
+ * Limits scale with module size, which also bounds a compile bomb. A 77 MB module with its snapshot
+ * needs 1.8 GB of address space and 90 CPU seconds. The base includes the 64 MiB malloc arena that
+ * the C library reserves for other threads.
  */
 const BASE_ADDRESS_SPACE_BYTES = 320 * MEBIBYTE;
 const ADDRESS_SPACE_PER_BYTE = 24;
-/** What the child adds to that for a snapshot, in `native/wasmtime-compile/src/limits.rs`. */
+/**
+ * The extra address space that the child allows itself for a snapshot; see
+ * `native/wasmtime-compile/src/limits.rs`.
+ */
 const SNAPSHOT_ADDRESS_SPACE_BYTES = 512 * MEBIBYTE;
-/** The usual size of compiled code with its snapshot. The quota measures the actual size afterwards. */
+/**
+ * Estimated bytes of compiled code and snapshot per module byte. The quota measures the actual size
+ * afterwards.
+ */
 const CODE_BYTES_PER_BYTE = 4;
 const BASE_CPU_SECONDS = 20;
 const CPU_SECONDS_PER_MEBIBYTE = 3;
-/** The address space must hold every thread's stack and heap: more threads need more of it. */
+/** Each thread's stack and heap count against the address-space limit. */
 const MAX_THREADS = 4;
-const PROGRESS_EVERY_MS = 5_000;
+const PROGRESS_INTERVAL_MS = 5_000;
 
-/** Checks and compiles modules in child processes; compiles in two lanes by size, fairly by tenant. */
+/**
+ * Checks and compiles modules in child processes. Small and large modules have separate queues,
+ * each fair per tenant.
+ */
 export interface Compiler {
   /** Runs the structural pre-check. */
   check(module: ModuleFile, demand?: Demand): Promise<CompilerOutcome>;
   /**
-   * Writes the artifact to `artifactPath`, which must not exist. Resolves to `null` when it is there and
-   * whole.
+   * Writes the artifact to `artifactPath`, which must not exist. Resolves to `null` once the file
+   * is complete.
    */
   compile(
     module: ModuleFile,
     kind: ModuleKind,
     artifactPath: string,
     extras?: CompileExtras,
-  ): Promise<CompileFailure | Spared | null>;
+  ): Promise<CompileFailure | WrittenToSparePath | null>;
   /**
-   * Writes code for every processor of a kind, packed, to `packedPath`, which must not exist, and the
-   * snapshot of the module beside it where one is wanted and can be taken.
+   * Writes compressed precompiled code for a CPU target to `packedPath`, which must not exist. If a
+   * snapshot is requested and possible, it is written next to that file.
    */
   compileFor(
     cpu: string,
@@ -73,75 +83,83 @@ export interface Compiler {
     packedPath: string,
     wantsSnapshot: boolean,
   ): Promise<CompileFailure | PackedVariants>;
-  /** Unpacks such code to `artifactPath`, which must not exist. Resolves to `null` when it is what it was. */
+  /**
+   * Decompresses precompiled code to `artifactPath`, which must not exist. Resolves to `null` if
+   * the digest and size match.
+   */
   unpack(
     code: Pick<PublishedCode, "digest" | "kind" | "sizeBytes">,
     packedPath: string,
     artifactPath: string,
   ): Promise<CompileFailure | null>;
-  /** Resolves when all that was asked for so far has ended, with its snapshot. */
+  /** Resolves when all jobs submitted so far have ended, including their snapshots. */
   idle(): Promise<void>;
-  /** Kills what runs; whoever waits gets `unavailable`. */
+  /** Kills running jobs. Waiting jobs fail with `unavailable`. */
   close(): void;
 }
 
-/** What else there is to a compile. */
 export interface CompileExtras {
-  /** Where the artifact goes when it cannot be written; its directory must not exist. */
+  /** Used if `artifactPath` is not writable. Its directory must not exist. */
   readonly sparePath?: string;
-  /** Whether the code is to be made quickly, and not to be quick. */
+  /** Whether to produce baseline code, which compiles fast and runs slowly. */
   readonly quick?: boolean;
-  /** Wants a snapshot as well, and is called once when the compiler is done with it. */
-  readonly onSnapshot?: ((taken: TakenSnapshot) => void) | undefined;
+  /** Requests a snapshot. Called once, with the result of the attempt. */
+  readonly onSnapshot?: ((taken: SnapshotResult) => void) | undefined;
   readonly incremental?: IncrementalCompile | undefined;
-  /** Of the request that began it. */
+  /** Log fields of the request that started the compile. */
   readonly logFields?: LogFields;
-  /** By default it is the platform's. */
+  /** Defaults to the platform's demand. */
   readonly demand?: Demand | undefined;
-  /** Whether it is only for the snapshot: the module has its code already. */
+  /** Whether the compile only produces a snapshot for a module that is already compiled. */
   readonly isForSnapshot?: boolean | undefined;
 }
 
-/** What was packed, if it was. */
+/** The variants that were written; `null` for one that was not. */
 export interface PackedVariants {
   readonly plain: PackedCode | null;
   readonly snapshot: PackedCode | null;
 }
 
 /** Where a snapshot was written, or why there is none. */
-export type TakenSnapshot =
+export type SnapshotResult =
   | {
       readonly kind: "taken";
       readonly path: string;
       readonly warmUpSkipped?: string | undefined;
     }
   | { readonly kind: "none"; readonly reason: string }
-  /** A compile would have waited for it. Part of a file may be at `path`. */
+  /**
+   * The snapshot was killed to let a waiting compile start. A partial file may remain at `path`.
+   */
   | { readonly kind: "preempted"; readonly path: string };
 
-/** The artifact is whole and at the spare path; `text` says why. */
-export interface Spared {
+/**
+ * The artifact is complete but was written to the spare path. `text` is the error from the primary
+ * path.
+ */
+export interface WrittenToSparePath {
   readonly kind: "spared";
   readonly text: string;
 }
 
-/** Options of {@link createCompiler}. */
 export interface CompilerOptions {
   readonly stackLimitBytes: number;
-  /** Ceiling of a run's memory: a module that starts with more is refused. */
+  /** The memory limit of a run. A module whose initial memory is larger is refused. */
   readonly memoryLimitBytes: number;
-  /** Ceiling of a run's time. */
+  /** The maximum time limit of a run. */
   readonly timeoutLimitMs: number;
   readonly maxResponseBytes: number;
-  /** Large modules compiled at once. */
+  /** The maximum number of concurrent compiles of large modules. */
   readonly maxConcurrentCompiles: number;
-  /** These three are as in `EngineOptions`. */
+  /** See `EngineOptions` for this option and the next two. */
   readonly maxTotalCompileMemoryBytes?: number;
   readonly preemptsSnapshots?: boolean;
   readonly quota?: CacheQuota | null;
 }
 
-/** The most memory that the compiler's process can use for a module, by its address space limit. */
+/**
+ * The most memory that the compiler process can use for a module, given its address-space limit.
+ */
 export function compileMemoryBytes(
   moduleBytes: number,
   withSnapshot: boolean,
@@ -153,7 +171,7 @@ export function compileMemoryBytes(
   );
 }
 
-/** Makes the compiler; nothing is started before the first check. */
+/** No child process starts before the first job. */
 export function createCompiler(
   options: CompilerOptions,
   clock: Clock,
@@ -181,7 +199,7 @@ export function createCompiler(
     async check(module, demand) {
       const { memoryLimitBytes } = options;
       return await jobs.run({ lane: checks, demand }, (signal) =>
-        perform(module, { check: { memoryLimitBytes } }, signal),
+        startJob(module, { check: { memoryLimitBytes } }, signal),
       );
     },
     async compile(module, kind, artifactPath, extras = {}) {
@@ -204,7 +222,7 @@ export function createCompiler(
         {
           lane: isSmall(module) ? small : large,
           demand: isForSnapshot ? lastingDemand(demand) : demand,
-          isQuick: quick && !isSmall(module),
+          isBaseline: quick && !isSmall(module),
           memoryBytes: compileMemoryBytes(module.sizeBytes, withSnapshot),
           disk: {
             digest: module.digest,
@@ -271,11 +289,12 @@ export function createCompiler(
     async unpack({ digest, kind, sizeBytes }, packedPath, artifactPath) {
       const packed = {
         ...{ digest, sizeBytes, filePath: packedPath },
-        description: "published code",
+        description: "precompiled code",
       };
       const outcome = await jobs.run(
         { lane: unpacking, disk: { digest, bytes: sizeBytes } },
-        (signal) => perform(packed, { unpack: { kind, artifactPath } }, signal),
+        (signal) =>
+          startJob(packed, { unpack: { kind, artifactPath } }, signal),
       );
       return outcome.kind === "done" ? null : outcome;
     },
@@ -283,7 +302,10 @@ export function createCompiler(
     close: () => jobs.close(),
   };
 
-  /** Runs in the lane, so that a compile that waited finds the entries of the one before it. */
+  /**
+   * Reads the cache only after leaving the queue, so that a compile finds the entries of the one
+   * before it.
+   */
   async function compileIncrementally(
     module: ModuleFile,
     task: CompileTask,
@@ -313,7 +335,7 @@ export function createCompiler(
   ): CompilerRun {
     const startedMs = clock.monotonicMs();
     const elapsedMs = () => clock.monotonicMs() - startedMs;
-    const fieldsNow = () => ({
+    const currentFields = () => ({
       ...logFields,
       digest: module.digest,
       sizeBytes: module.sizeBytes,
@@ -321,9 +343,9 @@ export function createCompiler(
       elapsedMs: Math.round(elapsedMs()),
     });
     const progress = setInterval(() => {
-      logger.info(fieldsNow(), "still compiling");
-    }, PROGRESS_EVERY_MS);
-    const run = perform(module, { compile: task }, signal);
+      logger.info(currentFields(), "still compiling");
+    }, PROGRESS_INTERVAL_MS);
+    const run = startJob(module, { compile: task }, signal);
     const outcome = run.outcome.then((ended) => {
       clearInterval(progress);
       metrics.compileEnded(elapsedMs() / 1000);
@@ -332,16 +354,16 @@ export function createCompiler(
           incrementalHits: ended.incremental.hits,
           incrementalMisses: ended.incremental.misses,
         };
-        logger.info({ ...fieldsNow(), ...counts }, "compiled");
+        logger.info({ ...currentFields(), ...counts }, "compiled");
       } else if (!signal.aborted || jobs.isClosed) {
-        logger.warn({ ...fieldsNow(), failure: ended }, "compile failed");
+        logger.warn({ ...currentFields(), failure: ended }, "compile failed");
       }
       return ended;
     });
     return { ...run, outcome };
   }
 
-  function perform(
+  function startJob(
     module: ModuleFile,
     task: CompilerJob["task"],
     signal: AbortSignal,

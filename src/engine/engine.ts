@@ -11,17 +11,18 @@ import type {
   RequestHashes,
   RequestScope,
 } from "../common/ports.js";
-import { type ArtifactFiles, createArtifactFiles } from "./artifact-files.js";
-import { openArtifactStore, whyUntrusted } from "./artifact-store.js";
+import {
+  type ArtifactFiles,
+  createArtifactFiles,
+} from "./artifacts/artifact-files.js";
+import { openArtifactStore, whyUntrusted } from "./artifacts/artifact-store.js";
 import { createCompiler } from "./compiler.js";
 import { EngineError } from "./error.js";
-import {
-  createCompiledModules,
-  type QuickCodeOnDisk,
-} from "./compiled-modules.js";
-import { createIncrementalCache } from "./incremental-cache.js";
-import { createMemoryRelease } from "./memory-release.js";
-import { createModuleStore, type StoredLease } from "./module-store.js";
+import { createCompiledModules } from "./load/compiled-modules.js";
+import type { QuickCodeOnDisk } from "./load/load-job.js";
+import { createIncrementalCache } from "./compile/incremental-cache.js";
+import { createMemoryRelease } from "./run/memory-release.js";
+import { createModuleStore, type StoredLease } from "./load/module-store.js";
 import {
   loadAddon,
   type EngineSettings,
@@ -30,69 +31,80 @@ import {
   type NativeModule,
 } from "./native.js";
 import { returnMemory } from "./process.js";
-import { createPublishedModules } from "./published-code.js";
-import { createNativeRuns, type NativeRuns } from "./native-runs.js";
-import { MemoryTiers } from "./memory-tiers.js";
-import { run, type BoundedRunRequest, type RunRequest } from "./run.js";
-import { createSlots, createTurnEnd } from "./slots.js";
-import { createSnapshots } from "./snapshots.js";
+import { createPrecompiledModules } from "./artifacts/precompiled-modules.js";
+import { createNativeRuns, type NativeRuns } from "./run/native-runs.js";
+import { MemoryTiers } from "./run/memory-tiers.js";
+import { run, type BoundedRunRequest, type RunRequest } from "./run/run.js";
+import { createSlots, createTurnEnd } from "./run/slots.js";
+import { createSnapshots } from "./artifacts/snapshots.js";
 
-/** Runs at once where the operator set no bound; also the size of the pool. */
+/** The concurrent run limit and memory pool size if the operator sets no limit. */
 const DEFAULT_CONCURRENT_RUNS = 256;
 const MIN_TENANT_RUNS = 4;
 const SMALL_LIMIT_BYTES = 128 * 1024 * 1024;
 const ARTIFACT_KEY_BYTES = 32;
-/** Cancelled runs end within a tick; a bulk instruction may take longer. */
+/** Cancelled runs stop within one epoch tick, but a bulk memory instruction can take longer. */
 const CLOSE_WAIT_MS = 2_000;
 /** Hashing this much blocks the event loop for about a millisecond. */
 const MAX_INLINE_HASH_BYTES = 384 * 1024;
 
-/** What the operator set. Sizes in bytes, times in milliseconds. */
+/** Sizes are in bytes, times in milliseconds. */
 export interface EngineOptions {
   /** Holds `compiled/`; created with mode 0700 when missing. */
   readonly cacheDir: string;
   /** Key for the artifacts' HMAC; `null` = a random one for this process. */
   readonly artifactKey: Uint8Array | null;
-  /** Trust artifacts of earlier processes without the key, when nobody else could have put them there. */
+  /**
+   * Load artifacts of earlier processes without verifying their HMAC, if no other user can write to
+   * the directory.
+   */
   readonly trustCacheDir: boolean;
   /** Threads that run guests, at least 1. */
   readonly engineWorkers: number;
-  /** Ceiling of `limits.memory`, and the size of a pooled memory. */
+  /** The maximum `limits.memory`, and the size of each pooled memory. */
   readonly memoryLimitBytes: number;
   readonly stackLimitBytes: number;
   readonly maxResponseBytes: number;
-  /** 0 = unbounded (the pool's size still holds). */
+  /** 0 = limited only by the pool size. */
   readonly maxConcurrentRuns: number;
   /** 0 = unbounded. */
   readonly maxTotalRunMemoryBytes: number;
-  /** Whether a compiled module stays in memory when nothing runs it. */
+  /** Whether a compiled module stays in memory while no run uses it. */
   readonly keepsIdleModules: boolean;
   /** Compiled modules kept in memory; 0 = unbounded. */
   readonly maxCachedModules: number;
-  /** The size of their code; 0 = unbounded, the default. */
+  /** The total code size of the modules in memory; 0 = unbounded, the default. */
   readonly maxCachedCodeBytes?: number;
-  /** What the compiles of large modules may use together; 0 = unbounded, the default. */
+  /** The total memory of concurrent compiles of large modules; 0 = unbounded, the default. */
   readonly maxTotalCompileMemoryBytes?: number;
-  /** Whether a snapshot is abandoned, and taken later, when a compile would wait for it. Default false. */
+  /** Whether a snapshot is postponed when it would delay a compile. Default false. */
   readonly preemptsSnapshots?: boolean;
-  /** Null = compiled code may fill the cache between sweeps, the default. */
+  /** Null, the default, lets compiled code fill the cache between sweeps. */
   readonly quota?: CacheQuota | null;
-  /** Large modules compiled at once, at least 1. Small ones have a lane of their own. */
+  /**
+   * The maximum number of concurrent compiles of large modules, at least 1. Small modules have
+   * their own queue.
+   */
   readonly maxConcurrentCompiles: number;
-  /** Ceiling of `limits.timeout`. */
+  /** The maximum `limits.timeout`. */
   readonly timeoutLimitMs: number;
-  /** Whether modules that take long to start are kept as they are then, if they stay in memory. */
+  /**
+   * Whether to snapshot slow-starting modules after initialization. Requires `keepsIdleModules`.
+   */
   readonly snapshots: boolean;
-  /** Whether large modules are compiled quickly first, by a compiler that is less well tried. */
+  /**
+   * Whether large modules are first compiled by the baseline compiler (Winch), which is faster but
+   * less mature.
+   */
   readonly fastFirstCompile: boolean;
   /** Whether large modules reuse the compiled code of earlier versions from their repository. Default false. */
   readonly incrementalCompile?: boolean;
-  /**
-   * What such code is good for that lies in `compiled/`; by default nobody looks for any, and none is left
-   * there.
-   */
+  /** How baseline code in `compiled/` is used. By default it is neither read nor kept. */
   readonly quickCodeOnDisk?: QuickCodeOnDisk;
-  /** The fingerprints of the keys whose compiled code is run; null = nobody else's is, the default. */
+  /**
+   * Returns the fingerprints of the keys that are trusted to sign precompiled code. Null, the
+   * default, disables precompiled code.
+   */
   readonly trustedCodeKeys?: (() => ReadonlySet<string>) | null;
 }
 
@@ -101,7 +113,7 @@ const NO_KEYS: ReadonlySet<string> = new Set();
 /** A compiled module held in memory until released. */
 export interface ModuleLease {
   readonly digest: Digest;
-  /** As in {@link FoundModule.description}. */
+  /** See {@link FoundModule.description}. */
   readonly description: string;
   /** 1 = WASI preview 1 core module, 2 = component. */
   readonly abi: 1 | 2;
@@ -112,11 +124,11 @@ export interface ModuleLease {
 /** The sandbox. */
 export interface Engine {
   /**
-   * Loads a module: memory, then artifact on disk, then compile. One load per digest at a time; it
-   * goes on when the caller's deadline passes.
-   * @param maySnapshot whether its runs may begin with a snapshot; default true
+   * Loads a module from memory, from an artifact on disk, or by compiling it. Concurrent loads of a
+   * digest are merged, and a load continues after the caller's deadline.
+   * @param maySnapshot whether the module's runs may start from a snapshot; default true
    * @throws EngineError module-invalid, module-changed, compile-failed, still-compiling,
-   *   load-failed, run-cancelled
+   * load-failed, run-cancelled
    */
   load(
     module: FoundModule,
@@ -124,8 +136,7 @@ export interface Engine {
     maySnapshot?: boolean,
   ): Promise<ModuleLease>;
   /**
-   * Runs a module once in a fresh instance and returns its RunFunctionResponse bytes, which have
-   * been checked to be one.
+   * Runs a module once in a fresh instance and returns its validated RunFunctionResponse bytes.
    * @throws EngineError slot-wait, run-*, response-invalid, engine-fault
    */
   run(
@@ -142,30 +153,34 @@ export interface Engine {
     context: string,
   ): Promise<RequestHashes | null>;
   /**
-   * Why a server would run this request without the Go module's snapshot. Null if it would use one, or
-   * the module is not Go. It starts the module twice, outside the bounds on concurrent runs.
+   * Returns the reason why a server would run this request without the Go module's snapshot, or
+   * null if it would use one or the module is not Go. Initializes the module twice, outside the
+   * concurrent run limits.
    */
   whyNoSnapshot(
     lease: ModuleLease,
     request: Pick<RunRequest, "env" | "privateTmp">,
   ): Promise<string | null>;
-  /** Resolves when the modules that were loaded have their snapshots, or are known to have none. */
+  /** Resolves when every loaded module has its snapshot or is known to have none. */
   snapshotsSettled(): Promise<void>;
-  /** Where artifacts are written to, absolute. */
+  /** The absolute path of the directory that artifacts are written to. */
   readonly compiledDir: string;
   readonly artifactFiles: ArtifactFiles;
-  /** Whether those of earlier processes need no key: the operator says so, and nothing speaks against it. */
+  /**
+   * Whether artifacts of earlier processes are loaded without a key: `--trust-cache-dir` is set and
+   * the directory passed the permission checks.
+   */
   readonly trustsCacheDir: boolean;
   /**
-   * To be called at the start, and when other keys count than before: what came by those that do not is
-   * dropped. Not where other processes keep theirs.
+   * Removes precompiled code whose signing key is no longer trusted. Call at startup and whenever
+   * the trusted keys change, but not on a cache directory that other processes share.
    */
   forgetUntrustedCode(): Promise<void>;
-  /** Cancels what runs, ends the compiler, frees every module. */
+  /** Cancels all runs, kills the compiler and frees every module. */
   close(): Promise<void>;
 }
 
-/** Of the code for other machines that this one runs, too. */
+/** The compatibility hashes of the CPU targets that this machine can run. */
 function compatibilityHashesOf(
   addon: NativeAddon,
   stackLimitBytes: number,
@@ -178,8 +193,8 @@ function compatibilityHashesOf(
 
 /**
  * Starts the sandbox.
- * @throws EngineError load-failed when the cache directory cannot be used, engine-fault when the
- *   addon cannot be loaded or has no threads or memory
+ * @throws EngineError load-failed if the cache directory is unusable; engine-fault if the addon
+ * cannot be loaded or cannot allocate threads or memory
  */
 export function createEngine(
   options: EngineOptions,
@@ -199,12 +214,12 @@ export function createEngine(
     else addon.trimMemory();
   });
   const { cacheDir, quickCodeOnDisk = null, trustCacheDir } = options;
-  const distrust = trustCacheDir ? whyUntrusted(cacheDir) : null;
-  const trustsCacheDir = trustCacheDir && distrust === null;
-  if (distrust !== null && options.artifactKey === null)
+  const untrustedReason = trustCacheDir ? whyUntrusted(cacheDir) : null;
+  const trustsCacheDir = trustCacheDir && untrustedReason === null;
+  if (untrustedReason !== null && options.artifactKey === null)
     logger.warn(
-      { directory: cacheDir, reason: distrust },
-      "--trust-cache-dir does not apply, each start compiles again: set --artifact-key-file, or give --cache-dir a directory below this one",
+      { directory: cacheDir, reason: untrustedReason },
+      "--trust-cache-dir is ignored, so every restart recompiles: set --artifact-key-file, or point --cache-dir at a subdirectory",
     );
   const artifactKey = options.artifactKey ?? randomBytes(ARTIFACT_KEY_BYTES);
   const native = startNative(
@@ -220,7 +235,7 @@ export function createEngine(
       maxResponseBytes: options.maxResponseBytes,
     },
     {
-      ask: runs.ask,
+      onEgress: runs.onEgress,
       done(id, response, report) {
         runs.done(id, response, report);
         memoryRelease.runEnded(report?.peakHostBytes ?? 0);
@@ -228,7 +243,10 @@ export function createEngine(
     },
   );
   if (!native.pooled)
-    logger.warn({}, "cannot reserve the memory pool, every run is on-demand");
+    logger.warn(
+      {},
+      "cannot reserve the memory pool; allocating run memory on demand",
+    );
   const artifacts = openArtifactStore(
     cacheDir,
     native.compatibilityHash,
@@ -246,7 +264,7 @@ export function createEngine(
   );
   const compiler = createCompiler(options, clock, logger, metrics);
   const parts = { native, store, artifacts, compiler, clock, logger, metrics };
-  const published = createPublishedModules({
+  const published = createPrecompiledModules({
     ...parts,
     trustedKeys: options.trustedCodeKeys ?? (() => NO_KEYS),
     compatibilityHashes: options.trustedCodeKeys
@@ -296,7 +314,7 @@ export function createEngine(
     scope: RequestScope,
   ): Promise<Uint8Array> {
     const { limits } = bounded;
-    const askedAtMs = clock.monotonicMs();
+    const queuedAtMs = clock.monotonicMs();
     const release = await slots.acquire(
       {
         module: lease.digest,
@@ -324,19 +342,20 @@ export function createEngine(
         lease.description,
         bounded,
         scope,
-        // The slot stays taken until the sandbox is done, even when the caller was told.
+        // The slot is held until the sandbox finishes, even if the caller already has a timeout
+        // error.
         release,
       );
     } finally {
-      // Not in the request's own logger, where a module's lines go. Few ask for this one, and its
-      // fields take a tenth of a small request's time.
+      // The request's logger is reserved for guest output. The fields are computed lazily, because
+      // debug logging is rare and they cost 10% of a small request's time.
       logger
         .child(() => scope.logFields)
         .debug(
           {
             digest: lease.digest,
             module: lease.description,
-            waitMs: Math.round(startedAtMs - askedAtMs),
+            waitMs: Math.round(startedAtMs - queuedAtMs),
             runMs: Math.round(clock.monotonicMs() - startedAtMs),
           },
           "run ended",
@@ -364,8 +383,8 @@ export function createEngine(
       return new EngineLease(native, module, stored, maySnapshot);
     },
 
-    async whyNoSnapshot(given, { env, privateTmp }) {
-      const { module, maySnapshot } = ownLease(given, native);
+    async whyNoSnapshot(candidate, { env, privateTmp }) {
+      const { module, maySnapshot } = ownLease(candidate, native);
       if (!module.isGo) return null;
       if (!maySnapshot) return "its manifest sets `snapshot: off`";
       const { timeoutLimitMs, memoryLimitBytes } = options;
@@ -378,10 +397,10 @@ export function createEngine(
       );
     },
 
-    async run(given, request, scope) {
-      const lease = ownLease(given, native);
+    async run(candidate, request, scope) {
+      const lease = ownLease(candidate, native);
       const bounded: BoundedRunRequest = {
-        ...boundedBy(options.maxTotalRunMemoryBytes, request),
+        ...capMemory(options.maxTotalRunMemoryBytes, request),
         maySnapshot: lease.maySnapshot,
       };
       const tenant = scope.demand?.tenant ?? null;
@@ -405,11 +424,11 @@ export function createEngine(
   };
 }
 
-/** A lease that knows its compiled module, which is nobody else's business. */
+/** The engine's own lease type, which hides the native module from callers. */
 class EngineLease implements ModuleLease {
   readonly digest: Digest;
   readonly description: string;
-  /** Whose module it is: no other sandbox can run it. */
+  /** The engine that loaded the module. No other engine can run it. */
   readonly native: NativeEngine;
   readonly maySnapshot: boolean;
   readonly #stored: StoredLease;
@@ -449,8 +468,8 @@ function ownLease(lease: ModuleLease, native: NativeEngine): EngineLease {
   );
 }
 
-/** No run alone may hold more than all runs together. */
-function boundedBy(
+/** Caps a run's memory limit at `--max-total-run-memory`. */
+function capMemory(
   maxTotalRunMemoryBytes: number,
   request: RunRequest,
 ): Omit<BoundedRunRequest, "maySnapshot"> {
@@ -468,8 +487,9 @@ function boundedBy(
 }
 
 /**
- * What a run reserves of `--max-total-run-memory`. From {@link SMALL_LIMIT_BYTES} up, the allowance is a
- * few percent of the limit, and reserving it would halve the runs that fit a total of twice the limit.
+ * The share of `--max-total-run-memory` that a run reserves. From {@link SMALL_LIMIT_BYTES} up, the
+ * egress allowance is not reserved: it is only a few percent of the limit, yet would halve the
+ * number of runs that fit in twice the limit.
  */
 function reservedBytes(
   { egress, limits: { memoryBytes } }: RunRequest,
@@ -482,10 +502,10 @@ function reservedBytes(
 function startNative(
   addon: NativeAddon,
   settings: EngineSettings,
-  { done, ask }: Pick<NativeRuns, "ask" | "done">,
+  { done, onEgress }: Pick<NativeRuns, "done" | "onEgress">,
 ): NativeEngine {
   try {
-    return new addon.NativeEngine(settings, done, ask);
+    return new addon.NativeEngine(settings, done, onEgress);
   } catch (thrown) {
     throw new EngineError("engine-fault", errorText(thrown), { cause: thrown });
   }

@@ -1,26 +1,27 @@
 import { WasmFunctionError } from "../common/errors.js";
 
-/**
- * Why the sandbox could not load or run a module. `docs/errors.md` says what to do about each.
- */
+/** Reasons why the sandbox could not load or run a module. `docs/errors.md` describes each. */
 export type EngineErrorCode =
-  /** Not a module this runtime runs: wrong shape, unknown import, precompiled, garbage. */
+  /**
+   * The file is not a supported module: wrong exports, unknown import, precompiled code or not
+   * WebAssembly.
+   */
   | "module-invalid"
-  /** The file no longer holds the bytes its digest names. */
+  /** The file no longer matches its digest. */
   | "module-changed"
-  /** The compiler refused the module, or ran into its CPU, memory or wall limit. */
+  /** The compiler exceeded its CPU or memory limit, or the module crashed it. */
   | "compile-failed"
   /** The caller's deadline passed while the module was still being compiled. */
   | "still-compiling"
-  /** The artifact or module file could not be read or written, or the compiler not started. */
+  /** The artifact or module file could not be read or written, or the compiler could not start. */
   | "load-failed"
   /** The caller's deadline passed while waiting for a run slot or run memory; nothing ran. */
   | "slot-wait"
-  /** The run used up `limits.timeout`. */
+  /** The run exceeded `limits.timeout`. */
   | "run-timeout"
   /** The caller's deadline passed during the run. */
   | "run-deadline"
-  /** The caller went away. */
+  /** The caller cancelled the request, or the runtime is shutting down. */
   | "run-cancelled"
   /** The run hit `limits.memory`. */
   | "run-memory"
@@ -28,9 +29,9 @@ export type EngineErrorCode =
   | "run-trap"
   /** The guest returned an error. */
   | "run-error"
-  /** The guest's response lies outside its memory, or is no RunFunctionResponse. */
+  /** The guest's response is outside its memory, or is not a valid RunFunctionResponse. */
   | "response-invalid"
-  /** The guest's response is larger than the sandbox takes. */
+  /** The guest's response exceeds the size limit. */
   | "response-too-large"
   /** The sandbox itself failed; other runs are not affected. */
   | "engine-fault";

@@ -1,26 +1,25 @@
 /**
- * The TypeScript face of the sandbox: compile, artifact cache, leases, slots, runs.
+ * The TypeScript API of the sandbox: compilation, the artifact cache, leases, run slots and runs.
  *
- * Owns: what a compiled module is, when it is dropped, who may run and for how long.
- * Never: decides whether a module may run (src/admission), where its bytes come from (src/loader),
- * or what a caller is told (src/function).
+ * This package manages the lifetime of compiled modules and schedules and limits runs. It does not
+ * authorize modules (src/admission), download them (src/loader) or build responses (src/function).
  */
 export {
   type ArtifactFile,
   type ArtifactFiles,
   digestOfArtifact,
-} from "./artifact-files.js";
+} from "./artifacts/artifact-files.js";
 export {
   type CodeForOthers,
   codeKinds,
-  type CodeMaker,
+  type AotCompiler,
   createCodeMaker,
-} from "./code-maker.js";
+} from "./compile/aot-compiler.js";
 export type { CpuCode } from "./native.js";
-export { egressDetail, egressNote } from "./egress-failures.js";
+export { egressDetail, egressNote } from "./run/egress-failures.js";
 export { EngineError, type EngineErrorCode } from "./error.js";
 export type { Engine, EngineOptions, ModuleLease } from "./engine.js";
-export type { RunRequest } from "./run.js";
+export type { RunRequest } from "./run/run.js";
 export { createEngine } from "./engine.js";
-export { createModuleChecker } from "./module-checker.js";
+export { createModuleChecker } from "./compile/module-checker.js";
 export { exitProcess, returnMemory, tuneGarbageCollector } from "./process.js";

@@ -1,6 +1,6 @@
 /**
- * The one place that loads the addon. Every value that crosses it is declared here, in the order
- * of the Rust struct (`native/wasmtime-node/src/`); `null` means none.
+ * The only module that loads the addon. It declares every value that crosses the boundary, with
+ * fields in the order of the Rust structs in `native/wasmtime-node/src/`.
  */
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
@@ -19,20 +19,23 @@ import type {
 } from "../common/ports.js";
 import { EngineError } from "./error.js";
 
-/** Settings of the engine. Sizes in bytes. */
+/** Sizes are in bytes. */
 export interface EngineSettings {
   engineWorkers: number;
   stackLimitBytes: number;
   memoryLimitBytes: number;
   poolSlots: number;
-  /** Whether modules that were compiled quickly are to run. */
+  /** Whether the engine must be able to run baseline code. */
   quickCompiles: boolean;
   artifactKey: Uint8Array;
   trustCacheDir: boolean;
   maxResponseBytes: number;
 }
 
-/** A compiled artifact, which knows its kind, and the digest of what it was made from. */
+/**
+ * An artifact file and the digest of the module that it was compiled from. The file records its own
+ * module kind.
+ */
 export interface ArtifactRef {
   filePath: string;
   digest: Digest;
@@ -51,7 +54,7 @@ export type RunFailureKind =
   | "too-large"
   | "internal";
 
-/** A failed run; all texts are printable and on one line. */
+/** A failed run. All strings are printable and single-line. */
 export interface RunFailure {
   kind: RunFailureKind;
   detail: string;
@@ -59,34 +62,34 @@ export interface RunFailure {
   backtrace: string;
 }
 
-/** A line the guest logged or wrote; printable. */
+/** One line of guest output, with control characters escaped. */
 export interface GuestLine {
   source: "debug" | "info" | "warn" | "error" | "stdout" | "stderr";
   message: string;
   pairs: [string, string][];
 }
 
-/** What there is to say of a run besides its response. */
+/** Everything that a run produced apart from its response. */
 export interface RunReport {
   failure?: RunFailure;
   lines: GuestLine[];
   droppedLines: number;
   computeMs: number;
   peakMemoryBytes: number;
-  /** The most that the host held for the run at once. */
+  /** The peak host memory allocated on the run's behalf. */
   peakHostBytes: number;
   memoryDenials: number;
   /** Distinct reasons why HTTP requests failed, earliest request first. */
   egressFailures: RequestFailure[];
-  /** Whether it started an HTTP request, granted or not. */
+  /** Whether the run attempted an HTTP request, granted or not. */
   attemptedEgress: boolean;
   /** Set when a Go module ran without a snapshot. */
   snapshotMiss?: SnapshotMiss;
 }
 
 /**
- * Called once for every run, with its number. `response` is null when it failed; `report` is null
- * when it only returned a response. Must not throw: that would end the process.
+ * Called once for every run. `response` is null if the run failed. `report` is null if there is
+ * nothing to report besides the response. Must not throw, because that would crash the process.
  */
 export type RunDone = (
   id: number,
@@ -94,20 +97,20 @@ export type RunDone = (
   report: RunReport | null,
 ) => void;
 
-/** A guest's request to a server; a header value's characters are its bytes. */
+/** A guest's HTTP request. Header values are Latin-1 strings, one character per byte. */
 export interface NativeRequest {
   method: string;
   url: string;
   headers: [string, string][];
-  /** Whether {@link NativeEngine.requestBody} can be called for it. */
+  /** Whether {@link NativeEngine.requestBody} can be called for this request. */
   hasBody: boolean;
   followRedirects: boolean;
   timeoutMs?: number;
   timeouts: PhaseTimeouts;
 }
 
-/** A server's answer to it, or why there is none. */
-export interface NativeAnswer {
+/** The response to a guest's HTTP request, or the reason why it failed. */
+export interface NativeResponse {
   failure?: RequestFailure;
   status: number;
   headers: readonly (readonly [string, string])[];
@@ -115,16 +118,16 @@ export interface NativeAnswer {
 }
 
 /**
- * Called when a run that may ask servers does: with its number, and one for the answer. Called
- * again with the same numbers for a body that was requested. Must not throw.
+ * Called when a run with an egress grant makes an HTTP request, with the run ID and a request ID.
+ * Called again with the same IDs to deliver a requested body. Must not throw.
  */
-export type RunAsk = (
+export type EgressCallback = (
   run: number,
-  number: number,
+  requestId: number,
   requestOrBody: NativeRequest | Buffer,
 ) => void;
 
-/** An artifact that is in memory as a whole, because it cannot be mapped from the disk. */
+/** Describes an artifact that was copied into memory because it could not be mapped from disk. */
 export interface CopiedArtifact {
   reason: string;
   sizeBytes: number;
@@ -133,19 +136,19 @@ export interface CopiedArtifact {
 /** A compiled module in memory. */
 export interface NativeModule {
   readonly abi: number;
-  /** Whether runs take their memory from the pool. */
+  /** Whether the module's runs take their memory from the pool. */
   readonly pooled: boolean;
-  /** Whether it is a core module that was built with Go. */
+  /** Whether this is a core module built with Go. */
   readonly isGo: boolean;
-  /** `null` when its machine code is mapped from the disk. */
+  /** `null` if the machine code is mapped from disk. */
   readonly copied: CopiedArtifact | null;
-  /** From now on runs may begin with `snapshot`, which may be disposed of. */
+  /** Lets future runs start from `snapshot`. The caller may dispose of `snapshot` afterwards. */
   useSnapshot(snapshot: NativeModule): void;
-  /** Frees it once the last run has ended. Idempotent. */
+  /** Frees the module once its last run has ended. Idempotent. */
   dispose(): void;
 }
 
-/** The engine. Promises reject with errors that {@link nativeError} reads. */
+/** The native engine. Parse its promise rejections with {@link nativeError}. */
 export interface NativeEngine {
   readonly compatibilityHash: string;
   readonly pooled: boolean;
@@ -167,8 +170,8 @@ export interface NativeEngine {
     context: string,
   ): Promise<RequestHashes | null>;
   /**
-   * Starts a run under a number that no other run under way has. `deadlineInMs` may be infinite.
-   * Throws when the module was disposed of or the engine is closed.
+   * Starts a run. `id` must be unique among running runs, and `deadlineInMs` may be infinite.
+   * Throws if the module was disposed of or the engine is closed.
    */
   run(
     id: number,
@@ -183,29 +186,33 @@ export interface NativeEngine {
     privateTmp: boolean,
     replay: Replay | null,
   ): void;
-  /** Answers what a run asked by that number; nothing happens when nobody waits for it. */
-  answer(number: number, answer: NativeAnswer): void;
-  /** Lets the guest write the body of that request, which arrives through {@link RunAsk}. */
-  requestBody(number: number): void;
-  /** Charges bytes to the run until that request is answered. False fails the run, unless it has ended. */
-  charge(number: number, bytes: number): boolean;
-  /** Ends a run at its next epoch; nothing happens when it has ended. */
+  /** Delivers the response to an HTTP request. Does nothing if the request is no longer pending. */
+  answer(requestId: number, response: NativeResponse): void;
+  /** Lets the guest write the request's body, which then arrives through {@link EgressCallback}. */
+  requestBody(requestId: number): void;
+  /**
+   * Charges bytes to the run until the request has its response. A false result fails the run,
+   * unless it has already ended.
+   */
+  charge(requestId: number, bytes: number): boolean;
+  /** Stops a run at its next epoch tick. Does nothing if the run has ended. */
   cancel(id: number): void;
-  /** Milliseconds a run may still go on; negative once overdue, infinite once it has ended. */
+  /**
+   * The run's remaining time in milliseconds: negative once overdue, infinite once it has ended.
+   */
   remainingMs(id: number): number;
   close(): void;
 }
 
-/** What the addon exports. */
 export interface NativeAddon {
   NativeEngine: new (
     settings: EngineSettings,
     done: RunDone,
-    ask: RunAsk,
+    onEgress: EgressCallback,
   ) => NativeEngine;
-  /** What code for other machines of this architecture is like, the quickest first. */
+  /** The CPU targets for precompiled code on this architecture, fastest first. */
   publishedCode(stackLimitBytes: number): CpuCode[];
-  /** The version that machine code depends on. */
+  /** The Wasmtime version, which compiled code depends on. */
   wasmtimeVersion(): string;
   /** Host memory that a run with an egress grant may use beyond its limit. */
   egressAllowanceBytes(): number;
@@ -213,16 +220,16 @@ export interface NativeAddon {
   trimMemory(): void;
 }
 
-/** Code for every processor of a kind. */
+/** A CPU target for precompiled code. */
 export interface CpuCode {
-  /** As `--cpu` has it. */
+  /** The name accepted by `--cpu`. */
   cpu: string;
   compatibilityHash: string;
-  /** Whether this processor is of that kind. */
+  /** Whether the host CPU can run code for this target. */
   runsHere: boolean;
 }
 
-/** What a rejected promise of the addon means. */
+/** A parsed addon error. */
 export interface NativeError {
   code: "invalid" | "absent" | "stale" | "unmappable" | "io" | "internal";
   text: string;
@@ -231,15 +238,15 @@ export interface NativeError {
 export { compilerPath } from "../util/native-process.js";
 
 /**
- * Loads the addon. Once per process, and on the main thread only.
- * @throws EngineError engine-fault, which says how to build it
+ * Loads the addon. It is loaded once per process, and must be used on the main thread only.
+ * @throws EngineError engine-fault, with build instructions
  */
 export function loadAddon(): NativeAddon {
   const path = fileURLToPath(new URL("wasmtime-node.node", nativeDir));
   try {
     return createRequire(import.meta.url)(path) as NativeAddon;
   } catch (thrown) {
-    // Node's words go on with who asked for it.
+    // Node appends the require stack to its message.
     const reason = errorText(thrown).replace(/ Require stack:.*$/, "");
     throw new EngineError(
       "engine-fault",
@@ -249,7 +256,7 @@ export function loadAddon(): NativeAddon {
   }
 }
 
-/** Reads `[code] text`; anything else is `internal`. */
+/** Parses `[code] text`. Any other message has the code `internal`. */
 export function nativeError(thrown: unknown): NativeError {
   const text = errorText(thrown);
   const match =

@@ -8,8 +8,8 @@ const TRIM_DELAY_MS = 500;
 let collectGarbage: (() => void) | undefined;
 
 /**
- * Gives the system back what memory is free. A process that has nothing to do collects no garbage, and
- * the C library keeps what was freed between two pieces that are in use. Takes some 50 ms.
+ * Returns free memory to the operating system, in about 50 ms. An idle process collects no garbage,
+ * and the C library keeps freed memory between live allocations.
  */
 export function returnMemory(): void {
   collectGarbage ??= findCollector();
@@ -27,7 +27,7 @@ export function tuneGarbageCollector(): void {
   setFlagsFromString("--heap-growing-percent=200");
 }
 
-/** V8 shows it to contexts that are made while the flag is set. */
+/** V8 exposes `gc` only to contexts that are created while the flag is set. */
 function findCollector(): () => void {
   setFlagsFromString("--expose-gc");
   const collector = runInNewContext("gc") as () => void;
@@ -36,14 +36,15 @@ function findCollector(): () => void {
 }
 
 /**
- * Ends the process with `code`, once all who listen for its exit were called. Node waits for its own
- * threads then, also for one that a dead file system or name server keeps: for a second at most.
+ * Exits with `code` after the exit listeners have run. Node then joins its worker threads, one of
+ * which may be blocked on a dead file system or DNS server, so the addon forces the exit after one
+ * second.
  */
 export function exitProcess(code: number): never {
   try {
     loadAddon().exitWithin(1_000, code);
   } catch {
-    // Without the addon, or a thread, it takes as long as it takes.
+    // Without the addon or its watchdog thread, the exit has no time limit.
   }
   process.exit(code);
 }

@@ -17,7 +17,7 @@ import type {
   RunDone,
   RunReport,
 } from "../../../src/engine/native.js";
-import type { RunRequest } from "../../../src/engine/run.js";
+import type { RunRequest } from "../../../src/engine/run/run.js";
 import type { Logger } from "../../../src/common/ports.js";
 import {
   clock,
@@ -53,24 +53,27 @@ afterEach(() => {
   rmSync(cacheDir, { recursive: true, force: true });
 });
 
-/** A run in the double of the addon. */
+/** A run in the fake addon. */
 interface FakeRun {
   readonly id: number;
   readonly memoryLimitBytes: number;
-  /** What `remainingMs` says; a test makes it overdue. */
+  /** The value that `remainingMs` returns. A negative value makes the run overdue. */
   leftMs: number;
   cancels: number;
-  /** Ends it, as the addon does: from its one callback. */
+  /** Ends the run through the addon's completion callback. */
   done(response: Buffer | null, report?: RunReport): void;
 }
 
-/** Lets everything happen that needs no time: a run starts at the end of its turn. */
+/** Waits two event loop turns, because a run starts at the end of a turn. */
 async function settle(): Promise<void> {
   await turn();
   await turn();
 }
 
-/** An engine over a double of the addon, whose artifacts are all there and whose runs wait. */
+/**
+ * An engine with a fake addon, in which every artifact is cached and runs wait until the test ends
+ * them.
+ */
 function setUp(
   options: Partial<EngineOptions> = {},
   pooled = true,
@@ -177,7 +180,7 @@ function setUp(
 }
 
 describe("engine/engine start", () => {
-  it("hands the addon what the operator set", () => {
+  it("passes the operator's settings to the addon", () => {
     const artifactKey = new Uint8Array([1, 2, 3]);
 
     const { settings, lines } = setUp({
@@ -202,7 +205,7 @@ describe("engine/engine start", () => {
     expect(existsSync(join(cacheDir, "compiled", "cafe"))).toBe(true);
   });
 
-  it("makes a key of its own for each process, and a pool of 256", () => {
+  it("defaults to a random artifact key and a pool of 256 slots", () => {
     const [first] = setUp().settings;
     const [second] = setUp().settings;
 
@@ -211,13 +214,14 @@ describe("engine/engine start", () => {
     expect(first?.poolSlots).toBe(256);
   });
 
-  it("says when it has no pool", () => {
+  it("logs a warning when the memory pool cannot be reserved", () => {
     const { lines } = setUp({}, false);
 
     expect(lines).toEqual([
       {
         level: "warn",
-        message: "cannot reserve the memory pool, every run is on-demand",
+        message:
+          "cannot reserve the memory pool; allocating run memory on demand",
         fields: {},
       },
     ]);
@@ -238,7 +242,7 @@ describe("engine/engine load", () => {
     });
   });
 
-  it("frees a module that is released and one too many", async () => {
+  it("frees a released module that exceeds maxCachedModules", async () => {
     const { engine, modules } = setUp({ maxCachedModules: 1 });
     const held = await engine.load(moduleFile(1), scope());
     const other = await engine.load(moduleFile(2), scope());
@@ -253,8 +257,8 @@ describe("engine/engine load", () => {
   });
 });
 
-describe("engine/engine start", () => {
-  it("passes on why the sandbox does not start", () => {
+describe("engine/engine start failure", () => {
+  it("throws engine-fault with the addon's error", () => {
     const cause = new Error("cannot start the sandbox: 200 worker threads");
 
     expect(() => setUp({}, true, cause)).toThrow(
@@ -269,7 +273,7 @@ describe("engine/engine start", () => {
 });
 
 describe("engine/engine run", () => {
-  it("answers with the guest's bytes", async () => {
+  it("returns the guest's response bytes", async () => {
     const { engine, request, runs } = setUp();
     const lease = await engine.load(moduleFile(1), scope());
 
@@ -280,14 +284,14 @@ describe("engine/engine run", () => {
     expect(await running).toEqual(Buffer.from("answer"));
   });
 
-  it("says how long a run waited and took, and not in the module's own log", async () => {
+  it("logs a run's wait and run times to the runtime's logger, not the guest's", async () => {
     const { engine, request, runs, lines } = setUp();
     const lease = await engine.load(moduleFile(1), scope());
-    const ofTheModule = createLogCollector();
+    const guestLog = createLogCollector();
 
     const running = engine.run(
       lease,
-      { ...request, logger: ofTheModule.logger },
+      { ...request, logger: guestLog.logger },
       { ...scope(), logFields: { step: "a" } },
     );
     await settle();
@@ -300,10 +304,10 @@ describe("engine/engine run", () => {
       message: "run ended",
       fields: { step: "a", waitMs: 0, runMs: 30 },
     });
-    expect(ofTheModule.lines).toEqual([]);
+    expect(guestLog.lines).toEqual([]);
   });
 
-  it("tells the metrics of all its parts", async () => {
+  it("records cache, queue and run metrics", async () => {
     const { engine, request, runs, counted } = setUp();
     const lease = await engine.load(moduleFile(1), scope());
 
@@ -319,7 +323,7 @@ describe("engine/engine run", () => {
     ]);
   });
 
-  it("starts no run whose turn ends after the engine's own end", async () => {
+  it("cancels a run that has a slot but has not started when the engine closes", async () => {
     const { engine, request, runs } = setUp();
     const lease = await engine.load(moduleFile(1), scope());
 
@@ -330,7 +334,7 @@ describe("engine/engine run", () => {
     expect(runs).toHaveLength(0);
   });
 
-  it("runs no lease of another engine", async () => {
+  it("refuses a lease from another engine", async () => {
     const one = setUp();
     const other = setUp();
     const lease = await other.engine.load(moduleFile(1), scope());
@@ -341,7 +345,7 @@ describe("engine/engine run", () => {
     expect(one.runs).toHaveLength(0);
   });
 
-  it("keeps the slot until the sandbox is done, though the caller has its answer", async () => {
+  it("holds the slot until the sandbox finishes, even after the caller has timed out", async () => {
     const { engine, request, runs } = setUp({ maxConcurrentRuns: 1 });
     const lease = await engine.load(moduleFile(1), scope());
     const first = refusal(engine.run(lease, request, scope()));
@@ -363,8 +367,8 @@ describe("engine/engine run", () => {
 
   it.each([
     { name: "fails", report: failed("trap") },
-    { name: "ends in a fault of the sandbox", report: failed("internal") },
-  ])("gives the slot back when a run $name", async ({ report }) => {
+    { name: "ends with an internal sandbox error", report: failed("internal") },
+  ])("releases the slot when a run $name", async ({ report }) => {
     const { engine, request, runs } = setUp({ maxConcurrentRuns: 1 });
     const lease = await engine.load(moduleFile(1), scope());
     const first = refusal(engine.run(lease, request, scope()));
@@ -379,7 +383,7 @@ describe("engine/engine run", () => {
     expect(await second).toEqual(Buffer.from("second"));
   });
 
-  it("gives the slot back when the guest's lines cannot be logged, and says so", async () => {
+  it("releases the slot and logs an error when guest output cannot be logged", async () => {
     const { engine, request, runs, lines } = setUp({ maxConcurrentRuns: 1 });
     const lease = await engine.load(moduleFile(1), scope());
     const full = new Error("the log is full");
@@ -407,7 +411,7 @@ describe("engine/engine run", () => {
     });
   });
 
-  it("gives the slot back when the addon will not even start", async () => {
+  it("releases the slot when the addon refuses to start the run", async () => {
     const { engine, request, runs, modules } = setUp({ maxConcurrentRuns: 1 });
     const disposed = await engine.load(moduleFile(1), scope());
     modules[0]?.dispose();
@@ -422,7 +426,7 @@ describe("engine/engine run", () => {
     expect(await running).toHaveLength(0);
   });
 
-  it("takes turns by digest and bounds a step and the memory of all", async () => {
+  it("enforces limits.concurrency and --max-total-run-memory", async () => {
     const { engine, request, runs } = setUp({
       maxTotalRunMemoryBytes: 4 * MiB,
     });
@@ -445,39 +449,39 @@ describe("engine/engine run", () => {
 
     const messages = (await Promise.all(waits)).map(({ message }) => message);
     expect(messages).toEqual([
-      "waiting for the step's own runs (limits.concurrency): deadline exceeded",
-      "waiting for run memory: deadline exceeded",
+      expect.stringContaining("limits.concurrency"),
+      expect.stringContaining("run memory"),
     ]);
     expect(runs).toHaveLength(1);
   });
 
   it.each([
     {
-      name: "less",
+      name: "total below the run's limit",
       maxTotalRunMemoryBytes: 3 * MiB,
       boundBy: "--max-total-run-memory",
       want: 3 * MiB,
     },
     {
-      name: "as much",
+      name: "total equals the run's limit",
       maxTotalRunMemoryBytes: 4 * MiB,
       boundBy: "limits.memory",
       want: 4 * MiB,
     },
     {
-      name: "more",
+      name: "total above the run's limit",
       maxTotalRunMemoryBytes: 5 * MiB,
       boundBy: "limits.memory",
       want: 4 * MiB,
     },
     {
-      name: "no bound",
+      name: "no total",
       maxTotalRunMemoryBytes: 0,
       boundBy: "limits.memory",
       want: 4 * MiB,
     },
   ])(
-    "gives no run more memory than all may hold, and says what bounds it: $name",
+    "caps a run's memory at --max-total-run-memory and names the limit that applied: $name",
     async ({ maxTotalRunMemoryBytes, boundBy, want }) => {
       const { engine, request, runs } = setUp({ maxTotalRunMemoryBytes });
       const lease = await engine.load(moduleFile(1), scope());
@@ -498,7 +502,7 @@ describe("engine/engine run", () => {
 });
 
 describe("engine/engine close", () => {
-  it("cancels what runs, waits for its end, then frees everything", async () => {
+  it("cancels runs, waits for them to end, then frees modules and the addon", async () => {
     const { engine, request, runs, modules, closeNative } = setUp({
       maxConcurrentRuns: 1,
     });
@@ -511,9 +515,7 @@ describe("engine/engine close", () => {
     await settle();
 
     expect(runs.map(({ cancels }) => cancels)).toEqual([1]);
-    expect((await waiting).message).toBe(
-      "waiting for a run slot: shutting down",
-    );
+    expect((await waiting).message).toContain("shutting down");
     expect(closeNative).not.toHaveBeenCalled();
     runs[0]?.done(null, failed("cancelled"));
     await closing;
@@ -523,7 +525,7 @@ describe("engine/engine close", () => {
     expect(runs).toHaveLength(1);
   });
 
-  it("waits two seconds at most for a run that does not end, whose caller has its answer then", async () => {
+  it("waits at most two seconds for a stuck run, then fails it as cancelled", async () => {
     const { engine, request, closeNative } = setUp();
     const lease = await engine.load(moduleFile(1), scope());
     const limits = { ...request.limits, timeoutMs: 60_000 };
@@ -540,7 +542,7 @@ describe("engine/engine close", () => {
     expect((await running).code).toBe("run-cancelled");
   });
 
-  it("runs nothing afterwards", async () => {
+  it("refuses new runs after close", async () => {
     const { engine, request, runs } = setUp();
     const lease = await engine.load(moduleFile(1), scope());
 

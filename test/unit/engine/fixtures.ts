@@ -12,8 +12,8 @@ import type { Digest, ModuleFile } from "../../../src/common/ports.js";
 import { localModule, type LocalModule } from "../../support/engine.js";
 
 /**
- * What {@link useFakeTime} fakes: timers and both clocks, so that `clock` of test/support tells the
- * faked time. `setImmediate` stays real.
+ * Timers and both clocks are faked, so that `clock` in test/support returns the fake time.
+ * `setImmediate` stays real.
  */
 const FAKED = [
   "setTimeout",
@@ -24,22 +24,22 @@ const FAKED = [
   "performance",
 ] as const;
 
-/** Stops time until the test moves it on; ended by `vi.useRealTimers()`. */
+/** Installs fake timers. Undo with `vi.useRealTimers()`. */
 export function useFakeTime(): void {
   vi.useFakeTimers({ toFake: [...FAKED] });
 }
 
-/** Lets everything happen that needs no time. */
+/** Waits one event loop turn, so that pending promises settle. */
 export async function settle(): Promise<void> {
   await setImmediate();
 }
 
-/** The digest that ends in `n`. */
+/** A digest whose hex value is `n`. */
 export function digestOf(n: number): Digest {
   return `sha256:${n.toString(16).padStart(64, "0")}`;
 }
 
-/** A module file called `Path m<n>.wasm`, that nobody reads. */
+/** A dummy module named `Path m<n>.wasm`. The file does not exist. */
 export function moduleFile(
   n: number,
   overrides: Partial<ModuleFile> = {},
@@ -53,7 +53,7 @@ export function moduleFile(
   });
 }
 
-/** A compiled module that counts how often it is disposed of. */
+/** A compiled module with a mock `dispose`. */
 export interface FakeModule extends NativeModule {
   readonly dispose: Mock<() => void>;
 }
@@ -62,19 +62,19 @@ export function fakeModule(abi = 1): FakeModule {
   return { abi, pooled: true, copied: null, dispose: vi.fn<() => void>() };
 }
 
-/** A sandbox that writes down what it is asked; whoever made it says when a run is done. */
+/** A fake addon that records calls. The test ends runs itself. */
 export interface FakeNative extends NativeEngine {
   readonly run: Mock<NativeEngine["run"]>;
   readonly cancel: Mock<NativeEngine["cancel"]>;
 }
 
 export function fakeNative(overrides: Partial<FakeNative> = {}): FakeNative {
-  const notHere = () => Promise.reject(new Error("not here"));
+  const notImplemented = () => Promise.reject(new Error("not here"));
   return {
     compatibilityHash: "hash",
     pooled: true,
-    seal: notHere,
-    load: notHere,
+    seal: notImplemented,
+    load: notImplemented,
     run: vi.fn<NativeEngine["run"]>(),
     cancel: vi.fn<NativeEngine["cancel"]>(),
     remainingMs: () => Infinity,
@@ -83,7 +83,7 @@ export function fakeNative(overrides: Partial<FakeNative> = {}): FakeNative {
   };
 }
 
-/** What the sandbox reports of a run that logged nothing. */
+/** The report of a run without output. */
 export function reportOf(part: Partial<RunReport> = {}): RunReport {
   return {
     lines: [],
@@ -97,7 +97,7 @@ export function reportOf(part: Partial<RunReport> = {}): RunReport {
   };
 }
 
-/** What the sandbox reports of a run that failed. */
+/** The report of a failed run. */
 export function failed(
   kind: RunFailure["kind"],
   detail = "what happened",
@@ -106,7 +106,7 @@ export function failed(
   return reportOf({ failure: { kind, detail, backtrace } });
 }
 
-/** A promise and how to settle it. */
+/** A promise with its `resolve` and `reject` functions. */
 export interface Deferred<T> {
   readonly promise: Promise<T>;
   resolve(value: T): void;

@@ -17,7 +17,7 @@ describe("engine/native nativeError", () => {
   it.each([
     ...(["invalid", "absent", "stale", "unmappable"] as const),
     ...(["io", "internal"] as const),
-  ])("reads the code %s", (code) => {
+  ])("parses the code %s", (code) => {
     const error = new Error(`[${code}] expected this, got [io] that`);
 
     expect(nativeError(error)).toEqual({
@@ -33,13 +33,13 @@ describe("engine/native nativeError", () => {
       want: "[other] text",
     },
     {
-      name: "a code of the compiler's",
+      name: "a code that only the compiler uses",
       thrown: new Error("[changed] text"),
       want: "[changed] text",
     },
     { name: "no code", thrown: new Error("it broke"), want: "it broke" },
     {
-      name: "a code that is not first",
+      name: "a code that is not at the start",
       thrown: new Error("x [io] y"),
       want: "x [io] y",
     },
@@ -48,24 +48,24 @@ describe("engine/native nativeError", () => {
     { name: "a string", thrown: "it broke", want: "it broke" },
     { name: "undefined", thrown: undefined, want: "undefined" },
     { name: "several lines", thrown: new Error("one\n  two"), want: "one two" },
-  ])("takes $name for internal", ({ thrown, want }) => {
+  ])("treats $name as an internal error", ({ thrown, want }) => {
     expect(nativeError(thrown)).toEqual({ code: "internal", text: want });
   });
 
-  it("keeps several lines on one", () => {
+  it("joins a multi-line message into one line", () => {
     expect(nativeError(new Error("[io] one\r\ntwo\nthree"))).toEqual({
       code: "io",
       text: "one two three",
     });
   });
 
-  it("reads an empty text", () => {
+  it("parses an empty message", () => {
     expect(nativeError(new Error("[io] "))).toEqual({ code: "io", text: "" });
   });
 });
 
 describe("engine/native loadAddon", () => {
-  it("loads the addon beside the compiler", () => {
+  it("loads the addon from the compiler's directory", () => {
     const addon = {};
     required.load.mockReturnValueOnce(addon);
 
@@ -77,7 +77,7 @@ describe("engine/native loadAddon", () => {
     expect(isAbsolute(compilerPath)).toBe(true);
   });
 
-  it("says how to build what it cannot load", () => {
+  it("throws engine-fault with build instructions when the addon cannot be loaded", () => {
     const cause = new Error(
       "invalid ELF header\nin file\nRequire stack:\n- /a/native.js",
     );

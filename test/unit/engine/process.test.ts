@@ -6,18 +6,18 @@ import { expect, it } from "vitest";
 
 import { bundled } from "../../support/bundled.js";
 
-const PROGRAM = fileURLToPath(new URL("hoarder.ts", import.meta.url));
+const PROGRAM = fileURLToPath(new URL("memory-hog.ts", import.meta.url));
 
-it("engine/process gives the system what is free", async () => {
+it("engine/process returns freed memory to the operating system", async () => {
   const { stdout } = await promisify(execFile)(process.execPath, [
     bundled(PROGRAM),
   ]);
 
-  const said = JSON.parse(stdout.slice(0, stdout.indexOf("}") + 1)) as {
+  const rss = JSON.parse(stdout.slice(0, stdout.indexOf("}") + 1)) as {
     readonly before: number;
     readonly full: number;
     readonly after: number;
   };
-  expect(said.full - said.before).toBeGreaterThan(250);
-  expect(said.after - said.before).toBeLessThan(60);
+  expect(rss.full - rss.before).toBeGreaterThan(250);
+  expect(rss.after - rss.before).toBeLessThan(60);
 });

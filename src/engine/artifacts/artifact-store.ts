@@ -1,0 +1,245 @@
+import { randomBytes } from "node:crypto";
+import {
+  chmodSync,
+  lstatSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  type Stats,
+} from "node:fs";
+import { rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { dirname, join, resolve } from "node:path";
+
+import { errnoOf, errorText, escaped } from "../../common/errors.js";
+import type { Clock, Digest, Logger } from "../../common/ports.js";
+import { makePrivateDirs } from "../../util/private-dirs.js";
+import { isLeftover, temporaryName } from "../../util/atomic-file.js";
+import { EngineError } from "../error.js";
+
+const PRIVATE_MODE = 0o700;
+const OTHERS_MODE_BITS = 0o077;
+const SET_GROUP_ID = 0o2000;
+const GROUP_WRITE = 0o020;
+const WORLD_WRITE = 0o002;
+const WORLD_MODE_BITS = 0o007;
+const FALLBACK_PREFIX = "function-wasm-artifacts-";
+
+/** The directories that hold compiled artifacts. Each engine compatibility hash has its own. */
+export interface ArtifactStore {
+  /** The absolute path of the directory that new artifacts are written to. */
+  readonly directory: string;
+  /** Every directory that may hold artifacts, the current one first. */
+  directories(): readonly string[];
+  /**
+   * The paths at which a module's artifact may be stored. Artifacts written before a fallback
+   * remain usable.
+   */
+  pathsOf(digest: Digest): readonly string[];
+  /** The final path of an artifact that was written to `path`; it may not exist. */
+  pathBeside(path: string, digest: Digest): string;
+  /** A unique path in the current directory for the compiler's output. */
+  temporaryPath(): string;
+  /**
+   * A unique path for the compiler to use if the current directory is not writable. The compiler
+   * creates its parent directory, under the system's temporary directory.
+   */
+  sparePath(): string;
+  /** Removes a temporary file, or a spare file and its directory. A missing file is ignored. */
+  discard(path: string): Promise<void>;
+  /**
+   * Switches to a fallback directory because the current one is not writable: the directory of
+   * `sparePath` if the compiler already wrote there, otherwise a new temporary directory.
+   * @throws EngineError load-failed if the fallback directory cannot be created
+   */
+  fallBack(reason: string, sparePath?: string): void;
+  /** Removes the fallback directories. */
+  close(): void;
+}
+
+/**
+ * Opens or creates `<cacheDir>/compiled/<hash>` and removes stale temporary files.
+ *
+ * The directory must be private to this user. Anyone with write access could replace the compiler's
+ * output before it is sealed.
+ * @throws EngineError load-failed
+ */
+export function openArtifactStore(
+  cacheDir: string,
+  compatibilityHash: string,
+  trustCacheDir: boolean,
+  clock: Clock,
+  logger: Logger,
+): ArtifactStore {
+  const primary = openPrivateDir(cacheDir, compatibilityHash, trustCacheDir);
+  /** Newest first. */
+  const fallbacks: string[] = [];
+  const directories = () => [...fallbacks, primary];
+  let directory = primary;
+  sweep(primary, clock.nowMs(), logger);
+
+  return {
+    get directory() {
+      return directory;
+    },
+    directories,
+    pathsOf: (digest) =>
+      directories().map((dir) => join(dir, fileNameOf(digest))),
+    pathBeside: (path, digest) => join(dirname(path), fileNameOf(digest)),
+    temporaryPath: () => join(directory, temporaryName()),
+    sparePath: () =>
+      join(tmpdir(), FALLBACK_PREFIX + randomName(), temporaryName()),
+    async discard(path) {
+      const isSpare = !directories().includes(dirname(path));
+      await rm(isSpare ? dirname(path) : path, {
+        recursive: true,
+        force: true,
+      });
+    },
+    fallBack(reason, sparePath) {
+      if (sparePath === undefined && fallbacks.length > 0) return;
+      const fallback =
+        sparePath === undefined ? makeFallback() : dirname(sparePath);
+      logger.warn(
+        { directory, fallback, reason },
+        "cannot write to the cache directory, artifacts go to a temporary one",
+      );
+      fallbacks.unshift(fallback);
+      directory = fallback;
+    },
+    close() {
+      for (const fallback of fallbacks)
+        rmSync(fallback, { recursive: true, force: true });
+    },
+  };
+}
+
+function makeFallback(): string {
+  try {
+    return mkdtempSync(join(tmpdir(), FALLBACK_PREFIX));
+  } catch (thrown) {
+    throw new EngineError(
+      "load-failed",
+      `cannot store artifacts: ${errnoOf(thrown)}`,
+      { detail: errorText(thrown) },
+    );
+  }
+}
+
+function fileNameOf(digest: Digest): string {
+  return digest.replace(":", "-");
+}
+
+function randomName(): string {
+  return randomBytes(12).toString("hex");
+}
+
+/**
+ * Returns the reason why a cache directory cannot be trusted without an artifact key, even with
+ * `--trust-cache-dir`, or `null` if it can. A user with write access could point `compiled/` at
+ * other files that this user owns.
+ */
+export function whyUntrusted(cacheDir: string): string | null {
+  const stat = attempt(
+    () => lstatSync(cacheDir, { throwIfNoEntry: false }),
+    cacheDir,
+    "cannot be inspected",
+  );
+  // The directory will be created next.
+  if (stat === undefined) return null;
+  if (!stat.isDirectory()) return "it is not itself a directory";
+  if (stat.uid !== 0 && stat.uid !== process.geteuid?.())
+    return `it belongs to another user (${String(stat.uid)})`;
+  const { mode } = stat;
+  if ((mode & WORLD_WRITE) !== 0) return "every user can write to it";
+  if ((mode & GROUP_WRITE) !== 0 && !hasFsGroup(stat))
+    return `its group can write to it (${String(stat.gid)})`;
+  return null;
+}
+
+/**
+ * Whether the directory's group is the pod's `fsGroup`. The kubelet grants that group access to the
+ * volume before every pod start.
+ */
+function hasFsGroup({ mode, gid }: Stats): boolean {
+  const groups = [process.getegid?.(), ...(process.getgroups?.() ?? [])];
+  return (mode & SET_GROUP_ID) !== 0 && groups.includes(gid);
+}
+
+function openPrivateDir(
+  cacheDir: string,
+  compatibilityHash: string,
+  trusted: boolean,
+): string {
+  const compiled = resolve(cacheDir, "compiled");
+  const directory = join(compiled, compatibilityHash);
+  attempt(
+    () => {
+      makePrivateDirs(directory);
+    },
+    directory,
+    "cannot be made",
+  );
+  for (const path of [compiled, directory]) requirePrivate(path, trusted);
+  return directory;
+}
+
+/** Uses the same error wording as src/loader, so that one cause produces one message. */
+function attempt<T>(call: () => T, path: string, failure: string): T {
+  try {
+    return call();
+  } catch (cause) {
+    throw new EngineError(
+      "load-failed",
+      `cannot open the cache directory (--cache-dir): \`${escaped(path, 400)}\` ${failure} (${errorText(cause)})`,
+      { cause },
+    );
+  }
+}
+
+/**
+ * Removes group and world access from a directory. If its contents are to be trusted without an
+ * artifact key, it is refused instead, unless only the pod's `fsGroup` had access.
+ */
+function requirePrivate(path: string, trusted: boolean): void {
+  const stat = attempt(() => lstatSync(path), path, "cannot be inspected");
+  const refuse = (got: string): never => {
+    throw new EngineError(
+      "load-failed",
+      `the cache directory (--cache-dir) cannot be used: expected \`${path}\` to be a directory of this process's user with mode 0700, got ${got}`,
+    );
+  };
+  if (!stat.isDirectory()) refuse("no directory");
+  if (stat.uid !== process.geteuid?.()) refuse(`owner ${String(stat.uid)}`);
+  if ((stat.mode & OTHERS_MODE_BITS) === 0) return;
+  const isOpenedByKubelet =
+    (stat.mode & WORLD_MODE_BITS) === 0 && hasFsGroup(stat);
+  if (trusted && !isOpenedByKubelet)
+    refuse(
+      `mode 0${(stat.mode & 0o777).toString(8)}, which --trust-cache-dir forbids`,
+    );
+  attempt(
+    () => {
+      chmodSync(path, PRIVATE_MODE);
+    },
+    path,
+    "is accessible to other users and its mode cannot be changed",
+  );
+}
+
+/** Best effort: temporary files on a read-only disk must not prevent startup. */
+function sweep(directory: string, nowMs: number, logger: Logger): void {
+  for (const name of readdirSync(directory)) {
+    const path = join(directory, name);
+    try {
+      const stat = lstatSync(path, { throwIfNoEntry: false });
+      if (stat !== undefined && isLeftover(name, stat.mtimeMs, nowMs))
+        rmSync(path, { force: true });
+    } catch (thrown) {
+      logger.debug(
+        { path, reason: errorText(thrown) },
+        "cannot remove a leftover",
+      );
+    }
+  }
+}

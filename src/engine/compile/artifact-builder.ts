@@ -1,0 +1,123 @@
+import { errorText } from "../../common/errors.js";
+import type {
+  LogFields,
+  Logger,
+  ModuleFile,
+  ModuleKind,
+} from "../../common/ports.js";
+import type { ArtifactStore } from "../artifacts/artifact-store.js";
+import type { CompileExtras, Compiler, SnapshotResult } from "../compiler.js";
+import type { CompileFailure } from "./compiler-process.js";
+import { type IncrementalCompile, scopedRef } from "./incremental-cache.js";
+import { type ArtifactRef, nativeError, type NativeEngine } from "../native.js";
+
+/** Compiles modules to artifacts and seals them with an HMAC, so that they can be loaded. */
+export interface ArtifactBuilder {
+  build(
+    module: ModuleFile,
+    kind: ModuleKind,
+    options: BuildOptions,
+  ): Promise<BuiltArtifact | SealFailure | CompileFailure>;
+  /** Removes a file that is no longer needed. If that fails, a later sweep removes it. */
+  discard(path: string): Promise<void>;
+}
+
+export interface BuildOptions extends Pick<
+  CompileExtras,
+  "demand" | "isForSnapshot"
+> {
+  /**
+   * Requests baseline code, which compiles fast and runs slowly. It is sealed under
+   * {@link baselineRef}.
+   */
+  readonly quick?: boolean;
+  /** If false, the artifact is temporary and the caller discards it after loading. Default true. */
+  readonly isKept?: boolean;
+  /** See {@link CompileExtras.onSnapshot}. */
+  readonly onSnapshot?: ((taken: SnapshotResult) => void) | undefined;
+  /** If the result is valid in its scope only, it is sealed under {@link scopedRef}. */
+  readonly incremental?: IncrementalCompile | undefined;
+  readonly logFields: LogFields;
+}
+
+/** A complete, sealed artifact. */
+export interface BuiltArtifact {
+  readonly kind: "made";
+  readonly artifact: ArtifactRef;
+}
+
+/** The compile succeeded, but the artifact could not be sealed and renamed. */
+export interface SealFailure {
+  readonly kind: "unsealed";
+  readonly text: string;
+}
+
+/**
+ * The name of a module's baseline artifact, on disk and in its HMAC. Baseline code runs at half
+ * speed, so a lookup for optimized code must not find it.
+ */
+export function baselineRef({ filePath, digest }: ArtifactRef): ArtifactRef {
+  return { filePath: `${filePath}.quick`, digest: `${digest}.quick` };
+}
+
+/** The builder falls back to a temporary directory if the cache directory is not writable. */
+export function createArtifactBuilder(
+  native: NativeEngine,
+  artifacts: ArtifactStore,
+  compiler: Compiler,
+  logger: Logger,
+): ArtifactBuilder {
+  return {
+    async build(module, kind, options) {
+      const built = await buildOnce(module, kind, options);
+      if (built.kind !== "unsealed") return built;
+      artifacts.fallBack(built.text);
+      return await buildOnce(module, kind, options);
+    },
+    discard,
+  };
+
+  async function buildOnce(
+    module: ModuleFile,
+    kind: ModuleKind,
+    { quick = false, isKept = true, ...options }: BuildOptions,
+  ): Promise<BuiltArtifact | SealFailure | CompileFailure> {
+    const { incremental } = options;
+    const { digest } = module;
+    const temporaryPath = artifacts.temporaryPath();
+    const sparePath = artifacts.sparePath();
+    try {
+      const extras = { ...options, sparePath, quick };
+      const outcome = await compiler.compile(
+        ...[module, kind, temporaryPath, extras],
+      );
+      if (outcome !== null && outcome.kind !== "spared") return outcome;
+      const written = outcome === null ? temporaryPath : sparePath;
+      if (outcome !== null) artifacts.fallBack(outcome.text, sparePath);
+      const filePath = isKept
+        ? artifacts.pathBeside(written, digest)
+        : artifacts.temporaryPath();
+      const shared = { filePath, digest };
+      const plain =
+        incremental?.isScoped === true
+          ? scopedRef(shared, incremental.scope)
+          : shared;
+      const artifact = quick ? baselineRef(plain) : plain;
+      await native.seal(written, kind, artifact);
+      return { kind: "made", artifact };
+    } catch (thrown) {
+      return { kind: "unsealed", text: nativeError(thrown).text };
+    } finally {
+      for (const path of [temporaryPath, sparePath]) await discard(path);
+    }
+  }
+
+  async function discard(path: string): Promise<void> {
+    await artifacts.discard(path).catch((thrown: unknown) => {
+      logger.debug(
+        { path, reason: errorText(thrown) },
+        "cannot remove a leftover",
+      );
+    });
+  }
+}

@@ -1,0 +1,142 @@
+import { PLATFORM_DEMAND } from "../../common/demand.js";
+import { CACHE_FULL } from "../../common/errors.js";
+import type {
+  CacheQuota,
+  Demand,
+  Digest,
+  Metrics,
+} from "../../common/ports.js";
+import type { WorkQueue } from "../../util/work-queue.js";
+import type { QueuedJob } from "./compile-queue.js";
+import type {
+  CompileFailure,
+  CompilerOutcome,
+  CompilerRun,
+  SnapshotOutcome,
+} from "./compiler-process.js";
+
+/** A job's queue, and the resources that it needs to start. */
+interface JobRequirements extends Partial<Omit<QueuedJob, "preempt">> {
+  readonly lane: WorkQueue<QueuedJob>;
+  readonly demand?: Demand | undefined;
+  /** The cache space that the job reserves. */
+  readonly disk?: { readonly digest: Digest; readonly bytes: number };
+  /** Whether another job may kill this one once only its snapshot remains to be taken. */
+  readonly isPreemptible?: boolean;
+}
+
+type Work = (signal: AbortSignal) => CompilerRun | Promise<CompilerRun>;
+type OnEnd = (
+  outcome: CompilerOutcome,
+  snapshot: SnapshotOutcome | "preempted",
+) => void;
+
+const NOT_STARTED = {
+  full: "too many modules are waiting to be compiled",
+  dropped: "no request has needed it for two minutes",
+} as const;
+
+/** The lifecycle of compiler jobs: queueing, cache space reservation, preemption and shutdown. */
+export interface CompileJobs {
+  /**
+   * Resolves as soon as the job has an outcome. The queue slot is released and `onEnd` is called
+   * when the child process exits.
+   */
+  run(
+    requirements: JobRequirements,
+    work: Work,
+    onEnd?: OnEnd,
+  ): Promise<CompilerOutcome>;
+  /** Resolves when all jobs submitted so far have ended. */
+  idle(): Promise<void>;
+  /** Kills running jobs and refuses the rest. */
+  close(): void;
+  readonly isClosed: boolean;
+}
+
+export function createCompileJobs(
+  quota: CacheQuota | null,
+  metrics: Pick<Metrics, "tenantThrottled">,
+): CompileJobs {
+  const jobs = new Set<Promise<void>>();
+  const closing = new AbortController();
+  const isClosed = () => closing.signal.aborted;
+
+  async function runQueued(
+    {
+      lane,
+      demand = PLATFORM_DEMAND,
+      disk,
+      isPreemptible = false,
+      ...needs
+    }: JobRequirements,
+    work: Work,
+    onOutcome: (outcome: CompilerOutcome) => void,
+    onEnd: OnEnd | undefined,
+  ): Promise<void> {
+    const killed = new AbortController();
+    const kill = () => killed.abort();
+    const { isBackground = false, isBaseline = false, memoryBytes = 0 } = needs;
+    const job: QueuedJob = {
+      isBackground,
+      isBaseline,
+      memoryBytes,
+      preempt: isBackground ? kill : null,
+    };
+    const turn = await lane.enter(job, demand);
+    if (turn.kind !== "started") {
+      if (turn.kind === "full") metrics.tenantThrottled("queue-full");
+      onOutcome(unavailable(NOT_STARTED[turn.kind]));
+      return;
+    }
+    let release: (() => void) | null | undefined;
+    try {
+      if (quota && disk)
+        release = await quota.reserve(disk.bytes, disk.digest, demand.tenant);
+      if (release === null || isClosed()) {
+        onOutcome(
+          unavailable(isClosed() ? "the runtime is shutting down" : CACHE_FULL),
+        );
+        return;
+      }
+      closing.signal.addEventListener("abort", kill);
+      const run = await work(killed.signal);
+      const outcome = await run.outcome;
+      onOutcome(outcome);
+      if (isPreemptible) {
+        job.preempt = kill;
+        lane.advance();
+      }
+      const snapshot = await run.snapshot;
+      if (isClosed()) return;
+      if (killed.signal.aborted && snapshot.kind !== "taken")
+        onEnd?.(outcome, "preempted");
+      else if (outcome.kind === "done") onEnd?.(outcome, snapshot);
+    } finally {
+      closing.signal.removeEventListener("abort", kill);
+      release?.();
+      turn.end();
+    }
+  }
+
+  return {
+    run: (requirements, work, onEnd) =>
+      new Promise((resolve, reject) => {
+        const job = runQueued(requirements, work, resolve, onEnd)
+          .catch(reject)
+          .finally(() => jobs.delete(job));
+        jobs.add(job);
+      }),
+    async idle() {
+      await Promise.all(jobs);
+    },
+    close: () => closing.abort(),
+    get isClosed() {
+      return isClosed();
+    },
+  };
+}
+
+function unavailable(text: string): CompileFailure {
+  return { kind: "unavailable", text };
+}

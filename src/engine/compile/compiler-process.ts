@@ -1,0 +1,392 @@
+import type { ChildProcess } from "node:child_process";
+import { readFileSync } from "node:fs";
+
+import { errnoOf, errorText, escaped, printable } from "../../common/errors.js";
+import type { Digest, ModuleKind } from "../../common/ports.js";
+import {
+  collectText,
+  type Ending,
+  startNativeProcess,
+} from "../../util/native-process.js";
+import { compilerPath } from "../native.js";
+
+const MEBIBYTE = 1024 * 1024;
+const MAX_REASON_CHARS = 1_000;
+const POLL_INTERVAL_MS = 10_000;
+/**
+ * Consecutive polls without CPU use. Counting polls instead of time ignores periods in which the
+ * server itself was paused.
+ */
+const MAX_IDLE_POLLS = 12;
+
+/** `Job` in `native/wasmtime-compile/src/main.rs`. Sizes in bytes, times in seconds. */
+export interface CompilerJob {
+  readonly task:
+    | { readonly check: { readonly memoryLimitBytes: number } }
+    | { readonly compile: CompileTask }
+    /**
+     * For this task, `digest` and `sizeBytes` describe the uncompressed code, and `modulePath` is
+     * the compressed file.
+     */
+    | {
+        readonly unpack: {
+          readonly kind: ModuleKind;
+          readonly artifactPath: string;
+        };
+      };
+  readonly modulePath: string;
+  readonly digest: Digest;
+  readonly sizeBytes: number;
+  readonly stackLimitBytes: number;
+  readonly cpuLimitSeconds: number;
+  readonly addressSpaceBytes: number;
+  /** An upper bound; the compiler also works with fewer threads. */
+  readonly threads: number;
+}
+
+export interface CompileTask {
+  readonly kind: ModuleKind;
+  /** Must not exist. */
+  readonly artifactPath: string;
+  /** Used if `artifactPath` is not writable. Its directory must not exist. `null` = no fallback. */
+  readonly sparePath: string | null;
+  /** Whether to produce baseline code, which compiles fast and runs slowly. */
+  readonly quick: boolean;
+  /** The CPU target for precompiled code, which is written compressed. `null` = the host CPU. */
+  readonly cpu: string | null;
+  /** Limits for the initialization run that the snapshot captures. `null` = no snapshot. */
+  readonly snapshot: SnapshotBounds | null;
+  /** If absent, every function is compiled. */
+  readonly incremental?: IncrementalTask;
+}
+
+/** `IncrementalTask` in `native/wasmtime-compile/src/incremental.rs`. */
+export interface IncrementalTask {
+  readonly inputs: readonly {
+    readonly path: string;
+    readonly indexHash: string;
+  }[];
+  /** Must not exist. */
+  readonly outputPath: string;
+  readonly maxBytes: number;
+}
+
+/** `IncrementalReport` in `native/wasmtime-compile/src/incremental.rs`. */
+interface IncrementalReport {
+  readonly hits: number;
+  readonly misses: number;
+  /** The index of the input that belongs to an earlier version of the module. */
+  readonly predecessor: number | null;
+  /** `null` = there is no output file. */
+  readonly indexHash: string | null;
+}
+
+export interface SnapshotBounds {
+  readonly timeoutMs: number;
+  readonly memoryLimitBytes: number;
+  readonly maxResponseBytes: number;
+}
+
+/** Appended to an artifact's path to form the path of its snapshot. */
+export const SNAPSHOT_SUFFIX = ".snapshot";
+
+/** A failed compiler job. `text` appears in results, so it must be the same on every attempt. */
+export type CompileFailure = CompileFailureCause & {
+  /** Details that can differ between attempts. Logged only. */
+  readonly detail?: string;
+};
+
+type CompileFailureCause =
+  /** The compiler rejected the module as invalid. */
+  | { readonly kind: "refused"; readonly text: string }
+  /** The compiler exceeded its CPU or address-space limit, or the module crashed it. */
+  | { readonly kind: "exhausted"; readonly text: string }
+  /** The file no longer matches the module's digest or size. */
+  | { readonly kind: "changed"; readonly text: string }
+  /** The compiler could not read the module. */
+  | { readonly kind: "io"; readonly text: string }
+  /** Neither the artifact path nor the spare path was writable. */
+  | { readonly kind: "unwritable"; readonly text: string }
+  /** The compiler could not start, stalled or was killed, or the queue is full. */
+  | { readonly kind: "unavailable"; readonly text: string };
+
+/** The digest and size of precompiled code before compression. */
+export interface PackedCode {
+  readonly digest: Digest;
+  readonly sizeBytes: number;
+}
+
+export type CompilerOutcome =
+  | {
+      readonly kind: "done";
+      readonly moduleKind: ModuleKind;
+      /** Whether the check found that the module was built with Go. */
+      readonly fromGo?: boolean;
+      /** Set if the artifact was written to the spare path: the error from the primary path. */
+      readonly spared?: string;
+      /** Set if the job wrote precompiled code. */
+      readonly code?: PackedCode;
+      readonly incremental?: IncrementalReport;
+    }
+  | CompileFailure;
+
+/** Whether a snapshot was written. */
+export type SnapshotOutcome =
+  | {
+      readonly kind: "taken";
+      readonly code: PackedCode | null;
+      /** Why the module's own warm-up request was not used. */
+      readonly warmUpSkipped?: string;
+    }
+  | { readonly kind: "none"; readonly reason: string };
+
+/** A running compiler process. Its promises never reject. */
+export interface CompilerRun {
+  /** Resolves as soon as the artifact is usable. */
+  readonly outcome: Promise<CompilerOutcome>;
+  /** Resolves when the process exits. A snapshot, if taken, is stored next to the artifact. */
+  readonly snapshot: Promise<SnapshotOutcome>;
+}
+
+/**
+ * Runs the compiler process once; `closing` kills it. The limit is CPU time, not wall time, because
+ * a valid module can take long on a busy server or in a small pod. The process inherits none of the
+ * server's environment variables.
+ */
+export function runCompiler(
+  job: CompilerJob,
+  closing: AbortSignal,
+): CompilerRun {
+  let output = "";
+  const lines = () => output.split("\n");
+  let onLine = (): void => undefined;
+  const firstLineRead = new Promise<void>((resolve) => {
+    onLine = resolve;
+  });
+  const exited = waitForExit(job, closing, (text) => {
+    output = text;
+    if (text.includes("\n")) onLine();
+  });
+  return {
+    outcome: Promise.race([firstLineRead, exited]).then(
+      async () => parseOutcome(lines()[0]) ?? (await exited),
+    ),
+    snapshot: exited.then(({ text }) =>
+      parseSnapshotOutcome(lines()[1], `the compiler has ended: ${text}`),
+    ),
+  };
+}
+
+/** Waits for the process to exit. Resolves to the failure to report if it printed no outcome. */
+async function waitForExit(
+  job: CompilerJob,
+  closing: AbortSignal,
+  onOutput: (text: string) => void,
+): Promise<CompileFailure> {
+  let child: ChildProcess;
+  let ended: Promise<Ending>;
+  try {
+    const args = [JSON.stringify(job)];
+    ({ child, ended } = startNativeProcess(compilerPath, args, "ignore"));
+  } catch (thrown) {
+    return spawnFailure(thrown);
+  }
+  collectText(child.stdout, onOutput);
+  const stderr = collectText(child.stderr);
+  const kill = () => child.kill("SIGKILL");
+  const idle = new AbortController();
+  const stopWatching = whenIdle(child.pid, () => {
+    idle.abort();
+    kill();
+  });
+  closing.addEventListener("abort", kill, { once: true });
+  if (closing.aborted) kill();
+  try {
+    const { code, signal } = await ended;
+    if (closing.aborted)
+      return { kind: "unavailable", text: "the runtime is shutting down" };
+    if (idle.signal.aborted)
+      return {
+        kind: "unavailable",
+        text: "the compiler made no progress for two minutes",
+      };
+    return classifyExit(job, { code, signal }, stderr());
+  } catch (thrown) {
+    return spawnFailure(thrown);
+  } finally {
+    stopWatching();
+    closing.removeEventListener("abort", kill);
+  }
+}
+
+/**
+ * Calls `onIdle` once a process has used no CPU time for {@link MAX_IDLE_POLLS} polls. Returns a
+ * function that stops polling.
+ */
+function whenIdle(pid: number | undefined, onIdle: () => void): () => void {
+  let usedBefore = "";
+  let idlePolls = 0;
+  const timer = setInterval(() => {
+    const used = cpuTimeOf(pid);
+    idlePolls = used === usedBefore ? idlePolls + 1 : 0;
+    usedBefore = used ?? "";
+    if (idlePolls === MAX_IDLE_POLLS) onIdle();
+  }, POLL_INTERVAL_MS);
+  return () => {
+    clearInterval(timer);
+  };
+}
+
+/**
+ * The user and system CPU time of all the process's threads, or `null` if /proc is missing or
+ * unreadable.
+ */
+function cpuTimeOf(pid: number | undefined): string | null {
+  try {
+    const stat = readFileSync(`/proc/${String(pid)}/stat`, "utf8");
+    // The command name may contain spaces, so count from its end: the state is field 0, and utime
+    // and stime are fields 11 and 12.
+    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+    return fields.slice(11, 13).join();
+  } catch {
+    return null;
+  }
+}
+
+function spawnFailure(thrown: unknown): CompileFailure {
+  return {
+    kind: "unavailable",
+    text: `cannot start the compiler (${errnoOf(thrown)})`,
+    detail: errorText(thrown),
+  };
+}
+
+function fieldsOf(line: string | undefined): Record<string, unknown> {
+  try {
+    return (JSON.parse(line ?? "") ?? {}) as Record<string, unknown>;
+  } catch {
+    return {};
+  }
+}
+
+/** Parses the compiler's first output line, which may quote names from the module. */
+function parseOutcome(line: string | undefined): CompilerOutcome | null {
+  const fields = fieldsOf(line);
+  const { kind, fromGo, spared, code, message } = fields;
+  if (kind === "core" || kind === "component" || kind === "inner") {
+    const packed = parsePackedCode(fields);
+    const incremental = parseIncrementalReport(fields);
+    return {
+      kind: "done",
+      moduleKind: kind,
+      ...(fromGo === true && { fromGo }),
+      ...(typeof spared === "string" && {
+        spared: printable(spared, MAX_REASON_CHARS),
+      }),
+      ...(packed !== null && { code: packed }),
+      ...(incremental !== null && { incremental }),
+    };
+  }
+  if (typeof message !== "string") return null;
+  // The compiler escapes its own messages, but not those that it passes on from libraries.
+  const text = printable(message, MAX_REASON_CHARS);
+  switch (code) {
+    case "invalid":
+      return { kind: "refused", text };
+    case "changed":
+      return {
+        kind: "changed",
+        text: "the file changed while it was loaded",
+        detail: text,
+      };
+    case "write":
+      return { kind: "unwritable", text };
+    default:
+      return { kind: "io", text };
+  }
+}
+
+function parseSnapshotOutcome(
+  line: string | undefined,
+  defaultReason: string,
+): SnapshotOutcome {
+  const fields = fieldsOf(line);
+  const { snapshot, reason, warmUpSkipped } = fields;
+  if (snapshot === true)
+    return {
+      kind: "taken",
+      code: parsePackedCode(fields),
+      ...(typeof warmUpSkipped === "string" && {
+        warmUpSkipped: printable(warmUpSkipped, MAX_REASON_CHARS),
+      }),
+    };
+  return {
+    kind: "none",
+    reason:
+      typeof reason === "string"
+        ? printable(reason, MAX_REASON_CHARS)
+        : defaultReason,
+  };
+}
+
+function parsePackedCode({ code }: Record<string, unknown>): PackedCode | null {
+  return typeof code === "object" ? (code as PackedCode | null) : null;
+}
+
+function parseIncrementalReport({
+  incremental,
+}: Record<string, unknown>): IncrementalReport | null {
+  const fields = (incremental ?? {}) as Record<string, unknown>;
+  const { hits, misses, predecessor, indexHash } = fields;
+  if (typeof hits !== "number" || typeof misses !== "number") return null;
+  const isHash =
+    typeof indexHash === "string" && /^[0-9a-f]{64}$/u.test(indexHash);
+  return {
+    hits,
+    misses,
+    predecessor: typeof predecessor === "number" ? predecessor : null,
+    indexHash: isHash ? indexHash : null,
+  };
+}
+
+/** Exit code of a Rust program that panicked. */
+const PANICKED = 101;
+const CRASHES: readonly (string | null)[] = ["SIGSEGV", "SIGBUS", "SIGILL"];
+
+/**
+ * Classifies an exit without output: a resource limit, a crash caused by the module, or an external
+ * kill.
+ */
+function classifyExit(
+  job: CompilerJob,
+  { code, signal }: Ending,
+  stderr: string,
+): CompileFailure {
+  if (signal === "SIGKILL") {
+    return {
+      kind: "unavailable",
+      text: "the system killed the compiler, which happens when the pod or its node has no memory left",
+    };
+  }
+  const stderrLine = escaped(firstLine(stderr), 200);
+  const detail = [signal, stderrLine].filter(Boolean).join(": ");
+  if (
+    code === PANICKED ||
+    CRASHES.includes(signal) ||
+    stderr.includes("overflowed its stack")
+  ) {
+    return { kind: "exhausted", text: "it crashed the compiler", detail };
+  }
+  const mebibytes = Math.round(job.addressSpaceBytes / MEBIBYTE);
+  return {
+    kind: "exhausted",
+    text: `it needs more than ${String(job.cpuLimitSeconds)} CPU seconds or ${String(mebibytes)} MiB`,
+    detail,
+  };
+}
+
+/** The first line of stderr, without the thread ID and the build machine's source directory. */
+function firstLine(stderr: string): string {
+  const [line = ""] = stderr.trim().split("\n");
+  return line.replace(/ \(\d+\)/, "").replace(/ \/\S*\//, " ");
+}

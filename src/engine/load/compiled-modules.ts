@@ -1,0 +1,193 @@
+import { LRUCache } from "lru-cache";
+
+import { demandOf, SharedDemand } from "../../common/demand.js";
+import type { Digest, FoundModule, RequestScope } from "../../common/ports.js";
+import { untilOver } from "../../common/request-scope.js";
+import { createArtifactLoader } from "./artifact-loader.js";
+import { createArtifactBuilder } from "../compile/artifact-builder.js";
+import { withDiskCache } from "./disk-lookup.js";
+import { EngineError } from "../error.js";
+import { createFileRace, type FileRace } from "./file-race.js";
+import {
+  describeModule,
+  loadError,
+  unexpectedFailure,
+  type LoadFailure,
+  type ModuleFailure,
+} from "./load-failure.js";
+import {
+  type CompiledModulesParts,
+  type LoadJob,
+  type LoadProgress,
+  scopedKey,
+} from "./load-job.js";
+import { createLocalCompile } from "./local-compile.js";
+import type { StoredLease } from "./module-store.js";
+import { withPrecompiledCode } from "./precompiled-race.js";
+import { createUpgrades } from "./upgrades.js";
+
+/** How long a permanent failure is cached. */
+const FAILURE_TTL_MS = 600_000;
+const MAX_CACHED_FAILURES = 10_000;
+
+/** Loads modules into memory. */
+export interface CompiledModules {
+  /**
+   * @param maySnapshot whether the module's runs may start from a snapshot
+   * @throws EngineError as {@link Engine.load}
+   */
+  load(
+    module: FoundModule,
+    scope: RequestScope,
+    maySnapshot: boolean,
+  ): Promise<StoredLease>;
+}
+
+/** A load in progress. */
+interface Flight {
+  readonly demand: SharedDemand;
+  readonly race: FileRace;
+  readonly done: Promise<LoadFailure | null>;
+  readonly progress: LoadProgress;
+}
+
+/**
+ * Tries memory, the disk cache, precompiled code and a local compile, in that order. Concurrent
+ * loads of one digest share a single flight, and permanent failures are cached.
+ */
+export function createCompiledModules(
+  parts: CompiledModulesParts,
+): CompiledModules {
+  const { native, store, artifacts, compiler, clock, logger, metrics } = parts;
+  const builder = createArtifactBuilder(native, artifacts, compiler, logger);
+  const loader = createArtifactLoader(parts);
+  const upgrades = createUpgrades(store, logger);
+  const helpers = { ...parts, builder, loader, upgrades };
+  const loadUncached = withDiskCache(
+    withPrecompiledCode(createLocalCompile(helpers), helpers),
+    helpers,
+  );
+  const flights = new Map<Digest, Flight>();
+  const failures = new LRUCache<Digest, ModuleFailure>({
+    max: MAX_CACHED_FAILURES,
+    ttl: FAILURE_TTL_MS,
+    ttlResolution: 0,
+    perf: { now: () => clock.monotonicMs() + 1 },
+  });
+
+  return {
+    async load(module, scope, maySnapshot) {
+      const inMemory = leaseFor(module, scope);
+      metrics.compiledLookedUp(inMemory === null ? "miss" : "hit");
+      if (inMemory !== null) scope.witness?.loaded("memory");
+      const lease = inMemory ?? (await joinFlight(module, scope, maySnapshot));
+      if (maySnapshot)
+        loader.attachDeferredSnapshot(lease.module, module, scope);
+      return lease;
+    },
+  };
+
+  /** Prefers scoped code, because the shared code may be another scope's baseline code. */
+  function leaseFor(
+    module: FoundModule,
+    scope: RequestScope,
+  ): StoredLease | null {
+    const { tenant } = demandOf(scope);
+    return (
+      store.lease(scopedKey(module), tenant) ??
+      store.lease(module.digest, tenant)
+    );
+  }
+
+  async function joinFlight(
+    module: FoundModule,
+    scope: RequestScope,
+    maySnapshot: boolean,
+  ): Promise<StoredLease> {
+    const cached =
+      failures.get(module.digest) ?? failures.get(scopedKey(module));
+    if (cached !== undefined) throw loadError(module, cached);
+    const flight =
+      flights.get(module.digest) ?? startFlight(module, scope, maySnapshot);
+    flight.demand.join(demandOf(scope));
+    flight.race.join(module);
+    const failure = await waitFor(flight, module, scope);
+    // Another scope's cache entries may have caused the failure.
+    const { key } = flight.progress;
+    const applies = key === module.digest || key === scopedKey(module);
+    if (failure?.kind === "unloadable" && applies)
+      throw loadError(module, failure);
+    // A download error applies only to the caller whose location and credential caused it.
+    const own = flight.race.failureOf(module);
+    if (failure?.kind === "unfetched" && own !== undefined) throw own.thrown;
+    if (failure === null && applies)
+      scope.witness?.loaded(flight.progress.tier);
+    return (
+      leaseFor(module, scope) ?? (await joinFlight(module, scope, maySnapshot))
+    );
+  }
+
+  function startFlight(
+    module: FoundModule,
+    scope: RequestScope,
+    maySnapshot: boolean,
+  ): Flight {
+    const { digest } = module;
+    const demand = new SharedDemand(demandOf(scope));
+    const progress: LoadProgress = {
+      key: digest,
+      tier: "disk",
+      compiling: false,
+      sinceMs: clock.monotonicMs(),
+    };
+    const race = createFileRace();
+    const job: LoadJob = {
+      module,
+      digest,
+      race,
+      progress,
+      demand,
+      logFields: scope.logFields,
+      snapshots: maySnapshot ? parts.snapshots : null,
+      isUpgrade: false,
+    };
+    const done = loadUncached(job)
+      .catch(unexpectedFailure)
+      .then((failure) => {
+        flights.delete(digest);
+        if (failure?.kind === "unloadable" && failure.permanent)
+          failures.set(progress.key, failure);
+        return failure;
+      });
+    const flight = { race, done, progress, demand };
+    flights.set(digest, flight);
+    return flight;
+  }
+
+  async function waitFor(
+    { done, progress }: Flight,
+    module: FoundModule,
+    scope: RequestScope,
+  ): Promise<LoadFailure | null> {
+    return await untilOver(done, scope, clock, (why) => {
+      throw why === "cancelled"
+        ? new EngineError(
+            "run-cancelled",
+            `${describeModule(module)}: cancelled while it was loaded`,
+          )
+        : new EngineError(
+            "still-compiling",
+            `${describeModule(module)} ${progressText(progress)}`,
+            {
+              detail: `for ${Math.round((clock.monotonicMs() - progress.sinceMs) / 1000)} s so far`,
+            },
+          );
+    });
+  }
+}
+
+function progressText({ compiling }: LoadProgress): string {
+  return compiling
+    ? "is still compiling: the request's deadline passed, compilation continues in the background"
+    : "is still being fetched: the request's deadline passed, the download continues in the background";
+}

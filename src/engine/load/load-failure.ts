@@ -1,0 +1,116 @@
+import type { FoundModule } from "../../common/ports.js";
+import type { CompileFailure } from "../compile/compiler-process.js";
+import { EngineError, type EngineErrorCode } from "../error.js";
+import { nativeError } from "../native.js";
+
+/**
+ * A failed load. It omits the module's name, because callers may reference one digest by different
+ * names.
+ */
+export type LoadFailure = FetchFailure | ModuleFailure;
+
+/** Every waiting caller's download failed. The next caller's may succeed. */
+export interface FetchFailure {
+  readonly kind: "unfetched";
+}
+
+/** The module cannot be loaded. `reason` follows the module's name in the error message. */
+export interface ModuleFailure {
+  readonly kind: "unloadable";
+  readonly code: EngineErrorCode;
+  /** The same on every call and replica. */
+  readonly reason: string;
+  /** Details that can differ between calls. Logged only. */
+  readonly detail: string | undefined;
+  readonly permanent: boolean;
+}
+
+export function transientFailure(
+  code: EngineErrorCode,
+  reason: string,
+  detail?: string,
+): ModuleFailure {
+  return { kind: "unloadable", code, reason, detail, permanent: false };
+}
+
+export function permanentFailure(
+  code: EngineErrorCode,
+  reason: string,
+  detail?: string,
+): ModuleFailure {
+  return { kind: "unloadable", code, reason, detail, permanent: true };
+}
+
+/**
+ * Wraps an unexpected error. Node's messages contain temporary paths, so they go to the log only.
+ */
+export function unexpectedFailure(thrown: unknown): ModuleFailure {
+  return thrown instanceof EngineError
+    ? transientFailure("load-failed", thrown.message, thrown.detail)
+    : transientFailure(
+        "load-failed",
+        "the runtime failed, see its log",
+        nativeError(thrown).text,
+      );
+}
+
+/** Converts a failed check to a load failure. */
+export function checkError(failure: CompileFailure): ModuleFailure {
+  switch (failure.kind) {
+    case "refused":
+      return permanentFailure("module-invalid", failure.text);
+    case "exhausted":
+      return permanentFailure(
+        "module-invalid",
+        `it could not be checked: ${failure.text}`,
+        failure.detail,
+      );
+    case "changed":
+    case "io":
+    case "unwritable":
+    case "unavailable":
+      return compileError(failure);
+  }
+}
+
+/** Converts a failed compile to a load failure. */
+export function compileError(failure: CompileFailure): ModuleFailure {
+  switch (failure.kind) {
+    case "refused":
+      return permanentFailure(
+        "module-invalid",
+        `the compiler refused it: ${failure.text}`,
+      );
+    case "exhausted":
+      return permanentFailure(
+        "compile-failed",
+        `it could not be compiled: ${failure.text}`,
+        failure.detail,
+      );
+    case "changed":
+      return transientFailure("module-changed", failure.text, failure.detail);
+    case "io":
+    case "unwritable":
+    case "unavailable":
+      return transientFailure("load-failed", failure.text, failure.detail);
+  }
+}
+
+/** Builds the error for one caller, using that caller's name for the module. */
+export function loadError(
+  module: Pick<FoundModule, "description">,
+  { code, reason, detail }: ModuleFailure,
+): EngineError {
+  return new EngineError(
+    code,
+    `${describeModule(module)} cannot be loaded: ${reason}`,
+    detail === undefined ? {} : { detail },
+  );
+}
+
+/** The module's name in load errors. */
+export function describeModule({
+  description,
+}: Pick<FoundModule, "description">): string {
+  return `module ${description}`;
+}

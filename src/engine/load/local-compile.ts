@@ -1,0 +1,165 @@
+import type { Digest, ModuleFile } from "../../common/ports.js";
+import {
+  type ArtifactLoader,
+  NO_SNAPSHOT,
+  type UnusableArtifact,
+} from "./artifact-loader.js";
+import type {
+  ArtifactBuilder,
+  BuildOptions,
+  BuiltArtifact,
+} from "../compile/artifact-builder.js";
+import { SMALL_MODULE_BYTES } from "../compiler.js";
+import type { CompilerOutcome } from "../compile/compiler-process.js";
+import type { IncrementalCompile } from "../compile/incremental-cache.js";
+import {
+  checkError,
+  compileError,
+  transientFailure,
+  type LoadFailure,
+  permanentFailure,
+} from "./load-failure.js";
+import {
+  type CompiledModulesParts,
+  type LoadJob,
+  type LoadStage,
+  scopedKey,
+} from "./load-job.js";
+import type { Upgrades } from "./upgrades.js";
+
+/** Limits recompiles when another process replaces the artifact before this one loads it. */
+const MAX_ATTEMPTS = 2;
+
+type CheckedModule = Extract<CompilerOutcome, { kind: "done" }>;
+
+interface LocalCompileParts extends CompiledModulesParts {
+  readonly builder: ArtifactBuilder;
+  readonly loader: ArtifactLoader;
+  readonly upgrades: Upgrades;
+}
+
+/** The load stage that downloads, checks and compiles a module, and loads the resulting artifact. */
+export function createLocalCompile(parts: LocalCompileParts): LoadStage {
+  const { compiler, builder, loader, upgrades, clock } = parts;
+  const { incremental = null, quickCodeOnDisk } = parts;
+
+  return async (job) => {
+    const { race, progress, isUpgrade } = job;
+    const module = await race.run();
+    if (module === null) return { kind: "unfetched" };
+    progress.compiling = true;
+    progress.sinceMs = clock.monotonicMs();
+    const checked = await compiler.check(module, job.demand);
+    if (checked.kind !== "done") return checkError(checked);
+    const optimize: LoadStage = (next) => loadOptimized(module, checked, next);
+    const isBaselineFirst =
+      parts.fastFirstCompile &&
+      module.sizeBytes > SMALL_MODULE_BYTES &&
+      !isUpgrade;
+    if (!isBaselineFirst) return await optimize(job);
+    const baselineFailure = await loadBaseline(module, checked, job);
+    if (baselineFailure !== null) return await optimize(job);
+    if (quickCodeOnDisk !== "enough") upgrades.start(job, optimize);
+    return null;
+  };
+
+  /** Returns `undefined` if the module is compiled without the incremental cache. */
+  function cacheFor(
+    { sizeBytes }: ModuleFile,
+    { moduleKind, fromGo = false }: CheckedModule,
+    { module, race }: LoadJob,
+    isBaseline: boolean,
+  ): IncrementalCompile | undefined {
+    // An edit changes most compiled functions of a Go module, and Winch reuses only components.
+    if (fromGo || sizeBytes <= SMALL_MODULE_BYTES) return undefined;
+    if (isBaseline && moduleKind !== "component") return undefined;
+    // A tenant can reference a digest in another tenant's repository and supply the bytes from
+    // their own.
+    if (!race.isDeliveredBy(module.repository)) return undefined;
+    return incremental?.(module, isBaseline ? "winch" : "cranelift");
+  }
+
+  /** Compiles the module, and records in `job.progress` whether the result is shared or scoped. */
+  async function compile(
+    module: ModuleFile,
+    checked: CheckedModule,
+    job: LoadJob,
+    options: Pick<BuildOptions, "isKept" | "onSnapshot" | "quick">,
+  ): Promise<(BuiltArtifact & { readonly key: Digest }) | LoadFailure> {
+    const { demand, digest, logFields, progress } = job;
+    const cache = cacheFor(module, checked, job, options.quick === true);
+    const built = await builder.build(module, checked.moduleKind, {
+      ...options,
+      incremental: cache,
+      demand,
+      logFields,
+    });
+    const key = cache?.isScoped === true ? scopedKey(job.module) : digest;
+    progress.key = key;
+    if (built.kind === "unsealed")
+      return transientFailure("load-failed", built.text);
+    return built.kind === "made" ? { ...built, key } : compileError(built);
+  }
+
+  /** Resolves to `null` once the baseline code is in memory. */
+  async function loadBaseline(
+    module: ModuleFile,
+    checked: CheckedModule,
+    job: LoadJob,
+  ): Promise<LoadFailure | UnusableArtifact | null> {
+    const isKept = quickCodeOnDisk === "enough";
+    const built = await compile(module, checked, job, { quick: true, isKept });
+    if (built.kind !== "made") return built;
+    const { artifact, key } = built;
+    const loaded = await loader.load(artifact, key, job, NO_SNAPSHOT);
+    if (!isKept) await builder.discard(artifact.filePath);
+    return loaded;
+  }
+
+  /** Resolves to `null` once the optimized code is in memory. */
+  async function loadOptimized(
+    module: ModuleFile,
+    checked: CheckedModule,
+    job: LoadJob,
+  ): Promise<LoadFailure | null> {
+    const { moduleKind, fromGo = false } = checked;
+    const { logFields, snapshots, demand } = job;
+    const onSnapshot = snapshots?.snapshotHandlerFor(
+      module,
+      moduleKind,
+      fromGo,
+      logFields,
+      demand,
+    );
+    for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
+      const built = await compile(module, checked, job, { onSnapshot });
+      if (built.kind !== "made") return built;
+      const loaded = await loader.load(built.artifact, built.key, job, {
+        // The snapshot may reach the disk before the module is in memory.
+        snapshots: onSnapshot === undefined ? null : snapshots,
+        locate: null,
+      });
+      if (loaded?.kind !== "unusable") return loaded;
+      switch (loaded.code) {
+        // A process with another artifact key may have replaced the file before it was loaded.
+        case "absent":
+        case "stale":
+          continue;
+        // A recompile would fail the same way, and can take a minute.
+        case "unmappable":
+          return permanentFailure(
+            "load-failed",
+            "its compiled code cannot be mapped into memory",
+            loaded.reason,
+          );
+        case "io":
+        case "internal":
+          return transientFailure("load-failed", loaded.reason);
+      }
+    }
+    return transientFailure(
+      "load-failed",
+      "the artifact that was just compiled does not verify",
+    );
+  }
+}

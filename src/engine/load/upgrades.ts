@@ -1,0 +1,45 @@
+import { lastingDemand } from "../../common/demand.js";
+import type { Digest, Logger } from "../../common/ports.js";
+import { unexpectedFailure } from "./load-failure.js";
+import type { LoadJob, LoadStage } from "./load-job.js";
+import type { ModuleStore } from "./module-store.js";
+
+/** Background jobs that replace a module's baseline code with optimized code. */
+export interface Upgrades {
+  /** Runs `optimize` in the background. If it fails, the baseline code stays in use. */
+  start(job: LoadJob, optimize: LoadStage): void;
+  /** The digest's upgrade, if one is in progress. Never rejects. */
+  pending(digest: Digest): Promise<void> | undefined;
+}
+
+export function createUpgrades(store: ModuleStore, logger: Logger): Upgrades {
+  const pending = new Map<Digest, Promise<void>>();
+
+  return {
+    start(job, optimize) {
+      const { digest, logFields } = job;
+      const baselineKey = job.progress.key;
+      const progress = { ...job.progress };
+      const upgrade = optimize({
+        ...job,
+        demand: lastingDemand(job.demand),
+        progress,
+        isUpgrade: true,
+      })
+        .catch(unexpectedFailure)
+        .then((failure) => {
+          pending.delete(digest);
+          if (failure === null && progress.key !== baselineKey)
+            store.dropWhere((_module, key) => key === baselineKey);
+          if (failure?.kind !== "unloadable") return;
+          const { reason, detail } = failure;
+          logger.warn(
+            { ...logFields, digest, reason, detail },
+            "optimized compile failed; keeping baseline code",
+          );
+        });
+      pending.set(digest, upgrade);
+    },
+    pending: (digest) => pending.get(digest),
+  };
+}

@@ -1,0 +1,101 @@
+import type { EgressAnswer, RunEgress } from "../../common/ports.js";
+import type {
+  NativeResponse,
+  NativeEngine,
+  NativeRequest,
+  EgressCallback,
+} from "../native.js";
+
+/** Connects the HTTP requests of running modules to their egress clients. */
+export interface EgressCalls {
+  /** The addon's callback for a run's HTTP request or request body. Never throws. */
+  readonly onEgress: EgressCallback;
+  /** Registers the egress client that sends a run's requests. */
+  open(run: number, native: NativeEngine, egress: RunEgress): void;
+  /** Unregisters a run that has ended and aborts its pending requests. */
+  end(run: number): void;
+}
+
+interface OpenRun {
+  readonly native: NativeEngine;
+  readonly egress: RunEgress;
+  readonly abortController: AbortController;
+  /** Requests that are waiting for the module to write their body, by request ID. */
+  readonly bodyReaders: Map<number, (body: Uint8Array | null) => void>;
+}
+
+const RUNTIME_FAILED = "sandbox.egress: the runtime failed";
+const FAILED: EgressAnswer = {
+  kind: "refused",
+  error: RUNTIME_FAILED,
+  summary: RUNTIME_FAILED,
+  afterRedirect: false,
+};
+const NO_BYTES = new Uint8Array(0);
+
+/** @param onError receives unexpected errors */
+export function createEgressCalls(
+  onError: (thrown: unknown) => void,
+): EgressCalls {
+  const runs = new Map<number, OpenRun>();
+
+  async function respond(
+    { native, egress, abortController, bodyReaders }: OpenRun,
+    requestId: number,
+    { hasBody, ...head }: NativeRequest,
+  ): Promise<void> {
+    const readBody = () =>
+      new Promise<Uint8Array | null>((resolve) => {
+        if (abortController.signal.aborted) return resolve(null);
+        bodyReaders.set(requestId, resolve);
+        native.requestBody(requestId);
+      });
+    const request = { ...head, body: hasBody ? readBody : NO_BYTES };
+    const result = await egress
+      .ask(request, abortController.signal, (bytes) =>
+        native.charge(requestId, bytes),
+      )
+      .catch((thrown: unknown) => {
+        onError(thrown);
+        return FAILED;
+      });
+    // The addon copies the body.
+    native.answer(requestId, toNativeResponse(result));
+    if (result.kind === "answer") result.release?.();
+  }
+
+  return {
+    onEgress(run, requestId, requestOrBody) {
+      const open = runs.get(run);
+      // The run has already ended.
+      if (open === undefined) return;
+      if (requestOrBody instanceof Uint8Array) {
+        open.bodyReaders.get(requestId)?.(requestOrBody);
+        open.bodyReaders.delete(requestId);
+      } else respond(open, requestId, requestOrBody).catch(onError);
+    },
+    open(run, native, egress) {
+      const abortController = new AbortController();
+      runs.set(run, {
+        native,
+        egress,
+        abortController,
+        bodyReaders: new Map(),
+      });
+    },
+    end(run) {
+      const open = runs.get(run);
+      if (open === undefined) return;
+      runs.delete(run);
+      open.abortController.abort();
+      for (const resolve of open.bodyReaders.values()) resolve(null);
+    },
+  };
+}
+
+function toNativeResponse(respond: EgressAnswer): NativeResponse {
+  if (respond.kind === "refused")
+    return { failure: respond, status: 0, headers: [], body: NO_BYTES };
+  const { status, headers, body } = respond;
+  return { status, headers, body };
+}

@@ -1,0 +1,145 @@
+import type { EnvVariable, Replay, RunEgress } from "../../common/ports.js";
+import { createEgressCalls } from "./egress-calls.js";
+import type {
+  NativeEngine,
+  NativeModule,
+  EgressCallback,
+  RunDone,
+  RunReport,
+} from "../native.js";
+
+/** The limits and capabilities of one run, in milliseconds and bytes. */
+export interface RunBounds {
+  readonly timeoutMs: number;
+  /** May be infinite. */
+  readonly deadlineInMs: number;
+  readonly memoryLimitBytes: number;
+  readonly env: readonly EnvVariable[];
+  /** Whether the run may start from the module's snapshot. */
+  readonly maySnapshot: boolean;
+  /** The run's HTTP client; `null` = no egress. */
+  readonly egress: RunEgress | null;
+  /** Whether the run has a private `/tmp`, which counts against its memory limit. */
+  readonly privateTmp: boolean;
+  readonly replay: Replay | null;
+}
+
+/** Called once, when the sandbox has finished a run. */
+export type RunEnded = (
+  response: Uint8Array | null,
+  report: RunReport | null,
+) => void;
+
+/** Tracks the runs in progress in the sandbox. */
+export interface NativeRuns {
+  /** The addon's callback for a finished run. Never throws. */
+  readonly done: RunDone;
+  /** The addon's callback for a run's HTTP request. Never throws. */
+  readonly onEgress: EgressCallback;
+  /**
+   * Starts a run and returns its ID. `ended` is never called synchronously.
+   * @throws any error from the addon
+   */
+  start(
+    native: NativeEngine,
+    module: NativeModule,
+    request: Uint8Array,
+    bounds: RunBounds,
+    ended: RunEnded,
+  ): number;
+  /**
+   * Cancels every run and resolves when all have ended, or after `waitMs`. Any remaining runs are
+   * then settled as cancelled, because a closed sandbox makes no more callbacks.
+   */
+  cancelAll(native: NativeEngine, waitMs: number): Promise<void>;
+}
+
+/** Run IDs are `u32` in Rust. */
+const MAX_ID = 0xffff_ffff;
+
+/**
+ * `onError` receives errors thrown by `ended` callbacks. IDs start after `lastId` and wrap around
+ * after `maxId`.
+ */
+export function createNativeRuns(
+  onError: (thrown: unknown) => void,
+  { lastId = 0, maxId = MAX_ID } = {},
+): NativeRuns {
+  const pending = new Map<number, RunEnded>();
+  const egressCalls = createEgressCalls(reportError);
+  let whenIdle = (): void => undefined;
+
+  return {
+    done: settle,
+    onEgress: egressCalls.onEgress,
+    start(native, module, request, bounds, ended) {
+      const id = nextFreeId();
+      native.run(
+        id,
+        module,
+        request,
+        bounds.timeoutMs,
+        bounds.deadlineInMs,
+        bounds.memoryLimitBytes,
+        bounds.env,
+        bounds.maySnapshot,
+        bounds.egress !== null,
+        bounds.privateTmp,
+        bounds.replay,
+      );
+      if (bounds.egress !== null) egressCalls.open(id, native, bounds.egress);
+      pending.set(id, ended);
+      return id;
+    },
+    async cancelAll(native, waitMs) {
+      if (pending.size === 0) return;
+      for (const id of pending.keys()) native.cancel(id);
+      await new Promise<void>((resolve) => {
+        const timer = setTimeout(resolve, waitMs);
+        whenIdle = () => {
+          clearTimeout(timer);
+          resolve();
+        };
+      });
+      for (const id of [...pending.keys()]) settle(id, null, CANCELLED);
+    },
+  };
+
+  function settle(...[id, response, report]: Parameters<RunDone>): void {
+    const ended = pending.get(id);
+    pending.delete(id);
+    egressCalls.end(id);
+    try {
+      ended?.(response, report);
+    } catch (thrown) {
+      reportError(thrown);
+    }
+    if (pending.size === 0) whenIdle();
+  }
+
+  function reportError(thrown: unknown): void {
+    try {
+      onError(thrown);
+    } catch {
+      // The logger itself is broken, and an exception from here would crash the process.
+    }
+  }
+
+  function nextFreeId(): number {
+    do lastId = lastId === maxId ? 0 : lastId + 1;
+    while (pending.has(lastId));
+    return lastId;
+  }
+}
+
+const CANCELLED: RunReport = {
+  failure: { kind: "cancelled", detail: "", backtrace: "" },
+  lines: [],
+  droppedLines: 0,
+  computeMs: 0,
+  peakMemoryBytes: 0,
+  peakHostBytes: 0,
+  memoryDenials: 0,
+  egressFailures: [],
+  attemptedEgress: false,
+};

@@ -1,0 +1,323 @@
+import type {
+  Clock,
+  EnvVariable,
+  Logger,
+  Metrics,
+  ModuleSource,
+  Replay,
+  RequestFailure,
+  RequestScope,
+  RunEgress,
+  RunLimits,
+  RunOutcome,
+} from "../../common/ports.js";
+import { egressDetail, egressNote } from "./egress-failures.js";
+import { EngineError, type EngineErrorCode } from "../error.js";
+import { crashText, logGuestLines } from "./guest-log.js";
+import {
+  nativeError,
+  type GuestLine,
+  type NativeEngine,
+  type NativeModule,
+  type RunFailure,
+  type RunReport,
+} from "../native.js";
+import type { NativeRuns, RunBounds, RunEnded } from "./native-runs.js";
+import { startTimer } from "../../common/request-scope.js";
+
+/**
+ * How long a run may overrun its limit before the caller gets an error without waiting for the
+ * sandbox. Only a bulk memory instruction blocks the sandbox that long.
+ */
+const OVERDUE_MS = 15;
+
+/** One call of a module. */
+export interface RunRequest {
+  /** RunFunctionRequest bytes; not modified. */
+  readonly bytes: Uint8Array;
+  readonly limits: RunLimits;
+  /** The guest's complete environment. */
+  readonly env: readonly EnvVariable[];
+  /** The run's HTTP client; `null` = no egress. */
+  readonly egress: RunEgress | null;
+  /** Whether the run has a private `/tmp`. */
+  readonly privateTmp: boolean;
+  /**
+   * Fixes the guest's clock and randomness. By default it gets the host's time and secure random
+   * numbers.
+   */
+  readonly replay?: Replay;
+  /**
+   * Whether the module receives secrets. If so, its crash and error text goes to the log only. Called
+   * at most once, and only for a failed run that produced such text or made a failed HTTP request.
+   */
+  readonly hasSecrets: () => boolean;
+  /** Called before a run returns its response, if any of its HTTP requests failed. */
+  readonly onEgressFailures?: (failures: readonly RequestFailure[]) => void;
+  /** Called before a run ends, if it attempted an HTTP request, granted or not. */
+  readonly onEgressAttempt?: () => void;
+  /** Progress callbacks. A run is requeued if it needs more memory. */
+  readonly progress?: { started(): void; requeued(): void } | undefined;
+  /** The module's source, for metric labels. */
+  readonly source: ModuleSource;
+  /** Runs with equal keys share `limits.concurrency`. */
+  readonly stepKey: string;
+  /** Receives the guest's log lines and output. */
+  readonly logger: Logger;
+}
+
+/** A run request with its effective memory limit. */
+export interface BoundedRunRequest extends RunRequest {
+  /** The setting that determined `limits.memoryBytes`. */
+  readonly memoryBoundBy: "limits.memory" | "--max-total-run-memory";
+  readonly maySnapshot: boolean;
+  /** Whether the run has less memory than its limit allows, and is repeated if it needs more. */
+  readonly isProvisional?: boolean;
+}
+
+/**
+ * Thrown by a provisional run that needs more memory. The run had no side effects: no log lines,
+ * metrics or HTTP requests.
+ */
+export class MoreMemoryNeeded extends Error {}
+
+export interface RunParts {
+  readonly native: NativeEngine;
+  readonly runs: NativeRuns;
+  readonly clock: Clock;
+  readonly metrics: Metrics;
+}
+
+/**
+ * Runs a module that already holds a slot and returns its RunFunctionResponse bytes. `onEnded` is
+ * called once, when the sandbox finishes, which may be after the returned promise has rejected.
+ * @throws EngineError run-*, response-invalid, response-too-large, engine-fault
+ */
+export function run(
+  parts: RunParts,
+  module: NativeModule,
+  description: string,
+  request: BoundedRunRequest,
+  scope: RequestScope,
+  onEnded: () => void,
+): Promise<Uint8Array> {
+  const { native, runs, clock, metrics } = parts;
+  const { limits, logger } = request;
+  const startedAtMs = clock.monotonicMs();
+  const bounds: RunBounds = {
+    timeoutMs: limits.timeoutMs,
+    deadlineInMs: Math.max(0, scope.deadlineAtMs - startedAtMs),
+    memoryLimitBytes: limits.memoryBytes,
+    env: request.env,
+    maySnapshot: request.maySnapshot,
+    egress: request.egress,
+    privateTmp: request.privateTmp,
+    replay: request.replay ?? null,
+  };
+  return new Promise((resolve, reject) => {
+    let stopTimer = (): void => undefined;
+    let stopListening = (): void => undefined;
+    const fail = (failure: RunFailure, report?: RunReport) => {
+      reject(runError(failure, report, description, request));
+    };
+    const ended: RunEnded = (response, report) => {
+      stopTimer();
+      stopListening();
+      if (
+        request.isProvisional === true &&
+        report !== null &&
+        lackedMemory(report)
+      ) {
+        onEnded();
+        reject(new MoreMemoryNeeded());
+        return;
+      }
+      try {
+        metrics.runEnded(
+          outcomeOf(report?.failure),
+          (clock.monotonicMs() - startedAtMs) / 1000,
+          request.source,
+        );
+        if (report !== null) {
+          if (report.memoryDenials > 0)
+            metrics.memoryDenied("limit", report.memoryDenials);
+          logGuestLines(
+            report.lines,
+            report.droppedLines,
+            logger,
+            report.failure !== undefined,
+          );
+          if (report.snapshotMiss !== undefined)
+            metrics.snapshotMissed(report.snapshotMiss);
+          if (report.attemptedEgress) request.onEgressAttempt?.();
+          if (report.failure === undefined && report.egressFailures.length > 0)
+            request.onEgressFailures?.(report.egressFailures);
+        }
+      } finally {
+        onEnded();
+        if (report?.failure === undefined) resolve(response ?? EMPTY);
+        else fail(report.failure, report);
+      }
+    };
+
+    let id: number;
+    try {
+      id = runs.start(native, module, request.bytes, bounds, ended);
+    } catch (thrown) {
+      // The module was disposed of, or the sandbox is closed.
+      onEnded();
+      fail(failureOf("internal", nativeError(thrown).text));
+      return;
+    }
+    const cancel = () => {
+      native.cancel(id);
+    };
+    stopListening = scope.onCancel(cancel);
+    if (scope.cancelled) cancel();
+
+    const checkOverdue = () => {
+      const overdueInMs = native.remainingMs(id) + OVERDUE_MS;
+      if (overdueInMs > 0) {
+        stopTimer = startTimer(Math.ceil(overdueInMs), checkOverdue);
+        return;
+      }
+      stopListening();
+      fail(
+        failureOf(
+          bounds.deadlineInMs <= bounds.timeoutMs ? "deadline" : "timeout",
+          "a single instruction is blocking the sandbox",
+        ),
+      );
+    };
+    const firstCheckInMs =
+      Math.min(bounds.timeoutMs, bounds.deadlineInMs) + OVERDUE_MS;
+    stopTimer = startTimer(Math.ceil(firstCheckInMs), checkOverdue);
+  });
+}
+
+/** A guest's response may be empty. */
+const EMPTY = new Uint8Array(0);
+
+function lackedMemory({
+  failure,
+  memoryDenials,
+  snapshotMiss,
+}: RunReport): boolean {
+  return (
+    memoryDenials > 0 || failure?.kind === "memory" || snapshotMiss === "memory"
+  );
+}
+
+function outcomeOf(failure: RunFailure | undefined): RunOutcome {
+  switch (failure?.kind) {
+    case undefined:
+      return "ok";
+    case "timeout":
+    case "deadline":
+    case "cancelled":
+      return "timeout";
+    case "memory":
+    case "trap":
+    case "exit":
+    case "guest":
+    case "response":
+    case "too-large":
+    case "internal":
+      return "error";
+  }
+}
+
+function failureOf(kind: RunFailure["kind"], detail: string): RunFailure {
+  return { kind, detail, backtrace: "" };
+}
+
+const CODES = {
+  timeout: "run-timeout",
+  deadline: "run-deadline",
+  cancelled: "run-cancelled",
+  memory: "run-memory",
+  trap: "run-trap",
+  exit: "run-trap",
+  guest: "run-error",
+  response: "response-invalid",
+  "too-large": "response-too-large",
+  internal: "engine-fault",
+} as const satisfies Record<RunFailure["kind"], EngineErrorCode>;
+
+const ENDED_BY_MODULE: ReadonlySet<RunFailure["kind"]> = new Set([
+  "trap",
+  "exit",
+  "guest",
+]);
+
+function runError(
+  failure: RunFailure,
+  report: RunReport | undefined,
+  description: string,
+  request: BoundedRunRequest,
+): EngineError {
+  const text = guestText(failure, report?.lines ?? []);
+  const egressFailures = report?.egressFailures ?? [];
+  // Omitted after a limit or deadline, because which requests had failed by then depends on timing.
+  const causes = ENDED_BY_MODULE.has(failure.kind) ? egressFailures : [];
+  const hasSecrets = (text !== "" || causes.length > 0) && request.hasSecrets();
+  // Withheld, not redacted: a module can quote a secret in any encoding, truncated or in parts.
+  const isWithheld = text !== "" && hasSecrets;
+  const isRunError = failure.kind === "guest";
+  let reason = explain(failure, request);
+  if (text !== "" && !isWithheld)
+    reason += isRunError ? `: ${text}` : `; stderr: ${text}`;
+  const note = egressNote(causes, reason, hasSecrets);
+  if (note !== null) reason += `; ${note}`;
+  if (isWithheld) reason += "; its output is in the runtime's log";
+  const egress = egressDetail(egressFailures, reason);
+  const details = [
+    // Crash text is already in the log, as the guest's stderr.
+    ...(isWithheld && isRunError ? [`guest error: ${text}`] : []),
+    ...(egress === undefined ? [] : [egress]),
+    ...(failure.backtrace === "" ? [] : [`guest frames: ${failure.backtrace}`]),
+  ];
+  return new EngineError(
+    CODES[failure.kind],
+    `module ${description} failed: ${reason}`,
+    details.length === 0 ? {} : { detail: details.join("; ") },
+  );
+}
+
+/** The module's own description of a failure: the error that `run` returned, or its crash text. */
+function guestText(
+  { kind, detail }: RunFailure,
+  lines: readonly GuestLine[],
+): string {
+  if (kind === "guest") return detail;
+  return kind === "trap" || kind === "exit" || kind === "memory"
+    ? crashText(lines)
+    : "";
+}
+
+/** The runtime's description of a failure. It must not contain text that the module wrote. */
+function explain(
+  { kind, detail }: RunFailure,
+  { limits, memoryBoundBy }: BoundedRunRequest,
+): string {
+  switch (kind) {
+    case "timeout":
+      return `it ran longer than limits.timeout allows: ${String(limits.timeoutMs)} ms of compute`;
+    case "deadline":
+      return "the request's deadline passed during the run: deadline exceeded";
+    case "cancelled":
+      return "the caller cancelled the request";
+    case "memory":
+      return `it ran out of memory, ${memoryBoundBy} is ${String(limits.memoryBytes)} bytes: ${detail}`;
+    case "exit":
+      return `it exited with status ${detail} without returning a response`;
+    case "guest":
+      return "run returned an error";
+    case "trap":
+    case "response":
+    case "too-large":
+      return detail;
+    case "internal":
+      return "the sandbox failed";
+  }
+}
