@@ -63,7 +63,10 @@ class BackwardWriter {
     this.header(fieldTag, end);
   }
 
-  /** The tag and length of a field whose content is everything written since `length` was `end`. */
+  /**
+   * Writes a field's tag and length. The field's content is everything written since `length` was
+   * `end`.
+   */
   header(fieldTag: number, end: number): void {
     const header = [fieldTag];
     let size = this.length - end;
@@ -75,7 +78,7 @@ class BackwardWriter {
     return this.#buffer.subarray(this.#buffer.length - this.length);
   }
 
-  /** Returns the offset at which `count` more bytes begin. */
+  /** Reserves `count` bytes before the existing content, and returns their offset. */
   #reserve(count: number): number {
     const needed = this.length + count;
     if (needed > this.#buffer.length) {

@@ -9,24 +9,27 @@ import {
   type WireRange,
 } from "./wire.js";
 
-/** The numbers of a map entry's fields. */
+/** Field numbers of a map entry. */
 export const entryKeyNumber = 1;
 export const entryValueNumber = 2;
 
-/** Stays what it is, however much is taken from it. */
+/** A budget that never runs out, so it is safe to share. */
 const unbounded: FieldBudget = { fields: Infinity };
 
-/** An entry of a protobuf map with text for keys. */
+/** An entry of a protobuf map with string keys. */
 export interface MapEntry {
-  /** The last one; "" when there is none. */
+  /** The entry's last key; "" if it has none. */
   readonly key: string;
-  /** Every piece of the value, wherever it stands. Messages merge, of scalars the last counts. */
+  /**
+   * The byte range of each occurrence of the value. Messages merge; for scalars the last one wins.
+   */
   readonly values: readonly WireRange[];
 }
 
 /**
- * Reads one map entry as decoders do. Of several entries with one key the last counts, whole.
- * @throws FunctionError wire-malformed, also when the value comes in more pieces than are kept
+ * Reads one map entry as protobuf decoders do. If several entries have the same key, the last one
+ * replaces the others.
+ * @throws FunctionError wire-malformed, also when the value occurs too often
  */
 export function readMapEntry(bytes: Uint8Array, entry: WireRange): MapEntry {
   const values: WireRange[] = [];
@@ -42,12 +45,12 @@ export function readMapEntry(bytes: Uint8Array, entry: WireRange): MapEntry {
     if (reader.fieldNumber === entryValueNumber)
       addPiece(values, reader.value(), "value");
   }
-  // Once and not for each: an entry may have millions.
+  // Decode only the last key, because a hostile entry may have millions.
   const key = decodeText(bytes, { start: keyStart, end: keyEnd });
   return { key, values };
 }
 
-/** One entry of the map field `fieldNumber`, on the wire. */
+/** Encodes one entry of the map field `fieldNumber`. */
 export function mapEntryChunks(
   fieldNumber: number,
   key: string,
@@ -59,14 +62,14 @@ export function mapEntryChunks(
   ]);
 }
 
-/** What is left of the fields that may be looked at; those that share one take from one another. */
+/** The number of fields that may still be scanned. Several scans can share one budget. */
 export interface FieldBudget {
   fields: number;
 }
 
 /**
- * Where the key of an entry is, undecoded: the last one, as decoders have it, and an empty range when
- * there is none. Undefined when the entry has more fields than `budget` has left.
+ * Locates an entry's last key without decoding it. Returns an empty range if the entry has no key,
+ * and undefined if `budget` runs out.
  * @throws FunctionError wire-malformed
  */
 export function findEntryKey(
@@ -89,8 +92,8 @@ export function findEntryKey(
 }
 
 /**
- * Whether `key`, in UTF-8, is what {@link readMapEntry} would read as the entry's. Decodes nothing:
- * a key that is not UTF-8 is just another one.
+ * Whether the entry's key, as {@link readMapEntry} would read it, equals the UTF-8 bytes `key`.
+ * Compares bytes, so invalid UTF-8 is a mismatch and not an error.
  * @throws FunctionError wire-malformed
  */
 export function entryHasKey(
@@ -98,7 +101,7 @@ export function entryHasKey(
   entry: WireRange,
   key: Uint8Array,
 ): boolean {
-  // Cannot hold it: of millions of empty entries none is opened.
+  // An entry shorter than the key cannot match. This avoids parsing millions of empty entries.
   if (entry.end - entry.start < key.length) return false;
   const found = findEntryKey(bytes, entry, unbounded);
   if (found === undefined || found.end - found.start !== key.length)

@@ -4,17 +4,17 @@ import { listValuesNumber, structFieldsNumber } from "./struct.js";
 import { contentOf, type ValueContent } from "./value-content.js";
 import { bytesValues, WireReader, wireType, type WireRange } from "./wire.js";
 
-/** Where a value lies in a Struct. */
+/** The result of looking up a path in a Struct. */
 export type ValueLookup =
-  /** The pieces of a `google.protobuf.Value`, which merge. */
+  /** `pieces` are the byte ranges of a `google.protobuf.Value`, which decoders merge. */
   | { readonly kind: "found"; readonly pieces: readonly WireRange[] }
-  /** `at` is the index of the segment that leads nowhere. */
+  /** `at` is the index of the first path segment that does not exist. */
   | { readonly kind: "missing"; readonly at: number };
 
 /**
- * Finds the value at `path`, of one segment at least, in the `google.protobuf.Struct` whose bytes
- * are `struct`, one after the other. It sees what a decoder would, and steps over all that is not
- * on the path, however large or deep.
+ * Finds the value at a non-empty `path` in the `google.protobuf.Struct` formed by the byte ranges
+ * `struct`. Follows protobuf decoding rules, and skips everything off the path, however large or
+ * deep.
  * @throws FunctionError wire-malformed
  */
 export function findValue(
@@ -46,9 +46,9 @@ function child(
 }
 
 /**
- * Values of one key do not merge across entries: the last entry counts. Keys are compared as bytes,
- * for decoding those of a large object takes longer than all else; so one that is not UTF-8 goes
- * unnoticed, as do the values that are stepped over.
+ * Finds the value of a key. If several entries have the key, the last one wins without merging.
+ * Keys are compared as bytes, because decoding them would dominate the cost for a large object.
+ * Invalid UTF-8 in other keys and in skipped values is therefore not detected.
  */
 function entryAt(
   bytes: Uint8Array,
@@ -56,7 +56,7 @@ function entryAt(
   wanted: string,
 ): readonly WireRange[] | undefined {
   const key = Buffer.from(wanted);
-  // Half a surrogate pair has no UTF-8: it would be taken for the character it is replaced by.
+  // A lone surrogate encodes as U+FFFD, and would wrongly match a key with that character.
   if (key.toString() !== wanted) return undefined;
   let found: WireRange | undefined;
   for (const piece of struct) {

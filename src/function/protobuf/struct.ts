@@ -5,25 +5,25 @@ import { readMapEntry } from "./map-entry.js";
 import { contentOf } from "./value-content.js";
 import { bytesValues, decodeText, type WireRange } from "./wire.js";
 
-/** How a Struct or Value is decoded, and what a refusal calls it. */
+/** The limits for decoding a Struct or Value. */
 export interface StructRules {
-  /** For example `the Input`. */
+  /** Names the value in error messages, for example `the Input`. */
   readonly subject: string;
-  /** Objects and lists that a value may lie in. */
+  /** Maximum nesting depth of objects and lists. */
   readonly maxDepth: number;
   /**
-   * Values that are decoded at most, those of a key that a later one replaces included: they take
-   * tens of times their encoded size in memory.
+   * Maximum number of values to decode, including those that a duplicate key replaces. A decoded
+   * value takes tens of times its encoded size in memory.
    */
   readonly maxValues: number;
   /**
-   * Of an object or list at this key of the outermost object only its kind is read: it comes out
-   * empty, however deep it is.
+   * An object or list at this top-level key is not decoded. It is returned empty, however deep it
+   * is.
    */
   readonly opaqueKey?: string;
 }
 
-// google.protobuf.Struct and ListValue
+// Field numbers of google.protobuf.Struct and ListValue.
 export const structFieldsNumber = 1;
 export const listValuesNumber = 1;
 
@@ -40,17 +40,20 @@ export const tag = {
   list: 0x32,
 } as const;
 
-/** How many values were decoded; Structs that share one share their rules' `maxValues`, too. */
+/**
+ * The number of values decoded so far. Structs that share a counter also share the `maxValues`
+ * limit.
+ */
 export interface ValueCount {
   values: number;
 }
 
 /**
- * Decodes a `google.protobuf.Struct` whose bytes are `ranges`, one after the other.
+ * Decodes the `google.protobuf.Struct` formed by the byte ranges `ranges`.
  *
- * It follows the decoder's rules (the last key wins, repeated messages merge, a value may come
- * before its key) and its objects have no prototype, so `__proto__` is a key like any other: the
- * generated decoder would drop it.
+ * Follows protobuf decoding rules: the last key wins, repeated messages merge, and a value may
+ * precede its key. Objects have no prototype, so `__proto__` is an ordinary key. The generated
+ * decoder would drop it.
  * @throws FunctionError wire-malformed, input-unreadable
  */
 export function decodeStruct(
@@ -66,7 +69,7 @@ export function decodeStruct(
 }
 
 /**
- * As {@link decodeStruct}, for a `google.protobuf.Value`; one without a kind is null.
+ * Like {@link decodeStruct}, for a `google.protobuf.Value`. A Value without a kind is null.
  * @throws FunctionError wire-malformed, input-unreadable
  */
 export function decodeValue(
@@ -77,8 +80,11 @@ export function decodeValue(
   return mergedValue({ bytes, rules, count: { values: 0 } }, ranges, 0);
 }
 
-/** Why a Struct or Value cannot be decoded although it is one. */
-export function unreadable(subject: string, reason: string): FunctionError {
+/** The error for a well-formed Struct or Value that exceeds a limit or is not valid JSON. */
+export function unreadableError(
+  subject: string,
+  reason: string,
+): FunctionError {
   return new FunctionError(
     "input-unreadable",
     `cannot read ${subject}: ${reason}`,
@@ -146,14 +152,17 @@ function countValue(decoding: Decoding, depth: number): void {
   const { subject, maxDepth, maxValues, opaqueKey } = decoding.rules;
   const outside = opaqueKey === undefined ? "" : ` outside ${opaqueKey}`;
   if (depth > maxDepth) {
-    throw unreadable(
+    throw unreadableError(
       subject,
       `it nests deeper than ${maxDepth} levels${outside}`,
     );
   }
   decoding.count.values += 1;
   if (decoding.count.values > maxValues) {
-    throw unreadable(subject, `it has more than ${maxValues} values${outside}`);
+    throw unreadableError(
+      subject,
+      `it has more than ${maxValues} values${outside}`,
+    );
   }
 }
 
@@ -171,7 +180,7 @@ function decodeNumber({ bytes, rules }: Decoding, range: WireRange): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset);
   const number = view.getFloat64(range.start, true);
   if (!Number.isFinite(number))
-    throw unreadable(
+    throw unreadableError(
       rules.subject,
       `it holds ${number}, which is not valid JSON`,
     );

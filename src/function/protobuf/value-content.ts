@@ -1,17 +1,17 @@
 import { addPiece, WireReader, wireType, type WireRange } from "./wire.js";
 
-/** What a `google.protobuf.Value` holds; one without a kind is null. */
+/** The kind and location of a `google.protobuf.Value`'s content. A Value without a kind is null. */
 export type ValueContent =
-  /** The one that counts. */
+  /** For a scalar, the last occurrence wins. */
   | { readonly kind: ScalarKind; readonly scalar: WireRange }
-  /** All pieces, which merge. */
+  /** For an object or list, all occurrences merge. */
   | { readonly kind: ContainerKind; readonly pieces: readonly WireRange[] };
 
 /**
- * Finds what the Value whose bytes are `value`, one after the other, holds: the last kind wins; an
- * object or list that follows one of its own kind adds to it. What another replaces is not looked
- * at, for there may be millions.
- * @throws FunctionError wire-malformed, also when there are more pieces than are kept
+ * Locates the content of the Value formed by the byte ranges `value`. The last kind wins, and
+ * consecutive objects or lists merge. Replaced content is not parsed, because it may occur millions
+ * of times.
+ * @throws FunctionError wire-malformed, also when objects and lists occur too often
  */
 export function contentOf(
   bytes: Uint8Array,
@@ -20,7 +20,7 @@ export function contentOf(
   let kind: ScalarKind | ContainerKind = "null";
   let start = 0;
   let end = 0;
-  // Replaced ones count too, or two kinds in turn would go on without end.
+  // Replaced occurrences count towards the limit, or alternating two kinds would bypass it.
   const pieces: WireRange[] = [];
   let firstPiece = 0;
   for (const range of value) {
@@ -50,7 +50,7 @@ function isContainer(kind: ScalarKind | ContainerKind): kind is ContainerKind {
   return kind === "struct" || kind === "list";
 }
 
-/** Numbers of the google.protobuf.Value fields. */
+/** Field numbers of google.protobuf.Value. */
 const valueField = {
   null: 1,
   number: 2,
@@ -60,7 +60,7 @@ const valueField = {
   list: 6,
 } as const;
 
-/** Undefined for a field that is none of a Value's. */
+/** The Value kind of the reader's current field. Undefined for an unknown field. */
 function kindOf(reader: WireReader): ScalarKind | ContainerKind | undefined {
   switch (reader.fieldNumber * 8 + reader.wireType) {
     case valueField.null * 8 + wireType.varint:

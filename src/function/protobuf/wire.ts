@@ -1,6 +1,9 @@
 /**
- * Reading a request and a response where they lie, without decoding them: this file the fields of any
- * message, the others maps, Structs and Values.
+ * Reads protobuf messages in place, without decoding them. This file handles the fields of any
+ * message; the other files handle maps, Structs and Values.
+ *
+ * A message field may occur several times, and decoders merge the occurrences. The byte range of
+ * one occurrence is called a "piece".
  */
 import {
   type Cursor,
@@ -19,28 +22,31 @@ export const wireType = {
   fixed32: 5,
 } as const;
 
-/** A part of some bytes, end exclusive. */
+/** A byte range; `end` is exclusive. */
 export interface WireRange {
   readonly start: number;
   readonly end: number;
 }
 
 /**
- * Steps through the fields of one message without looking into them: `while (reader.next()) …`.
+ * Iterates over the fields of one message without decoding their values: `while (reader.next()) …`.
  *
- * Groups are skipped, however deep, without recursion. What decoders read differently is refused,
- * so that no field is one thing here and another in a guest.
+ * Skips groups of any depth without recursion. Refuses encodings that decoders disagree on, so that
+ * the host and a guest always see the same fields.
  */
 export class WireReader {
-  /** The current field. */
+  /** The number of the current field. */
   fieldNumber = 0;
   /** One of {@link wireType}, never `endGroup`. */
   wireType = 0;
-  /** Where the field's tag starts. */
+  /** The offset of the current field's tag. */
   start = 0;
-  /** Where the next field starts. */
+  /** The offset of the next field. */
   end = 0;
-  /** What is between tag (and length) and end; of a group, what is between its two tags. */
+  /**
+   * The range of the field's value, without tag and length. For a group, the range between its two
+   * tags.
+   */
   valueStart = 0;
   valueEnd = 0;
 
@@ -56,7 +62,7 @@ export class WireReader {
   }
 
   /**
-   * Moves to the next field; false when there is none.
+   * Advances to the next field. Returns false at the end of the message.
    * @throws FunctionError wire-malformed
    */
   next(): boolean {
@@ -66,7 +72,7 @@ export class WireReader {
     const { fieldNumber, wireType: type } = this;
     switch (type) {
       case wireType.endGroup:
-        throw malformed("a group ends that did not start");
+        throw malformed("an end-group tag has no start-group tag");
       case wireType.startGroup:
         this.valueStart = this.#cursor.at;
         this.valueEnd = this.#skipGroup(fieldNumber);
@@ -114,12 +120,12 @@ export class WireReader {
 
   #skipBytes(count: number): void {
     if (count > this.#limit - this.#cursor.at)
-      throw malformed("a field is cut off");
+      throw malformed("a field is truncated");
     this.valueStart = this.#cursor.at;
     this.#cursor.at += count;
   }
 
-  /** Returns where the tag that ends the group starts. */
+  /** Skips a group, and returns the offset of its end-group tag. */
   #skipGroup(groupNumber: number): number {
     const open = [groupNumber];
     for (;;) {
@@ -130,7 +136,9 @@ export class WireReader {
         open.push(this.fieldNumber);
       } else if (this.wireType === wireType.endGroup) {
         if (open.pop() !== this.fieldNumber)
-          throw malformed("a group ends as another one");
+          throw malformed(
+            "an end-group tag does not match its start-group tag",
+          );
         if (open.length === 0) return tagStart;
       } else {
         this.#skipScalar(this.wireType);
@@ -144,15 +152,15 @@ export class WireReader {
     if (value >= 0) return value;
     throw malformed(
       value === VARINT_TRUNCATED
-        ? "a varint is cut off"
+        ? "a varint is truncated"
         : "a varint exceeds 64 bits",
     );
   }
 }
 
 /**
- * The values of one field of wire type `bytes`, in order. Decoders skip what has the field's number
- * and another wire type.
+ * Yields the values of one length-delimited field, in order. Like decoders, skips occurrences with
+ * another wire type.
  * @throws FunctionError wire-malformed
  */
 export function* bytesValues(
@@ -168,13 +176,13 @@ export function* bytesValues(
 }
 
 /**
- * Pieces that one message may come in. Decoders merge any number, encoders write one; and each that
- * is kept takes tens of times the two bytes it may have on the wire.
+ * Maximum number of occurrences of one message field. Encoders write one, but decoders merge any
+ * number, and tracking a two-byte occurrence takes tens of times its size in memory.
  */
 export const maxPieces = 64;
 
 /**
- * Adds one more piece of the field `name` to those that have been found.
+ * Appends one occurrence of the field `name` to `pieces`.
  * @throws FunctionError wire-malformed when there are more than `max`
  */
 export function addPiece(
@@ -183,12 +191,13 @@ export function addPiece(
   name: string,
   max = maxPieces,
 ): void {
-  if (pieces.length === max) throw tooMany(name, max);
+  if (pieces.length === max) throw tooManyOccurrences(name, max);
   pieces.push(piece);
 }
 
 /**
- * All values of the bytes field `name` in the pieces of one message.
+ * Collects every occurrence of a length-delimited field in a message. `name` is for the error
+ * message.
  * @throws FunctionError wire-malformed, also when there are more than {@link maxPieces}
  */
 export function piecesOf(
@@ -205,8 +214,8 @@ export function piecesOf(
   return pieces;
 }
 
-/** The refusal of a field that is there more often than anybody means. */
-export function tooMany(name: string, max: number): FunctionError {
+/** The error for a field that occurs more than `max` times. */
+export function tooManyOccurrences(name: string, max: number): FunctionError {
   return new FunctionError(
     "wire-malformed",
     `the field ${name} occurs more than ${max} times in one message`,
@@ -244,11 +253,11 @@ export function decodeText(bytes: Uint8Array, range: WireRange): string {
   }
 }
 
-/** A field of wire type `bytes` on the wire, as one piece. */
+/** Encodes a length-delimited field into one buffer. */
 export function bytesField(fieldNumber: number, value: Uint8Array): Uint8Array {
   const tag = fieldNumber * 8 + wireType.bytes;
   const headBytes = varintBytes(tag) + varintBytes(value.length);
-  // Each byte is set below; and a Uint8Array of its own would take ten times as long.
+  // `allocUnsafe` is ten times faster than a new Uint8Array, and every byte is overwritten below.
   const field = Buffer.allocUnsafe(headBytes + value.length);
   writeVarint(value.length, field, writeVarint(tag, field, 0));
   field.set(value, headBytes);
@@ -258,7 +267,7 @@ export function bytesField(fieldNumber: number, value: Uint8Array): Uint8Array {
 /** Bytes in several parts, so that nested messages are copied only once, at the end. */
 export type Chunks = readonly Uint8Array[];
 
-/** As {@link bytesField}, without copying the value. */
+/** Like {@link bytesField}, without copying the value. */
 export function fieldChunks(fieldNumber: number, value: Chunks): Chunks {
   const tag = fieldNumber * 8 + wireType.bytes;
   const length = value.reduce((sum, chunk) => sum + chunk.length, 0);
@@ -274,7 +283,7 @@ export function concatChunks(parts: readonly Chunks[]): Buffer {
   return Buffer.concat(chunks);
 }
 
-/** A field of wire type `varint` on the wire; `value` is whole, 0 to 2^53-1. */
+/** Encodes a varint field. `value` must be an integer from 0 to 2^53-1. */
 export function varintField(fieldNumber: number, value: number): Uint8Array {
   const tag = fieldNumber * 8 + wireType.varint;
   const field = Buffer.allocUnsafe(varintBytes(tag) + varintBytes(value));
@@ -291,7 +300,7 @@ function varintBytes(value: number): number {
   return length;
 }
 
-/** Returns where the next byte belongs. */
+/** Returns the offset after the written varint. */
 function writeVarint(value: number, into: Uint8Array, at: number): number {
   while (value > 0x7f) {
     into[at++] = (value & 0x7f) | 0x80;

@@ -20,7 +20,7 @@ import {
   type Part,
 } from "../wire-parts.js";
 
-/** Key and values as text. */
+/** Reads a map entry's key and values as strings. */
 function read(...fields: readonly Part[]) {
   const bytes = concat(...fields.map(({ wire }) => wire));
   const { key, values } = readMapEntry(bytes, { start: 0, end: bytes.length });
@@ -32,7 +32,7 @@ function read(...fields: readonly Part[]) {
 
 describe("function/protobuf/map-entry", () => {
   it.each([
-    { name: "nothing", fields: [], want: { key: "", values: [] } },
+    { name: "an empty entry", fields: [], want: { key: "", values: [] } },
     {
       name: "a key and a value",
       fields: [text(1, "k"), text(2, "v")],
@@ -49,12 +49,12 @@ describe("function/protobuf/map-entry", () => {
       want: { key: "b", values: ["v", "w"] },
     },
     {
-      name: "an empty key after another",
+      name: "an empty key that replaces an earlier key",
       fields: [text(1, "a"), text(1, "")],
       want: { key: "", values: [] },
     },
     {
-      name: "past fields that are neither",
+      name: "an entry with unknown and mistyped fields",
       fields: [
         varint(1, 5),
         text(3, "x"),
@@ -69,16 +69,14 @@ describe("function/protobuf/map-entry", () => {
     expect(read(...fields)).toEqual(want);
   });
 
-  it("refuses a key that is not UTF-8, unless another replaces it", () => {
+  it("refuses a key that is not UTF-8, unless a later key replaces it", () => {
     const broken = part(Uint8Array.of(10, 1, 0xff));
 
     expect(read(broken, text(1, "k")).key).toBe("k");
-    expect(() => read(text(1, "k"), broken)).toThrow(
-      "not a protobuf message: a string is not UTF-8",
-    );
+    expect(() => read(text(1, "k"), broken)).toThrow("a string is not UTF-8");
   });
 
-  it("decodes one key of a thousand", () => {
+  it("decodes only the last of 1,000 keys", () => {
     const keys = Array.from({ length: 1000 }, (_, i) => text(1, `k${i}`));
     const decode = vi.spyOn(TextDecoder.prototype, "decode");
     try {
@@ -89,12 +87,12 @@ describe("function/protobuf/map-entry", () => {
     }
   });
 
-  it("keeps as many pieces of a value as it says", () => {
+  it("refuses a value that occurs more than 64 times", () => {
     const pieces = (count: number) => new Array<Part>(count).fill(text(2, "v"));
 
     expect(read(...pieces(maxPieces)).values).toHaveLength(64);
     expect(() => read(...pieces(maxPieces + 1))).toThrow(
-      "the field value occurs more than 64 times in one message",
+      "value occurs more than 64 times",
     );
   });
 
@@ -107,7 +105,7 @@ describe("function/protobuf/map-entry", () => {
     };
 
     it.each([
-      { name: "no field", fields: [], want: "" },
+      { name: "no fields", fields: [], want: "" },
       { name: "no key", fields: [text(2, "v"), varint(1, 5)], want: "" },
       {
         name: "several keys",
@@ -115,21 +113,21 @@ describe("function/protobuf/map-entry", () => {
         want: "b",
       },
       {
-        name: "an empty key behind another",
+        name: "an empty key after another key",
         fields: [text(1, "a"), text(1, "")],
         want: "",
       },
-    ])("finds in an entry with $name: $want", ({ fields, want }) => {
+    ])("returns the key $want for an entry with $name", ({ fields, want }) => {
       expect(find(fields)?.toString()).toBe(want);
     });
 
-    it("finds what is no text as well", () => {
+    it("returns a key that is not UTF-8", () => {
       const broken = part(Uint8Array.of(10, 1, 0xff));
 
       expect(find([broken])).toEqual(Buffer.of(0xff));
     });
 
-    it("looks at no more fields than there are left, and takes them away", () => {
+    it("charges each field to the budget, and returns undefined when it runs out", () => {
       const fields = [varint(9, 1), text(1, "a"), text(1, "b")];
       const budget = { fields: 5 };
 
@@ -149,40 +147,40 @@ describe("function/protobuf/map-entry", () => {
       { name: "a shorter key", fields: [text(1, "a")], want: false },
       { name: "no key", fields: [text(2, "ä")], want: false },
       {
-        name: "the key behind another",
+        name: "the key after another key",
         fields: [text(1, "b"), text(2, "v"), text(1, "ä")],
         want: true,
       },
       {
-        name: "another behind the key",
+        name: "another key after the key",
         fields: [text(1, "ä"), text(1, "b"), text(2, "v")],
         want: false,
       },
       {
-        name: "the key, past what is none",
+        name: "the key followed by mistyped keys",
         fields: [text(1, "ä"), varint(1, 5), group(1, text(1, "b").wire)],
         want: true,
       },
-    ])("finds in an entry with $name: $want", ({ fields, want }) => {
+    ])("returns $want for an entry with $name", ({ fields, want }) => {
       const { wire } = join(fields);
       const entry = { start: 0, end: wire.length };
 
       expect(entryHasKey(wire, entry, Buffer.from("ä"))).toBe(want);
     });
 
-    it("takes an entry without a key for that of no name", () => {
+    it("matches the empty key to an entry without a key", () => {
       const none = new Uint8Array();
 
       expect(entryHasKey(none, { start: 0, end: 0 }, none)).toBe(true);
     });
 
-    it("does not open an entry that is too short for the key", () => {
+    it("does not parse an entry that is shorter than the key", () => {
       const broken = Uint8Array.of(0xff);
       const entry = { start: 0, end: 1 };
 
       expect(entryHasKey(broken, entry, Buffer.from("ab"))).toBe(false);
       expect(() => entryHasKey(broken, entry, Buffer.from("a"))).toThrow(
-        "a varint is cut off",
+        "a varint is truncated",
       );
     });
 

@@ -24,7 +24,7 @@ const list = (...items: readonly Part[]) =>
   );
 const str = (word: string) => text(3, word);
 
-/** What is at `path` of a Struct in several pieces, as JSON; else where it ends. */
+/** Returns the value at `path` of a split Struct as JSON, or the index of the missing segment. */
 function find(structs: readonly Part[][], path: readonly (string | number)[]) {
   const pieces = structs.map((parts) =>
     concat(...parts.map(({ wire }) => wire)),
@@ -44,19 +44,19 @@ function find(structs: readonly Part[][], path: readonly (string | number)[]) {
 describe("function/protobuf/struct-path", () => {
   it.each([
     {
-      name: "a field in the last piece of an object",
+      name: "a field in the last part of a split object",
       structs: [[entry("a", str("x"))], [entry("b", str("y"))]],
       path: ["b"],
       want: '"y"',
     },
     {
-      name: "the last of two entries, in whichever piece",
+      name: "the last of two entries with the same key",
       structs: [[entry("a", str("x")), entry("a", str("y"))], []],
       path: ["a"],
       want: '"y"',
     },
     {
-      name: "no field of an entry that another one replaces",
+      name: "no field in an entry that a later entry replaces",
       structs: [
         [
           entry("a", struct(entry("b", str("x")))),
@@ -67,7 +67,7 @@ describe("function/protobuf/struct-path", () => {
       want: { missingAt: 1 },
     },
     {
-      name: "a field in either piece of a value",
+      name: "a field in the first part of a split value",
       structs: [
         [
           message(1, [
@@ -81,19 +81,19 @@ describe("function/protobuf/struct-path", () => {
       want: '"x"',
     },
     {
-      name: "no field of an object that a text stands behind",
+      name: "no field in an object that a later string replaces",
       structs: [[entry("a", struct(entry("b", str("x"))), str("y"), struct())]],
       path: ["a", "b"],
       want: { missingAt: 1 },
     },
     {
-      name: "a field of an object that stands behind a list",
+      name: "a field of an object that replaces a list",
       structs: [[entry("a", list(str("x")), struct(entry("b", str("y"))))]],
       path: ["a", "b"],
       want: '"y"',
     },
     {
-      name: "a field past those that are none of a value's",
+      name: "a field in a Value with unknown and mistyped fields",
       structs: [
         [
           entry(
@@ -109,37 +109,37 @@ describe("function/protobuf/struct-path", () => {
       want: '"x"',
     },
     {
-      name: "an element of a list in two pieces",
+      name: "an element of a split list",
       structs: [[entry("a", list(str("x")), list(str("y"), str("z")))]],
       path: ["a", 1],
       want: '"y"',
     },
     {
-      name: "no element of an object",
+      name: "no list element in an object",
       structs: [[entry("a", struct(entry("0", str("x"))))]],
       path: ["a", 0],
       want: { missingAt: 1 },
     },
     {
-      name: "no field of a list",
+      name: "no named field in a list",
       structs: [[entry("a", list(str("x")))]],
       path: ["a", "0"],
       want: { missingAt: 1 },
     },
     {
-      name: "no element at a fraction",
+      name: "no element at a fractional index",
       structs: [[entry("a", list(str("x"), str("y")))]],
       path: ["a", 0.5],
       want: { missingAt: 1 },
     },
     {
-      name: "no field of a null",
+      name: "no field in null",
       structs: [[entry("a", varint(1, 0))]],
       path: ["a", "b", "c"],
       want: { missingAt: 1 },
     },
     {
-      name: "the field an entry's last key names",
+      name: "a field by each entry's last key",
       structs: [
         [
           entry("a", str("x")),
@@ -150,31 +150,31 @@ describe("function/protobuf/struct-path", () => {
       want: '"x"',
     },
     {
-      name: "no field whose key only begins or ends alike",
+      name: "no field whose key only contains the wanted key",
       structs: [[entry("ab", str("x")), entry("b", str("y")), entry("aa")]],
       path: ["a"],
       want: { missingAt: 0 },
     },
     {
-      name: "a field without a name, in an entry without a key too",
+      name: "the empty key in an entry without a key",
       structs: [[entry("", str("x")), message(1, [message(2, [str("y")])])]],
       path: [""],
       want: '"y"',
     },
     {
-      name: "a field whose name is no ASCII, byte order mark and all",
+      name: "a non-ASCII key that starts with a byte order mark",
       structs: [[entry("ü€😀", str("x")), entry("\ufeffü€😀", str("y"))]],
       path: ["\ufeffü€😀"],
       want: '"y"',
     },
     {
-      name: "no field called half a character, which has no UTF-8",
+      name: "no field for a key that is a lone surrogate",
       structs: [[entry("\ufffd", str("x"))]],
       path: ["\ud83d"],
       want: { missingAt: 0 },
     },
     {
-      name: "a field past one whose name is not UTF-8",
+      name: "a field between keys that are not UTF-8",
       structs: [
         [
           part(Uint8Array.of(0x0a, 3, 0x0a, 1, 0xff)),
@@ -186,7 +186,7 @@ describe("function/protobuf/struct-path", () => {
       want: '"x"',
     },
     {
-      name: "an entry without a value, which is null",
+      name: "null for an entry without a value",
       structs: [[message(1, [text(1, "a")])]],
       path: ["a"],
       want: "null",
@@ -195,7 +195,7 @@ describe("function/protobuf/struct-path", () => {
     expect(find(structs, path)).toEqual(want);
   });
 
-  it("decodes the keys on the path and no other, however many there are", () => {
+  it("decodes only the keys on the path, among thousands of others", () => {
     const others = Array.from({ length: 1000 }, (_, i) => entry(`k${i}`));
     const inner = struct(...others, entry("b", str("x")), ...others);
     const bytes = join([...others, entry("a", inner), ...others]).wire;

@@ -29,11 +29,11 @@ const rules = {
   opaqueKey: "config",
 };
 
-/** What the generated encoder writes for a Struct. */
+/** Encodes a Struct with the generated encoder. */
 function encode(json: JsonObject): Uint8Array {
   const request = create(RunFunctionRequestSchema, { input: json });
   const bytes = toBinary(RunFunctionRequestSchema, request);
-  // One field of wire type bytes: cut off its tag and length.
+  // The request has one length-delimited field; strip its tag and length.
   let at = 1;
   while ((bytes[at] ?? 0) >= 0x80) at++;
   return bytes.slice(at + 1);
@@ -56,7 +56,7 @@ const varint = (field: number, number: number) =>
   new BinaryWriter().tag(field, WireType.Varint).uint64(number).finish();
 
 describe("function/protobuf/struct", () => {
-  it("decodes what the generated encoder wrote", () => {
+  it("decodes any Struct that the generated encoder wrote", () => {
     const name = fc.string({ maxLength: 6 }).filter((s) => s !== "config");
     const json = fc.dictionary(
       name.filter((s) => s !== "__proto__"),
@@ -76,7 +76,7 @@ describe("function/protobuf/struct", () => {
   });
 
   it.each([
-    { name: "nothing", bytes: [], want: {} },
+    { name: "an empty Struct", bytes: [], want: {} },
     {
       name: "the last of two equal keys",
       bytes: [
@@ -106,7 +106,7 @@ describe("function/protobuf/struct", () => {
       want: { a: null },
     },
     {
-      name: "the parts of one entry's object together",
+      name: "a split object by merging its parts",
       bytes: [
         entry(
           key("a"),
@@ -117,12 +117,12 @@ describe("function/protobuf/struct", () => {
       want: { a: { x: 1, y: 2 } },
     },
     {
-      name: "the parts of one value's list together",
+      name: "a split list by concatenating its parts",
       bytes: [entry(key("a"), value(list(num(1)), list(num(2))))],
       want: { a: [1, 2] },
     },
     {
-      name: "the last kind of a value",
+      name: "a Value with several kinds as the last kind",
       bytes: [
         entry(
           key("a"),
@@ -132,7 +132,7 @@ describe("function/protobuf/struct", () => {
       want: { a: {} },
     },
     {
-      name: "every kind",
+      name: "every Value kind",
       bytes: [
         entry(key("null"), value(varint(1, 0))),
         entry(key("no"), value(varint(4, 0))),
@@ -149,7 +149,7 @@ describe("function/protobuf/struct", () => {
       },
     },
     {
-      name: "past unknown fields, and known ones of another wire type",
+      name: "a Struct with unknown and mistyped fields",
       bytes: [
         bytesField(9, text("?")),
         varint(1, 5),
@@ -163,7 +163,7 @@ describe("function/protobuf/struct", () => {
       want: { a: "v" },
     },
     {
-      name: "a byte order mark as a character",
+      name: "a byte order mark as an ordinary character",
       bytes: [entry(key("a"), value(str("\ufeffv")))],
       want: { a: "\ufeffv" },
     },
@@ -171,7 +171,7 @@ describe("function/protobuf/struct", () => {
     expect(JSON.parse(JSON.stringify(decode(concat(...bytes))))).toEqual(want);
   });
 
-  it("merges the parts of a Struct as if they were one", () => {
+  it("merges a Struct that is split across several ranges", () => {
     const got = decode(
       entry(key("a"), value(num(1))),
       concat(entry(key("b"), value(num(2))), entry(key("a"), value(num(3)))),
@@ -180,7 +180,7 @@ describe("function/protobuf/struct", () => {
     expect({ ...got }).toEqual({ a: 3, b: 2 });
   });
 
-  it("takes __proto__ for a key like any other, at every depth", () => {
+  it("treats __proto__ as an ordinary key at every depth", () => {
     const evil = entry(
       key("__proto__"),
       value(struct(entry(key("polluted"), value(varint(4, 1))))),
@@ -194,7 +194,7 @@ describe("function/protobuf/struct", () => {
     expect(({} as Record<string, unknown>)["polluted"]).toBeUndefined();
   });
 
-  it("never looks into config, wherever its key stands", () => {
+  it("does not decode config, wherever the key is in its entry", () => {
     const garbage = value(bytesField(5, Uint8Array.of(0xff, 0xff)));
 
     const got = decode(
@@ -212,13 +212,13 @@ describe("function/protobuf/struct", () => {
     { name: "an object", config: struct(), want: {} },
     { name: "a list", config: bytesField(6, new Uint8Array()), want: [] },
     { name: "a number", config: num(1), want: 1 },
-  ])("says that config is $name", ({ config, want }) => {
+  ])("preserves the kind of a config that is $name", ({ config, want }) => {
     const got = decode(entry(key("config"), value(config)));
 
     expect(got["config"]).toEqual(want);
   });
 
-  it("lets config nest 100,000 levels deep", () => {
+  it("accepts a config nested 100,000 levels deep", () => {
     const deep = value(bytesField(5, deepStruct(100_000)));
 
     const got = decode(
@@ -228,7 +228,7 @@ describe("function/protobuf/struct", () => {
     expect(JSON.stringify(got)).toBe('{"config":{},"a":1}');
   });
 
-  it("looks inside an object that is called config further down", () => {
+  it("decodes a nested key named config normally", () => {
     const object = struct(entry(key("x"), value(num(1))));
     const inner = entry(key("config"), value(object));
 
@@ -237,7 +237,7 @@ describe("function/protobuf/struct", () => {
     expect(JSON.stringify(got)).toBe('{"a":{"config":{"x":1}}}');
   });
 
-  it("follows as many levels as it is told", () => {
+  it("refuses objects nested deeper than maxDepth", () => {
     expect(() => decode(deepStruct(32))).not.toThrow();
     for (const levels of [33, 100_000]) {
       expect(() => decode(deepStruct(levels))).toThrow(
@@ -246,12 +246,12 @@ describe("function/protobuf/struct", () => {
     }
   });
 
-  it("refuses lists that nest too deep", () => {
+  it("refuses lists nested deeper than maxDepth", () => {
     let nested = list();
     for (let i = 0; i < 40; i++) nested = list(nested);
 
     expect(() => decode(entry(key("a"), value(nested)))).toThrow(
-      "it nests deeper than 32 levels outside config",
+      "deeper than 32 levels",
     );
   });
 
@@ -264,25 +264,25 @@ describe("function/protobuf/struct", () => {
     {
       name: "infinity",
       bytes: num(-Infinity),
-      want: "it holds -Infinity, which is not valid JSON",
+      want: "it holds -Infinity",
     },
     {
       name: "a string that is not UTF-8",
       bytes: bytesField(3, Uint8Array.of(0xc3)),
-      want: "not a protobuf message: a string is not UTF-8",
+      want: "a string is not UTF-8",
     },
     {
-      name: "a value that is no message",
+      name: "a malformed value",
       bytes: Uint8Array.of(0xff),
-      want: "not a protobuf message: a varint is cut off",
+      want: "a varint is truncated",
     },
   ])("refuses $name", ({ bytes, want }) => {
     expect(() => decode(entry(key("a"), value(bytes)))).toThrow(want);
   });
 
-  it("decodes as many values as it is told, those of replaced keys included", () => {
+  it("refuses more than maxValues values, including replaced ones", () => {
     const item = bytesField(1, num(1));
-    // The list itself is one, and so is a value that another one of the same key replaces.
+    // The list itself is one value, and so is each value that a duplicate key replaces.
     const listOf = (count: number) =>
       value(bytesField(6, Buffer.alloc(item.length * count, item)));
     const replaced = entry(key("a"), value(num(1)));
@@ -295,20 +295,20 @@ describe("function/protobuf/struct", () => {
     );
   });
 
-  it("decodes one text of the thousands that a value may have", () => {
+  it("decodes only the last of 1,000 strings in a Value", () => {
     const texts = Array.from({ length: 1000 }, (_, i) => str(`v${i}`));
     const bytes = entry(key("a"), value(...texts));
     const decodeText = vi.spyOn(TextDecoder.prototype, "decode");
     try {
       expect(decode(bytes)["a"]).toBe("v999");
-      // The key is the other one.
+      // The second call decodes the key.
       expect(decodeText).toHaveBeenCalledTimes(2);
     } finally {
       decodeText.mockRestore();
     }
   });
 
-  it("does not look at what another kind replaces", () => {
+  it("does not parse Value content that a later kind replaces", () => {
     const garbage = [
       num(NaN),
       bytesField(3, Uint8Array.of(0xff)),
@@ -330,11 +330,11 @@ describe("function/protobuf/struct", () => {
       });
 
     it.each([
-      { name: "nothing", bytes: [], want: "null" },
+      { name: "an empty Value as null", bytes: [], want: "null" },
       { name: "a null", bytes: [varint(1, 0)], want: "null" },
-      { name: "a text", bytes: [str("v")], want: '"v"' },
+      { name: "a string", bytes: [str("v")], want: '"v"' },
       {
-        name: "the parts of an object together",
+        name: "a split object by merging its parts",
         bytes: [
           struct(entry(key("config"), value(struct(entry(key("a")))))),
           struct(entry(key("b"), value(varint(4, 1)))),
@@ -345,7 +345,7 @@ describe("function/protobuf/struct", () => {
       expect(JSON.stringify(whole(concat(...bytes)))).toBe(want);
     });
 
-    it("merges its pieces", () => {
+    it("merges a Value that is split across several ranges", () => {
       const bytes = concat(list(num(1)), list(num(2)));
       const pieces = [
         { start: 0, end: bytes.length / 2 },
@@ -359,15 +359,15 @@ describe("function/protobuf/struct", () => {
       ).toThrow(/^cannot read x: it has more than 2 values$/);
     });
 
-    it("follows as many levels as it is told, itself not counted", () => {
+    it("refuses nesting deeper than maxDepth, excluding the root Value", () => {
       expect(whole(bytesField(5, deepStruct(3)))).toEqual({
         a: { a: { a: {} } },
       });
       expect(() => whole(bytesField(5, deepStruct(4)))).toThrow(
-        "cannot read config: it nests deeper than 3 levels",
+        "config: it nests deeper than 3 levels",
       );
       expect(() => whole(list(list(list(list(num(1))))))).toThrow(
-        "cannot read config: it nests deeper than 3 levels",
+        "config: it nests deeper than 3 levels",
       );
     });
   });

@@ -12,7 +12,7 @@ import {
   type Part,
 } from "../wire-parts.js";
 
-/** The kind of a Value, and where in it that is. */
+/** Returns a Value's kind and the byte ranges of its content. */
 function content(...fields: readonly Part[]) {
   const { wire } = join(fields);
   const found = contentOf(wire, [{ start: 0, end: wire.length }]);
@@ -25,9 +25,13 @@ function content(...fields: readonly Part[]) {
 
 describe("function/protobuf/value-content", () => {
   it.each([
-    { name: "nothing", fields: [], want: { kind: "null", at: [[0, 0]] } },
     {
-      name: "a null behind a text",
+      name: "null in an empty Value",
+      fields: [],
+      want: { kind: "null", at: [[0, 0]] },
+    },
+    {
+      name: "a null that replaces a string",
       fields: [text(3, "a"), varint(1, 0)],
       want: { kind: "null", at: [[4, 5]] },
     },
@@ -37,17 +41,17 @@ describe("function/protobuf/value-content", () => {
       want: { kind: "number", at: [[1, 9]] },
     },
     {
-      name: "a truth",
+      name: "a boolean",
       fields: [varint(4, 1)],
       want: { kind: "bool", at: [[1, 2]] },
     },
     {
-      name: "the last of several texts",
+      name: "the last of several strings",
       fields: [text(3, "a"), text(3, "bc")],
       want: { kind: "string", at: [[5, 7]] },
     },
     {
-      name: "both pieces of an object, past what is no kind",
+      name: "both parts of a split object, skipping a mistyped field",
       fields: [message(5, []), group(6, varint(1, 1).wire), message(5, [])],
       want: {
         kind: "struct",
@@ -58,7 +62,7 @@ describe("function/protobuf/value-content", () => {
       },
     },
     {
-      name: "the pieces of a list behind the last text",
+      name: "only the parts of a list that follow the last string",
       fields: [message(6, []), text(3, ""), message(6, []), message(6, [])],
       want: {
         kind: "list",
@@ -84,26 +88,26 @@ describe("function/protobuf/value-content", () => {
       field: "list_value",
     },
     {
-      name: "objects and lists in turn",
+      name: "alternating objects and lists",
       fields: [message(6, []), message(5, [])],
       field: "list_value",
     },
     {
-      name: "objects between texts",
+      name: "objects between strings",
       fields: [message(5, []), text(3, ""), message(5, [])],
       field: "struct_value",
     },
-  ])("keeps a bounded number of $name", ({ fields, field }) => {
+  ])("refuses more than 64 $name in one Value", ({ fields, field }) => {
     const repeated = new Array<Part[]>(maxPieces / 2).fill(fields).flat();
     const [first = text(9, "")] = fields;
 
     expect(() => content(...repeated)).not.toThrow();
     expect(() => content(...repeated, first)).toThrow(
-      `the field ${field} occurs more than 64 times in one message`,
+      `${field} occurs more than 64 times`,
     );
   });
 
-  it("reads over any number of texts", () => {
+  it("accepts any number of strings in one Value", () => {
     const texts = new Array<Part>(1000).fill(text(3, "a"));
 
     expect(content(...texts).kind).toBe("string");

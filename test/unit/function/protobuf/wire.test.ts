@@ -108,7 +108,7 @@ function isWireMalformed(thrown: unknown): boolean {
 }
 
 describe("function/protobuf/wire", () => {
-  it("sees the fields an encoder wrote, in order and without gaps", () => {
+  it("reads every field that an encoder wrote, in order", () => {
     fc.assert(
       fc.property(message, (fields) => {
         const bytes = write(fields).finish();
@@ -133,7 +133,7 @@ describe("function/protobuf/wire", () => {
     );
   });
 
-  it("reads a part of some bytes as it reads that part alone", () => {
+  it("reads a byte range like a standalone message", () => {
     fc.assert(
       fc.property(
         message,
@@ -154,7 +154,7 @@ describe("function/protobuf/wire", () => {
     );
   });
 
-  it("reads a message cut off anywhere as fewer fields or refuses it", () => {
+  it("reads a truncated message as fewer fields, or refuses it", () => {
     fc.assert(
       fc.property(message, (fields) => {
         const bytes = write(fields).finish();
@@ -173,7 +173,7 @@ describe("function/protobuf/wire", () => {
     );
   });
 
-  it("throws nothing but its own error, whatever the bytes", () => {
+  it("throws only wire-malformed for arbitrary bytes", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         try {
@@ -189,7 +189,7 @@ describe("function/protobuf/wire", () => {
   const overlong = [0x8a, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0];
 
   it.each([
-    { name: "nothing", bytes: [], want: [] },
+    { name: "an empty message", bytes: [], want: [] },
     { name: "a varint of ten bytes", bytes: [8, ...fill(9), 1], want: [1] },
     { name: "a tag padded to ten bytes", bytes: [...overlong, 0], want: [1] },
     { name: "an empty group", bytes: [0x0b, 0x0c], want: [1] },
@@ -199,7 +199,7 @@ describe("function/protobuf/wire", () => {
       want: [2 ** 29 - 1],
     },
     {
-      name: "a field 1 in a group 2",
+      name: "a group as one field, without its content",
       bytes: [0x13, 8, 1, 0x14],
       want: [2],
     },
@@ -213,12 +213,20 @@ describe("function/protobuf/wire", () => {
     { name: "field number 0", bytes: [0, 0], want: "a field has number 0" },
     { name: "wire type 6", bytes: [0x0e], want: "wire type 6 does not exist" },
     { name: "wire type 7", bytes: [0x0f], want: "wire type 7 does not exist" },
-    { name: "a lone end", bytes: [0x0c], want: "a group ends that did not" },
-    { name: "an open group", bytes: [0x0b], want: "a varint is cut off" },
     {
-      name: "crossed groups",
+      name: "an end-group tag without a start",
+      bytes: [0x0c],
+      want: "has no start-group tag",
+    },
+    {
+      name: "an unterminated group",
+      bytes: [0x0b],
+      want: "a varint is truncated",
+    },
+    {
+      name: "overlapping groups",
       bytes: [0x0b, 0x13, 0x0c, 0x14],
-      want: "a group ends as another one",
+      want: "does not match its start-group tag",
     },
     {
       name: "wire type 6 in a group",
@@ -236,27 +244,31 @@ describe("function/protobuf/wire", () => {
       want: "a varint exceeds 64 bits",
     },
     {
-      name: "a tag that is credentials in its lower 32 bits only",
+      name: "a 33-bit tag whose lower 32 bits are the credentials tag",
       bytes: [0xba, 0x80, 0x80, 0x80, 0x10, 0],
       want: "a tag exceeds 32 bits",
     },
     {
-      name: "a length beyond the end",
+      name: "a length past the end of the message",
       bytes: [0x0a, 2, 0],
-      want: "a field is cut off",
+      want: "a field is truncated",
     },
     {
-      name: "a length that is 1 in its lower 32 bits only",
+      name: "a 33-bit length whose lower 32 bits are 1",
       bytes: [0x0a, 0x81, 0x80, 0x80, 0x80, 0x10, 0],
-      want: "a field is cut off",
+      want: "a field is truncated",
     },
     {
       name: "a length of 2^64-1",
       bytes: [0x0a, ...fill(9), 1, 0],
-      want: "a field is cut off",
+      want: "a field is truncated",
     },
-    { name: "half a fixed64", bytes: [9, 0, 0, 0, 0], want: "is cut off" },
-    { name: "half a fixed32", bytes: [0x0d, 0, 0], want: "is cut off" },
+    {
+      name: "a truncated fixed64",
+      bytes: [9, 0, 0, 0, 0],
+      want: "is truncated",
+    },
+    { name: "a truncated fixed32", bytes: [0x0d, 0, 0], want: "is truncated" },
   ])("refuses $name", ({ bytes, want }) => {
     expect(() => readAll(Uint8Array.from(bytes))).toThrow(want);
   });
@@ -267,7 +279,7 @@ describe("function/protobuf/wire", () => {
     bytes.fill(0x0b, 0, depth).fill(0x0c, depth);
 
     expect(readAll(bytes)).toHaveLength(1);
-    expect(() => readAll(bytes.subarray(0, -1))).toThrow("is cut off");
+    expect(() => readAll(bytes.subarray(0, -1))).toThrow("is truncated");
   });
 
   it("lists the values of one field", () => {
@@ -289,16 +301,16 @@ describe("function/protobuf/wire", () => {
     );
   });
 
-  it("lists the values of a part of the bytes, and refuses what is broken in it", () => {
+  it("lists values only within the range, and refuses a truncated field in it", () => {
     const bytes = Uint8Array.of(0xff, 10, 1, 7, 10, 9);
 
     const list = (end: number) => [...bytesValues(bytes, { start: 1, end }, 1)];
 
     expect(list(4)).toEqual([{ start: 3, end: 4 }]);
-    expect(() => list(6)).toThrow("a field is cut off");
+    expect(() => list(6)).toThrow("a field is truncated");
   });
 
-  it("decodes text, of which it drops nothing", () => {
+  it("decodes UTF-8 without dropping a byte order mark or NUL, and refuses invalid UTF-8", () => {
     const text = "\ufeffä€\0\u{1f600}";
     const bytes = concat(Uint8Array.of(0xff), Buffer.from(text));
 
@@ -308,7 +320,7 @@ describe("function/protobuf/wire", () => {
     );
   });
 
-  it("writes fields an encoder would write", () => {
+  it("encodes fields exactly as protobuf-es does", () => {
     fc.assert(
       fc.property(
         fieldNumber,
@@ -340,7 +352,7 @@ function fill(count: number): number[] {
   return new Array<number>(count).fill(0xff);
 }
 
-/** The pieces of field 1 in messages of these fields. */
+/** Collects the occurrences of field 1 across messages with these fields. */
 function pieces(...messages: readonly Part[][]): string[] {
   const { wire } = join(messages.flat());
   let end = 0;
@@ -354,8 +366,8 @@ function pieces(...messages: readonly Part[][]): string[] {
   );
 }
 
-describe("function/wire pieces", () => {
-  it("finds the pieces of a field in all those of its message, in order", () => {
+describe("function/protobuf/wire repeated fields", () => {
+  it("collects a field's occurrences across all parts of a split message, in order", () => {
     expect(
       pieces(
         [text(1, "a"), text(2, "x"), text(1, "b")],
@@ -365,7 +377,7 @@ describe("function/wire pieces", () => {
     ).toEqual(["a", "b", "c"]);
   });
 
-  it("keeps as many as it says, of all messages together", () => {
+  it("refuses more than 64 occurrences across all parts", () => {
     const half = new Array<Part>(maxPieces / 2).fill(text(1, ""));
 
     expect(pieces(half, half)).toHaveLength(64);
@@ -377,7 +389,7 @@ describe("function/wire pieces", () => {
     );
   });
 
-  it("adds up to a bound of its caller's", () => {
+  it("applies a custom occurrence limit", () => {
     const found: WireRange[] = [];
     const add = () => addPiece(found, { start: 1, end: 2 }, "part", 2);
 
