@@ -1,6 +1,6 @@
 import type { Clock } from "../../common/ports.js";
 
-/** After one request of megabytes, the others wait for this much credit at most. */
+/** Caps the debt, so that one multi-megabyte request cannot delay later requests for long. */
 const maxDebtMs = 300;
 
 /** A token bucket of CPU time. It starts full. */
@@ -11,7 +11,7 @@ export class CpuBudget {
   #creditMs: number;
   #creditedAtMs: number;
 
-  /** @param share of one core, in the long run */
+  /** @param share the long-term fraction of one core */
   constructor(share: number, burstMs: number, clock: Clock) {
     this.#share = share;
     this.#burstMs = burstMs;

@@ -8,32 +8,35 @@ const KIND = "RecordedRequest";
 const GAP_KIND = "UnrecordedRequest";
 const VERSION = 1;
 
-/** What stands in place of a value that was left out; the second one where base64 is expected. */
+/** The markers that replace a redacted value, as plain text and for base64 fields. */
 export const LEFT_OUT = "(left out)";
 export const LEFT_OUT_BASE64 = Buffer.from(LEFT_OUT).toString("base64");
 
-/** The annotation that repeats a whole object, and is left out of each. */
+/** This annotation contains a copy of the whole object, so it is always redacted. */
 export const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
 
-/** Which request a recording or a gap stands for. */
+/** Identifies the request that a recording or a gap describes. */
 export interface RequestHeader {
-  /** In UTC, as `Date.toISOString` has it. */
+  /** UTC, in the format of `Date.toISOString`. */
   readonly time: string;
   /** Kind, namespace and name of the composite resource; null for an Operation, which has none. */
   readonly resource: string | null;
   /** `metadata.generation` of the composite resource, if it has one. Older servers omit it. */
   readonly generation?: number;
-  /** Tells the steps of one pipeline apart; a request has no step name. Older servers omit it. */
+  /**
+   * Distinguishes the steps of one pipeline, because a request has no step name. Older servers omit
+   * it.
+   */
   readonly step?: string;
   readonly module: RecordedModule;
 }
 
-/** A request that a server ran a module with, without its secrets: one file of `--record-dir`. */
+/** One file in `--record-dir`: a request that ran a module, with its secrets redacted. */
 export interface RecordedRequest extends RequestHeader {
   readonly kind: typeof KIND;
   readonly version: typeof VERSION;
   readonly outcome: RecordedOutcome;
-  /** Paths into `request` whose values were left out. */
+  /** The field paths in `request` whose values were redacted. */
   readonly leftOut: readonly string[];
   /** A RunFunctionRequest in protojson. */
   readonly request: JsonObject;
@@ -43,12 +46,12 @@ export interface RecordedRequest extends RequestHeader {
 export interface RecordingGap extends Omit<RequestHeader, "module"> {
   readonly kind: typeof GAP_KIND;
   readonly version: typeof VERSION;
-  /** Null = unknown, so it concerns every module. */
+  /** Null = unknown, so the gap applies to every module. */
   readonly module: RecordedModule | null;
   readonly reason: GapReason;
 }
 
-/** `unlisted` stands for more gaps than a gap file lists. */
+/** `unlisted` summarizes the gaps that exceed a gap file's line limit. */
 export type GapReason = (typeof GAP_REASONS)[number];
 
 const GAP_REASONS = [
@@ -60,7 +63,7 @@ const GAP_REASONS = [
   "unlisted",
 ] as const;
 
-/** The name of a gap file. An empty one means that the disk had no room for its content. */
+/** Matches the name of a gap file. An empty gap file means that the disk was full. */
 export const GAP_FILE = /^gaps-[0-9a-f]{16}\.jsonl$/u;
 
 /** Crossplane reconciles each XR at least hourly, so one without a request for this long is gone. */
@@ -73,7 +76,7 @@ export function gapOf(
   return { kind: GAP_KIND, version: VERSION, ...header, reason };
 }
 
-/** Only the header of a recorded request. */
+/** Copies only the header fields of a recorded request. */
 export function headerOf(recorded: RequestHeader): RequestHeader {
   const { time, resource, generation, step, module } = recorded;
   const { location, type, digest, artifact } = module;
@@ -89,22 +92,22 @@ export function headerOf(recorded: RequestHeader): RequestHeader {
 /** The module that a recorded request ran. */
 export interface RecordedModule {
   readonly type: ModuleSource["type"];
-  /** Without tag, digest, user info and query. */
+  /** The module's location without tag, digest, userinfo and query. */
   readonly location: string;
-  /** Of the module's bytes. */
+  /** The digest of the module's bytes. */
   readonly digest: Digest;
-  /** Of the OCI manifest; null where there is none. */
+  /** The digest of the OCI manifest; null for other sources. */
   readonly artifact: Digest | null;
 }
 
-/** `fatal`: the module ended the pipeline; `failed`: it did not run to its end. */
+/** `fatal`: the module returned a fatal result. `failed`: it did not run to completion. */
 export type RecordedOutcome = (typeof OUTCOMES)[number];
 
 const OUTCOMES = ["ok", "fatal", "failed"] as const;
 const TYPES = ["OCI", "HTTP", "Path"] as const;
 const DIGEST = /^sha256:[0-9a-f]{64}$/u;
 
-/** The file of a request that was recorded. */
+/** Serializes a recorded request as file content. */
 export function recordedText(
   recorded: Omit<RecordedRequest, "kind" | "version">,
 ): string {
@@ -116,32 +119,33 @@ export function recordedText(
   return `${JSON.stringify(value)}\n`;
 }
 
-/** Whether a value says that it is a recorded request, of whatever version. */
+/** Whether a value has the `kind` of a recorded request, in any format version. */
 export function isRecordedRequest(value: JsonValue | undefined): boolean {
   return isJsonObject(value) && value["kind"] === KIND;
 }
 
 /**
- * Holds a value to the format; fields that it does not have are ignored. The result is the value itself,
- * and its `request` is not looked into.
+ * Validates a recorded request and returns the same value. Ignores unknown fields and the content
+ * of `request`.
  */
 export function parseRecordedRequest(
   value: JsonValue | undefined,
 ): Parsed<RecordedRequest> {
-  if (!isJsonObject(value)) return wrong("", "a recorded request", value);
+  if (!isJsonObject(value)) return fieldError("", "a recorded request", value);
   const { kind, module, outcome, leftOut, request } = value;
-  if (kind !== KIND) return wrong("kind", KIND, kind);
+  if (kind !== KIND) return fieldError("kind", KIND, kind);
   const error = headerError(value) ?? moduleError(module);
   if (error !== null) return error;
   if (!isOneOf(OUTCOMES, outcome))
-    return wrong("outcome", OUTCOMES.join(", "), outcome);
+    return fieldError("outcome", OUTCOMES.join(", "), outcome);
   if (!Array.isArray(leftOut) || !leftOut.every((at) => typeof at === "string"))
-    return wrong("leftOut", "a list of texts", leftOut);
-  if (!isJsonObject(request)) return wrong("request", "an object", request);
+    return fieldError("leftOut", "a list of strings", leftOut);
+  if (!isJsonObject(request))
+    return fieldError("request", "an object", request);
   return { kind: "ok", value: value as unknown as RecordedRequest };
 }
 
-/** As {@link parseRecordedRequest}, for a line that may also be a gap. */
+/** Like {@link parseRecordedRequest}, for a line that may also be a gap. */
 export function parseRecordingLine(
   value: JsonValue | undefined,
 ): Parsed<RecordedRequest | RecordingGap> {
@@ -152,7 +156,7 @@ export function parseRecordingLine(
     headerError(value) ?? (module === null ? null : moduleError(module));
   if (error !== null) return error;
   if (!isOneOf(GAP_REASONS, reason))
-    return wrong("reason", GAP_REASONS.join(", "), reason);
+    return fieldError("reason", GAP_REASONS.join(", "), reason);
   return { kind: "ok", value: value as unknown as RecordingGap };
 }
 
@@ -164,27 +168,31 @@ interface ValidationError {
 function headerError(header: JsonObject): ValidationError | null {
   const { version, time, resource, generation = 0, step = "" } = header;
   if (version !== VERSION)
-    return wrong("version", "1, which is all that this version reads", version);
+    return fieldError(
+      "version",
+      "1, which is all that this version reads",
+      version,
+    );
   if (typeof time !== "string" || Number.isNaN(Date.parse(time)))
-    return wrong("time", "a time such as 2026-12-24T10:11:12.345Z", time);
+    return fieldError("time", "a time such as 2026-12-24T10:11:12.345Z", time);
   if (resource !== null && typeof resource !== "string")
-    return wrong("resource", "text or null", resource);
+    return fieldError("resource", "a string or null", resource);
   if (typeof generation !== "number")
-    return wrong("generation", "a number", generation);
-  return typeof step === "string" ? null : wrong("step", "text", step);
+    return fieldError("generation", "a number", generation);
+  return typeof step === "string" ? null : fieldError("step", "a string", step);
 }
 
 function moduleError(module: JsonValue | undefined): ValidationError | null {
-  if (!isJsonObject(module)) return wrong("module", "an object", module);
+  if (!isJsonObject(module)) return fieldError("module", "an object", module);
   const { type, location, digest, artifact = null } = module;
   if (!isOneOf(TYPES, type))
-    return wrong("module.type", TYPES.join(", "), type);
+    return fieldError("module.type", TYPES.join(", "), type);
   if (typeof location !== "string" || location === "")
-    return wrong("module.location", "text", location);
+    return fieldError("module.location", "a non-empty string", location);
   if (!isDigest(digest))
-    return wrong("module.digest", "sha256: and 64 hex digits", digest);
+    return fieldError("module.digest", "sha256: and 64 hex digits", digest);
   if (artifact !== null && !isDigest(artifact))
-    return wrong("module.artifact", "a digest or null", artifact);
+    return fieldError("module.artifact", "a digest or null", artifact);
   return null;
 }
 
@@ -199,7 +207,7 @@ function isDigest(value: JsonValue | undefined): boolean {
   return typeof value === "string" && DIGEST.test(value);
 }
 
-function wrong(
+function fieldError(
   field: string,
   expected: string,
   got: JsonValue | undefined,
@@ -207,11 +215,11 @@ function wrong(
   const at = field === "" ? "" : `${field}: `;
   return {
     kind: "error",
-    message: `${at}expected ${expected}, got ${described(got)}`,
+    message: `${at}expected ${expected}, got ${describeValue(got)}`,
   };
 }
 
-function described(value: JsonValue | undefined): string {
+function describeValue(value: JsonValue | undefined): string {
   if (value === undefined) return "nothing";
   if (Array.isArray(value)) return "a list";
   if (isJsonObject(value)) return "an object";

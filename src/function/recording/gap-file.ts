@@ -22,7 +22,7 @@ export interface GapFile {
   get(key: string): Gap | undefined;
   set(key: string, gap: Gap): void;
   delete(key: string): void;
-  /** Writes the file a last time. Never rejects. */
+  /** Flushes pending changes to the file. Never rejects. */
   close(): Promise<void>;
 }
 
@@ -32,7 +32,7 @@ export interface Gap {
 }
 
 const maxGaps = 20_000;
-/** Bounds the cost of a write. One `unlisted` line per module stands for the rest. */
+/** Limits the cost of a write. Further gaps are summarized as one `unlisted` line per module. */
 const maxLines = 2_000;
 const writeIntervalMs = 1_000;
 
@@ -70,13 +70,13 @@ export function createGapFile(dir: string, clock: Clock): GapFile {
       if (text === "") await rm(file, { force: true });
       else await writeFileAtomic(file, text, { fsync: "none" });
     } catch {
-      // A full disk still takes an empty file. The recorder logs what is wrong with the directory.
+      // An empty file can still be created on a full disk. The recorder logs the write failure.
       await writeFile(file, "", { mode: 0o600 }).catch(() => undefined);
-      changed();
+      scheduleWrite();
     }
   }
 
-  function changed(): void {
+  function scheduleWrite(): void {
     timer ??= setTimeout(
       () => {
         lastWrite = lastWrite.then(write);
@@ -89,10 +89,10 @@ export function createGapFile(dir: string, clock: Clock): GapFile {
     get: (key) => gaps.peek(key),
     set(key, gap) {
       gaps.set(key, gap);
-      changed();
+      scheduleWrite();
     },
     delete(key) {
-      if (gaps.delete(key)) changed();
+      if (gaps.delete(key)) scheduleWrite();
     },
     async close() {
       if (timer !== undefined) lastWrite = lastWrite.then(write);

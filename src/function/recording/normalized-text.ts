@@ -1,6 +1,6 @@
 /**
- * A text without whitespace and with its URL and JSON escapes decoded. Copies of a secret are equal in
- * this form however they were indented, wrapped or escaped, and encoders differ in all three.
+ * Normalizes text by removing whitespace and decoding URL and JSON escapes. Encoders differ in how
+ * they indent, wrap and escape, but all copies of a secret are equal after normalization.
  */
 
 const WHITESPACE = /\s+/gu;

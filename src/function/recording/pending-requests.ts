@@ -1,15 +1,21 @@
-/** `urgent`: the recording is incomplete without it. `refresh`: it only updates a request that is there. */
+/**
+ * `urgent`: the recording is incomplete without this request. `refresh`: it only updates an
+ * existing file.
+ */
 export type Priority = "urgent" | "refresh";
 
 export interface Pending<T> {
   readonly key: string;
-  /** When its key was queued; a replacement keeps this. */
+  /** When the key was first queued. Replacing the value does not change it. */
   readonly queuedAtMs: number;
   value: T;
   bytes: number;
 }
 
-/** Refreshes never end, so they would otherwise hold the whole limit for good. */
+/**
+ * Refreshes arrive continuously, so without this cap they would permanently use the whole memory
+ * limit.
+ */
 const refreshShare = 0.25;
 
 /** Two queues with the newest value of each key, within a memory limit. */
@@ -26,8 +32,9 @@ export class PendingRequests<T> {
   }
 
   /**
-   * Queues a value, or replaces that of its key. Refreshes are discarded to make room for an urgent one.
-   * @param onDiscarded is called for each value that will not be written, except this one
+   * Queues a value, or replaces the queued value of its key. Discards refreshes to make room for an
+   * urgent value.
+   * @param onDiscarded called for each previously queued value that will no longer be written
    */
   put(
     priority: Priority,

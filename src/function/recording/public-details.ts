@@ -1,9 +1,12 @@
 /**
- * Connection details that providers publish although they are not secret, such as a bucket's name. They
- * are redacted where they are, but not searched for: their copies are ordinary fields of the XR.
+ * Connection details that providers publish although they are not secret, such as a bucket's name.
+ * They are redacted in place, but their copies are not, because those are ordinary XR fields.
  */
 
-/** `docs/operating.md` lists them. No `url` or `uri`: a webhook's URL is a credential. */
+/**
+ * `docs/operating.md` lists these keys. `url` and `uri` are excluded, because a webhook URL is a
+ * credential.
+ */
 export const PUBLIC_DETAIL_KEYS: ReadonlySet<string> = new Set([
   "address",
   "arn",

@@ -23,12 +23,12 @@ import {
   type RequestHeader,
 } from "./format.js";
 
-/** The files of recorded requests in a directory that other processes may write to, too. */
+/** Stores recorded requests as files, in a directory that other processes may also write to. */
 export interface RecordStore {
   /**
-   * Writes a request atomically. It replaces the earlier request of its step, and those of its composite
-   * resource's earlier generations. Throws system errors.
-   * @param onEvicted is called for each request that was deleted to make room, the oldest first
+   * Writes a request atomically. It replaces the previous request of the same step, and the
+   * requests of the XR's earlier generations. Throws system errors.
+   * @param onEvicted called for each request that was deleted to make room, oldest first
    */
   write(
     header: RequestHeader,
@@ -38,36 +38,39 @@ export interface RecordStore {
 }
 
 export interface RecordStoreOptions {
-  /** Absolute. */
+  /** An absolute path. */
   readonly dir: string;
-  /** Composite resources of one module. */
+  /** Maximum number of XRs to keep per module. */
   readonly maxPerModule: number;
-  /** What all files may take of the disk. */
+  /** Maximum total disk usage of the files. */
   readonly maxBytes: number;
 }
 
 interface StoredFile {
   readonly bytes: number;
-  /** Of the request. It is also the file's modification time. */
+  /** The time of the request, which is also the file's modification time. */
   readonly timeMs: number;
 }
 
-/** Hashes of the module and the composite resource; then, except from older servers, of the generation and step. */
+/**
+ * A file name consists of hashes of the module, XR, generation and step. Older servers omit the
+ * last two.
+ */
 const RECORD_NAME =
   /^(?<owner>[0-9a-f]{16}-[0-9a-f]{32})(?:-[0-9a-f]{8}-[0-9a-f]{8})?\.json$/u;
-/** How late it is seen what others wrote and removed. */
-const LOOK_EVERY_MS = 30_000;
+/** How often the directory is rescanned for changes by other processes. */
+const RESCAN_INTERVAL_MS = 30_000;
 const BLOCK_BYTES = 4_096;
 
-/** A store that has not looked at its directory yet. */
+/** Creates a store. The directory is first scanned on the first write. */
 export function createRecordStore(options: RecordStoreOptions): RecordStore {
   const { dir, maxPerModule, maxBytes } = options;
-  /** The files of each owner, which is a module and a composite resource. The least recently written is first. */
+  /** Files by owner (a module and an XR), least recently written owner first. */
   const owners = new Map<string, Map<string, StoredFile>>();
   let totalBytes = 0;
-  let lookedAtMs = -Infinity;
+  let scannedAtMs = -Infinity;
 
-  function look(nowMs: number): void {
+  function rescan(nowMs: number): void {
     openRecordDir(dir);
     const found = readdirSync(dir).flatMap((name) => {
       const stats = lstatSync(path.join(dir, name), { throwIfNoEntry: false });
@@ -81,11 +84,11 @@ export function createRecordStore(options: RecordStoreOptions): RecordStore {
       const owner = RECORD_NAME.exec(name)?.groups?.["owner"];
       const isExpired = GAP_FILE.test(name) && nowMs - timeMs > GAP_LIFETIME_MS;
       if (owner !== undefined)
-        add(owner, name, { bytes: onDisk(stats.size), timeMs });
+        add(owner, name, { bytes: diskUsage(stats.size), timeMs });
       else if (isExpired || isLeftover(name, timeMs, nowMs))
         rmSync(path.join(dir, name), { force: true });
     }
-    lookedAtMs = nowMs;
+    scannedAtMs = nowMs;
   }
 
   function add(owner: string, name: string, file: StoredFile): void {
@@ -109,13 +112,13 @@ export function createRecordStore(options: RecordStoreOptions): RecordStore {
     keep: string,
     onEvicted: (evicted: RequestHeader) => void,
   ): void {
-    let ofModule = 0;
+    let moduleOwnerCount = 0;
     for (const owner of owners.keys())
-      if (owner.startsWith(module)) ofModule += 1;
+      if (owner.startsWith(module)) moduleOwnerCount += 1;
     for (const [owner, files] of owners) {
       const isOfModule = owner.startsWith(module);
       const isTooLarge = totalBytes > maxBytes;
-      if (!isTooLarge && ofModule <= maxPerModule) return;
+      if (!isTooLarge && moduleOwnerCount <= maxPerModule) return;
       if (!isTooLarge && !isOfModule) continue;
       for (const name of files.keys()) {
         if (name === keep) continue;
@@ -123,7 +126,7 @@ export function createRecordStore(options: RecordStoreOptions): RecordStore {
         remove(owner, name);
         if (header !== null) onEvicted(header);
       }
-      if (isOfModule) ofModule -= 1;
+      if (isOfModule) moduleOwnerCount -= 1;
     }
   }
 
@@ -131,7 +134,8 @@ export function createRecordStore(options: RecordStoreOptions): RecordStore {
     write(header, content, onEvicted) {
       const { generation, module, resource, step = "", time } = header;
       const timeMs = Date.parse(time);
-      if (timeMs - lookedAtMs > LOOK_EVERY_MS || !existsSync(dir)) look(timeMs);
+      if (timeMs - scannedAtMs > RESCAN_INTERVAL_MS || !existsSync(dir))
+        rescan(timeMs);
       // Hashed, because tenants choose the names.
       const moduleHash = hashOf(`${module.type} ${module.location}`, 16);
       const owner = `${moduleHash}-${hashOf(resource ?? "", 32)}`;
@@ -140,31 +144,38 @@ export function createRecordStore(options: RecordStoreOptions): RecordStore {
       const others = [...(owners.get(owner) ?? [])].filter(
         ([other]) => !other.startsWith(prefix),
       );
-      // It waited while a later generation was written.
+      // A later generation was written while this request was queued.
       if (others.some(([, file]) => file.timeMs > timeMs)) return;
       try {
         for (const [other] of others) remove(owner, other);
-        add(owner, name, { bytes: onDisk(Buffer.byteLength(content)), timeMs });
+        add(owner, name, {
+          bytes: diskUsage(Buffer.byteLength(content)),
+          timeMs,
+        });
         evict(moduleHash, name, onEvicted);
         const file = path.join(dir, name);
         writeFileAtomicSync(file, content, { fsync: "none" });
         utimesSync(file, new Date(timeMs), new Date(timeMs));
       } catch (error) {
-        // The directory may be another one when it works again.
-        lookedAtMs = -Infinity;
+        // Force a rescan, because the directory may have been replaced by the time writes succeed
+        // again.
+        scannedAtMs = -Infinity;
         throw error;
       }
     },
   };
 }
 
-/** Makes the directory where it is missing, closed to others. Throws what the operating system says. */
+/**
+ * Creates the directory with private permissions if it is missing, and checks that it is writable.
+ * Throws system errors.
+ */
 export function openRecordDir(dir: string): void {
   makePrivateDirs(dir);
   accessSync(dir, constants.W_OK | constants.X_OK);
 }
 
-/** Null = the file is gone or damaged. */
+/** Returns null if the file is missing or corrupt. */
 function readHeader(file: string): RequestHeader | null {
   try {
     const value = JSON.parse(readFileSync(file, "utf8")) as JsonValue;
@@ -179,6 +190,6 @@ function hashOf(text: string, digits: number): string {
   return createHash("sha256").update(text).digest("hex").slice(0, digits);
 }
 
-function onDisk(bytes: number): number {
+function diskUsage(bytes: number): number {
   return Math.ceil(bytes / BLOCK_BYTES) * BLOCK_BYTES;
 }

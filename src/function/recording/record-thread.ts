@@ -5,51 +5,53 @@ import type { Clock } from "../../common/ports.js";
 import type { RecordedOutcome, RequestHeader } from "./format.js";
 import type { RecordStoreOptions } from "./record-store.js";
 
-/** A request that is to be written, and what is said of it. */
+/** A request to write, with its metadata. */
 export interface RecordJob {
   readonly header: RequestHeader;
   readonly outcome: RecordedOutcome;
-  /** With all its secrets. */
+  /** The encoded request, not yet redacted. */
   readonly bytes: Uint8Array<ArrayBuffer>;
 }
 
-/** What the thread says when it is done. */
+/** The worker thread's reply to a job. */
 export interface RecordReply {
   readonly result: RecordResult;
-  /** How long it took. */
+  /** The time that the thread spent on the job. */
   readonly busyMs: number;
   /** The requests that were deleted to make room. */
   readonly evicted: readonly RequestHeader[];
 }
 
-/** What came of it. */
 export type RecordResult =
   | { readonly kind: "written" }
-  /** The request is too large, or its secrets take too long to find. */
+  /** The request is too large, or searching it for secrets exceeds the work limit. */
   | { readonly kind: "refused"; readonly reason: string }
-  /** The disk did not take it. */
+  /** The write failed or timed out. */
   | { readonly kind: "error"; readonly reason: string };
 
-/** Writes requests beside the event loop. */
+/** Writes requests in a worker thread, off the event loop. */
 export interface RecordThread {
-  /** One at a time. Never rejects. */
+  /** Call this for one job at a time. Never rejects. */
   write(job: RecordJob): Promise<RecordReply>;
   close(): Promise<void>;
 }
 
 const maxJobMs = 60_000;
-/** An ordinary request of 4 MB takes half of it. */
+/** A typical 4 MB request needs half of this heap. */
 const maxHeapMb = 128;
 
-/** The thread begins with the first request, and anew after one that was too much for it. */
+/** The thread starts with the first request, and restarts after a job crashes it or times out. */
 export function createRecordThread(
   store: RecordStoreOptions,
   clock: Clock,
 ): RecordThread {
   let thread: Worker | undefined;
   let onError: (thrown: unknown) => void = () => undefined;
-  /** While a dead disk holds up a thread, there is no other one. */
-  let lastEnded: Promise<unknown> = Promise.resolve();
+  /**
+   * Awaited before each job, so that no second thread starts while a hung disk blocks the previous
+   * one.
+   */
+  let termination: Promise<unknown> = Promise.resolve();
 
   function start(): Worker {
     const program = new URL("./record-worker.js", import.meta.url);
@@ -65,19 +67,19 @@ export function createRecordThread(
     return started;
   }
 
-  function end(): void {
-    if (thread !== undefined) lastEnded = thread.terminate();
+  function terminate(): void {
+    if (thread !== undefined) termination = thread.terminate();
     thread = undefined;
   }
 
   return {
     async write(job) {
-      await lastEnded;
+      await termination;
       const current = (thread ??= start());
       const startedMs = clock.monotonicMs();
       return await new Promise((resolve) => {
-        const giveUp = (result: RecordResult): void => {
-          end();
+        const abort = (result: RecordResult): void => {
+          terminate();
           resolve({
             result,
             busyMs: clock.monotonicMs() - startedMs,
@@ -85,12 +87,12 @@ export function createRecordThread(
           });
         };
         const timer = setTimeout(() => {
-          const reason = `it takes longer than ${maxJobMs / 1_000} s`;
-          giveUp({ kind: "error", reason });
+          const reason = `the write timed out after ${maxJobMs / 1_000} s`;
+          abort({ kind: "error", reason });
         }, maxJobMs).unref();
         onError = (thrown) => {
           clearTimeout(timer);
-          giveUp({ kind: "refused", reason: errorText(thrown) });
+          abort({ kind: "refused", reason: errorText(thrown) });
         };
         current.once("message", (reply: RecordReply) => {
           clearTimeout(timer);
@@ -100,8 +102,8 @@ export function createRecordThread(
       });
     },
     async close() {
-      end();
-      await lastEnded;
+      terminate();
+      await termination;
     },
   };
 }

@@ -1,18 +1,18 @@
 /**
- * The program of the thread that writes recorded requests, where it holds up nobody. Nothing imports it;
- * `record-thread.ts` names it.
+ * Entry point of the worker thread that redacts and writes recorded requests. Nothing imports it;
+ * `record-thread.ts` starts it by file name.
  */
 import { parentPort, workerData } from "node:worker_threads";
 
 import { errnoOf, errorText } from "../../common/errors.js";
 import { recordedText, type RequestHeader } from "./format.js";
-import { leaveOutSecrets } from "./left-out.js";
+import { redactSecrets } from "./redact.js";
 import { createRecordStore, type RecordStoreOptions } from "./record-store.js";
 import type { RecordJob, RecordReply, RecordResult } from "./record-thread.js";
 import { requestJson } from "./request-json.js";
 
 const options = workerData as RecordStoreOptions;
-/** What `module run --request` reads. */
+/** `module run --request` reads files of up to 16 MiB. */
 const maxContentBytes = Math.min(16 * 1024 * 1024, options.maxBytes);
 
 const store = createRecordStore(options);
@@ -33,7 +33,7 @@ function record(
   let content: string;
   try {
     const request = requestJson(bytes);
-    const leftOut = leaveOutSecrets(request);
+    const leftOut = redactSecrets(request);
     content = recordedText({ ...header, outcome, leftOut, request });
     if (Buffer.byteLength(content) > maxContentBytes)
       throw new Error(`it has more than ${maxContentBytes} bytes as JSON`);

@@ -35,22 +35,25 @@ import {
 } from "./request-identity.js";
 
 /** A request that ran a module. */
-export interface RanRequest {
+export interface ExecutedRequest {
   readonly source: ModuleSource;
   readonly digest: Digest;
-  /** Of the OCI manifest; null for other sources. */
+  /** The digest of the OCI manifest; null for other sources. */
   readonly imageDigest: Digest | null;
   readonly outcome: RecordedOutcome;
   readonly step: AdmittedStep;
   readonly request: ScannedRequest;
-  /** The request with its config where the module finds it, and with all its secrets. Called later, if at all. */
+  /**
+   * Encodes the unredacted request with its config at `input.config`. Called only when the request
+   * is written.
+   */
   readonly bytes: () => Uint8Array;
 }
 
 /** Keeps the newest request of each XR and step on disk, for `module compare`. */
 export interface Recorder {
-  /** Queues the request, or notes a gap if there is no memory for it. Never throws. */
-  record(request: RanRequest): void;
+  /** Queues the request, or records a gap if the queue is full. Never throws. */
+  record(request: ExecutedRequest): void;
   close(): Promise<void>;
 }
 
@@ -62,24 +65,28 @@ export interface RecorderParts {
 }
 
 interface Queued {
-  readonly ran: RanRequest;
+  readonly executed: ExecutedRequest;
   readonly identity: RequestIdentity;
   readonly atMs: number;
 }
 
 const PRIORITIES = ["urgent", "refresh"] as const;
-/** A small request keeps a piece of memory that it shared with others. */
+/** The minimum size charged per request, because a small Buffer retains its whole shared pool. */
 const minRequestBytes = 8 * 1024;
-/** Crossplane repeats a call immediately with the resources that it required, and that one should be written. */
+/**
+ * Crossplane immediately repeats a call with the resources that it required. The delay lets that
+ * call replace the first.
+ */
 const debounceMs = 1_000;
 const retryAfterMs = 10_000;
 const maxKnownSteps = 20_000;
 
 /**
- * Writes requests to a directory, one at a time and off the event loop. A request is urgent when its XR
- * and step have no file, or one of another generation, module version or outcome. Urgent requests may use
- * a core for a minute, which covers a rollout. The steady state has only refreshes, which get 1% of a core.
- * @throws FunctionError start-refused when the directory cannot be made, or is not to be written to
+ * Writes requests to a directory, one at a time and off the event loop. A request is urgent if its
+ * XR and step have no file, or a file of another generation, module version or outcome. Urgent
+ * requests may use a core for a minute, which covers a rollout. The steady state has only
+ * refreshes, which get 1% of a core.
+ * @throws FunctionError start-refused when the directory cannot be created or is not writable
  */
 export function createRecorder(
   options: RecordStoreOptions,
@@ -94,7 +101,7 @@ export function createRecorder(
     urgent: new CpuBudget(0.05, 60_000, clock),
     refresh: new CpuBudget(0.01, 1_000, clock),
   };
-  /** What was last given to the thread for each key. */
+  /** The version that was last sent to the worker thread, by key. */
   const versions = new LRUCache<string, Version>({ max: maxKnownSteps });
   const countSkipped = (): void => metrics.requestRecorded("skipped");
   const logError = (err: unknown): void =>
@@ -102,15 +109,17 @@ export function createRecorder(
   let timer: NodeJS.Timeout | undefined;
   let isBusy = false;
   let isClosed = false;
-  /** null = the disk took the last one. */
+  /** When to retry after a write error; null = the last write succeeded. */
   let retryAtMs: number | null = null;
 
   function enqueue(queued: Queued): void {
     if (isClosed) return;
-    const { identity, ran } = queued;
-    const key = keyOf(identity, locationOf(ran.source));
-    const priority = isSame(versions.get(key), queued) ? "refresh" : "urgent";
-    const bytes = Math.max(ran.request.bytes.length, minRequestBytes);
+    const { identity, executed } = queued;
+    const key = keyOf(identity, locationOf(executed.source));
+    const priority = isSameVersion(versions.get(key), queued)
+      ? "refresh"
+      : "urgent";
+    const bytes = Math.max(executed.request.bytes.length, minRequestBytes);
     const result = pending.put(
       priority,
       { key, queuedAtMs: clock.monotonicMs(), value: queued, bytes },
@@ -119,7 +128,7 @@ export function createRecorder(
     const isFull = result === "full";
     if (isFull)
       metrics.requestRecorded(priority === "urgent" ? "dropped" : "skipped");
-    // A gap that is still open gets the new time, so that it does not expire.
+    // Update the time of an existing gap, so that it does not expire.
     let reason: GapReason | undefined = gaps.get(key)?.reason;
     if (priority === "urgent")
       reason = isFull ? "dropped" : retryAtMs === null ? "pending" : "error";
@@ -159,10 +168,10 @@ export function createRecorder(
     try {
       pending.delete(priority, key);
       const header = headerFor(value);
-      const { digest, outcome } = value.ran;
+      const { digest, outcome } = value.executed;
       versions.set(key, { digest, outcome, generation: header.generation });
-      // A copy of its own, which is transferred to the thread.
-      const bytes = new Uint8Array(value.ran.bytes());
+      // Copy the bytes, because their buffer is transferred to the worker thread.
+      const bytes = new Uint8Array(value.executed.bytes());
       const reply = await thread.write({ header, outcome, bytes });
       const { kind } = reply.result;
       budgets[priority].spend(reply.busyMs);
@@ -171,15 +180,15 @@ export function createRecorder(
       if (kind !== "written") gaps.set(key, { header, reason: kind });
       else if (gaps.get(key)?.header.generation === header.generation)
         gaps.delete(key);
-      for (const evicted of reply.evicted) noteEviction(evicted);
-      follow(reply.result);
+      for (const evicted of reply.evicted) recordEviction(evicted);
+      updateWriteStatus(reply.result);
     } finally {
       isBusy = false;
       advance();
     }
   }
 
-  function noteEviction(header: RequestHeader): void {
+  function recordEviction(header: RequestHeader): void {
     if (clock.nowMs() - Date.parse(header.time) > GAP_LIFETIME_MS) return;
     metrics.requestRecorded("evicted");
     const key = keyOf(header, header.module.location);
@@ -187,20 +196,20 @@ export function createRecorder(
       gaps.set(key, { header, reason: "evicted" });
   }
 
-  function follow(result: RecordResult): void {
+  function updateWriteStatus(result: RecordResult): void {
     if (result.kind === "refused") {
-      logger.debug({ reason: result.reason }, "a request is not recorded");
+      logger.debug({ reason: result.reason }, "cannot record a request");
       return;
     }
-    const hadWorked = retryAtMs === null;
+    const wasWritable = retryAtMs === null;
     if (result.kind === "written") {
       retryAtMs = null;
-      if (!hadWorked) logger.info({ dir }, "requests are recorded again");
+      if (!wasWritable) logger.info({ dir }, "requests are recorded again");
       return;
     }
     retryAtMs = clock.monotonicMs() + retryAfterMs;
     const { reason } = result;
-    if (hadWorked)
+    if (wasWritable)
       logger.warn(
         { dir, reason },
         "cannot write to --record-dir: requests are not recorded",
@@ -208,11 +217,15 @@ export function createRecorder(
   }
 
   return {
-    record(ran) {
+    record(executed) {
       const atMs = clock.nowMs();
-      hashInput(ran.step, ran.request, engine)
+      hashInput(executed.step, executed.request, engine)
         .then((inputHash) =>
-          enqueue({ ran, atMs, identity: identify(ran.request, inputHash) }),
+          enqueue({
+            executed,
+            atMs,
+            identity: identify(executed.request, inputHash),
+          }),
         )
         .catch((thrown: unknown) => {
           if (thrown instanceof FunctionError)
@@ -229,17 +242,17 @@ export function createRecorder(
   };
 }
 
-/** A request whose version differs from that of its file is urgent. */
+/** A request is urgent if any of these fields differs from its recorded file. */
 interface Version {
   readonly digest: Digest;
   readonly outcome: RecordedOutcome;
   readonly generation: number | undefined;
 }
 
-function isSame(version: Version | undefined, queued: Queued): boolean {
+function isSameVersion(version: Version | undefined, queued: Queued): boolean {
   return (
-    version?.digest === queued.ran.digest &&
-    version.outcome === queued.ran.outcome &&
+    version?.digest === queued.executed.digest &&
+    version.outcome === queued.executed.outcome &&
     version.generation === queued.identity.generation
   );
 }
@@ -251,8 +264,8 @@ function keyOf(
   return `${step}\n${resource ?? ""}\n${location}`;
 }
 
-function headerFor({ atMs, identity, ran }: Queued): RequestHeader {
-  const { digest, imageDigest, source } = ran;
+function headerFor({ atMs, identity, executed }: Queued): RequestHeader {
+  const { digest, imageDigest, source } = executed;
   const location = locationOf(source);
   return {
     time: new Date(atMs).toISOString(),
@@ -265,7 +278,7 @@ function requireRecordDir(dir: string): void {
   try {
     openRecordDir(dir);
   } catch (cause) {
-    // There may be room later, and a full disk is no reason not to answer.
+    // A full disk must not prevent serving requests, and space may become available later.
     if (["EDQUOT", "ENOSPC"].includes(errnoOf(cause))) return;
     throw new FunctionError(
       "start-refused",

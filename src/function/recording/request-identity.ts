@@ -1,4 +1,7 @@
-/** Says which XR and step a request is for. It runs on the event loop, so it decodes almost nothing. */
+/**
+ * Identifies the XR and step of a request. This runs on the event loop, so it decodes as little as
+ * possible.
+ */
 import { hash } from "node:crypto";
 
 import type { Engine } from "../../engine/index.js";
@@ -45,8 +48,9 @@ export function hashInput(
 }
 
 /**
- * A request has no step name. Steps differ in their Input, or else in how many resources earlier steps
- * desire. That count is stable only within a generation, since Crossplane lists the resources in the spec.
+ * A request has no step name, so a step is identified by its Input and by the number of resources
+ * that earlier steps desire. That number is stable only within a generation, because Crossplane
+ * lists the resources in the spec.
  * @throws FunctionError wire-malformed
  */
 export function identify(
@@ -83,7 +87,9 @@ export function identify(
     : { resource, step: inputHash };
 }
 
-/** The values of some fields of a Struct, in one pass. Of two entries with one key, the last counts. */
+/**
+ * Finds the values of the named Struct fields in one pass. For duplicate keys, the last entry wins.
+ */
 function fieldsOf(
   bytes: Buffer,
   struct: readonly WireRange[],
@@ -110,7 +116,7 @@ function fieldsOf(
   return found;
 }
 
-/** Which of the ASCII names is the reader's current value; -1 = none. */
+/** The index of the ASCII name that equals the reader's current value; -1 = none. */
 function indexOf(
   names: readonly string[],
   bytes: Buffer,

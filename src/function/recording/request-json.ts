@@ -13,22 +13,22 @@ import { WireReader, wireType, type WireRange } from "../protobuf/wire.js";
 import { fromBinary } from "../../util/protobuf-decode.js";
 
 /**
- * Values of all resources, the context and the Input together. Each takes up to 200 bytes of memory, and
- * a megabyte of ordinary resources has 70,000.
+ * Maximum total number of values in all resources, the context and the Input. Each takes up to 200
+ * bytes of memory, and 1 MB of typical resources has 70,000.
  */
 const maxValues = 300_000;
 
 const STRUCT_RULES = {
   subject: "the request",
-  // What protobuf-es reads again.
+  // Shallow enough for protobuf-es to parse the recording again.
   maxDepth: 90,
   maxValues,
 };
 
 /**
- * A RunFunctionRequest in protojson. The generated decoder has no bound, and takes two to four times as
- * long: here it reads only what lies outside of each `google.protobuf.Struct`.
- * @throws Error when it has too many values, nests too deeply or is malformed
+ * Converts a RunFunctionRequest to protojson. The generated decoder has no limits and is two to
+ * four times slower, so it decodes only the fields outside each `google.protobuf.Struct`.
+ * @throws Error when the request has too many values, nests too deeply or is malformed
  */
 export function requestJson(bytes: Uint8Array): JsonObject {
   return messageJson(
@@ -76,7 +76,7 @@ function messageJson(
   return json;
 }
 
-/** The field has messages in it: one, a list or a map of them. */
+/** Converts a field whose type is a message, a list of messages or a map of messages. */
 function fieldJson(
   field: DescField,
   values: readonly WireRange[],
@@ -87,7 +87,7 @@ function fieldJson(
   if (field.fieldKind === "list")
     return values.map((value) => messageJson(message, [value], decoding));
   if (field.fieldKind !== "map") return messageJson(message, values, decoding);
-  // A resource may be called `__proto__`.
+  // No prototype, because a resource may be named `__proto__`.
   const json = Object.create(null) as JsonObject;
   for (const value of values) {
     const entry = readMapEntry(decoding.bytes, value);

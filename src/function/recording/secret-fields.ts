@@ -4,22 +4,28 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { LAST_APPLIED } from "./format.js";
 import { isPublicDetail } from "./public-details.js";
 
-/** What a part of a request is, and so what is secret in it. */
+/** Classifies a part of a request, which determines the secret fields in it. */
 export type Shape =
-  /** All of it is secret, and its texts are base64 or not. */
+  /** The whole value is secret, with its strings in base64 or in plain text. */
   | "base64"
   | "text"
   /** Connection details by key, in base64. */
   | "details"
-  /** Secret text that is an object: a Secret in it may have had other values. */
+  /** The last-applied annotation: secret JSON text that may contain a Secret's earlier values. */
   | "applied"
-  /** Whatever somebody wrote, objects of Kubernetes among it. */
+  /** Arbitrary JSON, which may contain Kubernetes objects. */
   | "json"
-  /** The same, one object of Kubernetes: of what type it is says nothing secret, and a module looks at that first. */
+  /**
+   * One Kubernetes object. Its `apiVersion` and `kind` are never redacted, because modules check
+   * them first.
+   */
   | "object"
-  /** Secrets that need not say so, or a list of them. */
+  /** The items of a SecretList, which are Secrets even without a `kind`. */
   | "secrets"
-  /** A message by its fields; others have no secret. Its one field `*` stands for all of a map or a list. */
+  /**
+   * A protobuf message by field. Unlisted fields hold no secrets. `*` matches every member of a map
+   * or list.
+   */
   | { readonly [field: string]: Shape };
 
 /** The shapes whose whole value is secret. */
@@ -29,20 +35,26 @@ export type SecretShape = "applied" | "base64" | "details" | "text";
 export interface SecretValue {
   readonly value: string;
   readonly isBase64: boolean;
-  /** `applied`: the annotation that repeats an object. `public`: see {@link isPublicDetail}. */
+  /** `applied`: the last-applied annotation. `public`: see {@link isPublicDetail}. */
   readonly kind: "applied" | "public" | "secret";
 }
 
 /** The type of the Secrets that Crossplane and functions write connection details to. */
 const CONNECTION_SECRET_TYPE = "connection.crossplane.io/v1alpha1";
-/** Each pattern starts at the word, which is rare, and looks behind. Quotes may be escaped. */
+/**
+ * For speed, each pattern matches the rare word "secret" first and then looks behind. Quotes may be
+ * escaped.
+ */
 const AFTER_KIND = String.raw`kind[\\"']*[ \t\r\n]*:[ \t\r\n\\"']*`;
 const SECRET_KIND_IN_TEXT = new RegExp(
   String.raw`secret(?<=${AFTER_KIND}secret)(?:list)*\b`,
   "i",
 );
 const SECRET_DATA_IN_TEXT = /\b(?:data|stringData)[\\"']*\s*:/u;
-/** As a string value, the word follows its length: 6, or a final 0 if that is padded. */
+/**
+ * In an encoded string value, "secret" follows its length byte: 6, or 0 if the length varint is
+ * padded.
+ */
 const SECRET_KIND_ON_WIRE = new RegExp(
   String.raw`secret(?:list|(?<=(?:[\0\x06]|${AFTER_KIND})secret))`,
   "i",
@@ -70,7 +82,7 @@ export const REQUEST: Shape = {
   requiredSchemas: { "*": { openapiV3: "json" } },
 };
 
-/** Of all annotations of an object together. */
+/** The Kubernetes limit for the total size of an object's annotations. */
 const maxAnnotationChars = 256 * 1024;
 
 /**
@@ -105,8 +117,8 @@ export function embedsSecret(text: string): boolean {
 }
 
 /**
- * A quick test on protobuf bytes: false means that they have no {@link isSecretObject} and no
- * {@link embedsSecret}.
+ * A fast prefilter on protobuf bytes. False guarantees that nothing in them matches
+ * {@link isSecretObject} or {@link embedsSecret}.
  */
 export function mayContainSecret(
   bytes: Buffer,
@@ -137,7 +149,7 @@ export function forEachSecret(
     const text = String(value);
     if (isSecret(shape)) visit(secretValue(text, shape, key));
     if (shape === "applied" || (shape === "json" && mayBeSecretJson(text)))
-      walk(parsed(text), "json", "");
+      walk(parseAnnotation(text), "json", "");
   };
   walk(request, REQUEST, "");
 }
@@ -163,7 +175,10 @@ function mayBeSecretJson(text: string): boolean {
   return text.length <= maxAnnotationChars && embedsSecret(text);
 }
 
-/** Says what each member is; null = there is no secret in it. */
+/**
+ * Returns a function that gives the shape of each member of `value`; null = the member holds no
+ * secrets.
+ */
 export function shapesIn(
   value: JsonObject | readonly JsonValue[],
   shape: Shape,
@@ -199,10 +214,10 @@ export function isSecret(shape: Shape): shape is SecretShape {
   );
 }
 
-/** null where the text is no JSON. */
-function parsed(text: string): JsonValue {
+/** Returns null if the text is not valid JSON. */
+function parseAnnotation(text: string): JsonValue {
   if (text.length > maxAnnotationChars)
-    throw new Error("it has an annotation that Kubernetes would not take");
+    throw new Error("it has an annotation larger than Kubernetes allows");
   try {
     return JSON.parse(text) as JsonValue;
   } catch {

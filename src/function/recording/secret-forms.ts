@@ -1,10 +1,10 @@
-/** The forms in which a secret may be copied to another field. */
+/** The encodings in which a secret may be copied to another field. */
 import { isUtf8 } from "node:buffer";
 
 import { normalize, withoutWhitespace } from "./normalized-text.js";
 import type { SecretValue } from "./secret-fields.js";
 
-/** One way to write a secret, or a part of it. */
+/** One encoding of a secret, or of a part of it. */
 export interface Form {
   readonly text: string;
   readonly isBase64: boolean;
@@ -14,20 +14,24 @@ export interface Form {
 export const minSecretChars = 8;
 /** Shorter lines are mostly structure, such as `apiVersion: v1` in a kubeconfig. */
 const minLineChars = 24;
-/** No URL has a longer part. */
+/** Longer values are not searched for in URL encoding, because they do not occur in URLs. */
 const maxUrlChars = 4_096;
 
-/** Also in several lines. */
+/** Matches base64, also when it is wrapped across lines. */
 const BASE64 = /^[\w+/\s-]*={0,2}\s*$/u;
 const URL_PASSWORD = /^[a-z][\w+.:-]*:\/\/[^/:@]*:(?<password>[^/]*)@/iu;
 
-/** May yield a form twice, and forms below {@link minSecretChars}. */
+/**
+ * Yields the encodings of a secret. May yield duplicates, and forms shorter than
+ * {@link minSecretChars}.
+ */
 export function* formsOf({
   value,
   isBase64,
   kind,
 }: SecretValue): Generator<Form> {
-  // The annotation's parts are the object's ordinary fields.
+  // Match the last-applied annotation only as a whole, because its parts are the object's ordinary
+  // fields.
   if (kind === "applied") {
     yield* wholeForms(value.trim());
   } else if (isBase64 && BASE64.test(value)) {
@@ -40,7 +44,7 @@ export function* formsOf({
   }
 }
 
-/** Of the whole text, and of its long lines, JSON leaves and URL password. */
+/** Yields the forms of the whole text, and of its long lines, JSON leaves and URL password. */
 function* textForms(untrimmed: string): Generator<Form> {
   const text = untrimmed.trim();
   if (text.length < minSecretChars) return;
@@ -57,7 +61,7 @@ function* textForms(untrimmed: string): Generator<Form> {
 function* wholeForms(text: string): Generator<Form> {
   if (text.length < minSecretChars) return;
   const json = JSON.stringify(text).slice(1, -1);
-  // Go escapes these, too.
+  // Go's JSON encoder also escapes `&`, `<` and `>`.
   const goJson = json.replace(
     /[&<>]/gu,
     (character) => `\\u00${character.charCodeAt(0).toString(16)}`,
@@ -98,8 +102,8 @@ function leavesOf(json: unknown): string[] {
 }
 
 /**
- * The characters that depend on these bytes alone, whatever surrounds them: one form for each of the
- * three alignments, in both alphabets.
+ * The base64 characters that depend only on these bytes, whatever surrounds them. Returns one form
+ * for each of the three alignments, in both alphabets.
  */
 function base64Forms(bytes: Buffer): Form[] {
   return [0, 1, 2].flatMap((offset) => {

@@ -20,7 +20,7 @@ function queueOf(maxBytes: number) {
 }
 
 describe("the recorder's queue", () => {
-  it("keeps the newest value of a key, in the place of the first", () => {
+  it("replaces a key's value and keeps its queue position", () => {
     const { discarded, pending, put } = queueOf(100);
 
     expect([
@@ -39,7 +39,7 @@ describe("the recorder's queue", () => {
     expect(put("urgent", "c", 90)).toBe("queued");
   });
 
-  it("limits refreshes to a quarter, and discards them for urgent requests", () => {
+  it("limits refreshes to 25% of the memory, and discards them for urgent requests", () => {
     const { pending, put } = queueOf(100);
 
     expect(["a", "b", "c"].map((key) => put("refresh", key, 10))).toEqual([
@@ -52,7 +52,7 @@ describe("the recorder's queue", () => {
     expect(put("refresh", "e", 10)).toBe("full");
   });
 
-  it("moves a key whose priority changes", () => {
+  it("moves a key to the other queue when its priority changes", () => {
     const { pending, put } = queueOf(100);
 
     put("refresh", "a", 10);
@@ -63,7 +63,7 @@ describe("the recorder's queue", () => {
 });
 
 describe("the recorder's CPU budget", () => {
-  it("allows a burst, and then its share", () => {
+  it("allows an initial burst, then limits work to its CPU share", () => {
     let now = 0;
     const budget = new CpuBudget(0.01, 100, {
       monotonicMs: () => now,

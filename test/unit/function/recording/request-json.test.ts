@@ -16,7 +16,7 @@ const resource = {
 const data = { a: Buffer.from("hunter2") };
 
 describe("function/recording/request-json", () => {
-  it("writes every field as the generated code does", () => {
+  it("converts every field like the generated decoder", () => {
     const request = create(RunFunctionRequestSchema, {
       meta: {
         tag: "c0ffee",
@@ -47,7 +47,7 @@ describe("function/recording/request-json", () => {
     );
   });
 
-  it("has a bound for all values together", () => {
+  it("limits the total number of values across all fields", () => {
     const context = { a: new Array(200_000).fill(null) as null[] };
     const request = (more: object) =>
       toBinary(

@@ -6,7 +6,7 @@ import {
   LEFT_OUT,
   LEFT_OUT_BASE64,
 } from "../../../../src/function/recording/format.js";
-import { leaveOutSecrets } from "../../../../src/function/recording/left-out.js";
+import { redactSecrets } from "../../../../src/function/recording/redact.js";
 import { PUBLIC_DETAIL_KEYS } from "../../../../src/function/recording/public-details.js";
 import { textOf } from "../../../repo/committed-files.js";
 
@@ -19,10 +19,10 @@ const details = (values: Record<string, string>) => ({
   desired: { composite: { connectionDetails: encoded(values) } },
 });
 
-/** What becomes of `copy` in a request that has these secrets. */
+/** Returns `copy` as it is recorded in a request that has these secrets. */
 function redact(copy: string, secrets: JsonObject): unknown {
   const request = { ...structuredClone(secrets), context: { copy } };
-  leaveOutSecrets(request);
+  redactSecrets(request);
   return request.context.copy;
 }
 
@@ -33,7 +33,7 @@ describe("connection details that are not secret", () => {
     arn: "arn:aws:s3:::team-a-logs",
   };
 
-  it("are redacted in place, and their copies stay", () => {
+  it("are redacted in place, but their copies are kept", () => {
     const xr = {
       metadata: { name: "team-a-logs" },
       spec: { region: "eu-west-1" },
@@ -44,7 +44,7 @@ describe("connection details that are not secret", () => {
       connectionDetails: encoded(bucket),
     };
 
-    const paths = leaveOutSecrets({ observed: { composite } });
+    const paths = redactSecrets({ observed: { composite } });
 
     expect(paths).toEqual(["observed.composite.connectionDetails"]);
     expect(composite).toEqual({
@@ -149,23 +149,28 @@ describe("copies of a secret", () => {
   });
 
   it.each([
-    ["indented", PEM, indented, `key: |\n    ${LEFT_OUT}\nnext: 1`],
+    ["when indented", PEM, indented, `key: |\n    ${LEFT_OUT}\nnext: 1`],
     [
-      "indented inside JSON",
+      "when indented inside JSON",
       PEM,
       JSON.stringify(indented),
       `"key: |\\n    ${LEFT_OUT}\\nnext: 1"`,
     ],
-    ["with CRLF", PEM, PEM.replaceAll("\n", "\r\n"), LEFT_OUT],
-    ["as one long line", PEM, `# ${LINES[0]}`, `# ${LEFT_OUT}`],
+    ["with CRLF line endings", PEM, PEM.replaceAll("\n", "\r\n"), LEFT_OUT],
     [
-      "from Go's QueryEscape",
+      "when only one long line is copied",
+      PEM,
+      `# ${LINES[0]}`,
+      `# ${LEFT_OUT}`,
+    ],
+    [
+      "when encoded by Go's QueryEscape",
       "hunter2 !()",
       "a?p=hunter2+%21%28%29&b",
       `a?p=${LEFT_OUT}&b`,
     ],
     [
-      "from Go's UserPassword",
+      "when encoded by Go's UserPassword",
       "hunter2$#+",
       "db://app:hunter2$%23+@db",
       `db://app:${LEFT_OUT}@db`,
@@ -177,13 +182,13 @@ describe("copies of a secret", () => {
       `p=${LEFT_OUT};`,
     ],
     [
-      "from a JSON value",
+      "when extracted from a JSON value",
       JSON_VALUE,
       "password=hunter2-leaf 123456789",
       `password=${LEFT_OUT} ${LEFT_OUT}`,
     ],
     [
-      "from nested JSON",
+      "when extracted from nested JSON",
       JSON.stringify({ inner: JSON_VALUE }),
       "hunter2-leaf",
       LEFT_OUT,
@@ -222,7 +227,7 @@ describe("copies of a secret", () => {
     expect(redact(JSON.stringify(secret), {})).not.toContain("hunter2");
   });
 
-  it("are found under any percent-encoding and wrapping, and their surroundings stay", () => {
+  it("are redacted under any percent-encoding and wrapping, without changing the surrounding text", () => {
     const percent = (text: string) =>
       Buffer.from(text).toString("hex").replace(/../gu, "%$&");
     const character = fc.constantFrom(..."aZ09!$&+/:=?@~ü€😀");

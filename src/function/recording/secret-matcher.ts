@@ -3,18 +3,18 @@ import { normalize, sourceRanges } from "./normalized-text.js";
 import type { SecretValue } from "./secret-fields.js";
 import { type Form, formsOf, minSecretChars } from "./secret-forms.js";
 
-/** Finds copies of secrets in texts. */
-export interface SecretTexts {
-  /** @throws Error when there are too many */
+/** Finds and redacts copies of secrets in strings. */
+export interface SecretMatcher {
+  /** @throws Error when there are too many secrets */
   add(secret: SecretValue): void;
   /**
-   * The text with `(left out)` in place of each {@link formsOf form} of a secret.
-   * @throws Error when there is too much to compare
+   * Replaces each {@link formsOf form} of a secret in the text with `(left out)`.
+   * @throws Error when the comparison limit is exceeded
    */
-  without(text: string): string;
+  redact(text: string): string;
 }
 
-/** A part of a text that is to go. */
+/** A range of text to redact. */
 interface Span {
   readonly start: number;
   end: number;
@@ -22,54 +22,56 @@ interface Span {
 }
 
 /** Forms are indexed by their first characters. */
-const headChars = minSecretChars;
+const prefixChars = minSecretChars;
 const maxFormChars = 32 * 1024 * 1024;
-/** Characters that are compared: what takes longer than a moment is given up. */
+/** Maximum total number of character comparisons, which limits the CPU time per request. */
 const maxComparisons = 20_000_000;
 
-/** @param maxForms an ordinary secret has about ten */
-export function createSecretTexts(maxForms = 100_000): SecretTexts {
+/** @param maxForms the limit for all secrets together; a typical secret has about ten forms */
+export function createSecretMatcher(maxForms = 100_000): SecretMatcher {
   const known = new Set<string>();
-  const formsByHead = new Map<string, Form[]>();
-  /** By {@link slotOf}: whether a form begins so. Nearly all of a text is passed over by it. */
-  const heads = new Uint8Array(1 << 16);
+  const formsByPrefix = new Map<string, Form[]>();
+  /**
+   * Marks the {@link prefixHash} of each form. This filter skips nearly every position in a text.
+   */
+  const prefixFilter = new Uint8Array(1 << 16);
   let formChars = 0;
   let comparisons = 0;
 
   function addForm({ text, isBase64 }: Form): void {
-    if (text.length < headChars || known.has(text)) return;
+    if (text.length < prefixChars || known.has(text)) return;
     known.add(text);
     formChars += text.length;
     if (known.size > maxForms || formChars > maxFormChars)
-      throw new Error("it has too many values of secrets");
-    const head = text.slice(0, headChars);
-    const forms = formsByHead.get(head) ?? [];
+      throw new Error("it has too many secret values");
+    const prefix = text.slice(0, prefixChars);
+    const forms = formsByPrefix.get(prefix) ?? [];
     forms.push({ text, isBase64 });
-    formsByHead.set(head, forms);
-    heads[slotOf(text, 0)] = 1;
+    formsByPrefix.set(prefix, forms);
+    prefixFilter[prefixHash(text, 0)] = 1;
   }
 
-  function standsAt(form: string, text: string, at: number): boolean {
-    let same = headChars;
+  function matchesAt(form: string, text: string, at: number): boolean {
+    let matched = prefixChars;
     while (
-      same < form.length &&
-      form.charCodeAt(same) === text.charCodeAt(at + same)
+      matched < form.length &&
+      form.charCodeAt(matched) === text.charCodeAt(at + matched)
     )
-      same += 1;
-    comparisons += same;
+      matched += 1;
+    comparisons += matched;
     if (comparisons > maxComparisons)
-      throw new Error("too much in it looks like the values of its secrets");
-    return same === form.length;
+      throw new Error("it has too many partial matches of secret values");
+    return matched === form.length;
   }
 
-  /** In order, and apart from each other. */
+  /** Finds the ranges that match a secret, sorted and non-overlapping. */
   function spansIn(text: string): Span[] {
     const spans: Span[] = [];
-    for (let at = 0; at + headChars <= text.length; at += 1) {
-      if (heads[slotOf(text, at)] === 0) continue;
-      const forms = formsByHead.get(text.slice(at, at + headChars)) ?? [];
+    for (let at = 0; at + prefixChars <= text.length; at += 1) {
+      if (prefixFilter[prefixHash(text, at)] === 0) continue;
+      const forms = formsByPrefix.get(text.slice(at, at + prefixChars)) ?? [];
       for (const form of forms) {
-        if (!standsAt(form.text, text, at)) continue;
+        if (!matchesAt(form.text, text, at)) continue;
         const end = at + form.text.length;
         addSpan(spans, { start: at, end, isBase64: form.isBase64 });
       }
@@ -77,9 +79,9 @@ export function createSecretTexts(maxForms = 100_000): SecretTexts {
     return spans;
   }
 
-  /** In the text as it is, and in its normalized form. */
+  /** Finds matches in both the original and the normalized text. */
   function allSpansIn(text: string): Span[] {
-    if (known.size === 0 || text.length < headChars) return [];
+    if (known.size === 0 || text.length < prefixChars) return [];
     const spans = spansIn(text);
     const normalized = normalize(text);
     const others = normalized === text ? [] : spansIn(normalized);
@@ -100,20 +102,23 @@ export function createSecretTexts(maxForms = 100_000): SecretTexts {
     add(secret) {
       for (const form of formsOf(secret)) addForm(form);
     },
-    without(text) {
-      let rest = "";
+    redact(text) {
+      let redacted = "";
       let copied = 0;
       for (const { start, end, isBase64 } of allSpansIn(text)) {
-        rest += text.slice(copied, start);
-        rest += isBase64 ? LEFT_OUT_BASE64 : LEFT_OUT;
+        redacted += text.slice(copied, start);
+        redacted += isBase64 ? LEFT_OUT_BASE64 : LEFT_OUT;
         copied = end;
       }
-      return copied === 0 ? text : rest + text.slice(copied);
+      return copied === 0 ? text : redacted + text.slice(copied);
     },
   };
 }
 
-/** The neighbouring base64 characters hold bits of the secret, and mean nothing without it. */
+/**
+ * Extends base64 matches over adjacent base64 characters, which hold bits of the secret and cannot
+ * be decoded without it.
+ */
 function widenBase64(spans: readonly Span[], text: string): Span[] {
   const widened: Span[] = [];
   for (const span of spans) {
@@ -128,7 +133,10 @@ function widenBase64(spans: readonly Span[], text: string): Span[] {
   return widened;
 }
 
-/** @param spans sorted, and none starts after the new one */
+/**
+ * Appends a span, or merges it with the last one if they overlap.
+ * @param spans sorted; none starts after the new span
+ */
 function addSpan(spans: Span[], { start, end, isBase64 }: Span): void {
   const last = spans.at(-1);
   if (last === undefined || start >= last.end) {
@@ -143,8 +151,8 @@ function isBase64At(text: string, at: number): boolean {
   return /[\w+/-]/u.test(text.charAt(at));
 }
 
-/** Some of the characters of a head in one number. */
-function slotOf(text: string, at: number): number {
+/** A 16-bit hash of four characters of the prefix that starts at `at`. */
+function prefixHash(text: string, at: number): number {
   return (
     (text.charCodeAt(at) * 31 +
       text.charCodeAt(at + 2) * 1_021 +

@@ -2,7 +2,7 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { leaveOutSecrets } from "../../../../src/function/recording/left-out.js";
+import { redactSecrets } from "../../../../src/function/recording/redact.js";
 import {
   LEFT_OUT,
   LEFT_OUT_BASE64,
@@ -11,7 +11,7 @@ import { findPlantedSecrets } from "../../../support/planted-secret.js";
 
 const PASSWORD = 'hunter2 & "Schlüssel"\n';
 const base64 = (text: string) => Buffer.from(text).toString("base64");
-/** In two lines, as people write it. */
+/** The base64 value is wrapped across two lines, as in handwritten YAML. */
 const bytes = { password: base64(PASSWORD).replace(/.{12}/u, "$&\n") };
 const secret = { kind: "Secret", data: bytes };
 const resource = (inner: JsonObject) => ({ resource: inner });
@@ -24,8 +24,8 @@ const lastApplied = (object: JsonObject) => ({
   },
 });
 
-/** Each place of a request where a secret is at home, with the path that names it. */
-const PLACES: Readonly<Record<string, JsonObject>> = {
+/** A request for each location that can hold a secret, keyed by its field path. */
+const SECRET_LOCATIONS: Readonly<Record<string, JsonObject>> = {
   "credentials.db": {
     credentials: { db: { credentialData: { data: bytes } } },
   },
@@ -91,7 +91,7 @@ const PLACES: Readonly<Record<string, JsonObject>> = {
     { observed: { composite: resource(lastApplied(secret)) } },
 };
 
-/** The same value where nobody expects it, in every form. */
+/** Copies of the secret in ordinary fields, in every encoding. */
 const COPIES: JsonObject = {
   text: PASSWORD,
   trimmed: PASSWORD.trim(),
@@ -107,19 +107,19 @@ const COPIES: JsonObject = {
   keys: { [PASSWORD]: 1, [`${PASSWORD}!`]: 2, [base64(PASSWORD)]: { a: "b" } },
 };
 
-describe("function/recording/left-out", () => {
-  it.each(Object.entries(PLACES))(
-    "leaves out %s, and its copies in every form",
-    (path, place) => {
+describe("function/recording/redact", () => {
+  it.each(Object.entries(SECRET_LOCATIONS))(
+    "redacts %s and its copies in every encoding",
+    (path, location) => {
       const request = structuredClone({
         ...{ context: COPIES, desired: { resources: { [PASSWORD]: {} } } },
-        ...place,
+        ...location,
         ...{ meta: { tag: "c0ffee" }, requiredSchemas: {} },
       }) as JsonObject;
       request["requiredSchemas"] = {
         a: { openapiV3: structuredClone(COPIES) },
       };
-      const paths = leaveOutSecrets(request);
+      const paths = redactSecrets(request);
 
       expect(paths).toContain(path);
       expect(paths).toContain("requiredSchemas.a.openapiV3.basic");
@@ -143,7 +143,7 @@ describe("function/recording/left-out", () => {
       context: COPIES,
     });
 
-    leaveOutSecrets(request);
+    redactSecrets(request);
 
     expect(findPlantedSecrets(JSON.stringify(request))).toEqual([]);
   });
@@ -151,10 +151,10 @@ describe("function/recording/left-out", () => {
   it("keeps the data of a kind whose name only starts with Secret", () => {
     const store = { kind: "SecretStore", data: { region: "eu-central-1" } };
 
-    expect(leaveOutSecrets({ context: { store } })).toEqual([]);
+    expect(redactSecrets({ context: { store } })).toEqual([]);
   });
 
-  it("puts in its place what was expected there, and leaves the rest as it was", () => {
+  it("replaces secrets with a plain or base64 marker, and leaves other values unchanged", () => {
     const request: JsonObject = {
       observed: {
         composite: resource({
@@ -185,7 +185,7 @@ describe("function/recording/left-out", () => {
         },
       },
     };
-    expect(leaveOutSecrets(request)).toEqual([
+    expect(redactSecrets(request)).toEqual([
       "observed.composite.resource.spec.token",
       "observed.composite.resource.spec.pin",
       "observed.resources.secret.resource.data",
@@ -222,7 +222,7 @@ describe("function/recording/left-out", () => {
     });
   });
 
-  it("keeps what type a resource is of, whoever is called so", () => {
+  it("keeps a resource's apiVersion and kind, even if they contain a secret value", () => {
     const type = {
       apiVersion: "postgresql.sql.crossplane.io/v1alpha1",
       kind: "postgres-database",
@@ -237,7 +237,7 @@ describe("function/recording/left-out", () => {
         },
       },
     };
-    leaveOutSecrets(request);
+    redactSecrets(request);
 
     expect(request).toMatchObject({
       observed: {
@@ -248,7 +248,7 @@ describe("function/recording/left-out", () => {
     });
   });
 
-  it("keeps the fields of the protocol, whatever a Secret says", () => {
+  it("keeps protocol field names that equal a secret value", () => {
     const request: JsonObject = {
       observed: {
         resources: {
@@ -263,7 +263,7 @@ describe("function/recording/left-out", () => {
         },
       },
     };
-    leaveOutSecrets(request);
+    redactSecrets(request);
 
     expect(request).toEqual({
       observed: {
@@ -281,7 +281,7 @@ describe("function/recording/left-out", () => {
     .string({ unit: "grapheme", maxLength: 20 })
     .map((text) => `hunter2-${text}-${text.length}`);
 
-  it("leaves no value of a Secret in any text or key, wherever the Secret is", () => {
+  it("leaves no Secret value in any string or key, wherever the Secret is", () => {
     fc.assert(
       fc.property(
         fc.array(word, { minLength: 1, maxLength: 4 }),
@@ -304,7 +304,7 @@ describe("function/recording/left-out", () => {
             },
             context: { other: plant(other as JsonValue, choose, value) },
           };
-          leaveOutSecrets(request);
+          redactSecrets(request);
 
           expect(findPlantedSecrets(JSON.stringify(request))).toEqual([]);
         },
@@ -312,7 +312,7 @@ describe("function/recording/left-out", () => {
     );
   });
 
-  /** Puts values, and Secrets with values, in place of some of the leaves and names. */
+  /** Replaces random leaves and keys with secret values and Secrets. */
   function plant(
     tree: JsonValue,
     choose: () => number,
@@ -341,19 +341,19 @@ describe("function/recording/left-out", () => {
 
   it.each([
     {
-      name: "texts that look like secrets",
+      name: "partial matches",
       data: { a: `${"a".repeat(100_000)}b` },
       text: "a".repeat(1_000_000),
     },
     {
-      name: "secrets",
+      name: "secret values",
       data: Object.fromEntries(
         Array.from({ length: 100_000 }, (_, i) => [`k${i}`, `hunter2-${i}`]),
       ),
       text: "",
     },
-  ])("gives up a request with too many $name", ({ data, text }) => {
+  ])("refuses a request with too many $name", ({ name, data, text }) => {
     const request = { context: { kind: "Secret", stringData: data, text } };
-    expect(() => leaveOutSecrets(request)).toThrow("too m");
+    expect(() => redactSecrets(request)).toThrow(`too many ${name}`);
   });
 });
