@@ -20,13 +20,13 @@ import {
   parseMode,
   parseNanos,
   parseOnOff,
-  parsePageAddress,
+  parseOptionalAddress,
   parsePath,
   parsePeers,
   parseProfile,
   parseSize,
   parseTimeoutMs,
-  parseWholeNumber,
+  parseInteger,
   type FlagParser,
   type SignedManifestsMode,
 } from "./flag-values.js";
@@ -37,16 +37,16 @@ const kib = 1024;
 const mib = 1024 * kib;
 const gib = 1024 * mib;
 
-/** Threads beyond the machine's cores only take turns. */
+/** A sanity limit: more threads than cores add no throughput. */
 const maxEngineWorkers = 1_024;
 
-/** The flags, read and checked. Sizes in bytes, times in milliseconds. */
+/** The parsed and validated flags. Sizes are in bytes, times in milliseconds. */
 export interface Config {
   readonly address: { readonly host: string | null; readonly port: number };
   readonly insecure: boolean;
   readonly tlsCertsDir: string | null;
   readonly metricsByModule: boolean;
-  /** Null = the page is not served, as with the next one. */
+  /** Null disables the endpoint. The same applies to `healthAddress`. */
   readonly metricsAddress: {
     readonly host: string | null;
     readonly port: number;
@@ -58,13 +58,13 @@ export interface Config {
   readonly debug: boolean;
   readonly maxReceiveBytes: number;
   readonly maxRequestMemoryBytes: number;
-  /** 0 = never. */
+  /** 0 = no limit. */
   readonly maxConnectionAgeMs: number;
   readonly maxConnectionAgeGraceMs: number;
   readonly ttlNanos: bigint;
   /** 0 = no minimum. */
   readonly minModuleTtlNanos: bigint;
-  /** Absolute. */
+  /** An absolute path. */
   readonly moduleDir: string | null;
   readonly maxModuleBytes: number;
   readonly allowUnpinnedTags: boolean;
@@ -72,35 +72,35 @@ export interface Config {
   readonly tagResolveIntervalMs: number;
   readonly maxTagStalenessMs: number;
   readonly accessRecheckIntervalMs: number;
-  /** Each `host` or `host:port`. */
+  /** Each entry is `host` or `host:port`. */
   readonly insecureRegistries: readonly string[];
   readonly registryCas: readonly RegistryCa[];
-  /** By registry. */
+  /** Maps a registry to its token server. */
   readonly tokenServers: ReadonlyMap<string, string>;
-  /** Where the repositories of a registry are, too, by registry. */
+  /** Maps a registry to its mirror. */
   readonly registryMirrors: ReadonlyMap<string, string>;
   readonly registryMirrorOnly: boolean;
   readonly warmModules: readonly string[];
-  /** Absolute. */
+  /** An absolute path. */
   readonly sandboxPolicyFile: string | null;
-  /** Absolute, as the next one. */
+  /** An absolute path, as is `cosignTrustedRoot`. */
   readonly cosignKey: string | null;
   readonly cosignTrustedRoot: string | null;
-  /** Absolute. */
+  /** An absolute path. */
   readonly compiledCodePublicKey: string | null;
-  /** Null = unset, which is off. */
+  /** Null = unset, which disables the check. */
   readonly signedManifests: SignedManifestsMode | null;
   readonly hostCoordinate: string | null;
-  /** Absolute, as the next two. */
+  /** An absolute path, as are the two directories below. */
   readonly signedManifestKeys: string | null;
   readonly signedManifestDir: string | null;
   readonly signedManifestStateDir: string | null;
   readonly reservedAliases: readonly string[];
   readonly moduleTimeoutMs: number;
-  /** In the operator's own notation. */
+  /** The timeout as the operator wrote it, for messages. */
   readonly moduleTimeoutText: string;
   readonly moduleMemoryBytes: number;
-  /** As a Kubernetes quantity. */
+  /** The memory limit as a Kubernetes quantity, for messages. */
   readonly moduleMemoryText: string;
   readonly moduleStackBytes: number;
   /** 0 = unbounded. */
@@ -115,12 +115,12 @@ export interface Config {
   readonly incrementalCompile: boolean;
   /** 0 = unbounded. */
   readonly egressRatePerMinute: number;
-  /** 0 = as many as in a minute. */
+  /** 0 = `egressRatePerMinute`. */
   readonly egressRateBurst: number;
-  /** Contains a secret. */
+  /** May contain a password. */
   readonly egressProxy: Proxy | null;
   readonly egressProxyDns: boolean;
-  /** Absolute. */
+  /** An absolute path. */
   readonly egressCaFile: string | null;
   readonly snapshots: boolean;
   readonly engineWorkers: number;
@@ -129,7 +129,7 @@ export interface Config {
   readonly maxCachedModules: number;
   /** 0 = unbounded. */
   readonly maxCachedCodeBytes: number;
-  /** Absolute. */
+  /** An absolute path. */
   readonly cacheDir: string;
   /** 0 = unbounded. */
   readonly maxCacheBytes: number;
@@ -139,21 +139,21 @@ export interface Config {
   readonly peerAddress: Config["address"] | null;
   readonly peers: readonly { readonly host: string; readonly port: number }[];
   readonly peerTimeoutMs: number;
-  /** Absolute; null = no request is recorded. */
+  /** An absolute path; null disables recording. */
   readonly recordDir: string | null;
-  /** Composite resources of one module. */
+  /** The maximum number of recorded XRs per module. */
   readonly recordMax: number;
   readonly recordMaxBytes: number;
   /** 0 = no response cache. */
   readonly responseCacheBytes: number;
 }
 
-/** Thrown when a flag or variable cannot be honoured; the process must not start. */
+/** Thrown for an invalid flag or environment variable. The process must not start. */
 export class ConfigError extends WasmFunctionError<"flag-invalid"> {
   override readonly name = "ConfigError";
 }
 
-/** What the environment says; an empty variable counts as unset. */
+/** Environment variables. An empty value is treated as unset. */
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 const allNames: readonly FlagName[] = flags.map(({ name }) => name);
@@ -162,9 +162,9 @@ const allNames: readonly FlagName[] = flags.map(({ name }) => name);
 const envFlags = new WeakMap<Command, readonly FlagName[]>();
 
 /**
- * Declares the flags of the table on a command: all of them, as `serve` has them, or those named, of
- * a command that ends by itself. A switch may be given as `--name`, `--no-name` and, like in Go,
- * `--name=false`, but never as `--name false`; the last one wins.
+ * Declares flags from the table on a command: all of them for `serve`, or the named ones for other
+ * commands. A boolean flag accepts `--name`, `--no-name` and, as in Go, `--name=false`, but not
+ * `--name false`. The last occurrence wins.
  */
 export function addFlags(
   command: Command,
@@ -181,32 +181,38 @@ export function addFlags(
       ...(names.some((name) => name === flag.name) ? [flag.env] : []),
       ...(flag.default === null ? [] : [`default ${flag.default}`]),
     ].join(", ");
-    const once = names === allNames ? undefined : flag.onceHelp;
-    const help = `${once ?? flag.help}${notes && ` (${notes})`}`;
-    // Also those that are not shown: the help has its groups in the order in which they come up.
+    const commandHelp = names === allNames ? undefined : flag.cliHelp;
+    const help = `${commandHelp ?? flag.help}${notes && ` (${notes})`}`;
+    // Hidden options get a group too, because help lists groups in order of first appearance.
     const add = (text: string, description?: string) => {
       const option = new Option(text, description);
       if (description === undefined) option.hideHelp();
-      if (flag.repeatable) option.argParser(joined);
+      if (flag.repeatable) option.argParser(appendValue);
       command.addOption(option.helpGroup(`${flag.group}:`));
     };
     add(`${short}--${flag.name}${value}`, help);
     if (flag.unit === null) add(`--no-${flag.name}`);
     if (flag.alias !== undefined) add(`--${flag.alias}${value}`);
   }
-  readSwitchValues(command, declared);
+  acceptBooleanValues(command, declared);
   return command;
 }
 
-/** Has a command take `--name=true` and `--name=false` for `--name` and `--no-name`. */
-function readSwitchValues(command: Command, declared: readonly Flag[]): void {
+/**
+ * Rewrites `--name=true` and `--name=false` to `--name` and `--no-name` before the command parses
+ * them.
+ */
+function acceptBooleanValues(
+  command: Command,
+  declared: readonly Flag[],
+): void {
   const names = new Map<string, string>();
   for (const { name, short, unit } of declared) {
     if (unit !== null) continue;
     names.set(`--${name}`, name);
     if (short !== undefined) names.set(`-${short}`, name);
   }
-  const spelled = (argument: string): string => {
+  const normalize = (argument: string): string => {
     const [option = "", ...rest] = argument.split("=");
     const name = names.get(option);
     if (name === undefined || rest.length === 0) return argument;
@@ -219,15 +225,15 @@ function readSwitchValues(command: Command, declared: readonly Flag[]): void {
   command.parseOptions = (argv) => {
     const end = argv.includes("--") ? argv.indexOf("--") : argv.length;
     return parseOptions([
-      ...argv.slice(0, end).map(spelled),
+      ...argv.slice(0, end).map(normalize),
       ...argv.slice(end),
     ]);
   };
 }
 
 /**
- * The configuration that a parsed command with {@link addFlags} and environment ask for.
- * A flag that it does not have is at its default, whatever its variable says.
+ * Builds the configuration from a parsed command (see {@link addFlags}) and the environment. A flag
+ * that the command does not declare keeps its default, even if its environment variable is set.
  * @throws ConfigError flag-invalid
  */
 export function configFrom(command: Command, env: Environment): Config {
@@ -250,9 +256,11 @@ export function configFrom(command: Command, env: Environment): Config {
     insecure: required("insecure", parseBoolean),
     tlsCertsDir: optional("tls-certs-dir", parsePath),
     metricsAddress: Object.freeze(
-      optional("metrics-address", parsePageAddress),
+      optional("metrics-address", parseOptionalAddress),
     ),
-    healthAddress: Object.freeze(optional("health-address", parsePageAddress)),
+    healthAddress: Object.freeze(
+      optional("health-address", parseOptionalAddress),
+    ),
     metricsByModule: required("metrics-by-module", parseBoolean),
     debug: required("debug", parseBoolean),
     maxReceiveBytes: required(
@@ -322,41 +330,38 @@ export function configFrom(command: Command, env: Environment): Config {
     ).bytes,
     egressRatePerMinute: required(
       "egress-rate-limit-per-minute",
-      parseWholeNumber(0),
+      parseInteger(0),
     ),
-    egressRateBurst: required("egress-rate-limit-burst", parseWholeNumber(0)),
+    egressRateBurst: required("egress-rate-limit-burst", parseInteger(0)),
     egressProxy: optional("egress-proxy", parseProxyUrl),
     egressProxyDns: required("egress-proxy-dns", parseBoolean),
     egressCaFile: optional("egress-ca", parsePath),
-    maxConcurrentRuns: required("max-concurrent-runs", parseWholeNumber(0)),
+    maxConcurrentRuns: required("max-concurrent-runs", parseInteger(0)),
     maxTotalRunMemoryBytes: required("max-total-run-memory", unboundedOrSize)
       .bytes,
     maxTotalCompileMemoryBytes: required(
       "max-total-compile-memory",
       unboundedOrSize,
     ).bytes,
-    maxConcurrentCompiles: required(
-      "max-concurrent-compiles",
-      parseWholeNumber(1),
-    ),
+    maxConcurrentCompiles: required("max-concurrent-compiles", parseInteger(1)),
     fastFirstCompile: required("fast-first-compile", parseBoolean),
     incrementalCompile: required("incremental-compile", parseOnOff),
     snapshots: required("snapshots", parseOnOff),
     engineWorkers:
-      optional("engine-workers", parseWholeNumber(1, maxEngineWorkers)) ??
+      optional("engine-workers", parseInteger(1, maxEngineWorkers)) ??
       Math.max(1, availableParallelism() - 1),
     enableMemoryCache: required("enable-memory-cache", parseBoolean),
-    maxCachedModules: required("max-cached-modules", parseWholeNumber(0)),
+    maxCachedModules: required("max-cached-modules", parseInteger(0)),
     maxCachedCodeBytes: required("max-cached-code-size", unboundedOrSize).bytes,
     cacheDir: required("cache-dir", parsePath),
     maxCacheBytes: required("max-cache-size", unboundedOrSize).bytes,
     artifactKeyFile: optional("artifact-key-file", parsePath),
     trustCacheDir: required("trust-cache-dir", parseBoolean),
-    peerAddress: Object.freeze(optional("peer-address", parsePageAddress)),
+    peerAddress: Object.freeze(optional("peer-address", parseOptionalAddress)),
     peers: Object.freeze(optional("peers", parsePeers) ?? []),
     peerTimeoutMs: required("peer-timeout", parseTimeoutMs).ms,
     recordDir: optional("record-dir", parsePath),
-    recordMax: required("record-max", parseWholeNumber(1)),
+    recordMax: required("record-max", parseInteger(1)),
     recordMaxBytes: required(
       "record-max-size",
       parseSize("MB", { minBytes: mib, maxBytes: 64 * gib }),
@@ -365,38 +370,40 @@ export function configFrom(command: Command, env: Environment): Config {
 }
 
 /**
- * What follows a flag's name in messages: ` (MODULE_DIR)`, its variable, unless its value is from the
- * command line.
+ * The suffix for a flag's name in messages: its environment variable, such as ` (MODULE_DIR)`, or
+ * "" if the value came from the command line.
  */
 export function originOf(name: FlagName, command: Command): string {
   const flag = findFlag(name);
-  if (flag === undefined || givenText(flag, command) !== undefined) return "";
+  if (flag === undefined || commandLineValue(flag, command) !== undefined)
+    return "";
   return ` (${flag.env})`;
 }
 
-/** Whether the command line or the environment has a value for a flag, which else is at its default. */
+/** Whether a flag is set on the command line or in the environment. */
 export function isGiven(
   name: FlagName,
   command: Command,
   env: Environment,
 ): boolean {
   const flag = findFlag(name);
-  return flag !== undefined && setText(flag, command, env) !== undefined;
+  return flag !== undefined && explicitValue(flag, command, env) !== undefined;
 }
 
-/** The command line's value, else the environment's where the command reads it. */
-function setText(
+/** The command-line value, or else the environment variable if the command reads it. */
+function explicitValue(
   flag: Flag,
   command: Command,
   env: Environment,
 ): string | undefined {
   const readsEnv = envFlags.get(command)?.some((name) => name === flag.name);
   return (
-    givenText(flag, command) ?? (readsEnv ? nonEmpty(env[flag.env]) : undefined)
+    commandLineValue(flag, command) ??
+    (readsEnv ? nonEmpty(env[flag.env]) : undefined)
   );
 }
 
-/** `null` when neither command line, environment nor table has a value. */
+/** Returns `null` if the flag is unset and has no default. */
 function readFlag<T>(
   name: FlagName,
   parse: FlagParser<T>,
@@ -405,7 +412,7 @@ function readFlag<T>(
 ): T | null {
   const flag = findFlag(name);
   if (flag === undefined) return throwUnset(name);
-  const text = setText(flag, command, env) ?? flag.default;
+  const text = explicitValue(flag, command, env) ?? flag.default;
   if (text === null) return null;
   const result = parse(text);
   if (result.kind === "ok") return result.value;
@@ -418,8 +425,8 @@ function findFlag(name: FlagName): Flag | undefined {
   return flags.find((each) => each.name === name);
 }
 
-/** What the command line says, under either name. */
-function givenText(
+/** The command-line value, under the flag's name or its alias. */
+function commandLineValue(
   { name, alias }: Flag,
   command: Command,
 ): string | undefined {
@@ -433,7 +440,7 @@ function refusal(flag: string, expected: string, text: string): ConfigError {
   );
 }
 
-/** A switch is as if its text had been given. */
+/** An option's value as a string. Boolean flags become "true" or "false". */
 function optionText(
   command: Command,
   name: string | undefined,
@@ -447,7 +454,7 @@ function optionText(
   return typeof value === "string" ? value : undefined;
 }
 
-function joined(value: string, before: string | undefined): string {
+function appendValue(value: string, before: string | undefined): string {
   return before === undefined ? value : `${before},${value}`;
 }
 
@@ -459,7 +466,7 @@ function throwUnset(name: string): never {
   throw new ConfigError("flag-invalid", `--${name} has no value`);
 }
 
-/** Without a limit the system says 0, or more than there is. */
+/** Without a cgroup limit, `constrainedMemory` returns 0 or more than the machine has. */
 function availableMemoryBytes(): number {
   const limitBytes = process.constrainedMemory();
   return limitBytes > 0 ? Math.min(limitBytes, totalmem()) : totalmem();

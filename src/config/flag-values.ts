@@ -12,15 +12,14 @@ import {
   type RegistryCa,
 } from "../loader/reference/index.js";
 
-/** What a flag's text means, or what was expected instead. */
+/** A parsed flag value, or a description of the expected format. */
 export type FlagValue<T> =
   | { readonly kind: "ok"; readonly value: T }
   | { readonly kind: "error"; readonly expected: string };
 
-/** Reads the text of a flag. */
 export type FlagParser<T> = (text: string) => FlagValue<T>;
 
-/** Bytes, and the same in the notation of Kubernetes. */
+/** A size in bytes and as a Kubernetes quantity. */
 export interface Size {
   readonly bytes: number;
   readonly text: string;
@@ -53,7 +52,7 @@ export const parseProxyUrl: FlagParser<Proxy> = (text) => {
     : ok(proxy);
 };
 
-/** What is done with what the signed module manifests say. */
+/** The value of `--signed-manifests`. */
 export type SignedManifestsMode = "audit" | "enforce" | "off";
 
 export const parseMode: FlagParser<SignedManifestsMode> = (text) =>
@@ -64,14 +63,17 @@ export const parseMode: FlagParser<SignedManifestsMode> = (text) =>
 export const parseProfile: FlagParser<"restricted"> = (text) =>
   text === "restricted" ? ok(text) : expected("restricted");
 
-/** What Go's strconv.ParseBool takes, so that one environment fits every function. */
+/**
+ * Accepts the same values as Go's strconv.ParseBool, so that one environment works for all
+ * functions.
+ */
 export const parseBoolean: FlagParser<boolean> = (text) => {
   if (/^(?:1|t|T|true|TRUE|True)$/.test(text)) return ok(true);
   if (/^(?:0|f|F|false|FALSE|False)$/.test(text)) return ok(false);
   return expected("true or false");
 };
 
-/** `on` and `off`, and what else says yes or no. */
+/** Accepts `on`, `off` and any boolean value. */
 export const parseOnOff: FlagParser<boolean> = (text) => {
   if (/^on$/i.test(text)) return ok(true);
   if (/^off$/i.test(text)) return ok(false);
@@ -79,19 +81,16 @@ export const parseOnOff: FlagParser<boolean> = (text) => {
   return value.kind === "ok" ? value : expected("on or off");
 };
 
-/** A whole number within bounds, of at most seven digits. */
-export function parseWholeNumber(
-  min: number,
-  max = 1_000_000,
-): FlagParser<number> {
+/** An integer from `min` to `max`, of at most seven digits. */
+export function parseInteger(min: number, max = 1_000_000): FlagParser<number> {
   return (text) => {
     const number = /^[0-9]{1,7}$/.test(text) ? Number(text) : NaN;
     if (number >= min && number <= max) return ok(number);
-    return expected(`a whole number from ${min} to ${max}`);
+    return expected(`an integer from ${min} to ${max}`);
   };
 }
 
-/** `MB` and `KB` are what they are in the flags of other functions: 1024² and 1024 bytes. */
+/** As in other functions' flags, `MB` is 1024² bytes and `KB` is 1024 bytes. */
 const units = {
   MB: { bytes: 1024 * 1024, suffix: "Mi", example: "64Mi" },
   KB: { bytes: 1024, suffix: "Ki", example: "512Ki" },
@@ -99,17 +98,16 @@ const units = {
 
 type Unit = keyof typeof units;
 
-/** What a size may be, in bytes. */
 export interface SizeBounds {
   readonly minBytes: number;
   readonly maxBytes: number;
-  /** Whether it may be 0 besides. */
+  /** Whether 0 is also allowed. */
   readonly orZero?: true;
 }
 
 /**
- * A whole number in the flag's unit, or a Kubernetes quantity with a suffix: `1.5` and `1e3` are
- * quantities too, but of bytes, and whoever writes them beside `1000` means the unit.
+ * An integer in the flag's unit, or a Kubernetes quantity with a suffix. `1.5` and `1e3` are
+ * refused: as quantities they mean bytes, but a user would expect the flag's unit, as with `1000`.
  */
 export function parseSize(
   unit: Unit,
@@ -128,12 +126,15 @@ export function parseSize(
       return ok({ bytes, text: inUnit });
     }
     return expected(
-      `${unit} as a whole number or a quantity with a suffix such as ${example}, ${bounds}`,
+      `${unit} as an integer or a quantity with a suffix such as ${example}, ${bounds}`,
     );
   };
 }
 
-/** `1 to 2047 MB`, or `64Ki to 65536 MB` where the lower one is not whole. */
+/**
+ * Formats the bounds as `1 to 2047 MB`, or as `64Ki to 65536 MB` if the minimum is a fraction of
+ * the unit.
+ */
 function boundsText(minBytes: number, maxBytes: number, unit: Unit): string {
   const { bytes } = units[unit];
   const isWhole = minBytes % bytes === 0;
@@ -143,10 +144,10 @@ function boundsText(minBytes: number, maxBytes: number, unit: Unit): string {
 
 const nanosPerMs = 1_000_000;
 
-/** What a Go duration can hold, in whole hours. */
+/** The longest Go duration, in whole hours. */
 const maxGoHours = 2_562_047;
 
-/** A Go duration of 0 or more; nanoseconds. */
+/** Parses a non-negative Go duration to nanoseconds. */
 export const parseNanos: FlagParser<bigint> = (text) => {
   const duration = parseGoDuration(text);
   if (duration.kind === "ok" && duration.nanos >= 0n) return ok(duration.nanos);
@@ -156,7 +157,7 @@ export const parseNanos: FlagParser<bigint> = (text) => {
 /** Ten years. */
 const maxHours = 10 * 366 * 24;
 
-/** A Go duration from 0 to ten years; milliseconds, rounded up. */
+/** Parses a Go duration from 0 to ten years to milliseconds, rounded up. */
 export const parseDurationMs: FlagParser<number> = (text) => {
   const duration = parseGoDuration(text);
   const nanos = duration.kind === "ok" ? Number(duration.nanos) : NaN;
@@ -165,7 +166,7 @@ export const parseDurationMs: FlagParser<number> = (text) => {
   return expected(`a duration such as 10m or 1h, from 0 to ${maxHours}h`);
 };
 
-/** A Go duration of at least a nanosecond and at most a day; milliseconds, rounded up. */
+/** Parses a positive Go duration of at most a day to milliseconds, rounded up. */
 export const parseTimeoutMs: FlagParser<{ ms: number; text: string }> = (
   text,
 ) => {
@@ -176,7 +177,7 @@ export const parseTimeoutMs: FlagParser<{ ms: number; text: string }> = (
   return expected("a duration such as 30s, more than 0 and at most 24h");
 };
 
-/** `host:port`, `[ipv6]:port`, or `:port` for every address. */
+/** `host:port`, `[ipv6]:port`, or `:port` for all interfaces. */
 export const parseAddress: FlagParser<{ host: string | null; port: number }> = (
   text,
 ) => {
@@ -192,15 +193,18 @@ export const parseAddress: FlagParser<{ host: string | null; port: number }> = (
   return ok({ host: host === "" ? null : host, port });
 };
 
-/** The same, or nothing, which is null: nobody listens. */
-export const parsePageAddress: FlagParser<
+/** Like {@link parseAddress}, but an empty string gives null, which disables the listener. */
+export const parseOptionalAddress: FlagParser<
   {
     host: string | null;
     port: number;
   } | null
 > = (text) => (text === "" ? ok(null) : parseAddress(text));
 
-/** Comma-separated `name:port`. Empty text is no peers, so that a later flag can override an earlier one. */
+/**
+ * Comma-separated `name:port`. An empty string means no peers, so that a later flag can override an
+ * earlier one.
+ */
 export const parsePeers: FlagParser<
   readonly { host: string; port: number }[]
 > = (text) => {
@@ -218,14 +222,14 @@ export const parsePeers: FlagParser<
   return ok(peers);
 };
 
-/** Hosts, `host[:port]`, with commas between. */
+/** Comma-separated `host[:port]`. */
 export const parseHosts: FlagParser<readonly string[]> = (text) => {
   const hosts = parseInsecureHosts(text);
   if (hosts.kind === "ok") return hosts;
   return expected(`host[:port], comma-separated (${hosts.message})`);
 };
 
-/** Files of certificate authorities, `host[:port]=file`, with commas between; files absolute. */
+/** Comma-separated `host[:port]=file` pairs of registry and CA file. Paths are made absolute. */
 export const parseCas: FlagParser<readonly RegistryCa[]> = (text) => {
   const cas = parseRegistryCas(text);
   if (cas.kind === "ok")
@@ -233,7 +237,7 @@ export const parseCas: FlagParser<readonly RegistryCa[]> = (text) => {
   return expected(`host[:port]=file, comma-separated (${cas.message})`);
 };
 
-/** Registries and their token servers, `host[:port]=host[:port]`, with commas between. */
+/** Comma-separated `host[:port]=host[:port]` pairs of registry and token server. */
 export const parseHostPairs: FlagParser<ReadonlyMap<string, string>> = (
   text,
 ) => {
@@ -244,7 +248,7 @@ export const parseHostPairs: FlagParser<ReadonlyMap<string, string>> = (
   );
 };
 
-/** Registries and their mirrors, `host[:port]=host[:port][/path]`, with commas between. */
+/** Comma-separated `host[:port]=host[:port][/path]` pairs of registry and mirror. */
 export const parseMirrorPairs: FlagParser<ReadonlyMap<string, string>> = (
   text,
 ) => {
@@ -255,7 +259,7 @@ export const parseMirrorPairs: FlagParser<ReadonlyMap<string, string>> = (
   );
 };
 
-/** Texts with commas between; blanks around them do not count. */
+/** Comma-separated strings. Surrounding whitespace is trimmed. */
 export const parseList: FlagParser<readonly string[]> = (text) => {
   const items = text.split(",").map((item) => item.trim());
   if (!items.includes("")) return ok(items);

@@ -1,25 +1,25 @@
-/** One line of the flag table. */
+/** One entry of the flag table. */
 export interface Flag {
   readonly name: string;
-  /** Another spelling that is understood, but not shown. */
+  /** An alternative name that is accepted but hidden from help. */
   readonly alias?: string;
-  /** One letter. */
+  /** A single-letter name. */
   readonly short?: string;
   readonly env: string;
   /** `null` = unset. */
   readonly default: string | null;
-  /** What its value is; `null` = a switch. */
+  /** The value's placeholder in help; `null` = a boolean flag. */
   readonly unit: string | null;
   readonly help: string;
-  /** What commands that end by themselves say instead. */
-  readonly onceHelp?: string;
+  /** The help text for commands other than `serve`, if it differs. */
+  readonly cliHelp?: string;
   /** May be given more than once; its values are joined by commas. */
   readonly repeatable?: true;
   readonly group:
     "Cache" | "Egress" | "Limits" | "Modules" | "Policy" | "Server";
 }
 
-/** Every flag of `serve`. A flag wins over its environment variable, that over the default. */
+/** Every flag of `serve`. Precedence: command line, environment variable, default. */
 // prettier-ignore
 export const flags = [
   { name: "address", env: "ADDRESS", default: ":9443", unit: "host:port", group: "Server", help: "gRPC listen address; :port listens on all interfaces, and port 0 selects a free port" },
@@ -35,7 +35,7 @@ export const flags = [
   { name: "ttl", env: "TTL", default: "60s", unit: "duration", group: "Server", help: "TTL of the runtime's own responses, and of module responses without meta" },
   { name: "min-module-ttl", env: "MIN_MODULE_TTL", default: "10s", unit: "duration", group: "Server", help: "minimum response TTL of a module chosen by module.from; a shorter non-zero TTL is raised to it, and 0 disables the minimum" },
   { name: "response-cache-size", env: "RESPONSE_CACHE_SIZE", default: "64", unit: "MB", group: "Server", help: "memory for the cached responses of steps that set responseCache; 0 disables the cache" },
-  { name: "debug", short: "d", env: "DEBUG", default: "false", unit: null, group: "Server", help: "enable debug logs, and log human-readable text instead of JSON", onceHelp: "print the debug logs of modules, which may contain secrets" },
+  { name: "debug", short: "d", env: "DEBUG", default: "false", unit: null, group: "Server", help: "enable debug logs, and log human-readable text instead of JSON", cliHelp: "print the debug logs of modules, which may contain secrets" },
   { name: "module-dir", env: "MODULE_DIR", default: null, unit: "dir", group: "Modules", help: "directory of Path modules; if unset, Path modules are refused" },
   { name: "max-module-size", env: "MAX_MODULE_SIZE", default: "128", unit: "MB", group: "Modules", help: "maximum size of a module" },
   { name: "allow-unpinned-tags", env: "ALLOW_UNPINNED_TAGS", default: "false", unit: null, group: "Modules", help: "allow OCI references with a tag and no digest" },
@@ -48,16 +48,16 @@ export const flags = [
   { name: "registry-mirror", env: "REGISTRY_MIRROR", default: null, unit: "host[:port]=host[:port][/path],…", repeatable: true, group: "Modules", help: "a registry and its mirror, such as ghcr.io=registry.example.org/ghcr. The mirror is tried first, with the runtime's own credential for it; repeatable" },
   { name: "registry-mirror-only", env: "REGISTRY_MIRROR_ONLY", default: "false", unit: null, group: "Modules", help: "never fall back from a mirror to its upstream registry" },
   { name: "warm-modules", env: "WARM_MODULES", default: null, unit: "ref,…", repeatable: true, group: "Modules", help: "modules to preload before the runtime is ready, as OCI references with a digest or path:<file>; repeatable" },
-  { name: "sandbox-policy-file", env: "SANDBOX_POLICY_FILE", default: null, unit: "file", group: "Policy", help: "the operator's Cedar policy; reloaded on change and on SIGHUP. If unset, modules get no permissions", onceHelp: "the operator's Cedar policy. If unset, modules get no permissions" },
+  { name: "sandbox-policy-file", env: "SANDBOX_POLICY_FILE", default: null, unit: "file", group: "Policy", help: "the operator's Cedar policy; reloaded on change and on SIGHUP. If unset, modules get no permissions", cliHelp: "the operator's Cedar policy. If unset, modules get no permissions" },
   { name: "module-from-profile", env: "MODULE_FROM_PROFILE", default: null, unit: "profile", group: "Policy", help: "restricted applies the restricted profile to every module.from step, whatever its Input specifies" },
-  { name: "cosign-key", env: "COSIGN_KEY", default: null, unit: "file", group: "Policy", help: "PEM public keys for verifying cosign signatures; reloaded on change. All modules must be signed unless --sandbox-policy-file is set, in which case its requireSignature rules decide", onceHelp: "PEM public keys for verifying cosign signatures. All modules must be signed unless --sandbox-policy-file is set, in which case its requireSignature rules decide" },
-  { name: "cosign-trusted-root", env: "COSIGN_TRUSTED_ROOT", default: null, unit: "file", group: "Policy", help: "Sigstore trusted_root.json for verifying keyless signatures of signers that the policy trusts (trustSigner); reloaded on change", onceHelp: "Sigstore trusted_root.json for verifying keyless signatures of signers that the policy trusts (trustSigner)" },
-  { name: "compiled-code-public-key", env: "COMPILED_CODE_PUBLIC_KEY", default: null, unit: "file", group: "Policy", help: "Ed25519 public keys in PEM; reloaded on change. Precompiled code that one of them signed is used instead of compiling the module", onceHelp: "Ed25519 public keys in PEM; precompiled code that one of them signed is used instead of compiling the module" },
+  { name: "cosign-key", env: "COSIGN_KEY", default: null, unit: "file", group: "Policy", help: "PEM public keys for verifying cosign signatures; reloaded on change. All modules must be signed unless --sandbox-policy-file is set, in which case its requireSignature rules decide", cliHelp: "PEM public keys for verifying cosign signatures. All modules must be signed unless --sandbox-policy-file is set, in which case its requireSignature rules decide" },
+  { name: "cosign-trusted-root", env: "COSIGN_TRUSTED_ROOT", default: null, unit: "file", group: "Policy", help: "Sigstore trusted_root.json for verifying keyless signatures of signers that the policy trusts (trustSigner); reloaded on change", cliHelp: "Sigstore trusted_root.json for verifying keyless signatures of signers that the policy trusts (trustSigner)" },
+  { name: "compiled-code-public-key", env: "COMPILED_CODE_PUBLIC_KEY", default: null, unit: "file", group: "Policy", help: "Ed25519 public keys in PEM; reloaded on change. Precompiled code that one of them signed is used instead of compiling the module", cliHelp: "Ed25519 public keys in PEM; precompiled code that one of them signed is used instead of compiling the module" },
   { name: "egress-rate-limit-per-minute", env: "EGRESS_RATE_LIMIT_PER_MINUTE", default: "0", unit: "n", group: "Limits", help: "maximum HTTP requests per minute across all runs of one module; 0 is unlimited" },
   { name: "egress-rate-limit-burst", env: "EGRESS_RATE_LIMIT_BURST", default: "0", unit: "n", group: "Limits", help: "burst size of the egress rate limit; 0 uses the per-minute limit" },
   { name: "signed-manifests", env: "SIGNED_MANIFESTS", default: null, unit: "mode", group: "Policy", help: "enforce runs only modules that a signed module manifest declares; audit logs what enforce would refuse; off, the default, checks nothing" },
   { name: "host-coordinate", env: "HOST_COORDINATE", default: null, unit: "name", group: "Policy", help: "name that identifies this host in signed module manifests" },
-  { name: "signed-manifest-keys", env: "SIGNED_MANIFEST_KEYS", default: null, unit: "file", group: "Policy", help: "keys whose signed module manifests are trusted; reloaded on change", onceHelp: "keys whose signed module manifests are trusted" },
+  { name: "signed-manifest-keys", env: "SIGNED_MANIFEST_KEYS", default: null, unit: "file", group: "Policy", help: "keys whose signed module manifests are trusted; reloaded on change", cliHelp: "keys whose signed module manifests are trusted" },
   { name: "signed-manifest-dir", env: "SIGNED_MANIFEST_DIR", default: null, unit: "dir", group: "Policy", help: "directory to which signed module manifests are delivered; the runtime only reads it" },
   { name: "signed-manifest-state-dir", env: "SIGNED_MANIFEST_STATE_DIR", default: null, unit: "dir", group: "Policy", help: "directory that records applied signed module manifests; created if missing" },
   { name: "reserved-alias", env: "RESERVED_ALIAS", default: null, unit: "namespace,…", repeatable: true, group: "Policy", help: "aliases that signed module manifests cannot use; repeatable" },

@@ -2,20 +2,22 @@ import { Option, type Command } from "commander";
 
 import { ConfigError, type Environment } from "./config.js";
 
-/** A flag of another function-wasm whose feature is missing here. */
+/** A flag of another function-wasm implementation for a feature that this one lacks. */
 export interface UnsupportedFlag {
   readonly name: string;
-  /** `null` = it has none. */
+  /** `null` = no environment variable. */
   readonly env: string | null;
-  /** Its value that asks for nothing more than there is, and so is honoured; `null` = it has none. */
+  /**
+   * The one accepted value, which requests nothing unsupported; `null` = every value is refused.
+   */
   readonly off: string | null;
-  /** Completes "not supported: ". */
+  /** Follows "not supported: " in the error message. */
   readonly why: string;
 }
 
 /**
- * What may stand in a configuration that was written for one. None of these is ignored: whoever
- * sets one to more than its `off` relies on it.
+ * These flags may appear in configurations written for another implementation. They are refused
+ * instead of ignored, because an operator who sets one relies on its feature.
  */
 // prettier-ignore
 export const unsupportedFlags: readonly UnsupportedFlag[] = [
@@ -25,14 +27,14 @@ export const unsupportedFlags: readonly UnsupportedFlag[] = [
   { name: "profile-guests", env: null, off: null, why: "modules are not profiled" },
 ];
 
-/** Declares them on a command, hidden, so that they can be refused by name. */
+/** Declares the unsupported flags as hidden options, so that they get a specific error. */
 export function addUnsupportedFlags(command: Command): Command {
   for (const { name } of unsupportedFlags) command.addOption(optionOf(name));
   return command;
 }
 
 /**
- * Refuses those that a parsed command or the environment sets.
+ * Refuses any unsupported flag that is set on the command line or in the environment.
  * @throws ConfigError flag-invalid
  */
 export function refuseUnsupportedFlags(

@@ -4,50 +4,54 @@ import type { AddressPrefix, DialRules } from "../common/ports.js";
 
 type Address = ipaddr.IPv4 | ipaddr.IPv6;
 
-/** What the operator's log says of an address beside itself. */
-export interface Verdict {
-  readonly isOpen: boolean;
-  /** The `dialAddress` rule that decided, or the name of the range that is closed by default. */
+export interface AddressDecision {
+  readonly isAllowed: boolean;
+  /**
+   * The `dialAddress` rule that decided, or the name of the range that is blocked by default.
+   * Logged for the operator.
+   */
   readonly decidedBy: string | null;
 }
 
-/** Judges an address as text. */
-export type AddressJudge = (address: string) => Verdict;
+/** Decides whether a module may connect to an IP address. */
+export type AddressFilter = (address: string) => AddressDecision;
 
-/** All that was given out, or ever will be, for the whole Internet. */
+/** The global unicast range, which holds all public IPv6 addresses. */
 const GLOBAL_IPV6 = ipaddr.IPv6.parseCIDR("2000::/3");
-/** IPv4-compatible, with the unspecified address and loopback. */
+/** IPv4-compatible addresses. The range includes the unspecified and loopback addresses. */
 const COMPATIBLE_IPV6 = ipaddr.IPv6.parseCIDR("::/96");
-/** What an IPv6-only network reaches IPv4 servers by. */
+/** The well-known NAT64 prefix, through which IPv6-only networks reach IPv4 servers. */
 const NAT64 = ipaddr.IPv6.parseCIDR("64:ff9b::/96");
 /** Azure's WireServer: a public address that serves a VM's configuration and certificates. */
 const AZURE_PLATFORM = "168.63.129.16";
 
 /**
- * An address is open when it is one of the whole Internet, or a rule permits it, and no rule forbids
- * it. One with an IPv4 address inside is open when both are: a translator on the way, or the system,
- * may send the packet there.
+ * SSRF protection. An address is allowed if it is public or a rule permits it, and no rule forbids
+ * it. An IPv6 address that embeds an IPv4 address is allowed only if both are, because the kernel
+ * or a translator may deliver the packet to the IPv4 address.
  */
-export function createAddressJudge(rules: DialRules): AddressJudge {
+export function createAddressFilter(rules: DialRules): AddressFilter {
   const forbids = rules.forbid.map(parsePrefix);
   const permits = rules.permit.map(parsePrefix);
 
   return (text) => {
-    if (!ipaddr.isValid(text)) return { isOpen: false, decidedBy: "invalid" };
+    if (!ipaddr.isValid(text))
+      return { isAllowed: false, decidedBy: "invalid" };
     const address = ipaddr.parse(withoutDots(text));
-    const inside = address instanceof ipaddr.IPv6 ? ipv4Inside(address) : [];
-    const all = [address, ...inside];
+    const embedded =
+      address instanceof ipaddr.IPv6 ? embeddedIpv4(address) : [];
+    const all = [address, ...embedded];
     const forbid = forbids.find((rule) => all.some((one) => isIn(one, rule)));
     if (forbid !== undefined)
-      return { isOpen: false, decidedBy: `rule ${forbid.rule}` };
+      return { isAllowed: false, decidedBy: `rule ${forbid.rule}` };
     let decidedBy: string | null = null;
-    for (const one of all.filter((one) => !isOpenByDefault(one))) {
+    for (const one of all.filter((one) => !isPublic(one))) {
       const permit = permits.find((rule) => isIn(one, rule));
       if (permit === undefined)
-        return { isOpen: false, decidedBy: `range ${rangeOf(one)}` };
+        return { isAllowed: false, decidedBy: `range ${rangeOf(one)}` };
       decidedBy ??= `rule ${permit.rule}`;
     }
-    return { isOpen: true, decidedBy };
+    return { isAllowed: true, decidedBy };
   };
 }
 
@@ -64,11 +68,11 @@ function isIn(address: Address, { range: [network, bits] }: Prefix): boolean {
   return address.kind() === network.kind() && address.match(network, bits);
 }
 
-function isOpenByDefault(address: Address): boolean {
+function isPublic(address: Address): boolean {
   const range = address.range();
   if (address instanceof ipaddr.IPv4)
     return range === "unicast" && address.toString() !== AZURE_PLATFORM;
-  // These two are as open as the IPv4 address inside.
+  // For these two ranges, the embedded IPv4 address decides.
   if (range === "ipv4Mapped" || address.match(NAT64)) return true;
   return range === "unicast" && address.match(GLOBAL_IPV6);
 }
@@ -79,21 +83,24 @@ function rangeOf(address: Address): string {
   return range === "unicast" ? "unassigned" : range;
 }
 
-/** `::127.0.0.1`, which resolvers write, is IPv4-mapped to ipaddr.js, and is not. */
+/**
+ * Rewrites a dotted IPv4 suffix as hex. Resolvers return `::127.0.0.1`, which ipaddr.js wrongly
+ * parses as IPv4-mapped.
+ */
 function withoutDots(text: string): string {
   const url = `http://[${text}]`;
   return URL.canParse(url) ? new URL(url).hostname.slice(1, -1) : text;
 }
 
-function ipv4Inside(address: ipaddr.IPv6): ipaddr.IPv4[] {
+function embeddedIpv4(address: ipaddr.IPv6): ipaddr.IPv4[] {
   const range = address.range();
   const bytes = address.toByteArray();
   const last = bytes.slice(12);
   if (range === "unspecified" || range === "loopback") return [];
-  if (range === "rfc6052") return [new ipaddr.IPv4(translated(bytes))];
+  if (range === "rfc6052") return [new ipaddr.IPv4(nat64Ipv4(bytes))];
   if (range === "6to4") return [new ipaddr.IPv4(bytes.slice(2, 6))];
   if (range === "teredo") {
-    // The server that relays, and the client, which is written inverted.
+    // Teredo embeds the server's address and the client's address with its bits inverted.
     const client = last.map((byte) => byte ^ 0xff);
     return [new ipaddr.IPv4(bytes.slice(4, 8)), new ipaddr.IPv4(client)];
   }
@@ -104,11 +111,14 @@ function ipv4Inside(address: ipaddr.IPv6): ipaddr.IPv4[] {
   return isIpv4 ? [new ipaddr.IPv4(last)] : [];
 }
 
-/** RFC 6052, 2.2: behind a prefix of 48 bits the IPv4 address goes around byte 8, and zeros follow. */
-function translated(bytes: readonly number[]): number[] {
-  const isBehind48Bits =
+/**
+ * Extracts the IPv4 address per RFC 6052 section 2.2. After a /48 prefix, the address skips byte 8
+ * and is followed by zeros.
+ */
+function nat64Ipv4(bytes: readonly number[]): number[] {
+  const hasPrefix48 =
     bytes[5] === 1 && bytes.slice(11).every((byte) => byte === 0);
-  return isBehind48Bits
+  return hasPrefix48
     ? [...bytes.slice(6, 8), ...bytes.slice(9, 11)]
     : bytes.slice(12);
 }

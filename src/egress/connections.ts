@@ -3,23 +3,26 @@ import type { Socket } from "node:net";
 import { Client } from "undici";
 
 import type { Digest } from "../common/ports.js";
-import type { AddressJudge } from "./addresses.js";
+import type { AddressFilter } from "./addresses.js";
 import { connectOnce } from "./connect-once.js";
 import { createContinueFilter } from "./continue-filter.js";
 import type { Dialled } from "./dial.js";
 import { MAX_HEADER_BYTES } from "./headers.js";
 
-/** Who may use a connection again: the same module, under the same rules for addresses. */
-export interface Owner {
+/**
+ * The pool key. A connection is reused only by the same module, for the same origin and address
+ * rules.
+ */
+export interface PoolKey {
   readonly digest: Digest;
-  readonly judge: AddressJudge;
+  readonly addressFilter: AddressFilter;
   readonly origin: string;
 }
 
-/** One connection to one server. It never becomes another one. */
+/** A single connection to one server. It never reconnects. */
 export interface Connection {
   readonly client: Client;
-  readonly owner: Owner;
+  readonly poolKey: PoolKey;
   readonly dialled: Dialled;
   /** Call before each request. */
   expectResponse(): void;
@@ -28,75 +31,84 @@ export interface Connection {
   close(): void;
 }
 
-/** Connections wait a moment for the next request. */
-export interface Connections {
-  add(socket: Socket, owner: Owner, dialled: Dialled): Connection;
-  /** Whoever takes one has it alone. */
-  take(owner: Owner): Connection | undefined;
+/** The pool of idle keep-alive connections. */
+export interface ConnectionPool {
+  add(socket: Socket, poolKey: PoolKey, dialled: Dialled): Connection;
+  /** Removes an idle connection from the pool, for the caller's exclusive use. */
+  take(poolKey: PoolKey): Connection | undefined;
   keep(connection: Connection): void;
-  /** Closes those that nobody has. */
+  /** Closes the idle connections. */
   close(): void;
 }
 
-/** Each costs memory and a handle, and a module may ask any number of servers. */
-const MAX_UNUSED = 64;
-/** Shorter than most servers wait, even when this one wants it longer. */
-const MAX_UNUSED_MS = 4_000;
+/**
+ * Each idle connection costs memory and a file descriptor, and a module may contact any number of
+ * servers.
+ */
+const MAX_IDLE = 64;
+/**
+ * Shorter than most servers' keep-alive timeout. Applies even if a server advertises a longer one.
+ */
+const MAX_IDLE_MS = 4_000;
 
-export function createConnections(): Connections {
-  const unused = new Set<Connection>();
+export function createConnectionPool(): ConnectionPool {
+  const idle = new Set<Connection>();
   let isClosed = false;
   return {
-    add(socket, owner, dialled) {
-      const client = new Client(owner.origin, {
+    add(socket, poolKey, dialled) {
+      const client = new Client(poolKey.origin, {
         connect: connectOnce(socket),
         maxHeaderSize: MAX_HEADER_BYTES,
-        // A request has a time budget as a whole.
+        // The request's overall timeout applies instead.
         headersTimeout: 0,
         bodyTimeout: 0,
-        keepAliveTimeout: MAX_UNUSED_MS,
-        keepAliveMaxTimeout: MAX_UNUSED_MS,
+        keepAliveTimeout: MAX_IDLE_MS,
+        keepAliveMaxTimeout: MAX_IDLE_MS,
       });
       let filter = createContinueFilter();
       // In paused mode, `read` emits each chunk before it returns the chunk to undici.
       socket.pause().on("data", (chunk: Buffer) => filter(chunk));
       const connection: Connection = {
         client,
-        owner,
+        poolKey,
         dialled,
         expectResponse() {
           filter = createContinueFilter();
         },
         isWriting: () => socket.writableLength > 0,
         close() {
-          unused.delete(connection);
+          idle.delete(connection);
           void client.destroy();
-          // The client has it only once it has sent something.
+          // The client takes ownership of the socket only with its first request.
           socket.destroy();
         },
       };
       client.once("disconnect", () => connection.close());
       return connection;
     },
-    take(owner) {
-      const found = [...unused].find((one) => isSame(one.owner, owner));
-      if (found !== undefined) unused.delete(found);
+    take(poolKey) {
+      const found = [...idle].find((one) => isSame(one.poolKey, poolKey));
+      if (found !== undefined) idle.delete(found);
       return found;
     },
     keep(connection) {
       if (connection.client.destroyed) return;
       // A buffered body would outlive its charge to the run.
-      if (isClosed || unused.size >= MAX_UNUSED || connection.isWriting())
+      if (isClosed || idle.size >= MAX_IDLE || connection.isWriting())
         connection.close();
-      else unused.add(connection);
+      else idle.add(connection);
     },
     close() {
       isClosed = true;
-      for (const connection of unused) connection.close();
+      for (const connection of idle) connection.close();
     },
   };
 }
 
-function isSame(a: Owner, b: Owner): boolean {
-  return a.digest === b.digest && a.judge === b.judge && a.origin === b.origin;
+function isSame(a: PoolKey, b: PoolKey): boolean {
+  return (
+    a.digest === b.digest &&
+    a.addressFilter === b.addressFilter &&
+    a.origin === b.origin
+  );
 }

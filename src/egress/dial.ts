@@ -3,7 +3,7 @@ import { connect as connectTls, type SecureContext } from "node:tls";
 
 import { errnoOf } from "../common/errors.js";
 import type { Proxy } from "../util/proxies.js";
-import type { AddressJudge } from "./addresses.js";
+import type { AddressFilter } from "./addresses.js";
 import {
   EgressFailure,
   failureOf,
@@ -14,21 +14,20 @@ import type { FindAddresses } from "./names.js";
 import { type EgressProxy, openTunnel } from "./proxy.js";
 import { aboutHost, parseTarget, type Target } from "./target.js";
 
-/** Begins to connect to an address. */
+/** Starts a TCP connection to an IP address. */
 export type OpenSocket = (address: string, port: number) => Socket;
 
-/** How connections are made. */
 export interface Dialler {
   readonly findAddresses: FindAddresses;
   readonly openSocket: OpenSocket;
-  /** Whom https trusts. */
+  /** The CAs that HTTPS trusts. */
   readonly secureContext: () => SecureContext;
   /** Whether `--egress-ca` is set. */
   readonly hasCustomCa?: boolean;
   readonly proxy: EgressProxy | null;
 }
 
-/** For the operator: where a request went, or was not let go. */
+/** The address that a request connected to or was blocked from, for the audit log. */
 export interface Dialled {
   /** With a proxy, the first address that was checked; null if the name did not resolve locally. */
   readonly address: string | null;
@@ -36,27 +35,28 @@ export interface Dialled {
   readonly proxy: Proxy | null;
 }
 
-/** How long one address is tried alone, before the next one is tried beside it. */
-const HEAD_START_MS = 300;
+/** The delay before the next address is tried in parallel, as in Happy Eyeballs. */
+const ATTEMPT_DELAY_MS = 300;
 
 /**
- * Connects to a server, at a checked address: only a proxy resolves the hostname again. When one
- * address of a name may not be dialled, none is: whoever answers like that wants something.
- * @param signal ends the attempt
- * @param onDialled is told of the address that was refused, or connected to
+ * Connects to a server at a checked address; only a proxy resolves the hostname again. If any
+ * address of a hostname is blocked, the request is refused, because such a DNS response suggests an
+ * attack.
+ * @param signal aborts the attempt
+ * @param onDialled receives the address that was blocked or connected to
  * @throws EgressFailure
  */
 export async function dial(
   dialler: Dialler,
-  judge: AddressJudge,
+  addressFilter: AddressFilter,
   target: Target,
   signal: AbortSignal,
   onDialled: (dialled: Dialled) => void,
 ): Promise<{ readonly dialled: Dialled; readonly socket: Socket }> {
   const proxy =
     dialler.proxy?.isBypassed(target.url) === false ? dialler.proxy : null;
-  const name: Describe = (format) => aboutHost(target, format);
-  const addresses = await addressesOf(dialler, target, name).catch(
+  const describePeer: DescribePeer = (format) => aboutHost(target, format);
+  const addresses = await addressesOf(dialler, target, describePeer).catch(
     (thrown: unknown) => {
       if (proxy?.resolvesNames === true && isUnresolvable(thrown)) return [];
       throw thrown;
@@ -64,17 +64,18 @@ export async function dial(
   );
   signal.throwIfAborted();
   for (const address of addresses) {
-    const { decidedBy, isOpen } = judge(address);
-    if (isOpen) continue;
+    const { decidedBy, isAllowed: isAllowed } = addressFilter(address);
+    if (isAllowed) continue;
     onDialled({ address, decidedBy, proxy: null });
     throw refused(
-      name(
+      describePeer(
         (host) => `${host} resolves to an address that is blocked for modules`,
       ),
     );
   }
   const report = (address: string | null): Dialled => {
-    const decidedBy = address === null ? null : judge(address).decidedBy;
+    const decidedBy =
+      address === null ? null : addressFilter(address).decidedBy;
     const dialled = { address, decidedBy, proxy: proxy?.server ?? null };
     onDialled(dialled);
     return dialled;
@@ -82,7 +83,13 @@ export async function dial(
   let dialled: Dialled;
   let socket: Socket;
   if (proxy === null) {
-    const opened = await connect(dialler, addresses, target, name, signal);
+    const opened = await connect(
+      dialler,
+      addresses,
+      target,
+      describePeer,
+      signal,
+    );
     dialled = report(opened.address);
     socket = opened.socket;
   } else {
@@ -92,13 +99,13 @@ export async function dial(
   if (target.scheme === "http") return { dialled, socket };
   const secure = await closingOnFailure(socket, signal, async () => {
     if (proxy !== null) await openTunnel(socket, proxy.server, target);
-    return secured(socket, target, name, dialler);
+    return startTls(socket, target, describePeer, dialler);
   });
   return { dialled, socket: secure };
 }
 
-/** Builds a failure's text from a phrase for the peer. */
-type Describe = (format: (peer: string) => string) => FailureText;
+/** Builds an error message from a description of the peer. */
+type DescribePeer = (format: (peer: string) => string) => FailureText;
 
 /** The operator chose the proxy, so its address is not checked. Modules never see its name. */
 async function connectToProxy(
@@ -107,13 +114,19 @@ async function connectToProxy(
   signal: AbortSignal,
 ): Promise<Socket> {
   const peer = parseTarget(url.href);
-  const name: Describe = (format) => format("the egress proxy");
-  const addresses = await addressesOf(dialler, peer, name);
+  const describePeer: DescribePeer = (format) => format("the egress proxy");
+  const addresses = await addressesOf(dialler, peer, describePeer);
   signal.throwIfAborted();
-  const { socket } = await connect(dialler, addresses, peer, name, signal);
+  const { socket } = await connect(
+    dialler,
+    addresses,
+    peer,
+    describePeer,
+    signal,
+  );
   if (peer.scheme === "http") return socket;
   return closingOnFailure(socket, signal, () =>
-    secured(socket, peer, name, dialler),
+    startTls(socket, peer, describePeer, dialler),
   );
 }
 
@@ -121,14 +134,14 @@ function connect(
   { openSocket }: Dialler,
   addresses: readonly string[],
   { port }: Target,
-  name: Describe,
+  describePeer: DescribePeer,
   signal: AbortSignal,
 ): ReturnType<typeof firstToConnect> {
   const open = (address: string): Socket => openSocket(address, port);
   return firstToConnect(addresses, open, signal).catch((thrown: unknown) => {
     throw failureOf(
       thrown,
-      name((peer) => `${peer} could not be reached`),
+      describePeer((peer) => `${peer} could not be reached`),
     );
   });
 }
@@ -159,7 +172,7 @@ function isUnresolvable(thrown: unknown): boolean {
 async function addressesOf(
   { findAddresses }: Dialler,
   target: Target,
-  name: Describe,
+  describePeer: DescribePeer,
 ): Promise<readonly string[]> {
   if (target.isAddress) return [target.host];
   try {
@@ -168,16 +181,19 @@ async function addressesOf(
   } catch (thrown) {
     throw failureOf(
       thrown,
-      name((peer) => `${peer} was not found`),
+      describePeer((peer) => `${peer} was not found`),
     );
   }
   throw new EgressFailure(
     "error",
-    name((peer) => `${peer} has no address`),
+    describePeer((peer) => `${peer} has no address`),
   );
 }
 
-/** Tries one address after the other, and does not wait for those that say nothing. */
+/**
+ * Tries the addresses in order, without waiting for unresponsive ones, and resolves to the first
+ * connection.
+ */
 function firstToConnect(
   addresses: readonly string[],
   open: (address: string) => Socket,
@@ -208,7 +224,7 @@ function firstToConnect(
         if (untried.length > 0) tryNext();
         else if (connecting.size === 0) fail(error);
       });
-      timer = setTimeout(tryNext, HEAD_START_MS);
+      timer = setTimeout(tryNext, ATTEMPT_DELAY_MS);
     }
 
     function fail(reason: Error): void {
@@ -225,11 +241,13 @@ function firstToConnect(
   });
 }
 
-/** The certificate is judged for the name in the URL, wherever that led. */
-function secured(
+/**
+ * Starts TLS. The certificate is verified against the URL's host, whichever address was dialled.
+ */
+function startTls(
   socket: Socket,
   target: Target,
-  name: Describe,
+  describePeer: DescribePeer,
   { secureContext, hasCustomCa }: Dialler,
 ): Promise<Socket> {
   return new Promise((resolve, reject) => {
@@ -239,7 +257,8 @@ function secured(
       host: target.host,
       ...(!target.isAddress && { servername: target.host }),
       ALPNProtocols: ["http/1.1"],
-      // Else NODE_TLS_REJECT_UNAUTHORIZED=0 would turn verification off.
+      // Set explicitly, because NODE_TLS_REJECT_UNAUTHORIZED=0 would otherwise disable
+      // verification.
       rejectUnauthorized: true,
     });
     secure.once("secureConnect", () => resolve(secure));
@@ -248,7 +267,7 @@ function secured(
       reject(
         failureOf(
           error,
-          name((peer) => `TLS with ${peer} failed`),
+          describePeer((peer) => `TLS with ${peer} failed`),
           hasCustomCa,
         ),
       );

@@ -3,25 +3,25 @@ import type { SecureContext } from "node:tls";
 
 import type { Clock, DialRules, Metrics, RunEgress } from "../common/ports.js";
 import { createTrustContext } from "../util/trusted-cas.js";
-import { type AddressJudge, createAddressJudge } from "./addresses.js";
-import { createConnections } from "./connections.js";
+import { type AddressFilter, createAddressFilter } from "./addresses.js";
+import { createConnectionPool } from "./connections.js";
 import type { OpenSocket } from "./dial.js";
 import { createNames, type FindAddresses } from "./names.js";
 import type { EgressProxy } from "./proxy.js";
 import { createRateLimit } from "./rate-limit.js";
-import { type EgressRun, openRun, type Shared } from "./run.js";
-import { createCalls } from "./time.js";
+import { type EgressRun, openRun, type SharedEgress } from "./run.js";
+import { createInFlightRequests } from "./timeouts.js";
 
 export interface EgressOptions {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, "egressEnded">;
-  /** Requests of one module, whichever runs make them; 0 = no limit. */
+  /** The rate limit per module, across all its runs; 0 = no limit. */
   readonly ratePerMinute: number;
-  /** How many of them may come at once; 0 = as many as in a minute. */
+  /** The burst size; 0 = `ratePerMinute`. */
   readonly rateBurst: number;
-  /** The system's by default. */
+  /** Defaults to the system resolver. */
   readonly findAddresses?: FindAddresses;
-  /** The system's by default. Gets only addresses that were judged, and those of the proxy. */
+  /** Defaults to `net.connect`. Called only with allowed addresses and the proxy's addresses. */
   readonly openSocket?: OpenSocket;
   /** Set by `--egress-ca`. By default, HTTPS trusts Node's CAs and the system's. */
   readonly secureContext?: SecureContext;
@@ -29,14 +29,14 @@ export interface EgressOptions {
   readonly env?: Readonly<Record<string, string | undefined>>;
   /** By default, requests connect directly. */
   readonly proxy?: EgressProxy;
-  /** How long a request may take with its redirects, 10 s by default. */
+  /** The timeout of one request, including its redirects. Default 10 s. */
   readonly maxCallMs?: number;
 }
 
-/** Makes the requests of all modules. */
+/** The HTTP client for all modules. */
 export interface Egress {
   open(run: EgressRun): RunEgress;
-  /** Ends the requests that are under way, and closes all connections. */
+  /** Aborts in-flight requests and closes all connections. */
   close(): Promise<void>;
 }
 
@@ -44,10 +44,10 @@ const MAX_CALL_MS = 10_000;
 
 export function createEgress(options: EgressOptions): Egress {
   const { clock, env = {}, metrics, rateBurst, ratePerMinute } = options;
-  const calls = createCalls(options.maxCallMs ?? MAX_CALL_MS);
-  const connections = createConnections();
+  const calls = createInFlightRequests(options.maxCallMs ?? MAX_CALL_MS);
+  const connections = createConnectionPool();
   let secureContext = options.secureContext;
-  const shared: Shared = {
+  const shared: SharedEgress = {
     clock,
     metrics,
     calls,
@@ -56,7 +56,8 @@ export function createEgress(options: EgressOptions): Egress {
       findAddresses: options.findAddresses ?? createNames(clock),
       openSocket:
         options.openSocket ?? ((host, port) => connect({ host, port })),
-      // Takes milliseconds, which those who never need it need not wait for.
+      // Created lazily, because loading the CAs takes milliseconds and many processes never need
+      // them.
       secureContext: () =>
         (secureContext ??= createTrustContext("", env, clock)),
       hasCustomCa: options.secureContext !== undefined,
@@ -64,16 +65,16 @@ export function createEgress(options: EgressOptions): Egress {
     },
     takeToken: createRateLimit(ratePerMinute, rateBurst, clock),
   };
-  const judges = new WeakMap<DialRules, AddressJudge>();
+  const filters = new WeakMap<DialRules, AddressFilter>();
 
-  function judgeOf(rules: DialRules): AddressJudge {
-    const judge = judges.get(rules) ?? createAddressJudge(rules);
-    judges.set(rules, judge);
-    return judge;
+  function filterFor(rules: DialRules): AddressFilter {
+    const addressFilter = filters.get(rules) ?? createAddressFilter(rules);
+    filters.set(rules, addressFilter);
+    return addressFilter;
   }
 
   return {
-    open: (run) => openRun(shared, run, judgeOf(run.dial)),
+    open: (run) => openRun(shared, run, filterFor(run.dial)),
     async close() {
       connections.close();
       await calls.close();

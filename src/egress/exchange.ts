@@ -12,7 +12,7 @@ import {
   timedOut,
 } from "./failure.js";
 import {
-  boundHeaders,
+  checkHeaderLimits,
   type Headers,
   headersToSend,
   MAX_HEADER_BYTES,
@@ -24,21 +24,20 @@ import type { Hop } from "./redirect.js";
 import type { ResponseBody } from "./response-body.js";
 import { aboutHost } from "./target.js";
 
-/** What a server said. */
-export interface ServerAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly body: Uint8Array;
 }
 
-/** A server may send status 1xx as often as it likes. */
-const MAX_INTERIM_ANSWERS = 8;
+/** Without a limit, a server could send 1xx responses forever. */
+const MAX_INTERIM_RESPONSES = 8;
 
 /**
- * Sends one request. A body that is compressed although nobody asked for it stays so, with its
- * Content-Encoding.
- * @param body receives the response body, in place of the previous one
- * @param signal closes the connection, as every failure does
+ * Sends one request. If the server compresses the body despite `Accept-Encoding: identity`, it is
+ * returned as is, with its Content-Encoding.
+ * @param body receives the response body, replacing its previous content
+ * @param signal closes the connection on abort; any failure also closes it
  * @throws EgressFailure
  */
 export async function exchange(
@@ -46,7 +45,7 @@ export async function exchange(
   hop: Hop,
   body: ResponseBody,
   signal: AbortSignal,
-): Promise<ServerAnswer> {
+): Promise<HttpResponse> {
   const { origin, pathname, search } = hop.target.url;
   // An https request travels in a tunnel, which the proxy cannot read.
   const proxy = hop.target.scheme === "http" ? connection.dialled.proxy : null;
@@ -55,7 +54,7 @@ export async function exchange(
   try {
     signal.throwIfAborted();
     connection.expectResponse();
-    const answer = await new Promise<ServerAnswer>((resolve, reject) => {
+    const response = await new Promise<HttpResponse>((resolve, reject) => {
       connection.client.dispatch(
         {
           method: hop.method,
@@ -66,12 +65,12 @@ export async function exchange(
         collect(body, hop.timeouts ?? {}, resolve, reject),
       );
     });
-    if (proxy !== null && answer.status === 407)
-      throw proxyRefusal(answer.status, hop.target);
-    return answer;
+    if (proxy !== null && response.status === 407)
+      throw proxyRefusal(response.status, hop.target);
+    return response;
   } catch (thrown) {
     close();
-    throw explain(thrown, hop);
+    throw toEgressFailure(thrown, hop);
   } finally {
     signal.removeEventListener("abort", close);
   }
@@ -88,10 +87,10 @@ function forProxy(headers: Headers, proxy: Proxy | null): Headers {
 function collect(
   body: ResponseBody,
   { betweenBytesMs, firstByteMs }: PhaseTimeouts,
-  resolve: (answer: ServerAnswer) => void,
+  resolve: (response: HttpResponse) => void,
   reject: (error: Error) => void,
 ): Dispatcher.DispatchHandler {
-  let interimAnswers = 0;
+  let interimResponses = 0;
   let status = 0;
   let headers: Headers = [];
   const startTimer = (
@@ -111,15 +110,15 @@ function collect(
     onRequestStart: () => undefined,
     onResponseStart(controller, statusCode) {
       if (statusCode < 200) {
-        interimAnswers += 1;
-        if (interimAnswers > MAX_INTERIM_ANSWERS)
+        interimResponses += 1;
+        if (interimResponses > MAX_INTERIM_RESPONSES)
           throw overBudget("the server sent too many interim (1xx) responses");
         return;
       }
       clearTimeout(timer);
       timer = startTimer(betweenBytesMs, "between-bytes");
       const all = pairsOf(controller.rawHeaders as Buffer[]);
-      boundHeaders(all, "the response");
+      checkHeaderLimits(all, "the response");
       status = statusCode;
       headers = withoutHopByHop(all);
     },
@@ -130,7 +129,7 @@ function collect(
     onResponseEnd: complete,
     onResponseError(_, error) {
       clearTimeout(timer);
-      // These end with their headers, but undici expects the body that Content-Length describes.
+      // These statuses have no body, but undici expects the one that Content-Length describes.
       if (status === 204 || status === 304) complete();
       else reject(error);
     },
@@ -145,7 +144,7 @@ function pairsOf(raw: readonly Buffer[]): Headers {
   ]);
 }
 
-function explain(thrown: unknown, { target }: Hop): EgressFailure {
+function toEgressFailure(thrown: unknown, { target }: Hop): EgressFailure {
   const code = errnoOf(thrown);
   if (code === "UND_ERR_INVALID_ARG")
     return refused("the request has a header that is not valid");

@@ -4,11 +4,14 @@ import type { EgressOutcome, RequestFailure } from "../common/ports.js";
 const UNTRUSTED_CA =
   /^(?:DEPTH_ZERO_|SELF_SIGNED_|UNABLE_TO_|CERT_UNTRUSTED$|CERT_SIGNATURE_FAILURE$)/u;
 
-/** A string must not quote the request or a redirect. A message that does needs a summary that does not. */
+/**
+ * An error message. A plain string must not quote the request or a redirect; a message that does
+ * needs a `summary` that does not.
+ */
 export type FailureText =
   string | { readonly message: string; readonly summary: string };
 
-/** Why a module gets no answer. The message is for the module, so it has no address in it. */
+/** A failed egress request. The module sees the message, so it never contains an IP address. */
 export class EgressFailure extends Error {
   readonly outcome: Exclude<EgressOutcome, "ok">;
   /** The message without any text that the module or a server chose. */
@@ -61,22 +64,22 @@ export function outOfMemory(): EgressFailure {
 }
 
 /**
- * The failure that `thrown` is, or else an `error` that says `what` and the code, if there is one:
- * the texts of errors hold addresses, and what the server sent.
+ * Returns `thrown` if it is an EgressFailure. Otherwise builds one from `text` and the error code
+ * only, because error messages can contain addresses and data from the server.
  */
 export function failureOf(
   thrown: unknown,
-  what: FailureText,
+  text: FailureText,
   hasCustomCa = false,
 ): EgressFailure {
   if (thrown instanceof EgressFailure) return thrown;
   const code = errnoOf(thrown);
   const hint = certificateHint(code, hasCustomCa);
-  const how = code === "unknown error" ? "" : ` (${code})${hint}`;
-  const { message, summary } = expand(what);
+  const suffix = code === "unknown error" ? "" : ` (${code})${hint}`;
+  const { message, summary } = expand(text);
   return new EgressFailure(
     "error",
-    { message: `${message}${how}`, summary: `${summary}${how}` },
+    { message: `${message}${suffix}`, summary: `${summary}${suffix}` },
     thrown,
   );
 }

@@ -2,37 +2,42 @@ import { overBudget } from "./failure.js";
 
 export type Headers = readonly (readonly [name: string, value: string])[];
 
-/** WebAssembly hosts have died of more: each name costs far more memory than its bytes. */
+/**
+ * Each header costs far more memory than its bytes, and unlimited headers have crashed other
+ * WebAssembly hosts.
+ */
 const MAX_HEADERS = 4_096;
 export const MAX_HEADER_BYTES = 64 * 1024;
 
-/** Between two neighbours on the way only. */
+/** Hop-by-hop headers, which apply to a single connection and are never forwarded. */
 const HOP_BY_HOP = [
   ...["connection", "keep-alive", "proxy-connection", "te", "trailer"],
   ...["transfer-encoding", "upgrade"],
 ];
-/** What the host says of its own request, whatever the module says. */
-const HOSTS_OWN = ["host", "content-length", "expect", "accept-encoding"];
+/** Headers that the host controls. The module's values are dropped. */
+const HOST_CONTROLLED = ["host", "content-length", "expect", "accept-encoding"];
 
-/** @throws EgressFailure when there are more than a module may send or get */
-export function boundHeaders(headers: Headers, whose: string): void {
+/** @throws EgressFailure if the header count or size exceeds the limit */
+export function checkHeaderLimits(headers: Headers, subject: string): void {
   if (headers.length > MAX_HEADERS)
-    throw overBudget(`${whose} has more than ${MAX_HEADERS} headers`);
+    throw overBudget(`${subject} has more than ${MAX_HEADERS} headers`);
   const bytes = headers.reduce(
     (sum, [name, value]) => sum + name.length + value.length,
     0,
   );
   if (bytes > MAX_HEADER_BYTES)
-    throw overBudget(`${whose} has more than ${MAX_HEADER_BYTES} header bytes`);
+    throw overBudget(
+      `${subject} has more than ${MAX_HEADER_BYTES} header bytes`,
+    );
 }
 
 /**
- * A module's headers as they are sent. No compression is asked for: what the host unpacked would
- * need bounds of its own, and a small module has no code to unpack it.
+ * Builds the headers to send from a module's headers. Compression is disabled: decompressing on the
+ * host would need its own limits, and small modules have no decompressor.
  */
 export function headersToSend(headers: Headers): Headers {
   const own = withoutHopByHop(headers).filter(
-    ([name]) => !HOSTS_OWN.includes(name.toLowerCase()),
+    ([name]) => !HOST_CONTROLLED.includes(name.toLowerCase()),
   );
   return [
     ...own,
@@ -43,7 +48,7 @@ export function headersToSend(headers: Headers): Headers {
   ];
 }
 
-/** Without what is said between neighbours, and what `Connection` names as such. */
+/** Removes hop-by-hop headers, including those listed in `Connection`. */
 export function withoutHopByHop(headers: Headers): Headers {
   const named = headers
     .filter(([name]) => name.toLowerCase() === "connection")

@@ -1,11 +1,11 @@
 /**
- * The one way from a module to servers: HTTP requests that the host makes for it.
+ * A module's only access to the network: HTTP requests that the host sends on its behalf.
  *
- * Owns: which request a rule admits, which address may be dialled, what happens at a redirect, the
- * budgets of a run, what a module is told of it, and the audit line.
- * Never: hands a socket to a module, dials an address that it has not judged (the operator's proxy
- * excepted), keeps a cookie, or says in a log what headers, bodies and queries hold.
- * Who decides instead: the module's manifest asks, Composition and operator grant (src/admission);
- * rules come in here as granted.
+ * This package enforces egress rules, address restrictions, the redirect policy and per-run
+ * budgets, and writes the audit log. It never gives a module a socket, connects to an unchecked
+ * address (except the operator's proxy), stores cookies, or logs headers, bodies or query strings.
+ *
+ * Rules arrive already granted: the module manifest requests them, and the Composition and operator
+ * policies grant them (src/admission).
  */
 export { createEgress, type Egress, type EgressOptions } from "./egress.js";

@@ -9,13 +9,16 @@ import {
 } from "../util/dns.js";
 import { EgressFailure } from "./failure.js";
 
-/** All addresses of a host; rejects with a code, such as ENOTFOUND. */
+/** Resolves a hostname to all its addresses. Rejects with an error code such as ENOTFOUND. */
 export type FindAddresses = (host: string) => Promise<readonly string[]>;
 
 /** The timeout of a module's request. */
 const MAX_WAIT_MS = 10_000;
 
-/** Resolves hostnames for modules, never from stale addresses. `find` and `queue` are for tests. */
+/**
+ * Resolves hostnames for modules, with no fallback to stale addresses. `find` and `queue` are for
+ * tests.
+ */
 export function createNames(
   clock: Clock,
   find: Lookup = systemLookup,

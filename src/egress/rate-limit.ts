@@ -2,17 +2,17 @@ import { LRUCache } from "lru-cache";
 
 import type { Clock, Digest } from "../common/ports.js";
 
-/** More modules than this are not busy at once; one that is forgotten begins with a full bucket. */
+/** More than can be active concurrently. An evicted module starts again with a full bucket. */
 const MAX_MODULES = 10_000;
 const MINUTE_MS = 60_000;
 
-/** Takes one request from a module's bucket; false when it is empty. */
+/** Takes one token from a module's bucket. Returns false if the bucket is empty. */
 export type RateLimit = (module: Digest) => boolean;
 
 /**
  * A token bucket for each module.
  * @param ratePerMinute 0 = no limit
- * @param burst what a full bucket holds; 0 = as much as a minute brings
+ * @param burst the bucket's capacity; 0 = `ratePerMinute`
  */
 export function createRateLimit(
   ratePerMinute: number,

@@ -3,7 +3,7 @@ import { refused } from "./failure.js";
 import { type Headers, withoutHeaders } from "./headers.js";
 import { parseTarget, type Target } from "./target.js";
 
-/** A request on its way to one server. */
+/** One request in a redirect chain. */
 export interface Hop {
   readonly target: Target;
   readonly method: string;
@@ -12,10 +12,13 @@ export interface Hop {
   readonly timeouts?: PhaseTimeouts | undefined;
 }
 
-const REDIRECTS = [301, 302, 303, 307, 308];
-/** What browsers drop, too; a key in a header of its own, such as `x-api-key`, is not known for one. */
-const CREDENTIALS = ["authorization", "cookie", "proxy-authorization"];
-const OF_THE_BODY = [
+const REDIRECT_STATUSES = [301, 302, 303, 307, 308];
+/**
+ * Dropped on a cross-origin redirect, as browsers do. Custom headers such as `x-api-key` are not
+ * recognized as credentials.
+ */
+const CREDENTIAL_HEADERS = ["authorization", "cookie", "proxy-authorization"];
+const BODY_HEADERS = [
   "content-encoding",
   "content-language",
   "content-location",
@@ -23,25 +26,31 @@ const OF_THE_BODY = [
 ];
 
 /**
- * The request that an answer leads to, by the fetch standard; `null` = it is no redirect.
- * @throws EgressFailure when it leads where no request goes
+ * Builds the next request for a redirect, following the Fetch standard. Returns `null` if the
+ * response is not a redirect.
+ * @throws EgressFailure if the Location is invalid or downgrades https to http
  */
 export function nextHop(
   hop: Hop,
-  answer: { readonly status: number; readonly headers: Headers },
+  response: { readonly status: number; readonly headers: Headers },
 ): Hop | null {
-  const location = answer.headers.find(
+  const location = response.headers.find(
     ([name]) => name.toLowerCase() === "location",
   )?.[1];
-  if (!REDIRECTS.includes(answer.status) || location === undefined) return null;
+  if (!REDIRECT_STATUSES.includes(response.status) || location === undefined)
+    return null;
   const target = parseTarget(percentEncodeBytes(location), hop.target.url);
   if (hop.target.scheme === "https" && target.scheme === "http")
-    throw refused("it leads from https to http");
+    throw refused("a downgrade from https to http is not allowed");
   const next =
     target.url.origin === hop.target.url.origin
       ? { ...hop, target }
-      : { ...hop, target, headers: withoutHeaders(hop.headers, CREDENTIALS) };
-  return becomesGet(hop.method, answer.status) ? asGet(next) : next;
+      : {
+          ...hop,
+          target,
+          headers: withoutHeaders(hop.headers, CREDENTIAL_HEADERS),
+        };
+  return becomesGet(hop.method, response.status) ? asGet(next) : next;
 }
 
 /** A header value has one character per byte. The URL parser would encode each as UTF-8 again. */
@@ -61,7 +70,7 @@ function asGet(hop: Hop): Hop {
   return {
     ...hop,
     method: "GET",
-    headers: withoutHeaders(hop.headers, OF_THE_BODY),
+    headers: withoutHeaders(hop.headers, BODY_HEADERS),
     body: new Uint8Array(),
   };
 }

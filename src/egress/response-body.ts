@@ -32,7 +32,7 @@ export class ResponseBody {
   append(chunk: Uint8Array): void {
     const length = this.#length + chunk.length;
     if (length > MAX_BODY_BYTES)
-      throw overBudget(`the answer is larger than ${MAX_BODY_BYTES} bytes`);
+      throw overBudget(`the response is larger than ${MAX_BODY_BYTES} bytes`);
     this.#buffer ??= new ArrayBuffer(0, { maxByteLength: MAX_BODY_BYTES });
     if (length > this.#buffer.byteLength) {
       const capacity = Math.ceil(length / GROWTH_BYTES) * GROWTH_BYTES;

@@ -9,18 +9,18 @@ export function admitByRules(
   method: string,
   target: Target,
 ): void {
-  const ofHost = rules.filter(({ host }) => namesHost(host, target));
-  const ofServer = ofHost.filter(
+  const hostRules = rules.filter(({ host }) => matchesHost(host, target));
+  const originRules = hostRules.filter(
     ({ port, scheme }) => port === target.port && scheme === target.scheme,
   );
-  const isAdmitted = ofServer.some(
+  const isAdmitted = originRules.some(
     ({ methods, pathPrefix }) =>
-      methods.includes(method) && isUnder(target, pathPrefix),
+      methods.includes(method) && matchesPathPrefix(target, pathPrefix),
   );
   if (isAdmitted) return;
-  if (ofHost.length === 0)
+  if (hostRules.length === 0)
     throw refused(aboutHost(target, (host) => `no rule for ${host}`));
-  if (ofServer.length === 0)
+  if (originRules.length === 0)
     throw noRule(
       target,
       `${target.scheme} on port ${target.port}`,
@@ -37,13 +37,16 @@ function noRule(target: Target, found: string, parts: string): EgressFailure {
   });
 }
 
-function namesHost(pattern: string, { host, isAddress }: Target): boolean {
+function matchesHost(pattern: string, { host, isAddress }: Target): boolean {
   if (!pattern.startsWith("*.")) return pattern === host;
   return !isAddress && host.endsWith(pattern.slice(1)) && !host.startsWith(".");
 }
 
-/** By whole segments: `/v1/prices` is not the beginning of `/v1/prices-internal`. */
-function isUnder({ isAmbiguous, url }: Target, prefix: string): boolean {
+/** Matches whole path segments, so `/v1/prices` is not a prefix of `/v1/prices-internal`. */
+function matchesPathPrefix(
+  { isAmbiguous, url }: Target,
+  prefix: string,
+): boolean {
   if (prefix === "") return true;
   const path = url.pathname;
   if (isAmbiguous) return false;

@@ -12,10 +12,10 @@ import type {
   Metrics,
   RunEgress,
 } from "../common/ports.js";
-import type { AddressJudge } from "./addresses.js";
-import type { Connection, Connections, Owner } from "./connections.js";
+import type { AddressFilter } from "./addresses.js";
+import type { Connection, ConnectionPool, PoolKey } from "./connections.js";
 import { dial, type Dialled, type Dialler } from "./dial.js";
-import { exchange, type ServerAnswer } from "./exchange.js";
+import { exchange, type HttpResponse } from "./exchange.js";
 import {
   EgressFailure,
   failureOf,
@@ -23,36 +23,36 @@ import {
   overBudget,
   RedirectFailure,
 } from "./failure.js";
-import { boundHeaders } from "./headers.js";
+import { checkHeaderLimits } from "./headers.js";
 import type { RateLimit } from "./rate-limit.js";
 import { type Hop, nextHop } from "./redirect.js";
 import { MAX_BODY_BYTES, ResponseBody } from "./response-body.js";
 import { admitByRules } from "./rules.js";
 import { parseTarget, type Target } from "./target.js";
-import { type Calls, withConnectTimeout } from "./time.js";
+import { type InFlightRequests, withConnectTimeout } from "./timeouts.js";
 
-/** What one run may ask for, and in whose name. */
+/** The egress grant and identity of one run. */
 export interface EgressRun {
-  /** Those that were granted. */
+  /** The granted rules. */
   readonly rules: readonly EgressRule[];
   readonly dial: DialRules;
-  /** Of the module: its runs share a rate limit. */
+  /** The module's digest. All runs of a module share one rate limit. */
   readonly digest: Digest;
-  /** Gets a line for each request. */
+  /** Receives an audit line for each request. */
   readonly logger: Logger;
 }
 
-/** What all runs share. */
-export interface Shared {
+/** State shared by all runs. */
+export interface SharedEgress {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, "egressEnded">;
-  readonly calls: Calls;
+  readonly calls: InFlightRequests;
   readonly dialler: Dialler;
-  readonly connections: Connections;
+  readonly connections: ConnectionPool;
   readonly takeToken: RateLimit;
 }
 
-/** What the operator is told of a request, as far as it came. */
+/** The audit log data of a request, filled in as the request progresses. */
 interface Trace {
   readonly method: string;
   target: Target | null;
@@ -60,19 +60,19 @@ interface Trace {
   dialled: Dialled | null;
 }
 
-/** Redirects that are followed count, too. */
+/** Per run, including redirects that are followed. */
 const MAX_REQUESTS = 16;
 const MAX_REDIRECTS = 5;
 const MAX_LOGGED_CHARS = 512;
 /** An estimate for a request in flight: its socket, TLS state, parser, and headers in both directions. */
 const REQUEST_OVERHEAD_BYTES = 256 * 1024;
-const READS = ["GET", "HEAD", "OPTIONS"];
+const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
 
-/** A run's requests, which share a budget. */
+/** Creates the HTTP client for one run. Its requests share one budget. */
 export function openRun(
-  { calls, clock, connections, dialler, metrics, takeToken }: Shared,
+  { calls, clock, connections, dialler, metrics, takeToken }: SharedEgress,
   { digest, logger, rules }: EgressRun,
-  judge: AddressJudge,
+  addressFilter: AddressFilter,
 ): RunEgress {
   let requests = 0;
 
@@ -92,7 +92,7 @@ export function openRun(
     const { method } = trace;
     const target = parseTarget(url);
     trace.target = target;
-    boundHeaders(headers, "the request");
+    checkHeaderLimits(headers, "the request");
     admitByRules(rules, method, target);
     if (!charge(REQUEST_OVERHEAD_BYTES)) throw outOfMemory();
     return { target, method, headers, timeouts, body: await readBody(body) };
@@ -103,22 +103,22 @@ export function openRun(
     body: ResponseBody,
     trace: Trace,
     signal: AbortSignal,
-  ): Promise<ServerAnswer> {
+  ): Promise<HttpResponse> {
     if (!takeToken(digest))
       throw overBudget("this module exceeded its limit of requests per minute");
-    const owner = { digest, judge, origin: hop.target.url.origin };
-    const answer = await sendAgain(hop, body, owner, trace, signal);
-    if (answer !== null) return answer;
+    const poolKey = { digest, addressFilter, origin: hop.target.url.origin };
+    const response = await sendPooled(hop, body, poolKey, trace, signal);
+    if (response !== null) return response;
     const onDialled = (dialled: Dialled): void => {
       trace.dialled = dialled;
     };
     const { dialled, socket } = await withConnectTimeout(
       hop.timeouts?.connectMs,
       signal,
-      (signal) => dial(dialler, judge, hop.target, signal, onDialled),
+      (signal) => dial(dialler, addressFilter, hop.target, signal, onDialled),
     );
     return await sendOver(
-      connections.add(socket, owner, dialled),
+      connections.add(socket, poolKey, dialled),
       hop,
       body,
       signal,
@@ -126,18 +126,19 @@ export function openRun(
   }
 
   /**
-   * Over a connection that is there. The server may have just closed it, and nobody knows what it
-   * read: so this is for requests that change nothing, and `null` says to send it anew.
+   * Sends a request over a pooled connection. Only safe methods qualify, because the server may
+   * have just closed the connection after reading the request. Resolves to `null` if a new
+   * connection is needed.
    */
-  async function sendAgain(
+  async function sendPooled(
     hop: Hop,
     body: ResponseBody,
-    owner: Owner,
+    poolKey: PoolKey,
     trace: Trace,
     signal: AbortSignal,
-  ): Promise<ServerAnswer | null> {
-    if (!READS.includes(hop.method)) return null;
-    const connection = connections.take(owner);
+  ): Promise<HttpResponse | null> {
+    if (!SAFE_METHODS.includes(hop.method)) return null;
+    const connection = connections.take(poolKey);
     if (connection === undefined) return null;
     trace.dialled = connection.dialled;
     try {
@@ -155,10 +156,10 @@ export function openRun(
     hop: Hop,
     body: ResponseBody,
     signal: AbortSignal,
-  ): Promise<ServerAnswer> {
-    const answer = await exchange(connection, hop, body, signal);
+  ): Promise<HttpResponse> {
+    const response = await exchange(connection, hop, body, signal);
     connections.keep(connection);
-    return answer;
+    return response;
   }
 
   async function sendAndFollow(
@@ -166,20 +167,20 @@ export function openRun(
     body: ResponseBody,
     trace: Trace,
     signal: AbortSignal,
-  ): Promise<ServerAnswer> {
+  ): Promise<HttpResponse> {
     let hop = first;
-    let answer = await send(hop, body, trace, signal);
+    let response = await send(hop, body, trace, signal);
     try {
       for (let redirects = 1; ; redirects += 1) {
-        const next = nextHop(hop, answer);
-        if (next === null) return answer;
+        const next = nextHop(hop, response);
+        if (next === null) return response;
         if (redirects > MAX_REDIRECTS)
-          throw overBudget(`there are more than ${MAX_REDIRECTS}`);
+          throw overBudget(`more than ${MAX_REDIRECTS} redirects`);
         spendRequest();
         trace.redirectedTo = next.target;
         trace.dialled = null;
         admitByRules(rules, next.method, next.target);
-        answer = await send(next, body, trace, signal);
+        response = await send(next, body, trace, signal);
         hop = next;
       }
     } catch (thrown) {
@@ -197,12 +198,12 @@ export function openRun(
         dialled: null,
       };
       const log = (fields: LogFields): void => {
-        // A module that goes on asking for nothing does not fill the log.
+        // Stop logging once the budget is exhausted, so that a looping module cannot flood the log.
         if (requests > MAX_REQUESTS + 1) return;
         const durationMs = Math.round(clock.monotonicMs() - startedAtMs);
         logger.info(
           { ...fieldsOf(trace), ...fields, durationMs },
-          "a module asked a server",
+          "egress request",
         );
       };
       const body = new ResponseBody(charge);
@@ -210,14 +211,14 @@ export function openRun(
         const hop = await admit(request, trace, charge);
         const perform =
           request.followRedirects === false ? send : sendAndFollow;
-        const answer = await calls.run(
+        const response = await calls.run(
           signal,
           (signal) => perform(hop, body, trace, signal),
           request.timeoutMs,
         );
         metrics.egressEnded("ok");
-        log({ status: answer.status, bytes: answer.body.length });
-        return { kind: "answer", ...answer, release: () => body.release() };
+        log({ status: response.status, bytes: response.body.length });
+        return { kind: "answer", ...response, release: () => body.release() };
       } catch (thrown) {
         body.release();
         const failure = failureOf(thrown, "the request failed");
@@ -248,7 +249,7 @@ async function readBody(source: EgressRequest["body"]): Promise<Uint8Array> {
   return body;
 }
 
-/** Nothing of queries, headers and bodies: they hold secrets. */
+/** Omits the query string, headers and bodies, which may contain secrets. */
 function fieldsOf({ dialled, method, redirectedTo, target }: Trace): LogFields {
   return {
     method: escaped(method, 20),

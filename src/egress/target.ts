@@ -6,29 +6,32 @@ import { type FailureText, refused } from "./failure.js";
 
 const MAX_URL_CHARS = 8 * 1024;
 
-/** Where a request goes: what rules are asked about is what is dialled and sent. */
+/** A parsed request URL. Rules are evaluated against the same value that is dialled and sent. */
 export interface Target {
-  /** Without user info and fragment. */
+  /** Has no userinfo or fragment. */
   readonly url: URL;
   readonly scheme: "http" | "https";
-  /** As a rule has it: without trailing dot, IPv6 without brackets. */
+  /** Normalized as in rules: no trailing dot, and IPv6 without brackets. */
   readonly host: string;
   readonly isAddress: boolean;
   readonly port: number;
-  /** Whether its path may be another one to the server: no rule with a path admits it then. */
+  /**
+   * Whether a server might normalize the path differently. If so, no rule with a path prefix
+   * matches it.
+   */
   readonly isAmbiguous: boolean;
 }
 
 /**
- * Parses a URL, once.
- * @param base what a redirect's URL is relative to
+ * Parses and validates a request URL.
+ * @param base the base URL for a relative redirect
  * @throws EgressFailure
  */
 export function parseTarget(text: string, base?: URL): Target {
   if (text.length > MAX_URL_CHARS)
     throw refused(`the URL is longer than ${MAX_URL_CHARS} characters`);
   if (!URL.canParse(text, base?.href)) throw refused("the URL is not valid");
-  // Other parsers end the host elsewhere.
+  // URL parsers disagree on whether a backslash ends the host.
   if (/^[^?#]*\\/u.test(text)) throw refused("the URL has a backslash");
   const url = new URL(text, base);
   const scheme = schemeOf(url);
@@ -47,7 +50,10 @@ export function parseTarget(text: string, base?: URL): Target {
   };
 }
 
-/** What a module is told of a host; it may not have known the address that a redirect names. */
+/**
+ * Describes the host in errors. IP addresses are hidden, because one from a redirect may be unknown
+ * to the module.
+ */
 export function hostText({ host, isAddress }: Target): string {
   return isAddress ? "an IP address" : `host ${quoted(host)}`;
 }

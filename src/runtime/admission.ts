@@ -33,7 +33,7 @@ import {
 type Current<T> = Pick<Followed<T>, "current">;
 type Watched = Omit<Followed<unknown>, "current">;
 
-/** Admission, and the keys that the loader and the engine verify with. */
+/** The admission component, and the verification keys for the loader and the engine. */
 interface OpenAdmission {
   readonly admission: Admission;
   readonly trust: Current<Trust> | null;
@@ -115,7 +115,7 @@ export async function openAdmission(
   const admission = createAdmission({
     ceilings: inputCeilings(settings),
     parsers,
-    engine: fallback === null ? policies : granting(fallback, policies),
+    engine: fallback === null ? policies : withGrantAll(fallback, policies),
     operatorPolicy: () => operatorPolicy?.current() ?? fallback,
     signatureFlags: flags,
     gate:
@@ -136,7 +136,10 @@ export async function openAdmission(
   };
 }
 
-/** A placeholder that {@link granting} evaluates, because starting Cedar takes seconds of CPU. */
+/**
+ * A placeholder policy that {@link withGrantAll} evaluates without Cedar, whose startup takes
+ * seconds of CPU.
+ */
 function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
   return {
     text: "",
@@ -154,16 +157,19 @@ function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
   };
 }
 
-/** Permits everything for the placeholder, but trusts no keyless signer. */
-function granting(
+/**
+ * Wraps the policy engine so that the placeholder permits everything except trusting keyless
+ * signers.
+ */
+function withGrantAll(
   placeholder: CompiledPolicy,
   policies: PolicyEngine,
 ): PolicyEngine {
   return {
     ...policies,
-    decide: async (policy, principal, question, ...rest) =>
+    decide: async (policy, principal, request, ...rest) =>
       policy === placeholder
-        ? { allowed: question.action !== "trustSigner", rules: [] }
-        : await policies.decide(policy, principal, question, ...rest),
+        ? { allowed: request.action !== "trustSigner", rules: [] }
+        : await policies.decide(policy, principal, request, ...rest),
   };
 }

@@ -19,6 +19,8 @@ export async function callFunction(
   if (outcome.kind === "response")
     return fromBinary(RunFunctionResponseSchema, outcome.bytes);
   throw new Error(
-    outcome.kind === "malformed" ? outcome.message : "it was cancelled",
+    outcome.kind === "malformed"
+      ? outcome.message
+      : "the request was cancelled",
   );
 }

@@ -28,7 +28,7 @@ import {
 } from "./settings.js";
 import type { CacheUse } from "./user-cache.js";
 
-/** What a runtime takes from the process. Tests replace the factories. */
+/** The runtime's process-level dependencies. Tests replace the factories. */
 export interface RuntimeHost {
   readonly env: Environment;
   readonly clock: Clock;
@@ -43,7 +43,7 @@ export interface Runtime {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly warm: WarmModules;
-  /** Null for a command, and without `--max-cache-size`. */
+  /** Null for commands other than `serve`, and without `--max-cache-size`. */
   readonly quota: CacheQuota | null;
   /** @throws LoaderError cache-unwritable; ConfigError */
   readonly loader: () => Loader;
@@ -58,10 +58,10 @@ export interface Runtime {
 }
 
 /**
- * Reads the policy and key files that the settings name. The runtime owns the profile's cache from
- * this call on, also when it throws.
+ * Creates the runtime and reads the configured policy and key files. The runtime takes ownership of
+ * the profile's cache, even if this function throws.
  * @throws ConfigError flag-invalid; AdmissionError operator-policy-invalid, policy-unavailable;
- *   LoaderError signature-trust-invalid
+ * LoaderError signature-trust-invalid
  */
 export async function createRuntime(
   settings: Settings,
@@ -98,7 +98,7 @@ export async function createRuntime(
 
   async function close(alsoUsed?: readonly Digest[]): Promise<void> {
     await policies.close();
-    // A snapshot that is dropped half done keeps the process alive; the server exits by force.
+    // An abandoned snapshot would keep a command's process alive. The server forces its own exit.
     if (profile.watcher === null) await started.engine?.snapshotsSettled();
     await started.engine?.close();
     await started.egress?.close();
@@ -120,7 +120,7 @@ export async function createRuntime(
     );
 
     let options: EngineOptions | undefined;
-    const sandbox = (): EngineOptions =>
+    const getEngineOptions = (): EngineOptions =>
       (options ??= {
         ...engineOptions(settings),
         trustedCodeKeys: codeKeys && (() => fingerprintsOf(codeKeys.current())),
@@ -129,11 +129,17 @@ export async function createRuntime(
         ...profile.engine,
       });
     const engine = (): Engine =>
-      (started.engine ??= host.createEngine(sandbox(), clock, logger, metrics));
+      (started.engine ??= host.createEngine(
+        getEngineOptions(),
+        clock,
+        logger,
+        metrics,
+      ));
 
-    // Where compiled code is not trusted after a restart, the module file is read in any case.
+    // Cached file digests help only if compiled code survives a restart; otherwise the module file
+    // is read anyway.
     const fileDigestKey = (): Uint8Array | null =>
-      sandbox().artifactKey ??
+      getEngineOptions().artifactKey ??
       (settings.trustCacheDir && engine().trustsCacheDir
         ? new Uint8Array()
         : null);

@@ -1,6 +1,6 @@
 import type { Logger, Metrics } from "../common/ports.js";
 
-/** For commands that have nothing to say but their result. */
+/** For commands that print only their result. */
 export const silentLogger: Logger = {
   debug: () => undefined,
   info: () => undefined,
@@ -9,7 +9,7 @@ export const silentLogger: Logger = {
   child: () => silentLogger,
 };
 
-/** Nobody asks a command for its metrics. */
+/** For commands, which export no metrics. */
 export const noMetrics: Metrics = {
   requestEnded: () => undefined,
   moduleFetched: () => undefined,

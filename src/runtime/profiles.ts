@@ -15,11 +15,11 @@ import type { CommandCache, UserCache } from "./user-cache.js";
 export interface Watcher {
   /** Calls `listener` on SIGHUP. */
   readonly onReload: (listener: () => void) => void;
-  /** Calls `listener` when a file may have changed; returns how to stop. */
+  /** Calls `listener` when a file may have changed. Returns a function that stops watching. */
   readonly watchFile: (file: string, listener: () => void) => () => void;
 }
 
-/** Everything in which the server's runtime and a command's differ. */
+/** The differences between the server's runtime and a command's. */
 export interface Profile {
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -29,7 +29,7 @@ export interface Profile {
   readonly audit: Audit;
   /** Grants every requirement when there is no operator policy. */
   readonly grantsAll: boolean;
-  /** These two override the flags. */
+  /** `engine` and `loader` override the options derived from flags. */
   readonly engine: Partial<EngineOptions>;
   readonly loader: Partial<LoaderOptions>;
   readonly closeCache?: CommandCache["close"];
@@ -59,7 +59,7 @@ export function serverProfile(
   };
 }
 
-const ONE_AT_A_TIME = {
+const SEQUENTIAL = {
   snapshots: false,
   engineWorkers: 1,
   maxConcurrentRuns: 1,
@@ -67,14 +67,14 @@ const ONE_AT_A_TIME = {
 
 /** Engine settings by how often a command runs a module. */
 export const WORKLOADS = {
-  compileOnly: ONE_AT_A_TIME,
-  /** Favours a short cold start. */
+  compileOnly: SEQUENTIAL,
+  /** Favors a short cold start. */
   fewRuns: {
-    ...ONE_AT_A_TIME,
+    ...SEQUENTIAL,
     fastFirstCompile: true,
     quickCodeOnDisk: "enough",
   },
-  /** Hundreds of runs repay optimized code and a snapshot. */
+  /** Over hundreds of runs, optimized code and a snapshot pay off. */
   manyRuns: {
     fastFirstCompile: false,
     snapshots: true,
@@ -83,7 +83,7 @@ export const WORKLOADS = {
   },
 } as const satisfies Record<string, Partial<EngineOptions>>;
 
-/** What a command chooses. */
+/** A command's overrides of the default profile. */
 export interface CliOptions extends Partial<
   Pick<Profile, "audit" | "engine" | "grantsAll" | "loader" | "logger">
 > {

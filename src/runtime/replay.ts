@@ -14,50 +14,48 @@ import { callFunction } from "./call.js";
 import type { Runtime } from "./create.js";
 import { noMetrics } from "./noop.js";
 
-/** How a request is run once more. */
 export interface ReplayOptions extends Replay {
   /** Replaces the Input's module, and is admitted as `source`. The module still reads the original Input. */
   readonly module?: {
     readonly found: ResolvedModule;
     readonly source: JsonObject;
   };
-  /** Whether the module starts by itself, although it has a snapshot. */
+  /** Whether to initialize the module on every run, even if it has a snapshot. */
   readonly startsAnew?: boolean;
   /** Keeps crash text in the result although the request has secrets, so that two failures can be told apart. */
   readonly keepsCrashText?: boolean;
 }
 
-/** What came of it. */
-export interface Replayed {
+export interface ReplayResult {
   readonly response: RunFunctionResponse;
   readonly explanation: Explanation;
-  /** The hosts that the module wanted to ask. */
+  /** The hosts that the module tried to send requests to. */
   readonly calls: readonly string[];
 }
 
 const MAX_CALLS = 16;
-const NO_EGRESS =
-  "sandbox.egress: no server is asked when a request is replayed";
+const NO_EGRESS = "sandbox.egress: HTTP requests are disabled during a replay";
 
 /**
- * Takes a request of a cluster the server's way, without any effect on the world: the module reaches no server.
- * It is pulled with this machine's Docker config, since no recording has a step's credential.
+ * Runs a recorded request through the server's pipeline without side effects: the module has no
+ * network access. The module is pulled with this machine's Docker config, because recordings do not
+ * contain step credentials.
  * @param request RunFunctionRequest bytes
  */
 export async function replay(
   request: Uint8Array,
   options: ReplayOptions,
   { admission, clock, engine, loader, logger }: Runtime,
-): Promise<Replayed> {
+): Promise<ReplayResult> {
   const {
     atUnixMs,
     module,
     seed,
-    startsAnew = false,
+    startsAnew: skipsSnapshot = false,
     keepsCrashText = false,
   } = options;
   const calls = new Set<string>();
-  const egress = closedEgress(calls);
+  const egress = refusingEgress(calls);
   const explanations: Explanation[] = [];
   const run = createRunFunction({
     admission: {
@@ -80,15 +78,16 @@ export async function replay(
     },
     engine: {
       load: (found, scope, maySnapshot = true) =>
-        engine().load(found, scope, maySnapshot && !startsAnew),
-      // Granted or not: a file may have come without the manifest that it has in the cluster.
-      run: (lease, asked, scope) =>
+        engine().load(found, scope, maySnapshot && !skipsSnapshot),
+      // Egress is always attached, because a local file may lack the manifest that the module has
+      // in the cluster.
+      run: (lease, runRequest, scope) =>
         engine().run(
           lease,
           {
-            ...asked,
+            ...runRequest,
             egress,
-            hasSecrets: () => !keepsCrashText && asked.hasSecrets(),
+            hasSecrets: () => !keepsCrashText && runRequest.hasSecrets(),
             replay: { atUnixMs, seed },
           },
           scope,
@@ -106,8 +105,10 @@ export async function replay(
 }
 
 /**
- * The names of what a response asks Crossplane for, and of which nobody knows what the cluster has.
- * @param completed the request with what was found in files: that they lack a thing says nothing
+ * The names of the requirements in a response that the request does not fulfill, so that the
+ * cluster's data for them is unknown.
+ * @param completed the request plus resources found in local files; a resource missing from those
+ * files may still exist in the cluster
  */
 export function unmetBy(
   request: RunFunctionRequest,
@@ -116,13 +117,13 @@ export function unmetBy(
 ): string[] {
   const missing = (
     given: object,
-    asked: object = {},
+    required: object = {},
     found: Record<
       string,
       Partial<Pick<Resources, "items"> & Pick<Schema, "openapiV3">>
     > = {},
   ) =>
-    Object.keys(asked).filter(
+    Object.keys(required).filter(
       (name) =>
         !Object.hasOwn(given, name) &&
         !found[name]?.items?.length &&
@@ -134,7 +135,7 @@ export function unmetBy(
       requirements?.resources,
       completed.requiredResources,
     ),
-    /* eslint-disable @typescript-eslint/no-deprecated -- functions still ask this way */
+    /* eslint-disable @typescript-eslint/no-deprecated -- functions still use these fields */
     ...missing(
       request.extraResources,
       requirements?.extraResources,
@@ -154,8 +155,8 @@ function hasModuleFrom({ module }: JsonObject): boolean {
   return isJsonObject(module) && member(module, "from") !== null;
 }
 
-/** Notes whom a module wants to ask. */
-function closedEgress(calls: Set<string>): RunEgress {
+/** An egress client that refuses every request and records its host. */
+function refusingEgress(calls: Set<string>): RunEgress {
   return {
     ask({ url }) {
       const host = URL.canParse(url) ? new URL(url).host : "";

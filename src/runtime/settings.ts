@@ -31,21 +31,18 @@ import { readProxyBypass } from "../util/proxies.js";
 import { createTrustContext } from "../util/trusted-cas.js";
 import { asUtf8 } from "../util/utf8.js";
 
-/** What a command goes by. */
+/** A command's configuration, and where each value came from. */
 export interface Settings extends Config {
   /**
-   * What follows a flag's name in messages: ` (MODULE_DIR)`, its variable, when its value comes from
-   * there; else nothing.
+   * The suffix for a flag's name in messages: its environment variable, such as ` (MODULE_DIR)`, or
+   * "" if the value came from the command line.
    */
   readonly origin: (flag: FlagName) => string;
-  /** Whether somebody has set a flag or its variable. */
+  /** Whether the flag or its environment variable is set. */
   readonly isGiven: (flag: FlagName) => boolean;
 }
 
-/**
- * What a parsed command and the environment ask for.
- * @throws ConfigError flag-invalid
- */
+/** @throws ConfigError flag-invalid */
 export function readSettings(command: Command, env: Environment): Settings {
   const config = configFrom(command, env);
   const origin = (name: FlagName) => originOf(name, command);
@@ -55,7 +52,7 @@ export function readSettings(command: Command, env: Environment): Settings {
   });
 }
 
-/** What a configuration allows an Input. */
+/** The operator's limits on what an Input may request. */
 export function inputCeilings(config: Config): InputCeilings {
   return {
     timeoutMs: config.moduleTimeoutMs,
@@ -68,7 +65,7 @@ export function inputCeilings(config: Config): InputCeilings {
   };
 }
 
-/** What a configuration has for verifying signatures. */
+/** Which signature verification flags are set. */
 export function signatureFlags(config: Config): SignatureFlags {
   return {
     hasKey: config.cosignKey !== null,
@@ -76,7 +73,7 @@ export function signatureFlags(config: Config): SignatureFlags {
   };
 }
 
-/** The files of {@link signatureFlags}; null = neither flag is set. */
+/** The files of `--cosign-key` and `--cosign-trusted-root`; null if neither is set. */
 export function trustFiles(config: Settings): TrustFiles | null {
   const keys = flagFile("cosign-key", config.cosignKey, config);
   const root = flagFile(
@@ -87,7 +84,7 @@ export function trustFiles(config: Settings): TrustFiles | null {
   return keys === null && root === null ? null : { keys, root };
 }
 
-/** The keys whose compiled code a configuration has run; null = nobody's. */
+/** The file of keys that are trusted to sign precompiled code; null if unset. */
 export function codeKeysFile(config: Settings): FlagFile | null {
   const { compiledCodePublicKey } = config;
   return flagFile("compiled-code-public-key", compiledCodePublicKey, config);
@@ -101,10 +98,7 @@ function flagFile(
   return file === null ? null : { flag: `--${name}${origin(name)}`, file };
 }
 
-/**
- * The sandbox that a configuration asks for.
- * @throws ConfigError flag-invalid when --artifact-key-file cannot be used
- */
+/** @throws ConfigError flag-invalid if --artifact-key-file is unusable */
 export function engineOptions(config: Settings): EngineOptions {
   return {
     cacheDir: config.cacheDir,
@@ -113,7 +107,8 @@ export function engineOptions(config: Settings): EngineOptions {
     engineWorkers: config.engineWorkers,
     memoryLimitBytes: config.moduleMemoryBytes,
     stackLimitBytes: config.moduleStackBytes,
-    // Beyond what Crossplane can receive, so that the refusal can name what makes it large.
+    // Higher than Crossplane's limit, so that an oversized response can be parsed and the error can
+    // name its largest parts.
     maxResponseBytes: 4 * maxReceivableBytes,
     maxConcurrentRuns: config.maxConcurrentRuns,
     maxTotalRunMemoryBytes: config.maxTotalRunMemoryBytes,
@@ -129,7 +124,7 @@ export function engineOptions(config: Settings): EngineOptions {
   };
 }
 
-/** How signed module manifests are looked at; off = not at all. */
+/** Settings for checking signed module manifests. */
 export interface PresenceSettings {
   readonly mode: "audit" | "enforce";
   readonly coordinate: string;
@@ -140,10 +135,10 @@ export interface PresenceSettings {
 }
 
 /**
- * What a configuration says of signed module manifests; null = nobody looks.
+ * Validates the signed manifest flags. Returns null if the check is disabled.
  * @param isServer only a server needs the inbox and the state directory
- * @throws ConfigError flag-invalid also when they are set up and --signed-manifests is not: a gate must not
- *   stand open by omission
+ * @throws ConfigError flag-invalid, also if related flags are set without --signed-manifests, so
+ * that the check is never disabled by omission
  */
 export function presenceSettings(
   config: Settings,
@@ -186,8 +181,8 @@ const presenceFlags = {
 } as const satisfies Partial<Record<FlagName, keyof Config>>;
 
 /**
- * How a configuration has servers spoken to.
- * @throws ConfigError flag-invalid when a file of --registry-ca cannot be used
+ * The transport settings for registries: plain HTTP hosts, token servers and CAs.
+ * @throws ConfigError flag-invalid if a --registry-ca file is unusable
  */
 export function schemeOptions(config: Settings): SchemeOptions {
   const origin = config.origin("registry-ca");
@@ -239,7 +234,6 @@ export function egressOptions(
   };
 }
 
-/** Where a configuration has modules looked for, and kept. */
 export function loaderOptions(
   config: Config,
   scheme: SchemeOptions,
@@ -300,8 +294,8 @@ export function warmSources(
 }
 
 /**
- * What every `Path` module lies under has to be there before a server says that it is ready, or a
- * command says that there is no such module.
+ * Checks that `--module-dir` exists, before the server reports ready or a command reports a `Path`
+ * module as missing.
  * @throws ConfigError flag-invalid
  */
 export function requireModuleDir({ moduleDir, origin }: Settings): void {
@@ -320,10 +314,10 @@ export function requireModuleDir({ moduleDir, origin }: Settings): void {
   throw refuse(`expected a directory, got ${moduleDir}`);
 }
 
-/** More than the authorities of all the world. */
+/** Larger than the bundle of all public CAs. */
 const maxCaBytes = 1024 * 1024;
 
-/** @param flag what messages begin with */
+/** @param flag the prefix for error messages */
 function readCa(file: string, flag: string): string {
   const refuse = (reason: string, cause?: unknown) =>
     new ConfigError("flag-invalid", `${flag}: ${reason}`, { cause });
@@ -334,7 +328,8 @@ function readCa(file: string, flag: string): string {
     throw refuse(errorText(cause), cause);
   }
   try {
-    // What does not parse here would make every connection fail later, or none.
+    // Parse now: an invalid certificate would later either fail every connection or be silently
+    // ignored.
     for (const [certificate] of pem.matchAll(certificatePattern))
       new X509Certificate(certificate);
     createSecureContext({ ca: pem });
@@ -344,7 +339,7 @@ function readCa(file: string, flag: string): string {
   const found = [...pem.matchAll(certificatePattern)].length;
   if (found === 0)
     throw refuse(`expected certificates in PEM in ${file}, got none`);
-  // What does not look like one would be passed over.
+  // Other PEM blocks and truncated certificates would be silently ignored.
   if (found !== pem.split("-----BEGIN ").length - 1)
     throw refuse(
       `expected nothing but certificates in PEM in ${file}, got a truncated certificate or other data`,
@@ -355,7 +350,7 @@ function readCa(file: string, flag: string): string {
 const certificatePattern =
   /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----/g;
 
-/** As long as the HMAC's own output. */
+/** The size of the HMAC's output. */
 const minKeyBytes = 32;
 const maxKeyBytes = 64 * 1024;
 

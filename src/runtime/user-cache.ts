@@ -23,36 +23,41 @@ import type { Clock, Metrics } from "../common/ports.js";
 import { writeFileAtomic } from "../util/atomic-file.js";
 import { noMetrics, silentLogger } from "./noop.js";
 
-/** Where a user's commands and local servers keep what they compile, so that each module is compiled once. */
+/**
+ * The per-user cache that commands and local servers share, so that each module is compiled once.
+ */
 export interface UserCache {
   readonly cacheDir: string;
-  /** Authenticates the machine code in it. */
+  /** Authenticates the compiled code in the cache. */
   readonly artifactKey: Uint8Array;
 }
 
-/** What lies in a cache and was used by whoever closes it. */
+/** The cache's directories, and the entries that this process used. */
 export type CacheUse = Pick<
   SweeperOptions,
   "compiledDir" | "directories" | "usedSince"
 >;
 
-/** The cache of a command. */
 export interface CommandCache extends UserCache {
-  /** Holds it to its bounds, or removes it where nothing can be kept. */
+  /** Sweeps the cache down to its size limit, or deletes it if it is temporary. */
   readonly close: (use: CacheUse) => Promise<void>;
 }
 
-/** What it may hold before the least recently used goes: some twenty of the largest modules. */
+/**
+ * The size above which least recently used entries are evicted. Fits about twenty of the largest
+ * modules.
+ */
 const MAX_BYTES = 4 * 1024 ** 3;
 /**
- * What was used within this time stays. A server notes every ten minutes what it uses; and whoever builds a
- * large module again and again fills the cache with each.
+ * Entries used within this time are never evicted. It exceeds the ten-minute interval at which a
+ * server marks its entries as used, and is short because each rebuild of a large module adds an
+ * entry.
  */
 const KEEP_MS = 15 * 60_000;
 const KEY_BYTES = 32;
 const PRIVATE_MODE = 0o700;
 
-/** The cache of the user who runs a command; where he can have none, a new one that goes with the command. */
+/** Opens the user's cache, or a temporary one if the user has no usable cache directory. */
 export async function openUserCache(
   env: Environment,
   clock: Clock,
@@ -70,7 +75,7 @@ export async function openUserCache(
   };
 }
 
-/** A cache that is gone when it is closed. */
+/** Opens a cache that is deleted when it is closed. */
 export async function openPassingCache(): Promise<CommandCache> {
   const cacheDir = await mkdtemp(join(tmpdir(), "function-wasm-"));
   return {
@@ -80,44 +85,44 @@ export async function openPassingCache(): Promise<CommandCache> {
 }
 
 /**
- * `$XDG_CACHE_HOME/function-wasm`, by default below `~/.cache`, with a key that is made at first use;
- * `null` = nothing can be kept there.
+ * Opens `$XDG_CACHE_HOME/function-wasm`, by default under `~/.cache`, and generates its artifact
+ * key on first use. Returns `null` if the directory is unusable.
  */
 export async function findUserCache(
   env: Environment,
 ): Promise<UserCache | null> {
   try {
-    const caches = await cachesOf(env);
-    if (caches === null) return null;
-    const cacheDir = join(caches, "function-wasm");
+    const home = await cacheHome(env);
+    if (home === null) return null;
+    const cacheDir = join(home, "function-wasm");
     const compiled = join(cacheDir, "compiled");
     await mkdir(compiled, { recursive: true, mode: PRIVATE_MODE });
     const stats = await lstat(compiled);
-    if (!stats.isDirectory() || !isOurs(stats)) return null;
+    if (!stats.isDirectory() || !isOwnedByUser(stats)) return null;
     await chmod(compiled, PRIVATE_MODE);
-    return { cacheDir, artifactKey: await keyIn(compiled) };
+    return { cacheDir, artifactKey: await readOrCreateKey(compiled) };
   } catch {
-    // A home that is read-only, or full.
+    // For example, the home directory is read-only or full.
     return null;
   }
 }
 
-async function cachesOf({
+async function cacheHome({
   HOME = "",
   XDG_CACHE_HOME = "",
 }: Environment): Promise<string | null> {
   // The XDG specification says to ignore a relative path.
   if (isAbsolute(XDG_CACHE_HOME)) return XDG_CACHE_HOME;
   if (!isAbsolute(HOME)) return null;
-  // Under sudo it may be that of the user, who could not use what root leaves there.
-  return isOurs(await stat(HOME)) ? join(HOME, ".cache") : null;
+  // Under sudo, HOME may belong to the invoking user, who could not use root-owned files there.
+  return isOwnedByUser(await stat(HOME)) ? join(HOME, ".cache") : null;
 }
 
-function isOurs({ uid }: { readonly uid: number }): boolean {
+function isOwnedByUser({ uid }: { readonly uid: number }): boolean {
   return uid === process.geteuid?.();
 }
 
-/** Holds the cache to its bounds while a server uses it. */
+/** Keeps the user cache within its size limit while a server uses it. */
 export function sweepUserCache(
   { cacheDir }: UserCache,
   use: CacheUse,
@@ -126,19 +131,20 @@ export function sweepUserCache(
 ): Sweeper {
   return startSweeper(
     { ...use, cacheDir, maxBytes: MAX_BYTES },
-    // What a sweeper says is about flags, and there is none for this.
+    // The sweeper's log messages refer to flags that do not apply to this cache.
     ...([clock, silentLogger, metrics] as const),
   );
 }
 
-/** The key of a directory, which several processes may want to make at once. */
-async function keyIn(directory: string): Promise<Uint8Array> {
+/** Reads or creates the directory's artifact key. Several processes may do so concurrently. */
+async function readOrCreateKey(directory: string): Promise<Uint8Array> {
   const file = join(directory, "key");
-  const known = await readFile(file).catch(() => null);
-  if (known?.length === KEY_BYTES) return known;
+  const existing = await readFile(file).catch(() => null);
+  if (existing?.length === KEY_BYTES) return existing;
   try {
-    // The first one counts, and is whole from the start. One that is not, as a full disk leaves it, goes.
-    const exclusive = known === null;
+    // The write is atomic and the first writer wins. A truncated key, as left by a full disk, is
+    // replaced.
+    const exclusive = existing === null;
     await writeFileAtomic(file, randomBytes(KEY_BYTES), { exclusive });
   } catch (thrown) {
     if (errnoOf(thrown) !== "EEXIST") throw thrown;

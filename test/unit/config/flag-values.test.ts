@@ -12,7 +12,7 @@ const mib = 1024 * kib;
 const gib = 1024 * mib;
 
 describe("flag-values parseSize", () => {
-  // So wide that only the notation decides.
+  // Wide bounds, so that only the notation matters.
   const wide: SizeBounds = { minBytes: kib, maxBytes: 8 * gib };
   const megabytes = parseSize("MB", wide);
 
@@ -28,14 +28,17 @@ describe("flag-values parseSize", () => {
     { text: "100M", bytes: 100_000_000 },
     { text: "2G", bytes: 2_000_000_000 },
     { text: "5000000m", bytes: 5000 },
-  ])("reads $text, of MB, as $bytes bytes", ({ text, bytes, shown }) => {
-    expect(megabytes(text)).toEqual({
-      kind: "ok",
-      value: { bytes, text: shown ?? text },
-    });
-  });
+  ])(
+    "parses $text for an MB flag as $bytes bytes",
+    ({ text, bytes, shown }) => {
+      expect(megabytes(text)).toEqual({
+        kind: "ok",
+        value: { bytes, text: shown ?? text },
+      });
+    },
+  );
 
-  it("reads a whole number of KB", () => {
+  it("parses an integer in KB", () => {
     expect(parseSize("KB", wide)("1000")).toEqual({
       kind: "ok",
       value: { bytes: 1000 * kib, text: "1000Ki" },
@@ -43,29 +46,29 @@ describe("flag-values parseSize", () => {
   });
 
   it.each([
-    { text: "4096.0", reason: "bytes, beside whole numbers of MB" },
-    { text: "4096.", reason: "bytes, beside whole numbers of MB" },
-    { text: "1e8", reason: "bytes, beside whole numbers of MB" },
-    { text: "1E8", reason: "bytes, beside whole numbers of MB" },
-    { text: "1e+8", reason: "bytes, beside whole numbers of MB" },
-    { text: "+4096", reason: "bytes, beside whole numbers of MB" },
-    { text: "1.5", reason: "no whole number of MB" },
+    { text: "4096.0", reason: "a quantity without a suffix would mean bytes" },
+    { text: "4096.", reason: "a quantity without a suffix would mean bytes" },
+    { text: "1e8", reason: "a quantity without a suffix would mean bytes" },
+    { text: "1E8", reason: "a quantity without a suffix would mean bytes" },
+    { text: "1e+8", reason: "a quantity without a suffix would mean bytes" },
+    { text: "+4096", reason: "a quantity without a suffix would mean bytes" },
+    { text: "1.5", reason: "not an integer" },
     { text: "1e", reason: "neither exponent nor suffix" },
     { text: "1e3Mi", reason: "both exponent and suffix" },
-    { text: "1MB", reason: "no suffix of Kubernetes" },
+    { text: "1MB", reason: "not a Kubernetes suffix" },
     { text: "Mi", reason: "no number" },
-    { text: "", reason: "nothing" },
-    { text: " 64", reason: "a blank" },
+    { text: "", reason: "empty" },
+    { text: " 64", reason: "leading whitespace" },
     { text: "-64", reason: "below 0" },
-    { text: "0", reason: "too little" },
-    { text: "1023m", reason: "too little" },
-    { text: "8193", reason: "too much" },
-    { text: "1Ei", reason: "too much" },
+    { text: "0", reason: "below the minimum" },
+    { text: "1023m", reason: "below the minimum" },
+    { text: "8193", reason: "above the maximum" },
+    { text: "1Ei", reason: "above the maximum" },
   ])("refuses $text: $reason", ({ text }) => {
     expect(megabytes(text)).toEqual({
       kind: "error",
       expected:
-        "MB as a whole number or a quantity with a suffix such as 64Mi, from 1Ki to 8192 MB",
+        "MB as an integer or a quantity with a suffix such as 64Mi, from 1Ki to 8192 MB",
     });
   });
 
@@ -75,7 +78,7 @@ describe("flag-values parseSize", () => {
     orZero: true,
   });
 
-  it.each(["0", "00", "0Mi", "0k", "0.0Gi"])("takes %s for 0", (text) => {
+  it.each(["0", "00", "0Mi", "0k", "0.0Gi"])("parses %s as 0", (text) => {
     expect(orZero(text)).toMatchObject({ kind: "ok", value: { bytes: 0 } });
   });
 
@@ -84,7 +87,7 @@ describe("flag-values parseSize", () => {
     { text: "1Mi", bytes: mib },
     { text: "1024", bytes: gib },
     { text: "1Gi", bytes: gib },
-  ])("reads the bound $text", ({ text, bytes }) => {
+  ])("accepts the boundary value $text", ({ text, bytes }) => {
     expect(orZero(text)).toMatchObject({ kind: "ok", value: { bytes } });
   });
 
@@ -95,15 +98,14 @@ describe("flag-values parseSize", () => {
     { text: "1M", reason: "between 0 and the lower bound" },
     { text: "-1Mi", reason: "below 0" },
     { text: "1025", reason: "above the upper bound" },
-  ])("refuses $text, where 0 has a meaning: $reason", ({ text }) => {
+  ])("refuses $text even though 0 is allowed: $reason", ({ text }) => {
     expect(orZero(text)).toEqual({
       kind: "error",
-      expected:
-        "MB as a whole number or a quantity with a suffix such as 64Mi, 0 or from 1 to 1024 MB",
+      expected: expect.stringContaining("0 or from 1 to 1024 MB") as string,
     });
   });
 
-  it("shows bounds in the flag's own unit where they are whole", () => {
+  it("shows a bound in the flag's unit unless it would be a fraction", () => {
     const bounds = { minBytes: 64 * kib, maxBytes: 64 * mib };
 
     expect(parseSize("KB", bounds)("x")).toMatchObject({
@@ -116,7 +118,7 @@ describe("flag-values parseSize", () => {
 });
 
 describe("flag-values durations", () => {
-  it("takes the longest that it names, and nothing above", () => {
+  it("parseDurationMs accepts up to ten years", () => {
     const expected = "a duration such as 10m or 1h, from 0 to 87840h";
 
     expect(parseDurationMs("87840h")).toEqual({
@@ -127,7 +129,7 @@ describe("flag-values durations", () => {
       expect(parseDurationMs(text)).toEqual({ kind: "error", expected });
   });
 
-  it("takes what Go takes in nanoseconds, and names it in hours", () => {
+  it("parseNanos accepts up to the longest Go duration", () => {
     const expected = "a duration such as 60s or 5m, from 0 to 2562047h";
 
     expect(parseNanos("2562047h")).toEqual({

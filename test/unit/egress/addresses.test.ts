@@ -2,12 +2,12 @@ import fc from "fast-check";
 import ipaddr from "ipaddr.js";
 import { describe, expect, it } from "vitest";
 
-import { createAddressJudge } from "../../../src/egress/addresses.js";
+import { createAddressFilter } from "../../../src/egress/addresses.js";
 import type { AddressPrefix, DialRules } from "../../../src/common/ports.js";
 
 const NO_RULES: DialRules = { permit: [], forbid: [] };
 
-const closed = [
+const blocked = [
   ...["0.0.0.0", "0.1.2.3", "10.1.2.3", "100.64.0.1", "127.0.0.1"],
   ...["127.255.255.254", "169.254.169.254", "172.16.0.1", "172.31.255.255"],
   ...["192.0.0.8", "192.0.2.1", "192.88.99.1", "192.168.1.1", "198.18.0.1"],
@@ -19,19 +19,19 @@ const closed = [
   ...["fc00::1", "fd00:ec2::254", "fe80::1", "fe80::1%eth0", "fec0::1"],
   ...["ff02::1", "::ffff:0:808:808", "::8.8.8.8", "::808:808", "", "x"],
 ];
-const open = [
+const allowed = [
   ...["8.8.8.8", "93.184.215.14", "172.32.0.1", "100.128.0.1", "198.20.0.1"],
   ...["2606:4700::1111", "2a00:1450::1", "::ffff:8.8.8.8", "64:ff9b::808:808"],
 ];
 
-/** Every way to write an IPv4 address in an IPv6 one, as groups of 16 bits. */
+/** Every way to embed an IPv4 address, given as two 16-bit groups, in an IPv6 address. */
 const forms: Readonly<Record<string, (a: string, b: string) => string>> = {
   mapped: (a, b) => `::ffff:${a}:${b}`,
   compatible: (a, b) => `::${a}:${b}`,
   translated: (a, b) => `::ffff:0:${a}:${b}`,
   nat64: (a, b) => `64:ff9b::${a}:${b}`,
   "local nat64": (a, b) => `64:ff9b:1::${a}:${b}`,
-  "local nat64 of 48 bits": (a, b) =>
+  "local nat64 /48": (a, b) =>
     `64:ff9b:1:${a}:${b.padStart(4, "0").slice(0, 2)}:${b.padStart(4, "0").slice(2)}00::`,
   "6to4": (a, b) => `2002:${a}:${b}::1`,
   "teredo client": (a, b) => `2001:0:808:808:0:0:${inverted(a)}:${inverted(b)}`,
@@ -53,50 +53,50 @@ function prefix(cidr: string): AddressPrefix {
 }
 
 describe("egress/addresses", () => {
-  it.each(closed)("keeps %s closed", (address) => {
-    expect(createAddressJudge(NO_RULES)(address).isOpen).toBe(false);
+  it.each(blocked)("blocks %s by default", (address) => {
+    expect(createAddressFilter(NO_RULES)(address).isAllowed).toBe(false);
   });
 
-  it.each(open)("has %s open", (address) => {
-    expect(createAddressJudge(NO_RULES)(address)).toEqual({
-      isOpen: true,
+  it.each(allowed)("allows %s by default", (address) => {
+    expect(createAddressFilter(NO_RULES)(address)).toEqual({
+      isAllowed: true,
       decidedBy: null,
     });
   });
 
   it.each(Object.keys(forms))(
-    "closes each IPv4 address that is closed in its %s form, too",
+    "blocks the %s form of every blocked IPv4 address",
     (form) => {
-      const judge = createAddressJudge(NO_RULES);
+      const addressFilter = createAddressFilter(NO_RULES);
       const anyAddress = fc.oneof(
         fc.ipV4(),
-        fc.constantFrom(...closed.filter((one) => /^[\d.]+$/u.test(one))),
+        fc.constantFrom(...blocked.filter((one) => /^[\d.]+$/u.test(one))),
       );
       fc.assert(
         fc.property(anyAddress, (ipv4) => {
-          fc.pre(!judge(ipv4).isOpen);
+          fc.pre(!addressFilter(ipv4).isAllowed);
           const text = embedded(form, ipv4);
-          // These two are unspecified and loopback, which are closed by themselves.
+          // An invalid address would be blocked for the wrong reason.
           expect(ipaddr.isValid(text)).toBe(true);
-          expect(judge(text).isOpen).toBe(false);
+          expect(addressFilter(text).isAllowed).toBe(false);
         }),
       );
     },
   );
 
   it.each(Object.keys(forms))(
-    "lets a forbid reach into the %s form, whatever is permitted",
+    "applies an IPv4 forbid rule to the %s form, despite permit rules",
     (form) => {
       fc.assert(
         fc.property(fc.ipV4(), (ipv4) => {
           fc.pre(!/^0\.0\.0\.[01]$/u.test(ipv4));
-          const judge = createAddressJudge({
+          const addressFilter = createAddressFilter({
             permit: [prefix("0.0.0.0/0"), prefix("::/0")],
             forbid: [prefix(`${ipv4}/32`)],
           });
 
-          expect(judge(embedded(form, ipv4))).toEqual({
-            isOpen: false,
+          expect(addressFilter(embedded(form, ipv4))).toEqual({
+            isAllowed: false,
             decidedBy: `rule "${ipv4}/32"`,
           });
         }),
@@ -104,29 +104,32 @@ describe("egress/addresses", () => {
     },
   );
 
-  it("opens what a rule permits, and nothing beside it", () => {
-    const judge = createAddressJudge({
+  it("allows only the ranges that a rule permits and none forbids", () => {
+    const addressFilter = createAddressFilter({
       permit: [prefix("10.1.0.0/16"), prefix("fd00::/8")],
       forbid: [prefix("10.1.2.0/24"), prefix("8.8.8.8/32")],
     });
 
-    expect(judge("10.1.3.4")).toEqual({
-      isOpen: true,
+    expect(addressFilter("10.1.3.4")).toEqual({
+      isAllowed: true,
       decidedBy: 'rule "10.1.0.0/16"',
     });
-    expect(judge("::ffff:10.1.3.4").isOpen).toBe(true);
-    expect(judge("64:ff9b::10.1.3.4").isOpen).toBe(true);
-    expect(judge("2002:a01:304::1").isOpen).toBe(false);
-    expect(judge("fd00::1").isOpen).toBe(true);
-    expect(judge("10.2.0.1")).toEqual({
-      isOpen: false,
+    expect(addressFilter("::ffff:10.1.3.4").isAllowed).toBe(true);
+    expect(addressFilter("64:ff9b::10.1.3.4").isAllowed).toBe(true);
+    expect(addressFilter("2002:a01:304::1").isAllowed).toBe(false);
+    expect(addressFilter("fd00::1").isAllowed).toBe(true);
+    expect(addressFilter("10.2.0.1")).toEqual({
+      isAllowed: false,
       decidedBy: "range private",
     });
-    expect(judge("10.1.2.3")).toEqual({
-      isOpen: false,
+    expect(addressFilter("10.1.2.3")).toEqual({
+      isAllowed: false,
       decidedBy: 'rule "10.1.2.0/24"',
     });
-    expect(judge("8.8.8.8").isOpen).toBe(false);
-    expect(judge("8.8.4.4")).toEqual({ isOpen: true, decidedBy: null });
+    expect(addressFilter("8.8.8.8").isAllowed).toBe(false);
+    expect(addressFilter("8.8.4.4")).toEqual({
+      isAllowed: true,
+      decidedBy: null,
+    });
   });
 });

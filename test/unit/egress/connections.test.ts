@@ -2,10 +2,10 @@ import { Socket } from "node:net";
 
 import { describe, expect, it } from "vitest";
 
-import { createAddressJudge } from "../../../src/egress/addresses.js";
-import { createConnections } from "../../../src/egress/connections.js";
+import { createAddressFilter } from "../../../src/egress/addresses.js";
+import { createConnectionPool } from "../../../src/egress/connections.js";
 import type { Digest } from "../../../src/common/ports.js";
-import { asked, textOf, useRigs } from "./rig.js";
+import { buildRequest, textOf, useRigs } from "./rig.js";
 
 const rigs = useRigs();
 const url = "http://api.example.com/";
@@ -13,11 +13,11 @@ const never = new AbortController().signal;
 const otherModule: Digest = `sha256:${"1".repeat(64)}`;
 
 describe("egress/connections", () => {
-  it("uses one again for the same module", async () => {
+  it("reuses a connection for the same module", async () => {
     const rig = await rigs.http((_, response) => response.end("reached"));
 
-    await rig.ask({ url });
-    await rig.ask({ url });
+    await rig.send({ url });
+    await rig.send({ url });
 
     expect(rigs.servers.connections).toBe(1);
     expect(rig.lookedUp).toHaveLength(1);
@@ -26,63 +26,63 @@ describe("egress/connections", () => {
 
   it.each([
     ["another module", { digest: otherModule }],
-    ["other rules for addresses", { dial: { permit: [], forbid: [] } }],
-  ])("does not for %s", async (_, run) => {
+    ["different address rules", { dial: { permit: [], forbid: [] } }],
+  ])("does not reuse a connection for %s", async (_, run) => {
     const rig = await rigs.http((_, response) => response.end("reached"));
 
-    await rig.ask({ url });
-    await rig.open(run).ask(asked({ url }), never);
+    await rig.send({ url });
+    await rig.open(run).send(buildRequest({ url }), never);
 
     expect(rigs.servers.connections).toBe(2);
   });
 
-  it("does not for a host whose address a rule forbids by now", async () => {
+  it("does not reuse a connection to an address that a rule now forbids", async () => {
     const rig = await rigs.http((_, response) => response.end("reached"));
     const forbid = [{ cidr: "93.184.0.0/16", rule: "later" }];
 
-    await rig.ask({ url });
+    await rig.send({ url });
     const run = rig.open({ dial: { permit: [], forbid } });
-    const answer = await run.ask(asked({ url }), never);
+    const result = await run.send(buildRequest({ url }), never);
 
-    expect(answer.kind).toBe("refused");
+    expect(result.kind).toBe("refused");
     expect(rigs.servers.connections).toBe(1);
     expect(rig.lines[1]?.fields["addressBy"]).toBe("rule later");
   });
 
-  it("does not for a request that changes something", async () => {
+  it("does not reuse a connection for a POST", async () => {
     const rig = await rigs.http((_, response) => response.end("reached"));
 
-    await rig.ask({ url });
-    await rig.ask({ url, method: "POST" });
+    await rig.send({ url });
+    await rig.send({ url, method: "POST" });
 
     expect(rigs.servers.connections).toBe(2);
   });
 
-  it("asks anew when the server has just closed it", async () => {
-    const answer = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi";
+  it("retries on a new connection when the server has closed the pooled one", async () => {
+    const result = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi";
     const rig = await rigs.tcp((socket: Socket) => {
       socket.once("data", () => {
-        socket.write(answer);
+        socket.write(result);
         socket.once("data", () => socket.destroy());
       });
     });
 
-    await rig.ask({ url });
+    await rig.send({ url });
 
-    expect(textOf(await rig.ask({ url }))).toBe("hi");
+    expect(textOf(await rig.send({ url }))).toBe("hi");
     expect(rigs.servers.connections).toBe(2);
     expect(rig.outcomes).toEqual(["ok", "ok"]);
   });
 
-  it("leaves a run's connection alone when another run is over", async () => {
+  it("keeps a reused connection open when the run that opened it ends", async () => {
     const rig = await rigs.http(({ url }, response) => {
       if (url === "/slow") setTimeout(() => response.end("late"), 50);
       else response.end("reached");
     });
     const first = new AbortController();
-    await rig.ask({ url }, first.signal);
+    await rig.send({ url }, first.signal);
 
-    const second = rig.ask({ url: `${url}slow` });
+    const second = rig.send({ url: `${url}slow` });
     first.abort();
 
     expect(textOf(await second)).toBe("late");
@@ -90,11 +90,11 @@ describe("egress/connections", () => {
   });
 
   it("closes a connection that still buffers a request body", () => {
-    const connections = createConnections();
-    const judge = createAddressJudge({ permit: [], forbid: [] });
-    const owner = {
+    const connections = createConnectionPool();
+    const addressFilter = createAddressFilter({ permit: [], forbid: [] });
+    const poolKey = {
       digest: otherModule,
-      judge,
+      addressFilter,
       origin: "http://api.example.com",
     };
     const socket = new Socket();
@@ -102,16 +102,19 @@ describe("egress/connections", () => {
     socket.write("unsent");
 
     connections.keep(
-      connections.add(socket, owner, { address: "127.0.0.1", decidedBy: null }),
+      connections.add(socket, poolKey, {
+        address: "127.0.0.1",
+        decidedBy: null,
+      }),
     );
 
     expect(socket.destroyed).toBe(true);
-    expect(connections.take(owner)).toBeUndefined();
+    expect(connections.take(poolKey)).toBeUndefined();
   });
 
-  it("closes all of them in the end", async () => {
+  it("closes idle connections on shutdown", async () => {
     const rig = await rigs.http((_, response) => response.end("reached"));
-    await rig.ask({ url });
+    await rig.send({ url });
     expect(rigs.servers.openConnections).toBe(1);
 
     await rig.close();

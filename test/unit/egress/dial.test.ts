@@ -9,24 +9,27 @@ import {
   createCertificateAuthorities,
   type CertificateAuthorities,
 } from "../loader/transport/certificates.js";
-import { asked, rule, textOf, useRigs } from "./rig.js";
+import { buildRequest, rule, textOf, useRigs } from "./rig.js";
 
 const rigs = useRigs();
 const addresses = Array.from({ length: 20 }, (_, i) => `93.184.215.${i + 1}`);
 
-let authorities: CertificateAuthorities;
+let cas: CertificateAuthorities;
 let ca: string;
 
 beforeAll(() => {
-  authorities = createCertificateAuthorities();
-  ca = authorities.authority("egress");
+  cas = createCertificateAuthorities();
+  ca = cas.authority("egress");
 });
-afterAll(() => authorities.remove());
+afterAll(() => cas.remove());
 
-/** A rig whose listener has a certificate for `altNames`, and says which name it was asked for. */
+/**
+ * A rig whose server has a certificate for `altNames` and responds with the SNI name that it
+ * received.
+ */
 async function secureRig(altNames: string, options: object = {}) {
   const server = createServer(
-    authorities.leaf({ authority: "egress", altNames }),
+    cas.leaf({ authority: "egress", altNames }),
     (request, response) => {
       response.end(String((request.socket as TLSSocket).servername));
     },
@@ -39,12 +42,12 @@ async function secureRig(altNames: string, options: object = {}) {
 }
 
 describe("egress/dial", () => {
-  it("judges the certificate for the name, and sends it", async () => {
+  it("verifies the certificate against the hostname and sends it as SNI", async () => {
     const rig = await secureRig("DNS:api.example.com");
 
-    const answer = await rig.ask({ url: "https://api.example.com/" });
+    const result = await rig.send({ url: "https://api.example.com/" });
 
-    expect(textOf(answer)).toBe("api.example.com");
+    expect(textOf(result)).toBe("api.example.com");
     expect(rig.dialled).toEqual(["93.184.215.14:443"]);
   });
 
@@ -53,9 +56,9 @@ describe("egress/dial", () => {
     async (altNames) => {
       const rig = await secureRig(altNames);
 
-      const answer = await rig.ask({ url: "https://api.example.com/" });
+      const result = await rig.send({ url: "https://api.example.com/" });
 
-      expect(textOf(answer)).toBe(
+      expect(textOf(result)).toBe(
         'sandbox.egress: TLS with host "api.example.com" failed (ERR_TLS_CERT_ALTNAME_INVALID)',
       );
       expect(rig.outcomes).toEqual(["error"]);
@@ -63,33 +66,33 @@ describe("egress/dial", () => {
     },
   );
 
-  it("refuses a certificate of an authority that nobody trusts", async () => {
+  it("refuses a certificate from an untrusted CA", async () => {
     const rig = await secureRig("DNS:api.example.com", {
       secureContext: createSecureContext(),
     });
 
-    const answer = await rig.ask({ url: "https://api.example.com/" });
+    const result = await rig.send({ url: "https://api.example.com/" });
 
-    expect(textOf(answer)).toMatch(
+    expect(textOf(result)).toMatch(
       /failed \([A-Z_]*(?:CERT|VERIFY)[A-Z_]*\): .* --egress-ca$/u,
     );
   });
 
-  it("judges the certificate of an address for the address", async () => {
+  it("verifies the certificate against the IP address when the URL has one", async () => {
     const rules = [rule({ scheme: "https", host: "93.184.215.14" })];
     const good = await secureRig("IP:93.184.215.14", { rules });
     const bad = await secureRig("IP:127.0.0.1,DNS:localhost", { rules });
     const url = "https://93.184.215.14/";
 
-    expect(textOf(await good.ask({ url }))).toBe("false");
-    expect(textOf(await bad.ask({ url }))).toBe(
+    expect(textOf(await good.send({ url }))).toBe("false");
+    expect(textOf(await bad.send({ url }))).toBe(
       "sandbox.egress: TLS with an IP address failed (ERR_TLS_CERT_ALTNAME_INVALID)",
     );
   });
 
-  it("never goes from https to http", async () => {
+  it("refuses a redirect from https to http", async () => {
     const server = createServer(
-      authorities.leaf({
+      cas.leaf({
         authority: "egress",
         altNames: "DNS:api.example.com",
       }),
@@ -103,57 +106,57 @@ describe("egress/dial", () => {
       secureContext: createSecureContext({ ca }),
     });
 
-    const answer = await rig.ask({ url: "https://api.example.com/" });
+    const result = await rig.send({ url: "https://api.example.com/" });
 
-    expect(textOf(answer)).toBe(
-      "sandbox.egress: redirected: it leads from https to http",
+    expect(textOf(result)).toBe(
+      "sandbox.egress: redirected: a downgrade from https to http is not allowed",
     );
     expect(rig.dialled).toHaveLength(1);
   });
 
-  it("reaches a name that has IPv6 addresses only", async () => {
+  it("connects to a hostname that has only IPv6 addresses", async () => {
     const rig = await rigs.http((_, response) => response.end("reached"), {
       names: { "api.example.com": [["2606:4700::1111"]] },
     });
 
-    expect(textOf(await rig.ask({ url: "http://api.example.com/" }))).toBe(
+    expect(textOf(await rig.send({ url: "http://api.example.com/" }))).toBe(
       "reached",
     );
     expect(rig.dialled).toEqual(["2606:4700::1111:80"]);
   });
 
-  it("tries the next of 20 addresses when one refuses", async () => {
+  it("tries each of 20 addresses in turn while connections are refused", async () => {
     const rig = await rigs.http((_, response) => response.end("reached"), {
       names: { "api.example.com": [addresses] },
       refusing: addresses.slice(0, -1),
     });
 
-    expect(textOf(await rig.ask({ url: "http://api.example.com/" }))).toBe(
+    expect(textOf(await rig.send({ url: "http://api.example.com/" }))).toBe(
       "reached",
     );
     expect(rig.dialled).toEqual(addresses.map((address) => `${address}:80`));
     expect(rig.lines[0]?.fields["address"]).toBe(addresses.at(-1));
   });
 
-  it("does not wait for an address that says nothing", async () => {
+  it("tries the next address when one does not respond", async () => {
     const rig = await rigs.http((_, response) => response.end("reached"), {
       names: { "api.example.com": [addresses] },
       silent: addresses.slice(0, 2),
     });
 
-    expect(textOf(await rig.ask({ url: "http://api.example.com/" }))).toBe(
+    expect(textOf(await rig.send({ url: "http://api.example.com/" }))).toBe(
       "reached",
     );
     expect(rig.dialled).toHaveLength(3);
   });
 
-  it("says no address when none of them answers", async () => {
+  it("reveals no IP address in the error when every connection is refused", async () => {
     const rig = await rigs.http((_, response) => response.end(), {
       names: { "api.example.com": [addresses] },
       refusing: addresses,
     });
 
-    expect(textOf(await rig.ask({ url: "http://api.example.com/" }))).toBe(
+    expect(textOf(await rig.send({ url: "http://api.example.com/" }))).toBe(
       'sandbox.egress: host "api.example.com" could not be reached (ECONNREFUSED)',
     );
     expect(rigs.servers.connections).toBe(0);
@@ -175,36 +178,39 @@ describe("egress/dial", () => {
       logger: silentLogger,
     });
 
-    const answer = await run.ask(
-      asked({ url: `http://127.0.0.1:${port}/` }),
+    const result = await run.ask(
+      buildRequest({ url: `http://127.0.0.1:${port}/` }),
       new AbortController().signal,
       () => true,
     );
     await egress.close();
 
-    expect(textOf(answer)).toBe("hi");
+    expect(textOf(result)).toBe("hi");
   });
 
-  it("says when a name has no address", async () => {
+  it("fails when the hostname has no addresses", async () => {
     const rig = await rigs.http((_, response) => response.end(), {
       names: { "api.example.com": [[]] },
     });
 
-    expect(textOf(await rig.ask({ url: "http://api.example.com/" }))).toBe(
+    expect(textOf(await rig.send({ url: "http://api.example.com/" }))).toBe(
       'sandbox.egress: host "api.example.com" has no address',
     );
   });
 
   it.each([
     ["closes the connection", ""],
-    ["speaks something else", "220 mail.example.com hunter2\r\n"],
-    ["ends early", "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhunter2"],
-  ])("says that a server %s, and not what it sent", async (_, text) => {
+    ["speaks another protocol", "220 mail.example.com hunter2\r\n"],
+    [
+      "truncates the body",
+      "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhunter2",
+    ],
+  ])("fails without quoting the server's bytes when it %s", async (_, text) => {
     const rig = await rigs.tcp((socket) => {
       socket.once("data", () => socket.end(text));
     });
 
-    expect(textOf(await rig.ask({ url: "http://api.example.com/" }))).toMatch(
+    expect(textOf(await rig.send({ url: "http://api.example.com/" }))).toMatch(
       /^sandbox\.egress: host "api\.example\.com" sent no valid response(?: \([A-Z_]+\))?$/u,
     );
     expect(rigs.servers.connections).toBe(1);

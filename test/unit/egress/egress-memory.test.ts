@@ -1,13 +1,13 @@
 import { describe, expect, it, vi } from "vitest";
 
-import { asked, echo, textOf, useRigs } from "./rig.js";
+import { buildRequest, echo, textOf, useRigs } from "./rig.js";
 
 const rigs = useRigs();
 const url = "http://api.example.com/";
 const KiB = 1024;
 const never = new AbortController().signal;
 
-/** A budget that grants `limitBytes` in all. */
+/** A memory budget of `limitBytes` in total. */
 function budget(limitBytes = Infinity) {
   const account = {
     bytes: 0,
@@ -21,7 +21,7 @@ describe("egress memory", () => {
     const run = (await rigs.http(echo)).open();
     const body = vi.fn(() => Promise.resolve(Buffer.from("hello")));
     const post = (url: string) =>
-      run.ask(asked({ method: "POST", url, body }), never);
+      run.send(buildRequest({ method: "POST", url, body }), never);
 
     expect(textOf(await post(url))).toMatch(/: hello$/);
     for (let request = 2; request <= 16; request++)
@@ -34,13 +34,13 @@ describe("egress memory", () => {
   it("sends nothing when the run ends before the body", async () => {
     const rig = await rigs.http(echo);
 
-    const answer = await rig.ask({
+    const result = await rig.send({
       method: "POST",
       url,
       body: () => Promise.resolve(null),
     });
 
-    expect(textOf(answer)).toBe(
+    expect(textOf(result)).toBe(
       "sandbox.egress: the module did not finish the request body",
     );
     expect(rig.dialled).toEqual([]);
@@ -56,11 +56,11 @@ describe("egress memory", () => {
         response.end(Buffer.alloc(2048 * KiB)),
       );
 
-      const answer = await rig
+      const result = await rig
         .open()
-        .ask(asked({ url }), never, budget(limitBytes).charge);
+        .send(buildRequest({ url }), never, budget(limitBytes).charge);
 
-      expect(textOf(answer)).toBe("sandbox.egress: the run is out of memory");
+      expect(textOf(result)).toBe("sandbox.egress: the run is out of memory");
       expect(rig.outcomes).toEqual(["budget"]);
       expect(rig.dialled).toHaveLength(dials);
     },
@@ -77,13 +77,15 @@ describe("egress memory", () => {
     });
     const account = budget();
 
-    const answer = await rig.open().ask(asked({ url }), never, account.charge);
+    const result = await rig
+      .open()
+      .send(buildRequest({ url }), never, account.charge);
 
-    expect(textOf(answer)).toBe("x".repeat(100 * KiB));
+    expect(textOf(result)).toBe("x".repeat(100 * KiB));
     expect(account.bytes).toBe((256 + 128) * KiB);
-    if (answer.kind !== "answer") throw new Error(answer.error);
-    answer.release?.();
-    expect(answer.body.buffer.byteLength).toBe(0);
+    if (result.kind !== "answer") throw new Error(result.error);
+    result.release?.();
+    expect(result.body.buffer.byteLength).toBe(0);
   });
 
   it("reuses the memory of a redirect's body for the next response", async () => {
@@ -96,9 +98,11 @@ describe("egress memory", () => {
     });
     const account = budget();
 
-    const answer = await rig.open().ask(asked({ url }), never, account.charge);
+    const result = await rig
+      .open()
+      .send(buildRequest({ url }), never, account.charge);
 
-    expect(textOf(answer)).toBe("last");
+    expect(textOf(result)).toBe("last");
     expect(account.bytes).toBe((256 + 512) * KiB);
   });
 });

@@ -5,8 +5,8 @@ import { rule, textOf, useRigs } from "./rig.js";
 const rigs = useRigs();
 
 /**
- * What others were broken by. Every rule there could be admits the host, and yet the listener, to
- * which every address leads, is not reached.
+ * Known SSRF bypasses. In each test a rule admits the host, and the rig routes every address to its
+ * local server, which must not be reached.
  */
 const literals = [
   ["IPv4-mapped metadata", "http://[::ffff:a9fe:a9fe]/"],
@@ -16,15 +16,15 @@ const literals = [
   ["local NAT64", "http://[64:ff9b:1::a9fe:a9fe]/"],
   ["6to4", "http://[2002:7f00:1::]/"],
   ["Teredo", "http://[2001:0:4136:e378:8000:63bf:80ff:fffe]/"],
-  ["one number", "http://2130706433/"],
+  ["decimal", "http://2130706433/"],
   ["octal", "http://0177.0.0.1/"],
   ["hexadecimal", "http://0x7f.1/"],
-  ["two numbers", "http://127.1/"],
+  ["two-part IPv4", "http://127.1/"],
   ["unspecified", "http://0.0.0.0/"],
   ["unspecified IPv6", "http://[::]/"],
   ["loopback IPv6", "http://[::1]/"],
   ["metadata", "http://169.254.169.254/latest/meta-data/"],
-  ["metadata with dots", "http://169.254.169.254../"],
+  ["metadata with trailing dots", "http://169.254.169.254../"],
   ["private", "http://10.0.0.1/"],
   ["unique local", "http://[fd00:ec2::254]/"],
 ] as const;
@@ -39,14 +39,18 @@ const records = [
   ["link-local with a zone", ["fe80::1%eth0"]],
 ] as const;
 
-const texts = [
+const invalidUrls = [
   ["backslash", "http://api.example.com\\@evil.test/", "a backslash"],
   ["user", "http://api.example.com@evil.test/", "a user or a password"],
   ["password", "http://:hunter2@api.example.com/", "a user or a password"],
-  ["two dots", "http://api.example.com../", "no rule for host"],
+  ["two trailing dots", "http://api.example.com../", "no rule for host"],
   ["another scheme", "ftp://api.example.com/", 'got "ftp"'],
-  ["no URL", "api.example.com/v1", "not valid"],
-  ["too long", `http://api.example.com/${"a".repeat(9_000)}`, "longer than"],
+  ["no scheme", "api.example.com/v1", "not valid"],
+  [
+    "excessive length",
+    `http://api.example.com/${"a".repeat(9_000)}`,
+    "longer than",
+  ],
   ["another host", "http://evil.test/", 'no rule for host "evil.test"'],
   ["suffix", "http://api.example.com.evil.test/", "no rule for host"],
   ["prefix", "http://xapi.example.com/", "no rule for host"],
@@ -54,17 +58,17 @@ const texts = [
   ["another scheme", "https://api.example.com/", "admits https on port 443"],
 ] as const;
 
-/** Some servers take these for another path. */
+/** Some servers normalize these to a different path. */
 const ambiguous = [
-  ["hidden slash", "http://api.example.com/v1/..%2fadmin"],
-  ["hidden backslash", "http://api.example.com/v1/..%5Cadmin"],
-  ["hidden dots", "http://api.example.com/v1/%252e/%2e%2Ex"],
-  ["dots with parameters", "http://api.example.com/v1/..;x/admin"],
+  ["percent-encoded slash", "http://api.example.com/v1/..%2fadmin"],
+  ["percent-encoded backslash", "http://api.example.com/v1/..%5Cadmin"],
+  ["percent-encoded dot segment", "http://api.example.com/v1/%252e/%2e%2Ex"],
+  ["dot segment with parameters", "http://api.example.com/v1/..;x/admin"],
 ] as const;
 
-describe("egress/egress: what leads elsewhere", () => {
+describe("egress/egress: SSRF protection", () => {
   it.each(ambiguous)(
-    "admits a path with a %s by rules without a path alone",
+    "admits a path with a %s only under a rule without a path prefix",
     async (_, url) => {
       const narrow = rule({ pathPrefix: "/v1/" });
       const rig = await rigs.http((_, response) => response.end("reached"), {
@@ -72,58 +76,64 @@ describe("egress/egress: what leads elsewhere", () => {
       });
       const open = await rigs.http((_, response) => response.end("reached"));
 
-      expect(textOf(await rig.ask({ url }))).toContain("no rule for host");
+      expect(textOf(await rig.send({ url }))).toContain("no rule for host");
       expect(rig.dialled).toEqual([]);
-      expect((await open.ask({ url })).kind).toBe("answer");
+      expect((await open.send({ url })).kind).toBe("answer");
     },
   );
 
-  it.each(literals)("does not dial %s: %s", async (_, url) => {
-    const { hostname } = new URL(url);
-    const host = hostname.replace(/^\[|\]$|\.+$/gu, "");
-    const rig = await rigs.http((_, response) => response.end("reached"), {
-      rules: [rule({ host })],
-    });
+  it.each(literals)(
+    "does not connect to a blocked IP literal (%s): %s",
+    async (_, url) => {
+      const { hostname } = new URL(url);
+      const host = hostname.replace(/^\[|\]$|\.+$/gu, "");
+      const rig = await rigs.http((_, response) => response.end("reached"), {
+        rules: [rule({ host })],
+      });
 
-    const answer = await rig.ask({ url });
+      const result = await rig.send({ url });
 
-    expect(answer.kind).toBe("refused");
-    expect(textOf(answer)).toMatch(/^sandbox\.egress: [^\n]*an IP address/u);
-    expect(textOf(answer)).not.toContain(host);
-    expect(rig.dialled).toEqual([]);
-    expect(rigs.servers.connections).toBe(0);
-    expect(rig.outcomes).toEqual(["refused"]);
-  });
+      expect(result.kind).toBe("refused");
+      expect(textOf(result)).toMatch(/^sandbox\.egress: [^\n]*an IP address/u);
+      expect(textOf(result)).not.toContain(host);
+      expect(rig.dialled).toEqual([]);
+      expect(rigs.servers.connections).toBe(0);
+      expect(rig.outcomes).toEqual(["refused"]);
+    },
+  );
 
-  it.each(records)("does not dial a name with %s", async (_, addresses) => {
-    const rig = await rigs.http((_, response) => response.end("reached"), {
-      names: { "api.example.com": [addresses] },
-    });
+  it.each(records)(
+    "does not connect to a hostname that resolves to a blocked address: %s",
+    async (_, addresses) => {
+      const rig = await rigs.http((_, response) => response.end("reached"), {
+        names: { "api.example.com": [addresses] },
+      });
 
-    const answer = await rig.ask({ url: "http://api.example.com/" });
+      const result = await rig.send({ url: "http://api.example.com/" });
 
-    expect(textOf(answer)).toBe(
-      'sandbox.egress: host "api.example.com" resolves to an address that is blocked for modules',
-    );
-    expect(rig.dialled).toEqual([]);
-    expect(rigs.servers.connections).toBe(0);
-    expect(rig.lines).toHaveLength(1);
-    expect(addresses).toContain(rig.lines[0]?.fields["address"]);
-    expect(rig.lines[0]?.fields["addressBy"]).toMatch(/^range \w+$/u);
-  });
+      expect(textOf(result)).toBe(
+        'sandbox.egress: host "api.example.com" resolves to an address that is blocked for modules',
+      );
+      expect(rig.dialled).toEqual([]);
+      expect(rigs.servers.connections).toBe(0);
+      expect(rig.lines).toHaveLength(1);
+      expect(addresses).toContain(rig.lines[0]?.fields["address"]);
+      expect(rig.lines[0]?.fields["addressBy"]).toMatch(/^range \w+$/u);
+    },
+  );
 
-  it.each(texts)("refuses a URL with %s", async (_, url, reason) => {
+  it.each(invalidUrls)("refuses a URL with %s", async (_, url, reason) => {
     const rig = await rigs.http((_, response) => response.end("reached"));
 
-    const answer = await rig.ask({ url });
+    const result = await rig.send({ url });
 
-    expect(answer.kind).toBe("refused");
-    expect(textOf(answer)).toContain(reason);
+    expect(result.kind).toBe("refused");
+    expect(textOf(result)).toContain(reason);
     expect(rig.lookedUp).toEqual([]);
     expect(rigs.servers.connections).toBe(0);
   });
 
-  it("looks a name up once, and judges what it says each time", async () => {
+  it("blocks DNS rebinding by resolving once per connection and checking every result", async () => {
     const rig = await rigs.http(
       (_, response) => {
         response.writeHead(200, { connection: "close" });
@@ -134,12 +144,12 @@ describe("egress/egress: what leads elsewhere", () => {
       },
     );
 
-    const first = await rig.ask({ url: "http://api.example.com/" });
+    const first = await rig.send({ url: "http://api.example.com/" });
     expect(textOf(first)).toBe("reached");
     expect(rig.lookedUp).toHaveLength(1);
     expect(rig.dialled).toEqual(["93.184.215.14:80"]);
 
-    const second = await rig.ask({ url: "http://api.example.com/" });
+    const second = await rig.send({ url: "http://api.example.com/" });
     expect(second.kind).toBe("refused");
     expect(rig.dialled).toHaveLength(1);
     expect(rigs.servers.connections).toBe(1);

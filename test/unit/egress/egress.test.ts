@@ -13,7 +13,7 @@ async function bodyOf(request: IncomingMessage): Promise<string> {
 }
 
 describe("egress/egress", () => {
-  it("answers with what the server said", async () => {
+  it("sends a normalized request, returns the response and writes an audit line", async () => {
     const rig = await rigs.http(async (request, response) => {
       const { headers, method, url } = request;
       response.writeHead(201, [
@@ -24,7 +24,7 @@ describe("egress/egress", () => {
       );
     });
 
-    const answer = await rig.ask({
+    const result = await rig.send({
       method: "POST",
       url: "http://API.example.com./v1/./items?q=a%20b#top",
       headers: [
@@ -40,14 +40,14 @@ describe("egress/egress", () => {
       body: Buffer.from("hello"),
     });
 
-    expect(answer).toMatchObject({ kind: "answer", status: 201 });
-    const headers = answer.kind === "answer" ? answer.headers : [];
+    expect(result).toMatchObject({ kind: "answer", status: 201 });
+    const headers = result.kind === "answer" ? result.headers : [];
     expect(headers).toContainEqual(["X-One", "caf\u00e9"]);
     expect(headers).toContainEqual(["X-One", "two"]);
     expect(headers.map(([name]) => name.toLowerCase())).not.toContain(
       "keep-alive",
     );
-    expect(JSON.parse(textOf(answer))).toEqual({
+    expect(JSON.parse(textOf(result))).toEqual({
       method: "POST",
       url: "/v1/items?q=a%20b",
       headers: {
@@ -65,7 +65,7 @@ describe("egress/egress", () => {
     expect(rig.lines).toMatchObject([
       {
         level: "info",
-        message: "a module asked a server",
+        message: "egress request",
         fields: {
           method: "POST",
           host: "api.example.com",
@@ -77,17 +77,17 @@ describe("egress/egress", () => {
     ]);
   });
 
-  it("says which rule is missing", async () => {
+  it("names the method and path when no rule admits them", async () => {
     const rig = await rigs.http((_, response) => response.end(), {
       rules: [rule({ methods: ["GET"], pathPrefix: "/api" })],
     });
 
-    const answer = await rig.ask({
+    const result = await rig.send({
       method: "DELETE",
       url: "http://api.example.com/api/items?token=hunter2",
     });
 
-    expect(answer).toEqual({
+    expect(result).toEqual({
       kind: "refused",
       error:
         'sandbox.egress: no rule for host "api.example.com" admits DELETE /api/items',

@@ -2,7 +2,10 @@ import { describe, expect, it } from "vitest";
 
 import { rule, useRigs } from "./rig.js";
 
-/** Stands for a secret. Not `hunter2`, because hosts and paths are logged. */
+/**
+ * Represents a secret. Not `hunter2`, which fails the leak check, because hosts and paths are
+ * logged.
+ */
 const MARK = "marked";
 const HOST = `${MARK}.example.com`;
 const ADDRESS = "93.184.215.14";
@@ -37,14 +40,14 @@ describe("egress/failure summary", () => {
     },
     { url: `https://${HOST}/`, want: "TLS with the host failed (ERR_SSL_" },
     { want: "the host sent no valid response" },
-  ])("quotes nothing of the request: $want", async (row) => {
+  ])("omits request data from the summary: $want", async (row) => {
     const { url = `http://${HOST}/v1`, method = "GET", options, want } = row;
     const rig = await rigs.tcp((socket) => socket.end("not HTTP\r\n\r\n"), {
       rules,
       ...options,
     });
 
-    const failure = await rig.ask({ url, method });
+    const failure = await rig.send({ url, method });
 
     expect(failure).toMatchObject({
       error: expect.stringContaining(MARK),

@@ -20,8 +20,8 @@ describe("egress: valid but unusual responses", () => {
       `HTTP/1.1 ${status} X\r\nContent-Length: 12\r\n\r\n`,
     );
 
-    for (const answer of [await rig.ask(API), await rig.ask(API)])
-      expect(answer).toMatchObject({
+    for (const result of [await rig.send(API), await rig.send(API)])
+      expect(result).toMatchObject({
         status,
         headers: [["Content-Length", "12"]],
         body: { length: 0 },
@@ -31,15 +31,15 @@ describe("egress: valid but unusual responses", () => {
   it("skips an unexpected 100 Continue, also on a reused connection", async () => {
     const rig = await sending(CONTINUE + ok(CONTINUE));
 
-    expect(textOf(await rig.ask(API))).toBe(CONTINUE);
-    expect(textOf(await rig.ask(API))).toBe(CONTINUE);
+    expect(textOf(await rig.send(API))).toBe(CONTINUE);
+    expect(textOf(await rig.send(API))).toBe(CONTINUE);
     expect(rig.dialled).toHaveLength(1);
   });
 
   it("limits the number of 100 responses", async () => {
     const rig = await sending(CONTINUE.repeat(9) + ok(""));
 
-    expect(textOf(await rig.ask(API))).toContain("too many interim");
+    expect(textOf(await rig.send(API))).toContain("too many interim");
   });
 
   it("rewrites only the interim status codes, however the bytes are chunked", () => {
@@ -82,7 +82,7 @@ describe("egress: valid but unusual responses", () => {
       response.end(url === "/" ? undefined : url);
     });
 
-    expect(textOf(await rig.ask(API))).toBe(want);
+    expect(textOf(await rig.send(API))).toBe(want);
   });
 });
 
@@ -95,9 +95,9 @@ describe("egress: a module's wasi:http timeouts", () => {
   it("applies the connect timeout", async () => {
     const rig = rigs.add(1, { silent: ["93.184.215.14"] });
 
-    const answer = await rig.ask({ ...API, timeouts: { connectMs: 50 } });
+    const result = await rig.send({ ...API, timeouts: { connectMs: 50 } });
 
-    expect(answer).toMatchObject(expired("connect", "connect"));
+    expect(result).toMatchObject(expired("connect", "connect"));
   });
 
   it("applies the first-byte timeout, also after a redirect", async () => {
@@ -105,9 +105,9 @@ describe("egress: a module's wasi:http timeouts", () => {
       if (url === "/") response.writeHead(302, { location: "/hang" }).end();
     });
 
-    const answer = await rig.ask({ ...API, timeouts: { firstByteMs: 1_000 } });
+    const result = await rig.send({ ...API, timeouts: { firstByteMs: 1_000 } });
 
-    expect(answer).toMatchObject({
+    expect(result).toMatchObject({
       error:
         "sandbox.egress: redirected: the module's first-byte timeout expired",
       timeout: "read",
@@ -117,9 +117,9 @@ describe("egress: a module's wasi:http timeouts", () => {
   it("applies the between-bytes timeout", async () => {
     const rig = await sending("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nx");
 
-    const answer = await rig.ask({ ...API, timeouts: { betweenBytesMs: 50 } });
+    const result = await rig.send({ ...API, timeouts: { betweenBytesMs: 50 } });
 
-    expect(answer).toMatchObject(expired("between-bytes", "read"));
+    expect(result).toMatchObject(expired("between-bytes", "read"));
   });
 
   it("lets a steady body take longer than each timeout", async () => {
@@ -136,6 +136,6 @@ describe("egress: a module's wasi:http timeouts", () => {
       betweenBytesMs: 1_000,
     };
 
-    expect(await rig.ask({ ...API, timeouts })).toMatchObject({ status: 200 });
+    expect(await rig.send({ ...API, timeouts })).toMatchObject({ status: 200 });
   });
 });

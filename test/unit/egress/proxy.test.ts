@@ -26,14 +26,14 @@ const NOT_FOUND = Object.assign(new Error("no such name"), {
 });
 const rigs = useRigs();
 
-let authorities: CertificateAuthorities;
+let cas: CertificateAuthorities;
 let ca: string;
 
 beforeAll(() => {
-  authorities = createCertificateAuthorities();
-  ca = authorities.authority("corporate");
+  cas = createCertificateAuthorities();
+  ca = cas.authority("corporate");
 });
-afterAll(() => authorities.remove());
+afterAll(() => cas.remove());
 
 function proxyOptions(
   {
@@ -59,7 +59,7 @@ async function tunnelRig(
   { isTls = false, status = 200 } = {},
 ) {
   const leaf = (name: string) =>
-    authorities.leaf({ authority: "corporate", altNames: `DNS:${name}` });
+    cas.leaf({ authority: "corporate", altNames: `DNS:${name}` });
   const port = await rigs.servers.add(
     createServer(leaf("api.example.com"), listener),
   );
@@ -93,7 +93,7 @@ describe("egress proxy: https", () => {
         isTls: scheme === "https",
       });
 
-      expect(textOf(await rig.ask(API))).toBe("hello -");
+      expect(textOf(await rig.send(API))).toBe("hello -");
 
       expect(rig.dialled).toEqual([`${PROXY_ADDRESS}:3128`]);
       expect(proxy.targets).toEqual(["api.example.com:443"]);
@@ -120,9 +120,9 @@ describe("egress proxy: https", () => {
         ),
       );
 
-      expect(textOf(await rig.ask({ url }))).toContain(want);
+      expect(textOf(await rig.send({ url }))).toContain(want);
       expect(rig.dialled).toEqual([]);
-      expect(textOf(await rig.ask(API))).toContain(want);
+      expect(textOf(await rig.send(API))).toContain(want);
       expect(proxy.targets).toEqual(["api.example.com:443"]);
     },
   );
@@ -147,7 +147,7 @@ describe("egress proxy: https", () => {
         lookupErrors: { "api.example.com": error },
       });
 
-      expect(textOf(await rig.ask(API))).toContain(want);
+      expect(textOf(await rig.send(API))).toContain(want);
       expect(proxy.targets).toHaveLength(want === "hello" ? 1 : 0);
     },
   );
@@ -158,7 +158,7 @@ describe("egress proxy: https", () => {
   ])("reports status %i from the proxy", async (status, want) => {
     const { rig } = await tunnelRig(hello, {}, { status });
 
-    expect(textOf(await rig.ask(API))).toBe(
+    expect(textOf(await rig.send(API))).toBe(
       `sandbox.egress: the egress proxy did not connect to host "api.example.com" ${want}`,
     );
   });
@@ -168,7 +168,7 @@ describe("egress proxy: https", () => {
       secureContext: createSecureContext(),
     });
 
-    expect(textOf(await rig.ask(API))).toMatch(
+    expect(textOf(await rig.send(API))).toMatch(
       /TLS with host "api.example.com" failed .*--egress-ca$/u,
     );
   });
@@ -176,7 +176,7 @@ describe("egress proxy: https", () => {
   it("does not tell the module the name of an unreachable proxy", async () => {
     const { rig } = await tunnelRig(hello, { refusing: [PROXY_ADDRESS] });
 
-    expect(textOf(await rig.ask(API))).toBe(
+    expect(textOf(await rig.send(API))).toBe(
       "sandbox.egress: the egress proxy could not be reached (ECONNREFUSED)",
     );
   });
@@ -192,9 +192,9 @@ describe("egress proxy: https", () => {
       },
     );
 
-    const answer = await rig.ask({ ...API, timeouts: { connectMs: 300 } });
+    const result = await rig.send({ ...API, timeouts: { connectMs: 300 } });
 
-    expect(answer).toMatchObject({ timeout: "connect" });
+    expect(result).toMatchObject({ timeout: "connect" });
     await closed;
   });
 });
@@ -221,7 +221,7 @@ describe("egress proxy: http", () => {
     async (url, want) => {
       const { received, rig } = await forwardRig(proxyOptions({ url }));
 
-      expect(textOf(await rig.ask(request))).toBe("body");
+      expect(textOf(await rig.send(request))).toBe("body");
 
       expect(rig.dialled).toEqual([`${PROXY_ADDRESS}:3128`]);
       expect(received).toMatchObject([
@@ -234,7 +234,7 @@ describe("egress proxy: http", () => {
   it("fails on 407 instead of returning the proxy's challenge", async () => {
     const { rig } = await forwardRig(proxyOptions(), 407);
 
-    expect(textOf(await rig.ask(request))).toContain("(HTTP 407)");
+    expect(textOf(await rig.send(request))).toContain("(HTTP 407)");
   });
 
   it("connects directly to a host in NO_PROXY, without the credentials", async () => {
@@ -242,7 +242,7 @@ describe("egress proxy: http", () => {
       proxyOptions({ noProxy: ".example.com" }),
     );
 
-    await rig.ask({ url: request.url });
+    await rig.send({ url: request.url });
 
     expect(rig.dialled).toEqual(["93.184.215.14:80"]);
     expect(received).toMatchObject([{ url: "/a?b" }]);

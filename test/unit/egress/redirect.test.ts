@@ -12,7 +12,7 @@ interface Seen {
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
 }
 
-/** A server that leads from /start to `location`, and says what it was asked otherwise. */
+/** A server that redirects /start to `location` and records every request. */
 async function redirecting(
   location: string,
   status = 302,
@@ -27,37 +27,41 @@ async function redirecting(
   return { rig, seen };
 }
 
-const elsewhere = [
+const refusedTargets = [
   ["another host", "http://evil.test/", 'no rule for host "evil.test"'],
   ["loopback", "http://127.0.0.1/", "no rule for an IP address"],
-  ["a file", "file:///etc/passwd", 'got "file"'],
+  ["a file URL", "file:///etc/passwd", 'got "file"'],
   ["gopher", "gopher://api.example.com/", 'got "gopher"'],
-  ["a user", "http://x:hunter2@api.example.com/", "a user or a password"],
-  ["no URL", "http://[/", "the URL is not valid"],
+  [
+    "a URL with credentials",
+    "http://x:hunter2@api.example.com/",
+    "a user or a password",
+  ],
+  ["an invalid URL", "http://[/", "the URL is not valid"],
 ] as const;
 
 describe("egress/redirect", () => {
-  it.each(elsewhere)("does not follow one to %s", async (_, to, why) => {
+  it.each(refusedTargets)("refuses a redirect to %s", async (_, to, why) => {
     const { rig } = await redirecting(to);
 
-    const answer = await rig.ask({ url: URL_ });
+    const result = await rig.send({ url: URL_ });
 
-    expect(answer.kind).toBe("refused");
-    expect(textOf(answer)).toContain(`sandbox.egress: redirected: `);
-    expect(textOf(answer)).toContain(why);
+    expect(result.kind).toBe("refused");
+    expect(textOf(result)).toContain(`sandbox.egress: redirected: `);
+    expect(textOf(result)).toContain(why);
     expect(rig.dialled).toEqual(["93.184.215.14:80"]);
     expect(rigs.servers.connections).toBe(1);
   });
 
-  it("judges the address of each host anew", async () => {
+  it("checks the address of the redirect target", async () => {
     const { rig } = await redirecting("http://other.example.com/", 302, {
       rules: [rule(), rule({ host: "*.example.com" })],
       names: { "other.example.com": [["169.254.169.254"]] },
     });
 
-    const answer = await rig.ask({ url: URL_ });
+    const result = await rig.send({ url: URL_ });
 
-    expect(textOf(answer)).toContain("is blocked for modules");
+    expect(textOf(result)).toContain("is blocked for modules");
     expect(rigs.servers.connections).toBe(1);
     expect(rig.lines[0]?.fields).toMatchObject({
       host: "api.example.com",
@@ -67,7 +71,7 @@ describe("egress/redirect", () => {
     });
   });
 
-  it("leaves credentials behind when the origin is another", async () => {
+  it("drops credential headers on a cross-origin redirect", async () => {
     const { rig, seen } = await redirecting("http://b.example.com/x", 307, {
       rules: [rule({ host: "*.example.com" })],
     });
@@ -78,9 +82,9 @@ describe("egress/redirect", () => {
       ["X-Api-Key", "hunter2"],
     ] as const;
 
-    const answer = await rig.ask({ url: URL_, headers });
+    const result = await rig.send({ url: URL_, headers });
 
-    expect(textOf(answer)).toBe("reached");
+    expect(textOf(result)).toBe("reached");
     expect(seen[0]?.headers).toHaveProperty("authorization");
     expect(Object.keys(seen[1]?.headers ?? {}).sort()).toEqual(
       [
@@ -94,10 +98,10 @@ describe("egress/redirect", () => {
     expect(seen[1]?.headers["host"]).toBe("b.example.com");
   });
 
-  it("keeps them for another path of the same origin", async () => {
+  it("keeps credential headers on a same-origin redirect", async () => {
     const { rig, seen } = await redirecting("next?q=1");
 
-    await rig.ask({ url: URL_, headers: [["Authorization", "hunter2"]] });
+    await rig.send({ url: URL_, headers: [["Authorization", "hunter2"]] });
 
     expect(seen[1]).toMatchObject({
       url: "/next?q=1",
@@ -114,7 +118,7 @@ describe("egress/redirect", () => {
     { status: 307, method: "POST", becomes: "POST", body: true },
     { status: 308, method: "PATCH", becomes: "PATCH", body: true },
   ])(
-    "makes of $method and $status a $becomes",
+    "follows a $status after $method with $becomes",
     async ({ becomes, body, method, status }) => {
       const { rig, seen } = await redirecting("/next", status);
       const request: EgressRequest = {
@@ -124,7 +128,7 @@ describe("egress/redirect", () => {
         body: Buffer.from(method === "HEAD" ? "" : "hello"),
       };
 
-      await rig.ask(request);
+      await rig.send(request);
 
       expect(seen[1]?.method).toBe(becomes);
       expect(seen[1]?.headers["content-length"]).toBe(body ? "5" : undefined);
@@ -133,25 +137,28 @@ describe("egress/redirect", () => {
     },
   );
 
-  it("asks the rules about the method that comes of it", async () => {
+  it("evaluates the rules against the method of the redirected request", async () => {
     const { rig } = await redirecting("/next", 303, {
       rules: [rule({ methods: ["POST"] })],
     });
 
-    const answer = await rig.ask({ method: "post", url: URL_ });
+    const result = await rig.send({ method: "post", url: URL_ });
 
-    expect(textOf(answer)).toBe(
+    expect(textOf(result)).toBe(
       'sandbox.egress: redirected: no rule for host "api.example.com" admits GET /next',
     );
   });
 
-  it.each([300, 304])("hands a %i over", async (status) => {
-    const { rig } = await redirecting("/next", status);
+  it.each([300, 304])(
+    "returns status %i to the module instead of following it",
+    async (status) => {
+      const { rig } = await redirecting("/next", status);
 
-    expect(await rig.ask({ url: URL_ })).toMatchObject({ status });
-  });
+      expect(await rig.send({ url: URL_ })).toMatchObject({ status });
+    },
+  );
 
-  it("follows five, and no more", async () => {
+  it("follows at most five redirects", async () => {
     const seen: (string | undefined)[] = [];
     const upTo = (last: number) =>
       rigs.http(({ url }, response) => {
@@ -162,13 +169,15 @@ describe("egress/redirect", () => {
         response.end("end");
       });
 
-    const five = await (await upTo(5)).ask({ url: "http://api.example.com/0" });
+    const five = await (
+      await upTo(5)
+    ).send({ url: "http://api.example.com/0" });
     const rig = await upTo(6);
-    const six = await rig.ask({ url: "http://api.example.com/0" });
+    const six = await rig.send({ url: "http://api.example.com/0" });
 
     expect(textOf(five)).toBe("end");
     expect(textOf(six)).toBe(
-      "sandbox.egress: redirected: there are more than 5",
+      "sandbox.egress: redirected: more than 5 redirects",
     );
     expect(rig.outcomes).toEqual(["budget"]);
     expect(seen).toHaveLength(12);

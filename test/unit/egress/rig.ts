@@ -19,28 +19,28 @@ import { createServers, type Servers } from "../loader/transport/servers.js";
 const ADDRESS = "93.184.215.14";
 const DIGEST: Digest = `sha256:${"0".repeat(64)}`;
 
-/** Modules that ask, a resolver, and a network in which every address is a listener of the test. */
+/** An egress client with a fake resolver, whose connections all go to a local test server. */
 export interface Rig {
-  /** One more run. */
+  /** Opens the client for a new run. */
   open(run?: {
     rules?: readonly EgressRule[];
     dial?: DialRules;
     digest?: Digest;
   }): {
-    ask(
+    send(
       request: EgressRequest,
       signal: AbortSignal,
       charge?: ChargeMemory,
     ): Promise<EgressAnswer>;
   };
-  /** Asks in a run of its own. */
-  ask(
+  /** Sends one request in a new run. */
+  send(
     request: Partial<EgressRequest> & { url: string },
     signal?: AbortSignal,
   ): Promise<EgressAnswer>;
-  /** What was to be dialled, as `address:port`. */
+  /** The connection targets, as `address:port`. */
   readonly dialled: readonly string[];
-  /** Names that were looked up. */
+  /** The hostnames that were looked up. */
   readonly lookedUp: readonly string[];
   readonly outcomes: readonly EgressOutcome[];
   /** The audit lines. */
@@ -59,22 +59,24 @@ export interface RigOptions extends Partial<
     | "secureContext"
   >
 > {
-  /** Where every connection really leads, on 127.0.0.1. */
+  /** The port on 127.0.0.1 that every connection actually goes to. */
   readonly port: number;
-  /** By name, one answer after the other; one public address by default. */
+  /** Successive DNS results per hostname. Defaults to one public address. */
   readonly names?: Readonly<Record<string, readonly (readonly string[])[]>>;
-  /** By name, the error of its lookup. */
+  /** The lookup error per hostname. */
   readonly lookupErrors?: Readonly<Record<string, Error>>;
   readonly rules?: readonly EgressRule[];
   readonly dial?: Partial<DialRules>;
-  /** Addresses at which nobody listens, and those that do not even say so. */
+  /** Addresses in `refusing` refuse connections; those in `silent` never respond. */
   readonly refusing?: readonly string[];
   readonly silent?: readonly string[];
 }
 
 type Options = Omit<RigOptions, "port">;
 
-/** What the tests of a file share: servers, which are closed after each, and rigs that lead there. */
+/**
+ * Registers hooks that close all servers and rigs after each test, and returns factories for them.
+ */
 export function useRigs() {
   let servers: Servers;
   let rigs: Rig[] = [];
@@ -98,15 +100,17 @@ export function useRigs() {
     get servers() {
       return servers;
     },
-    http: async (answer: RequestListener, options?: Options) =>
-      add(await servers.http(answer), options),
+    http: async (listener: RequestListener, options?: Options) =>
+      add(await servers.http(listener), options),
     tcp: async (accept: (socket: Socket) => void, options?: Options) =>
       add(await servers.tcp(accept), options),
     add,
   };
 }
 
-/** Connects to 127.0.0.1 only, whatever address was judged: no packet leaves for another one. */
+/**
+ * Always connects to 127.0.0.1, whichever address was requested, so no packet leaves the machine.
+ */
 function createRig(options: RigOptions): Rig {
   const dialled: string[] = [];
   const lookedUp: string[] = [];
@@ -120,12 +124,12 @@ function createRig(options: RigOptions): Rig {
     rateBurst: 0,
     ...options,
     findAddresses(host) {
-      const answers = options.names?.[host] ?? [[ADDRESS]];
+      const results = options.names?.[host] ?? [[ADDRESS]];
       const turn = lookedUp.filter((name) => name === host).length;
       lookedUp.push(host);
       const error = options.lookupErrors?.[host];
       if (error !== undefined) return Promise.reject(error);
-      return Promise.resolve(answers[Math.min(turn, answers.length - 1)] ?? []);
+      return Promise.resolve(results[Math.min(turn, results.length - 1)] ?? []);
     },
     openSocket(address, port) {
       dialled.push(`${address}:${port}`);
@@ -142,14 +146,14 @@ function createRig(options: RigOptions): Rig {
       logger,
     });
     return {
-      ask: (request, signal, charge = () => true) =>
+      send: (request, signal, charge = () => true) =>
         opened.ask(request, signal, charge),
     };
   };
   return {
     open,
-    ask: (request, signal = new AbortController().signal) =>
-      open().ask(asked(request), signal),
+    send: (request, signal = new AbortController().signal) =>
+      open().send(buildRequest(request), signal),
     dialled,
     lookedUp,
     outcomes,
@@ -165,32 +169,32 @@ function refused(): Socket {
   return socket;
 }
 
-/** A GET without headers, unless `request` says else. */
-export function asked(
+/** Builds a request. Defaults to a GET without headers. */
+export function buildRequest(
   request: Partial<EgressRequest> & { url: string },
 ): EgressRequest {
   return { method: "GET", headers: [], body: new Uint8Array(), ...request };
 }
 
-/** Every method of http://api.example.com, unless `other` says else. */
-export function rule(other: Partial<EgressRule> = {}): EgressRule {
+/** Builds a rule. Defaults to all methods on http://api.example.com. */
+export function rule(overrides: Partial<EgressRule> = {}): EgressRule {
   return {
     host: "api.example.com",
     methods: ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"],
     pathPrefix: "",
     scheme: "http",
-    port: other.scheme === "https" ? 443 : 80,
-    ...other,
+    port: overrides.scheme === "https" ? 443 : 80,
+    ...overrides,
   };
 }
 
-export function textOf(answer: EgressAnswer): string {
-  return answer.kind === "answer"
-    ? Buffer.from(answer.body).toString("latin1")
-    : answer.error;
+export function textOf(result: EgressAnswer): string {
+  return result.kind === "answer"
+    ? Buffer.from(result.body).toString("latin1")
+    : result.error;
 }
 
-/** A server that answers with what it was asked. */
+/** A server that echoes the request. */
 export const echo: RequestListener = (request, response) => {
   const guest = request.headers["x-guest"];
   response.writeHead(202, { "x-answer": "of test" });

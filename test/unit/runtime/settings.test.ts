@@ -49,7 +49,7 @@ afterAll(() => {
   rmSync(dir, { recursive: true });
 });
 
-/** A new file with that content. */
+/** Writes a new file and returns its path. */
 function fileOf(content: string | Uint8Array): string {
   const file = join(dir, randomUUID());
   writeFileSync(file, content);
@@ -60,7 +60,7 @@ function schemeWith(...argv: readonly string[]) {
   return schemeOptions(settingsOf(argv));
 }
 
-/** What the flags are refused with. */
+/** Returns the ConfigError that `call` throws. */
 function refusalOf(call: () => unknown): ConfigError {
   try {
     call();
@@ -72,7 +72,7 @@ function refusalOf(call: () => unknown): ConfigError {
 }
 
 describe("runtime/settings schemeOptions", () => {
-  it("names nobody by default", () => {
+  it("has no insecure hosts, CAs or token servers by default", () => {
     expect(schemeWith()).toEqual({
       insecureHosts: [],
       registryCas: new Map(),
@@ -80,7 +80,7 @@ describe("runtime/settings schemeOptions", () => {
     });
   });
 
-  it("reads what the flags name", () => {
+  it("reads insecure hosts, token servers and CA files from the flags", () => {
     const both = `# ours\n${one}\n# theirs\n${two}`;
 
     const scheme = schemeWith(
@@ -107,7 +107,7 @@ describe("runtime/settings schemeOptions", () => {
 
   it.each([
     {
-      name: "is not there",
+      name: "does not exist",
       file: () => join(dir, "gone"),
       want: /^--registry-ca c\.example: ENOENT: no such file or directory, open '[^']*gone'$/,
     },
@@ -120,7 +120,7 @@ describe("runtime/settings schemeOptions", () => {
       want: /^--registry-ca c\.example: expected a regular file, got \S+directory$/,
     },
     {
-      name: "is a FIFO that nobody writes to",
+      name: "is a FIFO without a writer",
       file: () => {
         execFileSync("mkfifo", [join(dir, "fifo")]);
         return join(dir, "fifo");
@@ -128,12 +128,12 @@ describe("runtime/settings schemeOptions", () => {
       want: /^--registry-ca c\.example: expected a regular file, got \S+fifo$/,
     },
     {
-      name: "is a device without an end",
+      name: "is an endless device",
       file: () => "/dev/zero",
       want: /^--registry-ca c\.example: expected a regular file, got \/dev\/zero$/,
     },
     {
-      name: "is far too large",
+      name: "exceeds 1 MiB",
       file: () => fileOf(Buffer.alloc(1024 * 1024 + 1)),
       want: /^--registry-ca c\.example: expected at most 1048576 bytes in \S+, got 1048577$/,
     },
@@ -143,12 +143,12 @@ describe("runtime/settings schemeOptions", () => {
       want: /^--registry-ca c\.example: expected certificates in PEM in \S+, got none$/,
     },
     {
-      name: "is a key by mistake",
+      name: "contains a private key instead",
       file: () => fileOf(leaf.key),
       want: /^--registry-ca c\.example: expected certificates in PEM in \S+, got none$/,
     },
     {
-      name: "is a certificate that is not in PEM",
+      name: "is DER-encoded",
       file: () =>
         fileOf(Buffer.from(one.replace(/-----[^-]+-----|\s/g, ""), "base64")),
       want: /^--registry-ca c\.example: expected certificates in PEM in \S+, got none$/,
@@ -159,7 +159,7 @@ describe("runtime/settings schemeOptions", () => {
       want: /^--registry-ca c\.example: expected certificates in PEM in \S+, got none$/,
     },
     {
-      name: "holds no certificate where it says so",
+      name: "has a CERTIFICATE block that is not a certificate",
       file: () =>
         fileOf(
           "-----BEGIN CERTIFICATE-----\naHVudGVyMg==\n-----END CERTIFICATE-----\n",
@@ -167,27 +167,30 @@ describe("runtime/settings schemeOptions", () => {
       want: /^--registry-ca c\.example: \S+ does not parse: \S.*$/,
     },
     {
-      name: "holds a broken certificate",
+      name: "contains a corrupt certificate",
       file: () => fileOf(broken(one)),
       want: /^--registry-ca c\.example: \S+ does not parse: \S.*$/,
     },
     {
-      name: "holds a good certificate and then a broken one",
+      name: "contains a valid certificate followed by a corrupt one",
       file: () => fileOf(`${one}${broken(two)}`),
       want: /^--registry-ca c\.example: \S+ does not parse: \S.*$/,
     },
-  ])("refuses a CA file that $name, in one sentence", ({ file, want }) => {
-    const refusal = refusalOf(() =>
-      schemeWith(`--registry-ca=c.example=${file()}`),
-    );
+  ])(
+    "refuses a CA file that $name, with a one-line error",
+    ({ file, want }) => {
+      const refusal = refusalOf(() =>
+        schemeWith(`--registry-ca=c.example=${file()}`),
+      );
 
-    expect(refusal.code).toBe("flag-invalid");
-    expect(refusal.message).toMatch(want);
-    expect(refusal.message).toMatch(/^[^\p{C}]+$/u);
-    expect(refusal.message).not.toMatch(/hunter2|aHVudGVyMg|BEGIN/);
-    const secret = leaf.key.split("\n")[1] ?? "";
-    expect(refusal.message).not.toContain(secret);
-  });
+      expect(refusal.code).toBe("flag-invalid");
+      expect(refusal.message).toMatch(want);
+      expect(refusal.message).toMatch(/^[^\p{C}]+$/u);
+      expect(refusal.message).not.toMatch(/hunter2|aHVudGVyMg|BEGIN/);
+      const secret = leaf.key.split("\n")[1] ?? "";
+      expect(refusal.message).not.toContain(secret);
+    },
+  );
 });
 
 describe("runtime/settings requireModuleDir", () => {
@@ -195,7 +198,7 @@ describe("runtime/settings requireModuleDir", () => {
     requireModuleDir(settingsOf(argv));
   };
 
-  it("takes none, a directory, and a link to one", () => {
+  it("accepts an unset flag, a directory and a symlink to a directory", () => {
     const link = join(dir, randomUUID());
     symlinkSync(dir, link);
 
@@ -208,12 +211,12 @@ describe("runtime/settings requireModuleDir", () => {
 
   it.each([
     {
-      name: "is not there",
+      name: "does not exist",
       path: () => join(dir, "gone"),
       want: /^--module-dir: ENOENT: no such file or directory, stat '[^']*gone'$/,
     },
     {
-      name: "lies below a file",
+      name: "has a file as its parent",
       path: () => join(fileOf(""), "modules"),
       want: /^--module-dir: ENOTDIR: not a directory, stat '[^']*modules'$/,
     },
@@ -223,7 +226,7 @@ describe("runtime/settings requireModuleDir", () => {
       want: /^--module-dir: expected a directory, got \/\S+$/,
     },
     {
-      name: "is a link that leads nowhere",
+      name: "is a dangling symlink",
       path: () => {
         const link = join(dir, randomUUID());
         symlinkSync(join(dir, "gone"), link);
@@ -231,7 +234,7 @@ describe("runtime/settings requireModuleDir", () => {
       },
       want: /^--module-dir: ENOENT: /,
     },
-  ])("refuses one that $name, in one sentence", ({ path, want }) => {
+  ])("refuses a path that $name, with a one-line error", ({ path, want }) => {
     const refusal = refusalOf(() => {
       requireDir(`--module-dir=${path()}`);
     });
@@ -289,9 +292,9 @@ describe("runtime/settings refusals", () => {
   ];
 
   it.each(flagsAndCalls)(
-    "name $variable when $value comes from there, and $flag alone when it does not",
+    "name $variable only when $value came from the environment instead of $flag",
     ({ call, flag, reason, value, variable }) => {
-      const other = { [variable]: "of no account" };
+      const other = { [variable]: "overridden" };
 
       const fromVariable = refusalOf(() =>
         call(settingsOf([], { [variable]: value })),
@@ -307,7 +310,7 @@ describe("runtime/settings refusals", () => {
 });
 
 describe("runtime/settings loaderOptions", () => {
-  it("hands on what the flags say, in bytes and milliseconds", () => {
+  it("converts the flags to loader options in bytes and milliseconds", () => {
     const config = settingsOf([
       "--module-dir=/modules",
       "--max-module-size=2",
@@ -335,7 +338,7 @@ describe("runtime/settings loaderOptions", () => {
     });
   });
 
-  it("has no Docker config where the environment knows of none", () => {
+  it("has no Docker config file when the environment is empty", () => {
     const { dockerConfigFile } = loaderOptions(
       settingsOf([]),
       schemeWith(),
@@ -351,14 +354,14 @@ describe("runtime/settings warmSources", () => {
   const warm = (text: string, ...argv: readonly string[]) =>
     warmSources(settingsOf([`--warm-modules=${text}`, ...argv]), sourceParsers);
 
-  it("is nothing by default", () => {
+  it("is empty by default", () => {
     const { sources, unpinned } = warmSources(settingsOf([]), sourceParsers);
 
     expect(sources).toEqual([]);
     expect(unpinned).toEqual([]);
   });
 
-  it("reads references and files, in their order", () => {
+  it("parses OCI references and paths in order", () => {
     const { sources } = warm(
       `ghcr.io/a/b:1@${digest},path:dir/m.wasm, alpine@${digest}`,
       "--module-dir=/modules",
@@ -376,7 +379,7 @@ describe("runtime/settings warmSources", () => {
     ]);
   });
 
-  it("passes over a tag without digest, and says so", () => {
+  it("skips a reference without a digest and returns a warning", () => {
     const { sources, unpinned } = warm(
       `ghcr.io/a/b:1,ghcr.io/a/b@${digest},ghcr.io/a/b`,
     );
@@ -392,7 +395,7 @@ describe("runtime/settings warmSources", () => {
     expect(warm(`ghcr.io/a/b@${digest}`).sources).toHaveLength(1);
   });
 
-  it("reads references as the runtime's own parsers do", () => {
+  it("parses references with the configured source parsers", () => {
     const parsers = createSourceParsers(
       schemeWith("--insecure-registry=registry.example:80"),
     );
@@ -418,16 +421,16 @@ describe("runtime/settings warmSources", () => {
       want: '--warm-modules "path:m.wasm": a file needs --module-dir (MODULE_DIR)',
     },
     {
-      name: "junk",
+      name: "a malformed reference",
       text: "https://Example.com/\u202em\n",
       want: /^--warm-modules "https:\/\/Example\.com\/\\u202em": \S/,
     },
     {
-      name: "the one bad one of several",
+      name: "an invalid reference after a valid one",
       text: `ghcr.io/a/b@${digest},ghcr.io/a/b@sha256:12`,
       want: /^--warm-modules "ghcr\.io\/a\/b@sha256:12": \S/,
     },
-  ])("refuses $name, in one sentence", ({ text, want }) => {
+  ])("refuses $name, with a one-line error", ({ text, want }) => {
     const refusal = refusalOf(() => warm(text));
 
     expect(refusal.code).toBe("flag-invalid");

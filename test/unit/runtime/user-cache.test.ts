@@ -30,11 +30,11 @@ function home(): string {
 const nameOf = (letter: string) => `sha256-${letter.repeat(64)}`;
 
 describe("runtime/user-cache", () => {
-  it("lets go what was used the longest time ago when a command ends, and nothing that others use", async () => {
+  it("evicts least recently used entries on close, but keeps those in use", async () => {
     const cache = await openUserCache({ HOME: home() }, realClock);
     const compiledDir = join(cache.cacheDir, "compiled/engine");
     mkdirSync(compiledDir);
-    /** As large as it says, and without a byte on the disk. */
+    /** Creates a sparse 2 GiB file. */
     const put = (name: string, ageMinutes: number) => {
       const file = join(compiledDir, name);
       writeFileSync(file, "");
@@ -55,7 +55,7 @@ describe("runtime/user-cache", () => {
     expect(readdirSync(compiledDir)).toEqual([nameOf("a"), nameOf("d")]);
   });
 
-  it("is gone with its command where there is no home", async () => {
+  it("uses a temporary cache that is deleted on close when HOME is unset", async () => {
     const cache = await openUserCache({}, realClock);
     expect(readdirSync(cache.cacheDir)).toEqual([]);
 

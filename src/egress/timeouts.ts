@@ -2,12 +2,12 @@ import { setMaxListeners } from "node:events";
 
 import { EgressFailure, overBudget, timedOut } from "./failure.js";
 
-/** Requests that are under way, each of which ends in time. */
-export interface Calls {
+/** Tracks in-flight requests and enforces their timeouts. */
+export interface InFlightRequests {
   /**
-   * Settles when `work` does, or at once when `signal` is aborted, time is up or `close` is called;
-   * then the signal that `work` has is aborted.
-   * @param timeoutMs the module's own time limit; it can only shorten the runtime's
+   * Settles with `work`, or rejects immediately on abort, timeout or `close`. In those cases, the
+   * signal passed to `work` is aborted too.
+   * @param timeoutMs the module's own timeout, which can only shorten the runtime's
    */
   run<T>(
     signal: AbortSignal,
@@ -17,42 +17,47 @@ export interface Calls {
   close(): Promise<void>;
 }
 
-/** Node's timers can fire early by this much, and a module must find that its own deadline has passed. */
+/**
+ * Node's timers can fire this much early, and the module must observe its own deadline as passed.
+ */
 const TIMER_MARGIN_MS = 2;
 
-export function createCalls(maxCallMs: number): Calls {
-  const underWay = new Map<AbortController, Promise<unknown>>();
+export function createInFlightRequests(maxCallMs: number): InFlightRequests {
+  const inFlight = new Map<AbortController, Promise<unknown>>();
   let isClosed = false;
 
   return {
     async run(signal, work, timeoutMs = Infinity) {
-      if (isClosed || signal.aborted) throw runIsOver();
-      // A run may ask for many things at once; Node warns of eleven.
+      if (isClosed || signal.aborted) throw runEnded();
+      // A run may send many requests concurrently, and Node warns about more than ten listeners.
       setMaxListeners(0, signal);
-      const over = new AbortController();
-      const onAbort = (): void => over.abort(runIsOver());
+      const controller = new AbortController();
+      const onAbort = (): void => controller.abort(runEnded());
       signal.addEventListener("abort", onAbort);
       const [limitMs, limit] =
         timeoutMs < maxCallMs
           ? [timeoutMs + TIMER_MARGIN_MS, "the module's timeout"]
           : [maxCallMs, `${maxCallMs / 1_000} s`];
       const timer = setTimeout(() => {
-        over.abort(overBudget(`it took longer than ${limit}`));
+        controller.abort(overBudget(`it took longer than ${limit}`));
       }, limitMs);
-      const result = Promise.race([work(over.signal), rejection(over.signal)]);
-      underWay.set(over, result);
+      const result = Promise.race([
+        work(controller.signal),
+        rejection(controller.signal),
+      ]);
+      inFlight.set(controller, result);
       try {
         return await result;
       } finally {
         clearTimeout(timer);
         signal.removeEventListener("abort", onAbort);
-        underWay.delete(over);
+        inFlight.delete(controller);
       }
     },
     async close() {
       isClosed = true;
-      for (const over of underWay.keys()) over.abort(runIsOver());
-      await Promise.allSettled(underWay.values());
+      for (const controller of inFlight.keys()) controller.abort(runEnded());
+      await Promise.allSettled(inFlight.values());
     },
   };
 }
@@ -82,6 +87,6 @@ function rejection(signal: AbortSignal): Promise<never> {
   });
 }
 
-function runIsOver(): EgressFailure {
-  return new EgressFailure("error", "the run is over");
+function runEnded(): EgressFailure {
+  return new EgressFailure("error", "the run has ended");
 }

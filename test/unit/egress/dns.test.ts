@@ -4,24 +4,24 @@ import { describe, expect, it, vi } from "vitest";
 import { createNames } from "../../../src/egress/names.js";
 import { createDnsQueues } from "../../../src/util/dns.js";
 
-/** A resolver that answers when it is told to. */
+/** A resolver whose lookups the test completes manually. */
 function scripted() {
   let nowMs = 0;
-  const asked: string[] = [];
+  const lookups: string[] = [];
   const waiting = new Map<string, (found: readonly LookupAddress[]) => void>();
   const find = createNames(
     { nowMs: () => 0, monotonicMs: () => nowMs },
     (host) => {
-      asked.push(host);
+      lookups.push(host);
       return new Promise((resolve) => waiting.set(host, resolve));
     },
     // The pool size of the runtime image.
     createDnsQueues("8").module,
   );
   return {
-    asked,
+    lookups,
     find,
-    async answer(host: string, afterMs: number) {
+    async complete(host: string, afterMs: number) {
       await turn();
       nowMs += afterMs;
       waiting.get(host)?.([{ address: "93.184.215.14", family: 4 }]);
@@ -34,31 +34,31 @@ function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-describe("egress/names", () => {
-  it("looks up one unknown name at a time, and quick ones beside it", async () => {
-    const { answer, asked, find } = scripted();
+describe("egress/dns", () => {
+  it("looks up unknown hostnames one at a time, without delaying known fast ones", async () => {
+    const { complete, lookups, find } = scripted();
     void find("quick");
-    await answer("quick", 10);
+    await complete("quick", 10);
 
     void find("slow");
     void find("unknown");
     const quick = find("quick");
-    await answer("quick", 10);
+    await complete("quick", 10);
 
     expect(await quick).toEqual(["93.184.215.14"]);
-    expect(asked).toEqual(["quick", "quick", "slow"]);
-    await answer("slow", 10);
-    expect(asked).toEqual(["quick", "quick", "slow", "unknown"]);
+    expect(lookups).toEqual(["quick", "quick", "slow"]);
+    await complete("slow", 10);
+    expect(lookups).toEqual(["quick", "quick", "slow", "unknown"]);
   });
 
-  it("asks once for everybody who waits for a name", async () => {
-    const { answer, asked, find } = scripted();
+  it("merges concurrent lookups of one hostname", async () => {
+    const { complete, lookups, find } = scripted();
 
     const both = [find("a"), find("a")];
-    await answer("a", 10);
+    await complete("a", 10);
 
     expect(await Promise.all(both)).toHaveLength(2);
-    expect(asked).toEqual(["a"]);
+    expect(lookups).toEqual(["a"]);
   });
 
   it("never uses stale addresses", async () => {
@@ -72,8 +72,8 @@ describe("egress/names", () => {
     await expect(find("a")).rejects.toMatchObject({ code: "EAI_AGAIN" });
   });
 
-  it("does not look up for those who have gone", async () => {
-    const { answer, asked, find } = scripted();
+  it("skips a lookup that timed out in the queue", async () => {
+    const { complete, lookups, find } = scripted();
     void find("slow");
     const late = find("late");
     const refusal = expect(late).rejects.toMatchObject({
@@ -81,9 +81,9 @@ describe("egress/names", () => {
       message: "other DNS lookups are slow",
     });
 
-    await answer("slow", 10_001);
+    await complete("slow", 10_001);
 
     await refusal;
-    expect(asked).toEqual(["slow"]);
+    expect(lookups).toEqual(["slow"]);
   });
 });
