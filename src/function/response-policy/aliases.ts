@@ -1,12 +1,16 @@
 import type { DesiredChange, ObjectIdentity } from "../../admission/index.js";
 
-/** An object of the request or response, with its pipeline name; null = the composite resource. */
+/**
+ * An object of the request or response, with its composition resource name; null = the composite
+ * resource.
+ */
 export type NamedObject = Pick<DesiredChange, "name" | "object">;
 
 /**
- * The `modify` changes that a response makes indirectly: Crossplane applies by object identity, so a
- * resource that is written under one pipeline name overwrites the same object under any other.
- * @param objects every desired and observed object, those of `changes` included
+ * Finds the `modify` changes that a response makes indirectly. Crossplane applies by object
+ * identity, so a resource written under one composition resource name overwrites the same object
+ * under any other name.
+ * @param objects every desired and observed object, including those of `changes`
  */
 export function aliasedChanges(
   changes: readonly DesiredChange[],
@@ -31,7 +35,10 @@ export function aliasedChanges(
   return aliased.sort(byName);
 }
 
-/** Whether two pipeline names have objects of one name. Usually none do, and this is quick to tell. */
+/**
+ * Whether two composition resource names refer to objects with the same name. A fast check that is
+ * usually false.
+ */
 function hasSharedName(objects: readonly NamedObject[]): boolean {
   const owners = new Map<string, string | null>();
   for (const { name, object } of objects) {
@@ -52,7 +59,7 @@ function keyOf({ kind, name }: ObjectIdentity): string {
   return `${kind?.toLowerCase() ?? ""} ${name}`;
 }
 
-/** The pipeline names that write objects of one kind and name. */
+/** The composition resource names that write objects of one kind and name. */
 class Writers {
   readonly #all: string[] = [];
   readonly #byNamespace = new Map<string, string[]>();
@@ -65,8 +72,8 @@ class Writers {
   }
 
   /**
-   * A writer other than `name`. No namespace matches every namespace, because the API server ignores
-   * the one that a cluster-scoped resource specifies.
+   * Finds a writer other than `name`. An empty namespace matches every namespace, because the API
+   * server ignores the namespace of a cluster-scoped resource.
    */
   other(name: string | null, namespace: string): string | undefined {
     const isOther = (writer: string) => writer !== name;

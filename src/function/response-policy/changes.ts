@@ -16,17 +16,20 @@ import { QuickCompare } from "./quick-compare.js";
 import { sameResource } from "./resource.js";
 import type { Part } from "./same-struct.js";
 
-/** Numbers of the fields of State. */
+/** Field numbers of State. */
 export const stateField = { composite: 1, resources: 2 } as const;
 
-/** A desired or observed state of which only the names have been read. */
+/** A desired or observed state with only its resource names decoded. */
 export interface State {
   readonly composite: Part;
   readonly resources: ReadonlyMap<string, StateResource>;
 }
 
 export interface StateResource extends Part {
-  /** Its whole field of the State, with tag and name. Copying that is faster than encoding it again. */
+  /**
+   * The resource's whole map entry, including tag and key. Copying it is faster than encoding it
+   * again.
+   */
   readonly field: WireRange;
 }
 
@@ -36,8 +39,8 @@ export function entryBytesOf({ bytes, field }: StateResource): Uint8Array {
 }
 
 /**
- * Finds the resources of a state. Of several with one name the last counts, whole.
- * @param state its pieces, which merge
+ * Locates the resources of a state. For duplicate names, the last entry wins without merging.
+ * @param state the byte ranges of the State message
  * @throws FunctionError wire-malformed, also when there are more than `maxResources`
  */
 export function readState(
@@ -80,7 +83,8 @@ const requestStates = new WeakMap<
 >();
 
 /**
- * A state of a request, read once for the restricted profile and the response policy.
+ * Reads a request's desired or observed state once, for both the restricted profile and the
+ * response policy.
  * @throws FunctionError wire-malformed
  */
 export function stateOf(
@@ -96,9 +100,10 @@ export function stateOf(
 }
 
 /**
- * What differs between two desired states, by name, the composite resource first. They are compared by
- * what they mean, not by how they are written. Nobody adds or removes the composite resource: whatever
- * is new or missing there modifies it. Changes to the same objects under other names come last.
+ * Compares two desired states by value, not by encoding. Returns the composite resource's change
+ * first, then composed resources sorted by name, then changes to the same objects under other
+ * names. Any difference in the composite resource is a `modify`, because it cannot be added or
+ * removed.
  * @throws FunctionError wire-malformed
  */
 export function changesBetween(
@@ -134,7 +139,8 @@ export function changesBetween(
       );
   }
   if (changes.length === 0) return changes;
-  // Resolving an identity takes a hash, so only those that may be a changed object are resolved.
+  // Resolving an identity computes a hash, so resolve only the resources that may alias a changed
+  // object.
   const observed = identities.observedNamed(
     new Set(changes.map(({ object }) => object.name)),
   );
@@ -152,7 +158,7 @@ export function changesBetween(
   return [...changes, ...aliasedChanges(changes, objects)];
 }
 
-/** The changes under one pipeline name whose resource differs. */
+/** The changes for one composition resource name whose resource differs. */
 function changesOf(
   name: string,
   old: ObjectIdentity | undefined,
@@ -167,7 +173,8 @@ function changesOf(
     if (old && old.kind !== null)
       changes.push({ change: "remove", name, object: old });
     changes.push({ change: "add", name, object: now });
-    // Crossplane tracks resources by pipeline name: it stops tracking this one and never deletes it.
+    // Crossplane tracks resources by composition resource name, so it orphans the observed one
+    // without deleting it.
     if (
       observed &&
       now.kind !== null &&

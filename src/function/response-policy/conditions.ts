@@ -12,7 +12,7 @@ import {
   bytesValues,
   decodeText,
   int32At,
-  tooMany,
+  tooManyOccurrences,
   WireReader,
   wireType,
   type WireRange,
@@ -21,7 +21,7 @@ import { maxScannedFields, responseField } from "../response-fields.js";
 import { bodyOf } from "./resource.js";
 import type { Part } from "./same-struct.js";
 
-/** Numbers of the fields of Condition. */
+/** Field numbers of Condition. */
 const conditionField = { type: 1, status: 2, target: 5 } as const;
 
 /**
@@ -33,7 +33,7 @@ export function readConditions(response: Uint8Array): ConditionChange[] {
   const whole = { start: 0, end: response.length };
   for (const range of bytesValues(response, whole, responseField.conditions)) {
     if (conditions.length === maxScannedFields)
-      throw tooMany("conditions", maxScannedFields);
+      throw tooManyOccurrences("conditions", maxScannedFields);
     conditions.push(readCondition(response, range));
   }
   return conditions;
@@ -53,7 +53,7 @@ export function statusConditionChanges(
   return [...types].flatMap((type) => {
     const entries = now.get(type);
     if (isDeepStrictEqual(entries, old.get(type))) return [];
-    // A condition that is dropped is no longer known.
+    // A removed condition is evaluated as status Unknown.
     return (entries ?? [null]).map((entry) => {
       const status = isJsonObject(entry) ? entry["status"] : undefined;
       return {
@@ -95,7 +95,7 @@ const statusNames = new Map<number, ConditionChange["status"]>([
   [Status.CONDITION_FALSE, "False"],
 ]);
 
-/** By type; a list may repeat one. */
+/** Groups the XR's `status.conditions` by type, because the list may repeat a type. */
 function statusConditions(composite: Part): Map<string, JsonValue[]> {
   const byType = new Map<string, JsonValue[]>();
   const { bytes, pieces } = bodyOf(composite);

@@ -1,11 +1,11 @@
 import type { ContextChange } from "../../admission/index.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
 import { structFieldsNumber } from "../protobuf/struct.js";
-import { tooMany, WireReader, wireType } from "../protobuf/wire.js";
+import { tooManyOccurrences, WireReader, wireType } from "../protobuf/wire.js";
 import { QuickCompare } from "./quick-compare.js";
 import { type Part, sameStruct } from "./same-struct.js";
 
-/** The keys of a pipeline context, each as a Struct that has only this key. */
+/** The entries of a pipeline context by key. Each is a Struct with only that key. */
 export type ContextEntries = ReadonlyMap<string, Part>;
 
 /** @throws FunctionError wire-malformed, also when there are more than `maxKeys` */
@@ -20,7 +20,8 @@ export function readContext(
     while (reader.next()) {
       if (reader.fieldNumber !== structFieldsNumber) continue;
       if (reader.wireType !== wireType.bytes) continue;
-      if (++count > maxKeys) throw tooMany("context.fields", maxKeys);
+      if (++count > maxKeys)
+        throw tooManyOccurrences("context.fields", maxKeys);
       const { key } = readMapEntry(bytes, reader.value());
       const { start, end } = reader;
       entries.set(key, { bytes, pieces: [{ start, end }] });
@@ -30,7 +31,7 @@ export function readContext(
 }
 
 /**
- * The keys that differ, in order. A response replaces the whole context, so a key that it omits is
+ * The context keys that differ, sorted. A response replaces the whole context, so an omitted key is
  * removed.
  */
 export function contextChanges(

@@ -15,7 +15,7 @@ import type { Part } from "./same-struct.js";
 
 /**
  * Resolves composed resources to the objects that Crossplane applies, as its `FunctionComposer` and
- * its Operation controller do. Everything throws FunctionError wire-malformed.
+ * its Operation controller do. Every method may throw FunctionError wire-malformed.
  */
 export class IdentityResolver {
   readonly #request: ScannedRequest;
@@ -51,7 +51,7 @@ export class IdentityResolver {
     };
   }
 
-  /** The object that a desired resource with this pipeline name is applied to. */
+  /** The object that a desired resource with this composition resource name is applied to. */
   desired(resourceName: string, resource: Part): ObjectIdentity {
     const header = this.#headers.read(resource);
     const { apiVersion, kind } = header;
@@ -73,7 +73,7 @@ export class IdentityResolver {
     };
   }
 
-  /** The objects that exist with one of these object names, by pipeline name. */
+  /** The observed objects that have one of these object names, by composition resource name. */
   observedNamed(objectNames: ReadonlySet<string>): Map<string, ObjectIdentity> {
     const objects = new Map<string, ObjectIdentity>();
     for (const [name, part] of this.#observed) {
@@ -88,7 +88,7 @@ export class IdentityResolver {
     return this.#observed.has(resourceName);
   }
 
-  /** The object that exists under a pipeline name. */
+  /** The observed object with this composition resource name. */
   observed(resourceName: string): ObjectIdentity | undefined {
     const known = this.#observedObjects.get(resourceName);
     if (known) return known;
@@ -108,8 +108,8 @@ export class IdentityResolver {
   }
 
   /**
-   * A module can write `generateName`, labels and annotations to an object that it took over, so none
-   * of them is evidence. The hash in the name is.
+   * Whether Crossplane generated the object's name. Only the hash in the name is evidence, because
+   * a module can write `generateName`, labels and annotations to an object that it took over.
    */
   #wasGenerated(
     resourceName: string,
@@ -119,7 +119,8 @@ export class IdentityResolver {
     const prefix = generateName || this.#defaultPrefix;
     if (name === generatedName(prefix, this.#uid, resourceName))
       return this.#uid !== "";
-    // Crossplane 1 leaves no proof. Its form is accepted only from a caller that may be Crossplane 1.
+    // Crossplane 1's random names cannot be verified, so accept them only from a caller that may be
+    // Crossplane 1.
     if (!isRandomName(name, this.#defaultPrefix)) return false;
     if (advertisesCapabilities(this.#request)) return false;
     const xrCreatedAt = this.#xrMetadata("creationTimestamp");

@@ -1,17 +1,17 @@
 /**
- * What a module's response writes and asks for, as the policies are asked about it.
+ * Extracts the changes and requirements of a module's response for policy evaluation.
  *
- * Owns: reading both from the response's bytes, and telling a change from the same thing written
- * differently.
- * Never: decides, or words a refusal.
- * Who decides instead: the policy layers (src/admission/policy/response-policy.ts).
+ * Owns: reading both from the response's bytes, and distinguishing a change from a different
+ * encoding.
+ * Never: makes a decision or formats a refusal. The policy layers do that
+ * (src/admission/policy/response-policy.ts).
  */
 import type { AnswerFence } from "../../admission/index.js";
 import { readComposite } from "../composite.js";
 import { piecesOf } from "../protobuf/wire.js";
 import type { ScannedRequest } from "../request.js";
 import { maxScannedFields, responseField } from "../response-fields.js";
-import { asNoResponse } from "../response.js";
+import { asMalformedResponse } from "../response.js";
 import { changesBetween, readState, stateOf, type State } from "./changes.js";
 import { readConditions, statusConditionChanges } from "./conditions.js";
 import { contextChanges, readContext } from "./context.js";
@@ -20,48 +20,48 @@ import { bodyOf } from "./resource.js";
 import { decodePart, type Part } from "./same-struct.js";
 import { readSelectors } from "./selectors.js";
 
-/** A module's response, to be held to the policies. */
-export interface FencedResponse {
+/** A module's response to validate against the policies. */
+export interface ModuleResponse {
   readonly bytes: Uint8Array;
   /** Crossplane applies the conditions of a fatal response, but not its desired state or context. */
   readonly isFatal: boolean;
   readonly request: ScannedRequest;
-  /** What messages call the module. */
+  /** The module's name in error messages. */
   readonly module: string;
 }
 
 /**
- * Refuses a response that asks for, or changes, what a policy does not permit.
+ * Refuses a response that requires or changes anything that a policy does not permit.
  * @throws AdmissionError require-refused, condition-refused, compose-refused, context-refused,
- *   profile-refused, policy-unavailable
- * @throws FunctionError response-malformed; wire-malformed when the request is no message
+ * profile-refused, policy-unavailable
+ * @throws FunctionError response-malformed; wire-malformed when the request is malformed
  */
 export async function holdToFence(
-  response: FencedResponse,
-  fence: AnswerFence,
+  response: ModuleResponse,
+  policy: AnswerFence,
 ): Promise<void> {
-  if (fence.checksSelectors)
-    await fence.admitRequired(
-      reading(response, (bytes) => readSelectors(bytes, response.request)),
+  if (policy.checksSelectors)
+    await policy.admitRequired(
+      readResponse(response, (bytes) => readSelectors(bytes, response.request)),
     );
-  if (fence.judges("setCondition"))
-    await fence.admitConditions(reading(response, readConditions));
+  if (policy.judges("setCondition"))
+    await policy.admitConditions(readResponse(response, readConditions));
   if (response.isFatal) return;
-  if (fence.judges("composeResource") || fence.judges("setCondition"))
-    await checkDesired(response, fence);
-  if (fence.judges("setContext")) await checkContext(response, fence);
+  if (policy.judges("composeResource") || policy.judges("setCondition"))
+    await checkDesired(response, policy);
+  if (policy.judges("setContext")) await checkContext(response, policy);
 }
 
 async function checkDesired(
-  response: FencedResponse,
-  fence: AnswerFence,
+  response: ModuleResponse,
+  policy: AnswerFence,
 ): Promise<void> {
   const { request } = response;
   const before = stateOf(request, "desired");
-  const after = reading(response, (bytes) =>
+  const after = readResponse(response, (bytes) =>
     readState(fieldOf(bytes, "desired"), maxScannedFields),
   );
-  if (fence.judges("composeResource")) {
+  if (policy.judges("composeResource")) {
     const observed = stateOf(request, "observed");
     const identities = new IdentityResolver(
       request,
@@ -72,14 +72,14 @@ async function checkDesired(
       const resource = name === null ? composite : resources.get(name);
       return resource ? decodePart(bodyOf(resource), "a desired resource") : {};
     };
-    await fence.admitChanges(
-      reading(response, () => changesBetween(before, after, identities)),
+    await policy.admitChanges(
+      readResponse(response, () => changesBetween(before, after, identities)),
       (name) => ({ before: bodyIn(before, name), after: bodyIn(after, name) }),
     );
   }
-  if (fence.judges("setCondition")) {
-    await fence.admitConditions(
-      reading(response, () =>
+  if (policy.judges("setCondition")) {
+    await policy.admitConditions(
+      readResponse(response, () =>
         statusConditionChanges(before.composite, after.composite),
       ),
     );
@@ -87,16 +87,16 @@ async function checkDesired(
 }
 
 async function checkContext(
-  response: FencedResponse,
-  fence: AnswerFence,
+  response: ModuleResponse,
+  policy: AnswerFence,
 ): Promise<void> {
   const { request } = response;
   const before = readContext({ bytes: request.bytes, pieces: request.context });
-  const after = reading(response, (bytes) =>
+  const after = readResponse(response, (bytes) =>
     readContext(fieldOf(bytes, "context"), maxScannedFields),
   );
-  await fence.admitContext(
-    reading(response, () => contextChanges(before, after)),
+  await policy.admitContext(
+    readResponse(response, () => contextChanges(before, after)),
   );
 }
 
@@ -105,14 +105,17 @@ function fieldOf(bytes: Uint8Array, name: "desired" | "context"): Part {
   return { bytes, pieces: piecesOf(bytes, whole, responseField[name], name) };
 }
 
-/** What cannot be read is the module's fault: the request was read before it ran. */
-function reading<T>(
-  { bytes, module }: FencedResponse,
+/**
+ * Attributes parse errors to the module's response, because the request was already read before the
+ * run.
+ */
+function readResponse<T>(
+  { bytes, module }: ModuleResponse,
   read: (bytes: Uint8Array) => T,
 ): T {
   try {
     return read(bytes);
   } catch (thrown) {
-    throw asNoResponse(thrown, module);
+    throw asMalformedResponse(thrown, module);
   }
 }

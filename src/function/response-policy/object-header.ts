@@ -4,13 +4,13 @@ import { tag } from "../protobuf/struct.js";
 import { findValue } from "../protobuf/struct-path.js";
 import { contentOf } from "../protobuf/value-content.js";
 import { decodeText } from "../protobuf/wire.js";
-import { isSame, readLength } from "./quick-compare.js";
+import { bytesEqual, readLength } from "./quick-compare.js";
 import { bodyOf } from "./resource.js";
 import type { Part } from "./same-struct.js";
 
 /** The fields of a resource that identify it. A string is "" when it is absent or of another type. */
 export interface ObjectHeader {
-  /** Null = it has no valid `apiVersion` and `kind`. */
+  /** Null = the resource has no valid `apiVersion` and `kind`. */
   readonly kind: ResourceKind | null;
   readonly apiVersion: string;
   readonly namespace: string;
@@ -31,8 +31,8 @@ export function stringAt(resource: Part, ...path: string[]): string {
 }
 
 /**
- * Reads the headers of many resources. The encoding that protobuf libraries write takes one pass;
- * any other goes through {@link stringAt}, with the same result.
+ * Reads the headers of many resources. The standard encoding that protobuf libraries write is read
+ * in one pass. Other encodings fall back to {@link stringAt}, with the same result.
  */
 export class HeaderReader {
   readonly #apiVersion = new Field("apiVersion", tag.string);
@@ -92,7 +92,7 @@ export class HeaderReader {
   }
 }
 
-/** A key of a Struct, and where {@link scan} last found its content. */
+/** A Struct key, and the range where {@link scan} last found its value. */
 class Field {
   readonly key: Uint8Array;
   readonly valueTag: number;
@@ -120,7 +120,10 @@ class Field {
   }
 }
 
-/** Finds `fields` in a Struct; false when an entry or one of their values is encoded unusually. */
+/**
+ * Locates `fields` in a Struct. Returns false if an entry or a wanted value has a non-standard
+ * encoding.
+ */
 function scan(
   bytes: Uint8Array,
   start: number,
@@ -139,7 +142,7 @@ function scan(
     for (const field of fields) {
       const { key } = field;
       if (keyEnd - keyStart !== key.length) continue;
-      if (!isSame(bytes, keyStart, keyEnd, key, 0, key.length)) continue;
+      if (!bytesEqual(bytes, keyStart, keyEnd, key, 0, key.length)) continue;
       if (enter(cursor, field.valueTag, entryEnd) !== entryEnd) return false;
       field.start = cursor.at;
       field.end = entryEnd;
@@ -149,7 +152,10 @@ function scan(
   return true;
 }
 
-/** Moves into a length-delimited field and returns its end; -1 when it is another field or too long. */
+/**
+ * Advances into a length-delimited field and returns its end; -1 if the tag differs or the field is
+ * too long.
+ */
 function enter(cursor: Cursor, fieldTag: number, end: number): number {
   if (cursor.at >= end || cursor.bytes[cursor.at++] !== fieldTag) return -1;
   const length = readLength(cursor, end);

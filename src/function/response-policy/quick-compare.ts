@@ -2,22 +2,21 @@ import { type Cursor, readVarint } from "../../util/varint.js";
 import { tag } from "../protobuf/struct.js";
 import type { WireRange } from "../protobuf/wire.js";
 
-/** What a quick look at two values can say. */
-export type QuickAnswer = "same" | "different" | "unclear";
+/** The result of a byte-level comparison. `unclear` means that the values must be decoded. */
+export type QuickResult = "same" | "different" | "unclear";
 
-/** More entries than that are not compared each with each. */
+/** Larger objects are not compared here, because matching their keys takes quadratic time. */
 const maxEntries = 64;
 
-/** Numbers that are kept of an entry: where key and value start and end, and the key's fingerprint. */
+/** Table slots per entry: the start and end of its key and value, and the key's fingerprint. */
 const entryWidth = 5;
 
 /**
- * Compares `google.protobuf.Struct`s without decoding them, twenty times as fast as that: the entries
- * of each object in any order, everything else as encoders write it. What is written in another way
- * is `unclear`.
+ * Compares `google.protobuf.Struct`s without decoding them, which is twenty times faster. Object
+ * entries may be in any order. Any other non-standard encoding returns `unclear`.
  */
 export class QuickCompare {
-  /** The entries of all objects that are being compared, the innermost last. */
+  /** A stack of the entries of the objects being compared, innermost last. */
   #table = new Int32Array(1024);
   #used = 0;
 
@@ -26,7 +25,7 @@ export class QuickCompare {
     one: WireRange,
     b: Uint8Array,
     other: WireRange,
-  ): QuickAnswer {
+  ): QuickResult {
     this.#used = 0;
     return this.#structs(a, one.start, one.end, b, other.start, other.end);
   }
@@ -38,7 +37,7 @@ export class QuickCompare {
     b: Uint8Array,
     bStart: number,
     bEnd: number,
-  ): QuickAnswer {
+  ): QuickResult {
     const base = this.#used;
     const count = this.#collect(a, aStart, aEnd);
     const others = this.#used;
@@ -46,10 +45,10 @@ export class QuickCompare {
     const end = this.#used;
     if (otherCount === -1 || this.#repeatsKey(a, base, others))
       return "unclear";
-    let verdict: QuickAnswer = count === otherCount ? "same" : "different";
-    for (let i = base; i < others && verdict === "same"; i += entryWidth) {
+    let result: QuickResult = count === otherCount ? "same" : "different";
+    for (let i = base; i < others && result === "same"; i += entryWidth) {
       const j = this.#find(a, i, b, others, end);
-      verdict =
+      result =
         j === -1
           ? "different"
           : this.#values(
@@ -63,9 +62,9 @@ export class QuickCompare {
     }
     this.#used = base;
     // If `b` has each of the distinct keys of `a` and no more entries, it cannot repeat one.
-    return verdict === "different" && this.#repeatsKey(b, others, end)
+    return result === "different" && this.#repeatsKey(b, others, end)
       ? "unclear"
-      : verdict;
+      : result;
   }
 
   #repeatsKey(bytes: Uint8Array, from: number, to: number): boolean {
@@ -74,7 +73,10 @@ export class QuickCompare {
     return false;
   }
 
-  /** Where the entry of `b` is that has the key of the one of `a` at `entry`; -1 when there is none. */
+  /**
+   * Returns the table index of the entry of `b` with the same key as `entry` of `a`; -1 if there is
+   * none.
+   */
   #find(
     a: Uint8Array,
     entry: number,
@@ -88,13 +90,16 @@ export class QuickCompare {
     const fingerprint = table[entry + 4];
     for (let at = from; at < to; at += entryWidth) {
       if (table[at + 4] !== fingerprint) continue;
-      if (isSame(a, start, end, b, table[at] ?? 0, table[at + 1] ?? 0))
+      if (bytesEqual(a, start, end, b, table[at] ?? 0, table[at + 1] ?? 0))
         return at;
     }
     return -1;
   }
 
-  /** Lists the entries of a Struct behind the others; -1 when one is unusual. */
+  /**
+   * Appends a Struct's entries to the table and returns their count; -1 for a non-standard encoding
+   * or too many entries.
+   */
   #collect(bytes: Uint8Array, start: number, end: number): number {
     const cursor = { bytes, at: start };
     let count = 0;
@@ -133,7 +138,8 @@ export class QuickCompare {
     table[this.#used + 1] = keyEnd;
     table[this.#used + 2] = start;
     table[this.#used + 3] = end;
-    // The length and the last byte: keys that begin alike are common, such as numbered ones.
+    // The fingerprint is the length and the last byte, because keys often share a prefix, such as
+    // numbered keys.
     const last = keyEnd > keyStart ? (bytes[keyEnd - 1] ?? 0) : 0;
     table[this.#used + 4] = ((keyEnd - keyStart) << 8) | last;
     this.#used += entryWidth;
@@ -150,12 +156,13 @@ export class QuickCompare {
     b: Uint8Array,
     bStart: number,
     bEnd: number,
-  ): QuickAnswer {
-    if (isSame(a, aStart, aEnd, b, bStart, bEnd)) return "same";
+  ): QuickResult {
+    if (bytesEqual(a, aStart, aEnd, b, bStart, bEnd)) return "same";
     const kind = a[aStart];
     const one = { bytes: a, at: aStart + 1 };
     const other = { bytes: b, at: bStart + 1 };
-    if (!isUsual(one, aEnd) || !isUsual(other, bEnd)) return "unclear";
+    if (!hasStandardEncoding(one, aEnd) || !hasStandardEncoding(other, bEnd))
+      return "unclear";
     if (kind !== b[bStart]) return "different";
     switch (kind) {
       case tag.struct:
@@ -173,7 +180,7 @@ export class QuickCompare {
     oneEnd: number,
     other: Cursor,
     otherEnd: number,
-  ): QuickAnswer {
+  ): QuickResult {
     while (one.at < oneEnd && other.at < otherEnd) {
       if (one.bytes[one.at++] !== tag.entry) return "unclear";
       if (other.bytes[other.at++] !== tag.entry) return "unclear";
@@ -183,7 +190,7 @@ export class QuickCompare {
       const [start, otherStart] = [one.at, other.at];
       one.at += length;
       other.at += otherLength;
-      const verdict = this.#values(
+      const result = this.#values(
         one.bytes,
         start,
         one.at,
@@ -191,7 +198,7 @@ export class QuickCompare {
         otherStart,
         other.at,
       );
-      if (verdict !== "same") return verdict;
+      if (result !== "same") return result;
     }
     const rest = one.at < oneEnd ? one : other;
     if (rest.at === (rest === one ? oneEnd : otherEnd)) return "same";
@@ -199,8 +206,11 @@ export class QuickCompare {
   }
 }
 
-/** Whether a Value holds one thing, as encoders write it; moves from behind its tag to what it holds. */
-function isUsual(value: Cursor, end: number): boolean {
+/**
+ * Whether a Value has exactly one field in the standard encoding. Advances the cursor from after
+ * the tag to the content.
+ */
+function hasStandardEncoding(value: Cursor, end: number): boolean {
   const { bytes, at } = value;
   switch (bytes[at - 1]) {
     case tag.null:
@@ -221,17 +231,19 @@ function isUsual(value: Cursor, end: number): boolean {
   }
 }
 
-/** Moves behind a length; -1 when it is longer than what there is up to `end`. */
+/** Reads a length prefix; -1 if it is invalid or extends past `end`. */
 export function readLength(cursor: Cursor, end: number): number {
   const length = readVarint(cursor, Math.min(end, cursor.at + 4));
   return length >= 0 && length <= end - cursor.at ? length : -1;
 }
 
-/** Longer ones are for the machine's own instructions, which take longer to reach. */
+/**
+ * Longer ranges use the native `Buffer.compare`, whose call overhead only pays off above this size.
+ */
 const shortBytes = 48;
 
 /** Whether two ranges have the same bytes. */
-export function isSame(
+export function bytesEqual(
   a: Uint8Array,
   aStart: number,
   aEnd: number,

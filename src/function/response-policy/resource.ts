@@ -9,23 +9,23 @@ import {
   wireType,
   type WireRange,
 } from "../protobuf/wire.js";
-import { isSame, type QuickCompare } from "./quick-compare.js";
+import { bytesEqual, type QuickCompare } from "./quick-compare.js";
 import { type Part, sameStruct } from "./same-struct.js";
 
-/** Numbers of the fields of Resource. */
+/** Field numbers of Resource. */
 export const resourceField = {
   resource: 1,
   connectionDetails: 2,
   ready: 3,
 } as const;
 
-/** A Resource of a desired state, of which only the outermost fields have been looked at. */
-interface ReadResource {
+/** A Resource message whose top-level fields are located but not decoded. */
+interface ScannedResource {
   readonly body: Part;
   readonly connectionDetails: readonly WireRange[];
-  /** The number of the enum's value; 0 when it is not set. */
+  /** The numeric value of the Ready enum; 0 if unset. */
   readonly ready: number;
-  /** Fields that this version of the protocol does not have, tags included. */
+  /** Fields that this protocol version does not define, including their tags. */
   readonly unknown: readonly WireRange[];
 }
 
@@ -51,7 +51,7 @@ export function sameResource(a: Part, b: Part, quick: QuickCompare): boolean {
 }
 
 /**
- * The Struct in a Resource.
+ * Locates the Struct in a Resource.
  * @throws FunctionError wire-malformed
  */
 export function bodyOf(resource: Part): Part {
@@ -59,7 +59,7 @@ export function bodyOf(resource: Part): Part {
 }
 
 /** @throws FunctionError wire-malformed */
-export function readResource({ bytes, pieces }: Part): ReadResource {
+export function readResource({ bytes, pieces }: Part): ScannedResource {
   const body: WireRange[] = [];
   const connectionDetails: WireRange[] = [];
   const unknown: WireRange[] = [];
@@ -86,8 +86,9 @@ export function readResource({ bytes, pieces }: Part): ReadResource {
 }
 
 /**
- * A Resource with only these two fields. A `ready` that this version does not know becomes "unspecified".
- * @param body an encoded Struct; no chunks = none
+ * Encodes a Resource with only `resource` and `ready`. An unknown `ready` value becomes
+ * "unspecified".
+ * @param body an encoded Struct; omitted from the result if it has no chunks
  */
 export function encodeResource(body: Chunks, ready: number): Chunks {
   const field =
@@ -96,12 +97,15 @@ export function encodeResource(body: Chunks, ready: number): Chunks {
   return [...field, varintField(resourceField.ready, ready)];
 }
 
-/** A map of bytes: the last value of a key counts, and none is an empty one. */
+/**
+ * Compares connection details. The last value of a key wins, and a missing value equals an empty
+ * one.
+ */
 function sameDetails(
   a: Uint8Array,
-  { connectionDetails: one }: ReadResource,
+  { connectionDetails: one }: ScannedResource,
   b: Uint8Array,
-  { connectionDetails: other }: ReadResource,
+  { connectionDetails: other }: ScannedResource,
 ): boolean {
   if (one.length === 0 && other.length === 0) return true;
   const [details, others] = [detailsOf(a, one), detailsOf(b, other)];
@@ -131,5 +135,5 @@ function sameRange(
   other: WireRange | undefined,
 ): boolean {
   if (other === undefined) return false;
-  return isSame(a, one.start, one.end, b, other.start, other.end);
+  return bytesEqual(a, one.start, one.end, b, other.start, other.end);
 }

@@ -6,22 +6,24 @@ import { decodeStruct } from "../protobuf/struct.js";
 import type { Chunks, WireRange } from "../protobuf/wire.js";
 import type { QuickCompare } from "./quick-compare.js";
 
-/** A message in some bytes, in one piece or in several that merge. */
+/** An encoded message: one or more byte ranges that decoders merge. */
 export interface Part {
   readonly bytes: Uint8Array;
   readonly pieces: readonly WireRange[];
 }
 
-/** The module's response was decoded before, by a decoder that takes no more. */
+/** The engine has already validated the response with a decoder that has this depth limit. */
 const maxDepth = 100;
 
-/** What is smaller is written by nobody but to keep us busy. */
+/**
+ * Real encoders use at least this many bytes per value. Denser data only serves to waste the host's
+ * CPU.
+ */
 const minValueBytes = 4;
 
 /**
- * Whether two `google.protobuf.Struct` mean the same to a decoder, however each is written: entries
- * in any order, a value before its key, a key twice, a message in pieces. What cannot be decoded is
- * not the same.
+ * Whether two `google.protobuf.Struct`s decode to the same value, regardless of entry order, field
+ * order, duplicate keys or split messages. Returns false if either cannot be decoded.
  */
 export function sameStruct(a: Part, b: Part, quick: QuickCompare): boolean {
   const [one, ...more] = a.pieces;
@@ -30,11 +32,11 @@ export function sameStruct(a: Part, b: Part, quick: QuickCompare): boolean {
     const verdict = quick.struct(a.bytes, one, b.bytes, other);
     if (verdict !== "unclear") return verdict === "same";
   }
-  const [left, right] = [decoded(a), decoded(b)];
+  const [left, right] = [tryDecode(a), tryDecode(b)];
   return left !== null && isDeepStrictEqual(left, right);
 }
 
-/** The bytes of a message: its pieces merge when they follow one another. */
+/** The bytes of a message as chunks. Concatenating them merges its pieces. */
 export function chunksOf({ bytes, pieces }: Part): Chunks {
   return pieces.map(({ start, end }) => bytes.subarray(start, end));
 }
@@ -46,7 +48,7 @@ export function sizeOf({ pieces }: Part): number {
 
 /**
  * Decodes a `google.protobuf.Struct`, in time and memory proportional to its size.
- * @param subject what an error calls it
+ * @param subject names the Struct in error messages
  * @throws FunctionError wire-malformed, input-unreadable
  */
 export function decodePart(struct: Part, subject: string): JsonObject {
@@ -58,7 +60,7 @@ export function decodePart(struct: Part, subject: string): JsonObject {
   });
 }
 
-function decoded(struct: Part): JsonObject | null {
+function tryDecode(struct: Part): JsonObject | null {
   try {
     return decodePart(struct, "a desired resource");
   } catch (thrown) {

@@ -15,7 +15,7 @@ import {
   type WireRange,
 } from "../protobuf/wire.js";
 
-/** The maps of Requirements that ask for resources, the one that is still current first. */
+/** The Requirements maps that select resources: the current one, then the deprecated one. */
 const maps = [
   { field: "resources", number: 2 },
   { field: "extra_resources", number: 1 },
@@ -23,7 +23,7 @@ const maps = [
 
 const schemasNumber = 3;
 
-/** Numbers of the fields of ResourceSelector. SchemaSelector has the first two. */
+/** Field numbers of ResourceSelector. SchemaSelector has only the first two. */
 const selectorField = {
   apiVersion: 1,
   kind: 2,
@@ -33,7 +33,7 @@ const selectorField = {
 } as const;
 
 /**
- * The selectors of a response, by key in each map.
+ * Reads the selectors of a response, sorted by key within each map.
  * @throws FunctionError wire-malformed, also when there are too many
  */
 export function readSelectors(
@@ -44,7 +44,7 @@ export function readSelectors(
   const whole = { start: 0, end: response.length };
   const pieces = [...bytesValues(response, whole, responseField.requirements)];
   const entriesOf = (number: number) =>
-    [...readTextMap(response, pieces, number, budget)].sort(byKey);
+    [...readStringMap(response, pieces, number, budget)].sort(byKey);
   return {
     resources: maps.flatMap(({ field, number }) =>
       entriesOf(number).map(([key, selector]) => ({
@@ -70,8 +70,8 @@ interface Budget {
   entries: number;
 }
 
-/** The pieces of each value by its key: of several entries with one key the last counts. */
-function readTextMap(
+/** Maps each key to the byte ranges of its value. For duplicate keys, the last entry wins. */
+function readStringMap(
   bytes: Uint8Array,
   message: readonly WireRange[],
   fieldNumber: number,
@@ -83,7 +83,7 @@ function readTextMap(
       if (budget.entries === 0) {
         throw new FunctionError(
           "wire-malformed",
-          `it asks for more than ${maxScannedFields} resources and labels`,
+          `it has more than ${maxScannedFields} selectors and labels`,
         );
       }
       budget.entries -= 1;
@@ -108,7 +108,7 @@ function readSelector(
 ): Omit<RequiredResource, "field" | "key" | "isNamespaceHonoured"> {
   const none = { start: 0, end: 0 };
   const texts = { apiVersion: none, kind: none, namespace: none };
-  // Of the two ways to match the last counts, and labels that follow labels add to them.
+  // `match_name` and `match_labels` are a oneof: the last one wins, and consecutive labels merge.
   let name: WireRange | null = null;
   let labels: WireRange[] | null = null;
   for (const piece of pieces) {
@@ -138,14 +138,14 @@ function readSelector(
   }
   const textOf = (range: WireRange) => decodeText(bytes, range);
   const apiVersion = textOf(texts.apiVersion);
-  // Crossplane lists all objects for no match, and from 2.4 on for an empty name.
+  // Crossplane lists all objects if neither is set, and since 2.4 also for an empty name.
   const matchName = (name && textOf(name)) || null;
   return {
     apiVersion,
     kind: resourceKindOf(apiVersion, textOf(texts.kind)),
     name: matchName,
     labels: matchName === null ? readLabels(bytes, labels ?? [], budget) : null,
-    // To Crossplane an empty one is none: it looks in every namespace.
+    // Crossplane treats an empty namespace as unset, and searches all namespaces.
     namespace: textOf(texts.namespace) || null,
   };
 }
@@ -155,7 +155,7 @@ function readLabels(
   pieces: readonly WireRange[],
   budget: Budget,
 ): [string, string][] {
-  return [...readTextMap(bytes, pieces, 1, budget)]
+  return [...readStringMap(bytes, pieces, 1, budget)]
     .sort(byKey)
     .map(([key, values]) => {
       const value = values.at(-1) ?? { start: 0, end: 0 };

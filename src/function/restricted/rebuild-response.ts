@@ -33,7 +33,7 @@ import { readState, stateOf, type State } from "../response-policy/changes.js";
 import { readContext } from "../response-policy/context.js";
 import { chunksOf, type Part, sizeOf } from "../response-policy/same-struct.js";
 import { readTtlNanos } from "../response-ttl.js";
-import { asNoResponse, copyState, encodeMeta } from "../response.js";
+import { asMalformedResponse, copyState, encodeMeta } from "../response.js";
 import {
   decodeReturned,
   planContext,
@@ -41,16 +41,16 @@ import {
   type PlannedPart,
   type Versions,
 } from "./restore-state.js";
-import { cutResults } from "./results.js";
+import { truncateResults } from "./results.js";
 
 /** A call of a restricted module. */
 export interface RestrictedCall {
-  /** As Crossplane sent it. */
+  /** The request as Crossplane sent it. */
   readonly request: ScannedRequest;
   /** The request that the module received. */
   readonly visible: Uint8Array;
   readonly profile: RestrictedProfile;
-  /** What messages call the module. */
+  /** The module's name in error messages. */
   readonly module: string;
 }
 
@@ -69,7 +69,7 @@ export function rebuildResponse(
 ): Uint8Array {
   try {
     const fields = readFields(returned);
-    const results = cutResults(returned, fields.results.pieces);
+    const results = truncateResults(returned, fields.results.pieces);
     const parts = [
       ...(results.isFatal ? [] : planState(fields, call)),
       ...planOtherFields(fields),
@@ -83,7 +83,7 @@ export function rebuildResponse(
       ...parts.map((part) => part.encode()),
     ]);
   } catch (thrown) {
-    throw asNoResponse(thrown, call.module);
+    throw asMalformedResponse(thrown, call.module);
   }
 }
 
@@ -124,7 +124,7 @@ function readFields(bytes: Uint8Array): ResponseFields {
 /** The longest `google.protobuf.Duration` that Go converts without overflow. */
 const MAX_TTL_NANOS = 2n ** 63n - 1n;
 
-/** Nothing for a response without `meta`, to which the caller adds one. */
+/** Returns no field for a response without `meta`; the caller adds one. */
 function rebuildMeta(
   { bytes, pieces }: Part,
   { tag }: ScannedRequest,
@@ -167,7 +167,7 @@ function planState(
   }));
 }
 
-/** These are the module's own, so all of their bytes count as added. */
+/** The module creates these fields itself, so all of their bytes count as added data. */
 function planOtherFields({
   conditions,
   output,

@@ -27,7 +27,7 @@ import {
   sameStruct,
   sizeOf,
 } from "../response-policy/same-struct.js";
-import { hideInStruct, withSecrets } from "./secrets.js";
+import { hideInStruct, restoreSecrets } from "./secrets.js";
 
 /** One part of a request as Crossplane sent it, as the module saw it, and as the module returned it. */
 export type Versions<T> = Readonly<
@@ -36,15 +36,15 @@ export type Versions<T> = Readonly<
 
 /** A part of the response whose size is known before anything in it is decoded. */
 export interface PlannedPart {
-  /** By how much the module made it grow. */
+  /** The number of bytes that the module added to this part. */
   readonly addedBytes: number;
   /** @throws AdmissionError profile-refused; FunctionError wire-malformed, input-unreadable */
   encode(): Chunks;
 }
 
-const NOTHING: Part = { bytes: new Uint8Array(), pieces: [] };
+const EMPTY_PART: Part = { bytes: new Uint8Array(), pieces: [] };
 
-/** The fields of the desired State. What the module left unchanged keeps the request's bytes. */
+/** Plans the fields of the desired State. Unchanged resources keep the request's bytes. */
 export function planDesired(
   { original, visible, returned }: Versions<State>,
   module: string,
@@ -97,7 +97,7 @@ export function planDesired(
   return parts;
 }
 
-/** The fields of the context Struct, likewise. */
+/** Plans the fields of the context Struct. Unchanged entries keep the request's bytes. */
 export function planContext(
   context: Versions<ContextEntries>,
   module: string,
@@ -117,7 +117,10 @@ export function planContext(
   });
 }
 
-/** Sorted, so that the first refusal is always the same. */
+/**
+ * Pairs up the versions of each map entry. Sorted by key, so that the first refusal is
+ * deterministic.
+ */
 function entriesOf({
   original,
   visible,
@@ -136,8 +139,9 @@ function entriesOf({
 }
 
 /**
- * The versions of a map entry that the response will have; null = the module removed it.
- * @param structOf the Struct in an entry
+ * Returns the versions of a map entry that stays in the response; null = the module removed it.
+ * Refuses to overwrite or remove a hidden secret.
+ * @param structOf returns the Struct in an entry
  */
 function checkPresence(
   { original, visible, returned }: Versions<Part | undefined>,
@@ -146,17 +150,17 @@ function checkPresence(
   module: string,
 ): Versions<Part> | null {
   if (original && !visible) {
-    if (returned) throw overwritten(subject(), module);
-    return { original, visible: NOTHING, returned: NOTHING };
+    if (returned) throw hiddenSecretError(subject(), module);
+    return { original, visible: EMPTY_PART, returned: EMPTY_PART };
   }
   if (returned)
     return {
-      original: original ?? NOTHING,
-      visible: visible ?? NOTHING,
+      original: original ?? EMPTY_PART,
+      visible: visible ?? EMPTY_PART,
       returned,
     };
   if (original && hideInStruct(structOf(original)) !== null)
-    throw overwritten(subject(), module);
+    throw hiddenSecretError(subject(), module);
   return null;
 }
 
@@ -180,7 +184,7 @@ function isUnchanged(
 ): boolean {
   // Comparing may decode the entry, so it is skipped for one that has clearly grown.
   const mayBeSame =
-    visible !== NOTHING && sizeOf(returned) <= 2 * sizeOf(visible) + 1024;
+    visible !== EMPTY_PART && sizeOf(returned) <= 2 * sizeOf(visible) + 1024;
   return visible === returned || (mayBeSame && isSame(visible, returned));
 }
 
@@ -210,7 +214,7 @@ function restoreResource(
     });
   }
   if ([...newDetails.keys()].some((key) => details.has(key)))
-    throw overwritten(`the connection details of ${subject}`, module);
+    throw hiddenSecretError(`the connection details of ${subject}`, module);
   const detailFields = (bytes: Uint8Array, entries: typeof details) =>
     [...entries].flatMap(([key, { start, end }]) =>
       mapEntryChunks(resourceField.connectionDetails, key, [
@@ -232,15 +236,18 @@ function restoreStruct(
   subject: string,
   module: string,
 ): JsonObject {
-  const restored = withSecrets(
+  const restored = restoreSecrets(
     decodePart(original, "the request"),
     decodeReturned(returned, subject),
   );
-  if (restored === null) throw overwritten(subject, module);
+  if (restored === null) throw hiddenSecretError(subject, module);
   return restored;
 }
 
-/** @throws FunctionError wire-malformed, also for NaN or deep nesting: here they are the module's bug */
+/**
+ * Decodes a Struct from the module's response.
+ * @throws FunctionError wire-malformed, also for NaN or deep nesting, which are bugs in the module
+ */
 export function decodeReturned(struct: Part, subject: string): JsonObject {
   try {
     return decodePart(struct, subject);
@@ -250,7 +257,7 @@ export function decodeReturned(struct: Part, subject: string): JsonObject {
   }
 }
 
-function overwritten(subject: string, module: string) {
+function hiddenSecretError(subject: string, module: string) {
   return profileRefusal(module, {
     rule: "hidden-secret",
     what: `overwrote or removed a hidden secret in ${subject}`,

@@ -31,7 +31,7 @@ import { encodeResource, readResource } from "../response-policy/resource.js";
 import { chunksOf, type Part } from "../response-policy/same-struct.js";
 import { hideInStruct, mayHaveSecrets } from "./secrets.js";
 
-type Requirer = Pick<AnswerFence, "mayRequire">;
+type RequirePolicy = Pick<AnswerFence, "mayRequire">;
 
 /** Receives the path of each part of the request from which something is hidden. */
 type OnHidden = (path: string) => void;
@@ -44,7 +44,7 @@ type OnHidden = (path: string) => void;
  */
 export async function restrictRequest(
   request: ScannedRequest,
-  fence: Requirer | null,
+  policy: RequirePolicy | null,
   onHidden?: OnHidden,
 ): Promise<Uint8Array> {
   const { bytes } = request;
@@ -78,9 +78,10 @@ export async function restrictRequest(
       const items = await filter.required(
         { bytes, pieces: values },
         [required, key],
-        fence,
+        policy,
       );
-      // The key stays, so that the module knows that Crossplane has looked.
+      // Keep the key even if all items are hidden, so that the module sees its requirement as
+      // resolved.
       fields.push(mapEntryChunks(fieldNumber, key, items));
     } else if (
       fieldNumber === requestField.credentials ||
@@ -138,7 +139,7 @@ class RequestFilter {
   async required(
     { bytes, pieces }: Part,
     path: readonly PathSegment[],
-    fence: Requirer | null,
+    policy: RequirePolicy | null,
   ): Promise<Chunks> {
     const fields: Uint8Array[] = [];
     for (const item of pieces.flatMap((piece) => [
@@ -149,7 +150,7 @@ class RequestFilter {
       const labels = () => labelsOf(resource);
       const isPermitted =
         kind !== null &&
-        (await fence?.mayRequire({ kind, name, namespace, labels }));
+        (await policy?.mayRequire({ kind, name, namespace, labels }));
       const visible = isPermitted ? this.#resource(resource, path) : null;
       if (visible) fields.push(...fieldChunks(itemsNumber, visible));
       else this.#hide(path);
@@ -158,8 +159,8 @@ class RequestFilter {
   }
 
   /**
-   * Null = the resource is a Secret.
-   * @param mayBeSecret false for the composite resource, whatever its kind is called
+   * Returns the visible part of a resource, or null if it is a Secret.
+   * @param mayBeSecret false for the composite resource, whatever its kind
    */
   #resource(
     resource: Part,
@@ -181,7 +182,10 @@ class RequestFilter {
   }
 }
 
-/** True for most resources. A map entry has no fields but its key and value, in any version of the protocol. */
+/**
+ * Whether a resource can be copied unfiltered, as most can. In every protocol version, a map entry
+ * has only a key and a value.
+ */
 function isFullyVisible(resource: Part): boolean {
   const { body, connectionDetails, unknown } = readResource(resource);
   return (

@@ -15,17 +15,17 @@ import { responseField } from "../response-fields.js";
 import { resultField, truncateUtf8 } from "../response.js";
 
 const MAX_RESULTS = 10;
-/** Of a result's reason and message together. */
+/** Maximum combined size of a result's reason and message. */
 const MAX_RESULT_BYTES = 2048;
 /** Kubernetes' limit for an event's reason. */
 const MAX_REASON_BYTES = 128;
 
 /**
- * The first results of a response as its fields, truncated. A fatal result is always kept, as the last
- * one: Crossplane stops there, and without it would apply the desired state.
+ * Encodes the first results of a response, with their text truncated. A fatal result is always kept
+ * as the last one, because Crossplane would apply the desired state without it.
  * @throws FunctionError wire-malformed
  */
-export function cutResults(
+export function truncateResults(
   bytes: Uint8Array,
   results: readonly WireRange[],
 ): { readonly fields: Uint8Array[]; readonly isFatal: boolean } {
@@ -84,15 +84,16 @@ function encodeResult(
   bytes: Uint8Array,
   { severity, target, ...texts }: Result,
 ): Uint8Array {
-  const cut = (range: WireRange | null, maxBytes: number): Uint8Array => {
+  const truncate = (range: WireRange | null, maxBytes: number): Uint8Array => {
     const { start, end } = range ?? { start: 0, end: 0 };
-    // Four bytes more, so that a character at the limit is whole and truncation shows.
+    // Read four extra bytes, so that a character at the limit is complete and truncation is
+    // detected.
     const head = Buffer.from(
       bytes.subarray(start, Math.min(end, start + maxBytes + 4)),
     );
     return Buffer.from(truncateUtf8(head.toString(), maxBytes));
   };
-  const reason = cut(texts.reason, MAX_REASON_BYTES);
+  const reason = truncate(texts.reason, MAX_REASON_BYTES);
   const fields = [
     varintField(
       resultField.severity,
@@ -100,7 +101,7 @@ function encodeResult(
     ),
     bytesField(
       resultField.message,
-      cut(texts.message, MAX_RESULT_BYTES - reason.length),
+      truncate(texts.message, MAX_RESULT_BYTES - reason.length),
     ),
     ...(reason.length > 0 ? [bytesField(resultField.reason, reason)] : []),
     ...(target !== 0 && target in TargetSchema.value

@@ -1,4 +1,7 @@
-/** Removes the Secrets inside a decoded object, and puts them back into what a module returns for it. */
+/**
+ * Removes the Secrets inside a decoded object, and restores them in the version that a module
+ * returns.
+ */
 import { isDeepStrictEqual } from "node:util";
 
 import {
@@ -13,14 +16,17 @@ import {
 } from "../recording/secret-fields.js";
 import { decodePart, type Part } from "../response-policy/same-struct.js";
 
-/** A quick test, without decoding: false means that a Struct is no Secret and has none inside. */
+/**
+ * A fast prefilter without decoding. False guarantees that the Struct is not a Secret and contains
+ * none.
+ */
 export function mayHaveSecrets({ bytes, pieces }: Part): boolean {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   return pieces.some(({ start, end }) => mayContainSecret(buffer, start, end));
 }
 
 /**
- * A Struct without the Secrets inside it; null = it has none.
+ * Returns a Struct without the Secrets inside it, or null if it contains none.
  * @throws FunctionError wire-malformed, input-unreadable
  */
 export function hideInStruct(struct: Part): JsonObject | null {
@@ -31,10 +37,10 @@ export function hideInStruct(struct: Part): JsonObject | null {
 }
 
 /**
- * What a module returned for `original`, with the hidden Secrets back in their places; null = the
- * module wrote to such a place, or removed or replaced the object or list around it.
+ * Restores the hidden Secrets of `original` into the module's version. Returns null if the module
+ * wrote to a hidden path, or removed or replaced the enclosing object or list.
  */
-export function withSecrets(
+export function restoreSecrets(
   original: JsonObject,
   returned: JsonObject,
 ): JsonObject | null {
@@ -78,7 +84,7 @@ function mergeObject(
     let restored: JsonValue | null;
     if (isJsonObject(value) && isJsonObject(shown) && isJsonObject(got))
       restored = mergeObject(value, shown, got);
-    // A list has no stable place for a hidden item, so it must come back unchanged.
+    // A hidden list item has no stable position, so the module must return the list unchanged.
     else restored = isDeepStrictEqual(shown, got) ? value : null;
     if (restored === null) return null;
     merged[key] = restored;

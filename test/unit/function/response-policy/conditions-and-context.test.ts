@@ -58,7 +58,7 @@ describe("function/response-policy setCondition", () => {
       want: refused("True"),
     },
     {
-      name: "exposes type, status and target",
+      name: "exposes type, status and target to the policy",
       composition: rule(
         "permit",
         "setCondition",
@@ -70,7 +70,7 @@ describe("function/response-policy setCondition", () => {
       want: "",
     },
     {
-      name: "is unrestricted until a rule names it",
+      name: "is unrestricted until a rule names the action",
       composition:
         rule("forbid", "composeResource") + rule("forbid", "setContext"),
       response: { conditions: [approved] },
@@ -154,7 +154,7 @@ describe("function/response-policy setCondition", () => {
     );
   });
 
-  it("refuses more conditions than it reads", async () => {
+  it("refuses a response with more than 100,000 conditions", async () => {
     const response = concat(
       bytesField(1, new Uint8Array()),
       Buffer.alloc(2 * 100_001, Uint8Array.of(0x32, 0)),
@@ -220,7 +220,7 @@ describe("function/response-policy setContext", () => {
       want: "",
     },
     {
-      name: "exposes key and change",
+      name: "exposes key and change to the policy",
       composition: rule(
         "permit",
         "setContext",
@@ -230,7 +230,7 @@ describe("function/response-policy setContext", () => {
       want: "",
     },
     {
-      name: "is unrestricted until a rule names it",
+      name: "is unrestricted until a rule names the action",
       composition:
         rule("forbid", "composeResource") + rule("forbid", "setCondition"),
       response: { context: { other: 2 } },

@@ -24,7 +24,7 @@ describe("function/response-policy composeResource", () => {
   });
   const module = adding({ access: configMap() });
 
-  it("evaluates an add over an observed resource of another kind as its removal too", async () => {
+  it("evaluates an add over an observed resource of another kind as a removal too", async () => {
     const REMOVE = permit(
       "composeResource",
       'resource == Kind::"core/Secret" && context.change == "remove"',
@@ -142,7 +142,7 @@ describe("function/response-policy selectors", () => {
       want: "returned 101 resource selectors, expected at most 100 from a module that module.from chooses",
     },
   ])(
-    "limits a module.from step without a policy, and no static step: $counts",
+    "limits the selector count only for module.from steps, even without a policy: $counts",
     async ({ counts, want }) => {
       const [schemas, resources, extraResources] = counts.map(selectors);
       const step = {
@@ -164,7 +164,7 @@ describe("function/response-policy selectors", () => {
     },
   );
 
-  it("needs no permit for a schema without the restricted profile", async () => {
+  it("needs no permit to require a schema outside the restricted profile", async () => {
     expect(
       await call({
         policy: OWN_NAMESPACE,

@@ -37,7 +37,7 @@ describe("function/response-policy object identity", () => {
 
   it.each([
     {
-      name: "an unnamed resource of a namespaced XR",
+      name: "an unnamed resource of a namespaced XR gets a generated name in the XR's namespace",
       want: ["team-a", null, true],
     },
     {
@@ -57,12 +57,12 @@ describe("function/response-policy object identity", () => {
       want: [null, null, true],
     },
     {
-      name: "a chosen generateName on the first reconcile",
+      name: "a custom generateName gives a generated name on the first reconcile",
       desired: { generateName: "settings-" },
       want: ["team-a", null, true],
     },
     {
-      name: "a chosen generateName on the second reconcile",
+      name: "a custom generateName gives a generated name on the second reconcile",
       desired: { generateName: "settings" },
       observed: {
         generateName: "settings",
@@ -76,7 +76,7 @@ describe("function/response-policy object identity", () => {
       want: ["team-a", "shop-victim", false],
     },
     {
-      name: "a name that is not a string is generated",
+      name: "a non-string name is replaced by a generated name",
       desired: { name: 7 },
       want: ["team-a", null, true],
     },
@@ -113,47 +113,47 @@ describe("function/response-policy object identity", () => {
       want: ["team-a", generated("hook"), true],
     },
     {
-      name: "a taken-over object, when the response no longer names it",
+      name: "a taken-over object keeps its identity when the response omits its name",
       composite: claimedXr,
       desired: { namespace: "team-a" },
       observed: { name: "settings", namespace: "team-b" },
       want: ["team-b", "settings", false],
     },
     {
-      name: "a taken-over object that was given a matching generateName",
+      name: "a matching generateName does not make a taken-over object's name generated",
       observed: { generateName: "shop-", name: "shop-0123456789ab" },
       want: ["team-a", "shop-0123456789ab", false],
     },
     {
-      name: "a taken-over object whose name was generated for another resource",
+      name: "a name that was generated for another resource is not treated as generated",
       observed: { generateName: "shop-", name: generated("platform") },
       want: ["team-a", generated("platform"), false],
     },
     {
-      name: "a random name, when Crossplane is too new to generate one",
+      name: "a random suffix is not treated as generated when the caller is Crossplane 2.2 or later",
       observed: crossplane1,
       want: ["team-a", "shop-x7k2p", false],
     },
     {
-      name: "a random name of Crossplane 1",
+      name: "a random suffix is treated as generated when the caller may be Crossplane 1",
       meta: {},
       observed: crossplane1,
       want: ["team-a", "shop-x7k2p", true],
     },
     {
-      name: "a random name that is older than the XR",
+      name: "a random suffix is not treated as generated if the object is older than the XR",
       meta: {},
       observed: { ...crossplane1, creationTimestamp: "2026-01-01T00:00:00Z" },
       want: ["team-a", "shop-x7k2p", false],
     },
     {
-      name: "a random name with another prefix",
+      name: "a random suffix is not treated as generated after another prefix",
       meta: {},
       observed: { ...crossplane1, name: "db-x7k2p", generateName: "db-" },
       want: ["team-a", "db-x7k2p", false],
     },
     {
-      name: "a word in place of the random suffix",
+      name: "a word is not mistaken for a random suffix",
       meta: {},
       observed: { ...crossplane1, name: "shop-admin" },
       want: ["team-a", "shop-admin", false],
@@ -279,7 +279,7 @@ describe("function/response-policy object identity", () => {
     ],
     [permit('context["n\\u{61}me"] != ""'), 3],
   ])(
-    "needs one decision for resources that differ in nothing it reads: %s",
+    "shares one decision among resources that differ only in attributes that the policy ignores: %s",
     async (composition, want) => {
       const { logger, lines } = recordingLogger();
       const resources = { a: configMap(), b: configMap(), c: configMap() };
@@ -383,39 +383,39 @@ describe("function/response-policy one object under two composition resource nam
 
   it.each([
     {
-      name: "a desired resource",
+      name: "refuses to add the same object as a desired resource",
       desired: platform,
       hook: platform,
       want: refused,
     },
     {
-      name: "an observed resource of a later step",
+      name: "refuses to add the same object as a later step's observed resource",
       observed: platform,
       hook: platform,
       want: refused,
     },
     {
-      name: "a desired resource by its observed name",
+      name: "matches a desired resource by its observed name",
       desired: configMap(),
       observed: platform,
       hook: platform,
       want: refused,
     },
     {
-      name: "a name that Crossplane is about to generate",
+      name: "matches a name that Crossplane is about to generate",
       desired: configMap({ namespace: "team-a" }),
       hook: configMap({ name: generated("platform"), namespace: "team-a" }),
       want: refused,
     },
     {
-      name: "a namespace that the XR overrides",
+      name: "matches when the XR overrides the namespace",
       composite: namespacedXr,
       desired: platform,
       hook: configMap({ name: "settings", namespace: "elsewhere" }),
       want: refused,
     },
     {
-      name: "another version and spelling",
+      name: "matches another version and kind spelling",
       desired: platform,
       hook: object("/v2", "configmap", {
         name: "settings",
@@ -424,7 +424,7 @@ describe("function/response-policy one object under two composition resource nam
       want: refused,
     },
     {
-      name: "a cluster-scoped object with an ignored namespace",
+      name: "matches a cluster-scoped object despite a namespace",
       observed: object("example.org/v1", "Bucket", { name: "a" }),
       hook: object("example.org/v1", "Bucket", {
         name: "a",
@@ -433,24 +433,24 @@ describe("function/response-policy one object under two composition resource nam
       want: aliased('example.org/Bucket "platform" (modify)'),
     },
     {
-      name: "the XR itself",
+      name: "matches the XR itself",
       hook: object("example.org/v1", "App", { name: "shop" }),
       want: aliased("example.org/App (composite, modify)"),
     },
     {
-      name: "another namespace is another object",
+      name: "treats another namespace as a different object",
       desired: platform,
       hook: configMap({ name: "settings", namespace: "team-b" }),
       want: "",
     },
     {
-      name: "another kind is another object",
+      name: "treats another kind as a different object",
       desired: platform,
       hook: object("v1", "Service", { name: "settings", namespace: "team-a" }),
       want: "",
     },
     {
-      name: "two generated names are two objects",
+      name: "treats two generated names as different objects",
       desired: configMap(),
       hook: configMap(),
       want: "",
@@ -476,7 +476,7 @@ describe("function/response-policy one object under two composition resource nam
     },
   );
 
-  it("does not count a module's own observed resource", async () => {
+  it("does not treat a module's own observed resource as an alias", async () => {
     const resources = { hook: platform };
 
     const refusal = await refusalOf({

@@ -21,54 +21,55 @@ import { join, structFields } from "../wire-parts.js";
 type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
 type JsonObject = Record<string, Json>;
 
-/** Says how the next thing is written, 0 to 1. */
-type Dice = () => number;
+/** Returns a number from 0 to 1 that selects the next encoding choice. */
+type Random = () => number;
 
 const utf8 = new TextEncoder();
 const text = (fieldNumber: number, value: string) =>
   bytesField(fieldNumber, utf8.encode(value));
 
-/** The entries of a map as an encoder might write them: in any order, some twice, values first. */
+/** Encodes map entries with random variations: any order, duplicate keys, values before keys. */
 function entries(
   fieldNumber: number,
-  pairs: readonly (readonly [string, (dice: Dice) => Uint8Array])[],
-  dice: Dice,
+  pairs: readonly (readonly [string, (random: Random) => Uint8Array])[],
+  random: Random,
 ): Uint8Array[] {
   const order = pairs
-    .map((pair) => ({ pair, at: dice() }))
+    .map((pair) => ({ pair, at: random() }))
     .sort((a, b) => a.at - b.at);
   return order.flatMap(({ pair: [key, value] }) => {
-    const parts = [text(1, key), bytesField(2, value(dice))];
-    if (dice() < 0.1) parts.reverse();
+    const parts = [text(1, key), bytesField(2, value(random))];
+    if (random() < 0.1) parts.reverse();
     const entry = bytesField(fieldNumber, concat(...parts));
     const replaced = bytesField(fieldNumber, text(1, key));
-    return dice() < 0.05 ? [replaced, entry] : [entry];
+    return random() < 0.05 ? [replaced, entry] : [entry];
   });
 }
 
-function struct(value: JsonObject, dice: Dice): Uint8Array {
+function struct(value: JsonObject, random: Random): Uint8Array {
   const pairs = Object.entries(value).map(
-    ([key, each]) => [key, (d: Dice) => valueBytes(each, d)] as const,
+    ([key, each]) => [key, (d: Random) => valueBytes(each, d)] as const,
   );
-  return concat(...entries(1, pairs, dice));
+  return concat(...entries(1, pairs, random));
 }
 
-function valueBytes(value: Json, dice: Dice): Uint8Array {
+function valueBytes(value: Json, random: Random): Uint8Array {
   if (value === null)
-    return dice() < 0.2 ? new Uint8Array() : varintField(1, 0);
+    return random() < 0.2 ? new Uint8Array() : varintField(1, 0);
   if (typeof value === "boolean") return varintField(4, value ? 1 : 0);
   if (typeof value === "string") return text(3, value);
   if (typeof value === "number")
     return new BinaryWriter().tag(2, WireType.Bit64).double(value).finish();
-  if (!Array.isArray(value)) return inPieces(5, struct(value, dice), dice);
-  const items = value.map((item) => bytesField(1, valueBytes(item, dice)));
+  if (!Array.isArray(value))
+    return maybeSplit(5, struct(value, random), random);
+  const items = value.map((item) => bytesField(1, valueBytes(item, random)));
   return bytesField(6, concat(...items));
 }
 
-/** A message, now and then in two pieces, the second of them empty. */
-function inPieces(fieldNumber: number, whole: Uint8Array, dice: Dice) {
+/** Encodes a message, occasionally followed by an empty second occurrence. */
+function maybeSplit(fieldNumber: number, whole: Uint8Array, random: Random) {
   const piece = bytesField(fieldNumber, whole);
-  const isSplit = dice() < 0.05;
+  const isSplit = random() < 0.05;
   return isSplit
     ? concat(piece, bytesField(fieldNumber, new Uint8Array()))
     : piece;
@@ -80,32 +81,35 @@ interface Resource {
   readonly ready: number;
 }
 
-function resource({ body, details, ready }: Resource, dice: Dice): Uint8Array {
+function resource(
+  { body, details, ready }: Resource,
+  random: Random,
+): Uint8Array {
   const pairs = Object.entries(details).map(
     ([key, value]) => [key, () => utf8.encode(value)] as const,
   );
   const fields = [
-    inPieces(1, struct(body, dice), dice),
-    concat(...entries(2, pairs, dice)),
-    ...(ready === 0 && dice() < 0.5 ? [] : [varintField(3, ready)]),
+    maybeSplit(1, struct(body, random), random),
+    concat(...entries(2, pairs, random)),
+    ...(ready === 0 && random() < 0.5 ? [] : [varintField(3, ready)]),
   ];
-  return concat(...(dice() < 0.2 ? fields.reverse() : fields));
+  return concat(...(random() < 0.2 ? fields.reverse() : fields));
 }
 
-function state(resources: Readonly<Record<string, Resource>>, dice: Dice) {
+function state(resources: Readonly<Record<string, Resource>>, random: Random) {
   const pairs = Object.entries(resources).map(
-    ([name, each]) => [name, (d: Dice) => resource(each, d)] as const,
+    ([name, each]) => [name, (d: Random) => resource(each, d)] as const,
   );
-  return concat(...entries(2, pairs, dice));
+  return concat(...entries(2, pairs, random));
 }
 
-/** What a module changed that was asked with `before` and answered `after`. */
+/** The changes found between the request's desired state `before` and the response's `after`. */
 async function changes(
   before: Uint8Array,
   after: Uint8Array,
 ): Promise<readonly DesiredChange[]> {
   let found: readonly DesiredChange[] = [];
-  const fence: AnswerFence = {
+  const policy: AnswerFence = {
     judges: (action) => action === "composeResource",
     admitRequired: () => Promise.resolve(),
     admitChanges(changed) {
@@ -113,13 +117,13 @@ async function changes(
       return Promise.resolve();
     },
   };
-  const answer = {
+  const response = {
     bytes: bytesField(2, after),
     request: scanRequest(bytesField(3, before)),
     isFatal: false,
     module: "Path a.wasm",
   };
-  await holdToFence(answer, fence);
+  await holdToFence(response, policy);
   return found;
 }
 
@@ -167,32 +171,37 @@ const anyResources = fc.dictionary(
   { noNullPrototype: true },
 );
 
-/** Two ways to write things; 0.5 writes them as most encoders do. */
-const dice = fc.infiniteStream(fc.double({ min: 0, max: 1, noNaN: true }));
-const rolling = (rolls: Iterator<number>): Dice => {
-  return () => Number(rolls.next().value);
+/** A stream of encoding choices; 0.5 selects the standard encoding. */
+const random = fc.infiniteStream(fc.double({ min: 0, max: 1, noNaN: true }));
+const randomFrom = (choices: Iterator<number>): Random => {
+  return () => Number(choices.next().value);
 };
 
-describe("function/response-policy, whatever a desired state is", () => {
-  it("finds no change in one that is written differently", async () => {
+describe("function/response-policy with arbitrary desired states", () => {
+  it("finds no change when only the encoding differs", async () => {
     await fc.assert(
-      fc.asyncProperty(anyResources, dice, dice, async (resources, a, b) => {
-        const before = state(resources, rolling(a));
-        const after = state(resources, rolling(b));
+      fc.asyncProperty(
+        anyResources,
+        random,
+        random,
+        async (resources, a, b) => {
+          const before = state(resources, randomFrom(a));
+          const after = state(resources, randomFrom(b));
 
-        expect(await changes(before, after)).toEqual([]);
-      }),
+          expect(await changes(before, after)).toEqual([]);
+        },
+      ),
     );
   });
 
-  it("finds exactly the resources that mean something else", async () => {
+  it("finds exactly the resources whose values differ", async () => {
     await fc.assert(
       fc.asyncProperty(
         anyResources,
         anyResources,
-        dice,
-        async (before, after, rolls) => {
-          const roll = rolling(rolls);
+        random,
+        async (before, after, choices) => {
+          const next = randomFrom(choices);
           const names = new Set([
             ...Object.keys(before),
             ...Object.keys(after),
@@ -201,7 +210,7 @@ describe("function/response-policy, whatever a desired state is", () => {
             .filter((name) => !isDeepStrictEqual(before[name], after[name]))
             .sort();
 
-          const found = await changes(state(before, roll), state(after, roll));
+          const found = await changes(state(before, next), state(after, next));
 
           expect([...new Set(found.map(({ name }) => name))]).toEqual(
             different,
@@ -211,24 +220,24 @@ describe("function/response-policy, whatever a desired state is", () => {
     );
   });
 
-  it("sees two bodies as a decoder does, with all that it puts up with", async () => {
+  it("compares two bodies like a decoder, including non-standard encodings", async () => {
     const rules = { subject: "a", maxDepth: 100, maxValues: 100_000 };
     const decoded = (bytes: Uint8Array) =>
       decodeStruct(bytes, [{ start: 0, end: bytes.length }], rules);
     const composed = (body: Uint8Array) =>
       bytesField(2, concat(text(1, "x"), bytesField(2, bytesField(1, body))));
     await fc.assert(
-      fc.asyncProperty(structFields, structFields, dice, async (...given) => {
-        const [one, other, rolls] = given;
+      fc.asyncProperty(structFields, structFields, random, async (...given) => {
+        const [one, other, choices] = given;
         const a = join(one).wire;
         let b = join(other).wire;
-        const roll = rolling(rolls);
+        const next = randomFrom(choices);
         let isSame: boolean;
         try {
-          if (roll() < 0.5) b = struct(decoded(a) as JsonObject, roll);
+          if (next() < 0.5) b = struct(decoded(a) as JsonObject, next);
           isSame = isDeepStrictEqual(decoded(a), decoded(b));
         } catch {
-          // NaN, for example: it is no JSON, so nobody can say that it is the same.
+          // Skip values that are not valid JSON, such as NaN, because they cannot be compared.
           return;
         }
 

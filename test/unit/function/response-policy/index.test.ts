@@ -46,9 +46,9 @@ interface Case {
   readonly isFatal?: boolean;
 }
 
-/** What the caller gets for an answer: "" when it is the module's own, else the refusal. */
-async function answerTo(asked: Case): Promise<string> {
-  const { before, after, requirements, isFatal = false } = asked;
+/** Returns the refusal message, or "" if the caller gets the module's response unchanged. */
+async function refusalFor(testCase: Case): Promise<string> {
+  const { before, after, requirements, isFatal = false } = testCase;
   const own = responseBytes({
     meta: { tag: "own" },
     ...(after && { desired: after }),
@@ -56,7 +56,7 @@ async function answerTo(asked: Case): Promise<string> {
     results: isFatal ? [{ severity: Severity.FATAL, message: "own" }] : [],
   });
   const metrics = recordingMetrics();
-  const operator = asked.operator && (await compiled(asked.operator));
+  const operator = testCase.operator && (await compiled(testCase.operator));
   const run = pipelineAround(
     fakeEngine(() => Promise.resolve(own)),
     {
@@ -70,24 +70,24 @@ async function answerTo(asked: Case): Promise<string> {
   );
   const input = {
     ...greeterInput,
-    ...(asked.composition && { compositionPolicy: asked.composition }),
+    ...(testCase.composition && { compositionPolicy: testCase.composition }),
   };
-  const answer = await run(
+  const outcome = await run(
     requestBytes({ observed, input, ...(before && { desired: before }) }),
     openScope(),
   );
-  if (answer.kind !== "response") throw new Error(answer.kind);
-  if (Buffer.compare(answer.bytes, own) === 0) return "";
+  if (outcome.kind !== "response") throw new Error(outcome.kind);
+  if (Buffer.compare(outcome.bytes, own) === 0) return "";
   const {
     desired,
     meta,
     requirements: kept,
     results,
-  } = fromBinary(RunFunctionResponseSchema, answer.bytes);
+  } = fromBinary(RunFunctionResponseSchema, outcome.bytes);
   expect(metrics.counted).toEqual(["refused"]);
   expect(results).toMatchObject([{ severity: Severity.FATAL }]);
   expect(meta?.ttl).toMatchObject({ seconds: 0n, nanos: 0 });
-  // Nothing of the answer is applied.
+  // No part of the refused response is applied.
   expect(kept).toBeUndefined();
   expect(Object.keys(desired?.resources ?? {})).toEqual(
     Object.keys(before?.resources ?? {}),
@@ -123,24 +123,24 @@ describe("function/response-policy composeResource", () => {
 
   it.each<Case & { name: string; want: string }>([
     {
-      name: "a name that only the answer has is added",
+      name: "a resource that only the response has is an add",
       after: { resources: { deployment } },
       want: refused('apps/Deployment "deployment" (add)'),
     },
     {
-      name: "another body modifies",
+      name: "a changed body is a modify",
       before: { resources: { deployment } },
       after: { resources: { deployment: scaled } },
       want: refused('apps/Deployment "deployment" (modify)'),
     },
     {
-      name: "another version of its kind modifies",
+      name: "a changed API version is a modify",
       before: { resources: { deployment } },
       after: { resources: { deployment: body("apps/v2", "Deployment") } },
       want: refused('apps/Deployment "deployment" (modify)'),
     },
     {
-      name: "other connection details modify",
+      name: "changed connection details are a modify",
       before: { resources: { a: secret } },
       after: {
         resources: {
@@ -153,30 +153,30 @@ describe("function/response-policy composeResource", () => {
       want: refused('core/Secret "a" (modify)'),
     },
     {
-      name: "another ready flag modifies",
+      name: "a changed ready flag is a modify",
       before: { resources: { deployment } },
       after: { resources: { deployment: { ...deployment, ready: 1 } } },
       want: refused('apps/Deployment "deployment" (modify)'),
     },
     {
-      name: "a name that is gone is removed",
+      name: "a resource that the response omits is a remove",
       before: { resources: { deployment, a: secret } },
       after: { resources: { deployment } },
       want: refused('core/Secret "a" (remove)'),
     },
     {
-      name: "an answer without desired state removes everything",
+      name: "a response without desired state removes every resource",
       before: { resources: { deployment } },
       want: refused('apps/Deployment "deployment" (remove)'),
     },
     {
-      name: "another kind removes the old",
+      name: "a changed kind removes the old resource",
       before: { resources: { a: secret } },
       after: { resources: { a: deployment } },
       want: refused('core/Secret "a" (remove)'),
     },
     {
-      name: "another kind adds the new",
+      name: "a changed kind adds the new resource",
       composition: rule("permit", "composeResource", 'context.change != "add"'),
       before: { resources: { a: secret } },
       after: { resources: { a: deployment } },
@@ -188,33 +188,33 @@ describe("function/response-policy composeResource", () => {
       want: refused("platform.example.org/WebApp (composite, modify)"),
     },
     {
-      name: "the composite resource goes first, then names in order",
+      name: "evaluates the composite resource first, then resources by name",
       composition: rule("permit", "composeResource", 'context.name == ""'),
       after: { ...status, resources: { b: deployment, a: secret } },
       want: refused('core/Secret "a" (add)'),
     },
     {
-      name: "the operator's layer judges, too",
+      name: "the operator policy is evaluated too",
       composition: rule("permit", "composeResource"),
       operator: nothing,
       after: { resources: { deployment } },
       want: `${M} composed apps/Deployment "deployment" (add), which the operator policy (--sandbox-policy-file) does not permit (composeResource)`,
     },
     {
-      name: "/v1 is the core group",
+      name: "apiVersion /v1 is the core group",
       composition:
         'forbid (principal, action == Action::"composeResource", resource in Group::"core");',
       after: { resources: { a: body("/v1", "Secret") } },
       want: refused('core/Secret "a" (add)'),
     },
     {
-      name: "what states no kind cannot be judged",
+      name: "refuses a resource without a kind",
       composition: rule("permit", "composeResource"),
       after: { resources: { a: { resource: { apiVersion: "v1" } } } },
       want: `${M}: composed resource "a" states no apiVersion or kind, so the policies cannot evaluate it (composeResource)`,
     },
     {
-      name: "a forbid that fails denies",
+      name: "a forbid that errors denies",
       composition:
         rule("permit", "composeResource") +
         rule("forbid", "composeResource", "9223372036854775807 + 1 == 0"),
@@ -222,7 +222,7 @@ describe("function/response-policy composeResource", () => {
       want: refused('apps/Deployment "deployment" (add)'),
     },
     {
-      name: "a forbid for every action applies where another rule names it",
+      name: "a forbid with an unconstrained action applies once another rule names the action",
       composition:
         rule("permit", "composeResource") +
         'forbid (principal, action, resource) when { principal.namespace == "team-a" };',
@@ -230,25 +230,25 @@ describe("function/response-policy composeResource", () => {
       want: refused('apps/Deployment "deployment" (add)'),
     },
     {
-      name: "a rule for every action scopes nothing",
+      name: "a rule with an unconstrained action and resource does not enable the check",
       composition: "forbid (principal, action, resource);",
       after: { resources: { deployment } },
       want: "",
     },
     {
-      name: "a rule for reads scopes no writes",
+      name: "a requireResource rule does not restrict composed resources",
       composition: noReads,
       after: { resources: { deployment } },
       want: "",
     },
     {
-      name: "what stays as it is is no change",
+      name: "an unchanged resource is not a change",
       before: { ...status, resources: { deployment } },
       after: { ...status, resources: { deployment } },
       want: "",
     },
     {
-      name: "defaults are the same as nothing",
+      name: "default values equal unset fields",
       before: { resources: { deployment } },
       after: {
         composite: {},
@@ -257,13 +257,13 @@ describe("function/response-policy composeResource", () => {
       want: "",
     },
     {
-      name: "an answer that is fatal already is not judged",
+      name: "the desired state of a fatal response is not evaluated",
       after: { resources: { deployment } },
       isFatal: true,
       want: "",
     },
-  ])("$name", async ({ want, ...asked }) => {
-    expect(await answerTo({ composition: nothing, ...asked })).toBe(want);
+  ])("$name", async ({ want, ...testCase }) => {
+    expect(await refusalFor({ composition: nothing, ...testCase })).toBe(want);
   });
 });
 
@@ -283,7 +283,7 @@ describe("function/response-policy requireResource", () => {
 
   it.each<Case & { name: string; want: string }>([
     {
-      name: "by name in a namespace",
+      name: "refuses a selector by name and namespace",
       requirements: {
         resources: { db: { ...byName("db-password"), namespace: "team-b" } },
       },
@@ -292,7 +292,7 @@ describe("function/response-policy requireResource", () => {
       ),
     },
     {
-      name: "by labels",
+      name: "refuses a selector by labels",
       requirements: {
         resources: { secrets: byLabels({ tier: "gold", team: "a" }) },
       },
@@ -301,12 +301,12 @@ describe("function/response-policy requireResource", () => {
       ),
     },
     {
-      name: "the deprecated map",
+      name: "checks the deprecated extra_resources map",
       requirements: { extraResources: { db: byName("x") } },
       want: refused('core/Secret "x" (requirements.extra_resources["db"])'),
     },
     {
-      name: "the current map first, in the order of keys",
+      name: "checks resources before extra_resources, each sorted by key",
       requirements: {
         extraResources: { a: byName("x") },
         resources: { c: byName("x"), b: byName("x") },
@@ -314,33 +314,33 @@ describe("function/response-policy requireResource", () => {
       want: refused('core/Secret "x" (requirements.resources["b"])'),
     },
     {
-      name: "no kind",
+      name: "refuses a selector without a kind",
       composition: rule("permit", "requireResource"),
       requirements: { resources: { db: { apiVersion: "v1" } } },
       want: `${M}: required resource "db" states no apiVersion or kind, so the policies cannot evaluate it (requireResource)`,
     },
     {
-      name: "a question is judged before the desired state",
+      name: "evaluates requirements before the desired state",
       composition: noReads + nothing,
       after: { resources: { deployment } },
       requirements: { resources: { db: byName("x") } },
       want: refused('core/Secret "x" (requirements.resources["db"])'),
     },
     {
-      name: "beside a fatal result, too",
+      name: "evaluates the requirements of a fatal response",
       requirements: { resources: { db: byName("x") } },
       isFatal: true,
       want: refused('core/Secret "x" (requirements.resources["db"])'),
     },
     {
-      name: "the operator's layer",
+      name: "the operator policy is evaluated too",
       composition: nothing,
       operator: noReads,
       requirements: { resources: { db: byName("x") } },
       want: `${M} required core/Secret "x" (requirements.resources["db"]), which the operator policy (--sandbox-policy-file) does not permit (requireResource)`,
     },
     {
-      name: "a label that the policy asks for",
+      name: "exposes selector labels to the policy",
       composition: rule(
         "permit",
         "requireResource",
@@ -357,7 +357,7 @@ describe("function/response-policy requireResource", () => {
       ),
     },
     {
-      name: "a label that is none",
+      name: "refuses a label key that Cedar reserves",
       composition: rule("permit", "requireResource"),
       requirements: { resources: { a: byLabels({ __entity: "x" }) } },
       want: refused(
@@ -365,23 +365,23 @@ describe("function/response-policy requireResource", () => {
       ),
     },
     {
-      name: "an empty namespace, which is every one",
+      name: "treats an empty namespace as all namespaces",
       composition: rule("permit", "requireResource", "context has namespace"),
       requirements: { resources: { a: { ...byName("x"), namespace: "" } } },
       want: refused('core/Secret "x" (requirements.resources["a"])'),
     },
     {
-      name: "schemas are open",
+      name: "does not restrict required schemas",
       requirements: { schemas: { a: secrets } },
       want: "",
     },
     {
-      name: "writes scope no reads",
+      name: "a composeResource rule does not restrict required resources",
       composition: nothing,
       requirements: { resources: { db: byName("x") } },
       want: "",
     },
-  ])("$name", async ({ want, ...asked }) => {
-    expect(await answerTo({ composition: noReads, ...asked })).toBe(want);
+  ])("$name", async ({ want, ...testCase }) => {
+    expect(await refusalFor({ composition: noReads, ...testCase })).toBe(want);
   });
 });

@@ -29,7 +29,7 @@ describe.each(uses)(
     describe.each([
       ["a forbid", rule("permit") + rule("forbid", whenKind("core/Secret"))],
       [
-        "an unless",
+        "an unless clause",
         rule("permit", 'unless { resource == Kind::"core/Secret" }'),
       ],
       [
@@ -65,7 +65,7 @@ describe.each(uses)(
       });
     });
 
-    it("permits a real kind that ends in List, and not its stem", async () => {
+    it("permits a real kind that ends in List, but not the kind without that suffix", async () => {
       const composition = rule(
         "permit",
         whenKind("ec2.example.org/ManagedPrefixList"),
@@ -81,7 +81,7 @@ describe.each(uses)(
       expect(await refusal("managedprefixlist")).toContain("does not permit");
     });
 
-    it("applies a forbid of the stem to a permitted real kind only when Crossplane lists", async () => {
+    it("applies a forbid of Access to the permitted kind AccessList only when Crossplane lists", async () => {
       const composition =
         rule("permit", whenKind("example.org/AccessList")) +
         rule("forbid", whenKind("example.org/Access"));

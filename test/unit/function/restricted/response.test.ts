@@ -148,7 +148,7 @@ describe("function/restricted response", () => {
     expect(response.desired.resources["hook-a"].ready).toBe(0);
   });
 
-  it("cuts results to 10 of 2 KiB", async () => {
+  it("limits results to 10 of at most 2 KiB each", async () => {
     const result = {
       severity: Severity.NORMAL,
       message: "€".repeat(5_000),
@@ -167,7 +167,7 @@ describe("function/restricted response", () => {
   });
 
   it.each([
-    ["as usual", varintField(1, Severity.FATAL)],
+    ["normally", varintField(1, Severity.FATAL)],
     ["with a padded varint", Uint8Array.of(0x08, 0x81, 0x00)],
   ])(
     "keeps a late fatal result that is encoded %s, and drops its desired state",
@@ -204,7 +204,7 @@ describe("function/restricted response", () => {
 describe("function/protobuf/encode-struct", () => {
   const rules = { subject: "a Struct", maxDepth: 100, maxValues: 100_000 };
 
-  it("round-trips any JSON object, in the generated encoder's bytes", () => {
+  it("round-trips any JSON object, and matches the generated encoder's bytes", () => {
     const key = fc.oneof(
       fc.string({ unit: "grapheme" }),
       fc.constant("k".repeat(200)),
@@ -223,7 +223,7 @@ describe("function/protobuf/encode-struct", () => {
         );
 
         expect(JSON.stringify(decoded)).toBe(JSON.stringify(object));
-        // The generated decoder drops that key.
+        // The generated decoder drops the key `__proto__`.
         if (JSON.stringify(object).includes("__proto__")) return;
         expect(
           Buffer.compare(

@@ -439,7 +439,7 @@ describe("function/restricted fixed rules", () => {
     })),
     {
       rule: "limits.selectors",
-      name: "11 selectors of all sorts",
+      name: "11 selectors across all three maps",
       module: requiring({
         resources: many(4, CONFIG_MAPS),
         extraResources: many(4, CONFIG_MAPS),
@@ -546,7 +546,7 @@ describe("function/restricted fixed rules", () => {
     expect(refusal).toBe("");
   });
 
-  it("sends a refusal to the claim, as the manual prints it", async () => {
+  it("sends a refusal to the claim with the text in the documentation", async () => {
     const printed = /```text\n(.*)\n```/u.exec(DOC)[1];
 
     const { response } = await call({
@@ -581,7 +581,7 @@ describe("function/restricted fixed rules", () => {
     expect(reverse.refusal).toBe(forward.refusal);
   });
 
-  it("tests every rule that the manual lists", () => {
+  it("has a test case for every documented rule", () => {
     const section = DOC.split("## Fixed rules")[1].split("\n## ")[0];
     const listed = Array.from(
       section.matchAll(/^\| `([\w.-]+)`/gmu),

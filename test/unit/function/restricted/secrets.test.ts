@@ -126,7 +126,7 @@ describe("function/restricted secrets", () => {
     expect(seen).toEqual(sent);
   });
 
-  it("restores secrets into what the module may modify", async () => {
+  it("restores secrets in objects that the module modified", async () => {
     const module = ({ context, desired }) => {
       desired.resources.object.resource.metadata.labels.team = "a";
       desired.composite.resource.status.phase = "done";
