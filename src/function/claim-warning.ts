@@ -19,9 +19,11 @@ const RESPONSE_REFUSALS: ReadonlySet<Code | null> = new Set(
   responseRefusalCodes,
 );
 
-/** Failures that another module, or another version of it, can fix. The rest are the platform's. */
+/**
+ * Failures that another module, or another version of it, can fix. The platform team owns the rest.
+ */
 const MODULE_FAILURES: ReadonlySet<Code> = new Set([
-  // The choice
+  // Module selection
   "from-unset",
   "from-invalid",
   "input-unreadable",
@@ -31,7 +33,7 @@ const MODULE_FAILURES: ReadonlySet<Code> = new Set([
   "signature-unverifiable",
   "module-absent",
   "authority-refused",
-  // The download
+  // Download
   "path-invalid",
   "path-outside-module-dir",
   "module-not-found",
@@ -57,7 +59,7 @@ const MODULE_FAILURES: ReadonlySet<Code> = new Set([
   "access-unproven",
   "signature-missing",
   "signature-invalid",
-  // The manifest
+  // Module manifest
   "manifest-invalid",
   "abi-mismatch",
   "runtime-too-old",
@@ -67,7 +69,7 @@ const MODULE_FAILURES: ReadonlySet<Code> = new Set([
   "operator-refused",
   "credential-missing",
   "credential-refused",
-  // The run and its response
+  // Run and response
   "module-invalid",
   "compile-failed",
   "tenant-throttled",
@@ -82,11 +84,11 @@ const MODULE_FAILURES: ReadonlySet<Code> = new Set([
 ]);
 
 /**
- * Whether the author of the composite resource's claim can fix a failure. Crossplane copies no fatal
- * result to a claim, so such a failure is also sent as a warning.
- * @param code null = the module returned a fatal result of its own
+ * Whether the author of the XR's claim can fix a failure. Crossplane does not copy fatal results to
+ * a claim, so such a failure is also sent as a warning.
+ * @param code null = the module returned its own fatal result
  */
-export function concernsClaim(
+export function isFixableByClaimAuthor(
   code: Code | null,
   input: AdmittedInput,
   xr: CompositeResource,
@@ -99,7 +101,7 @@ export function concernsClaim(
   try {
     return isFixable && xr.claim.kind !== "";
   } catch {
-    // An unreadable `claimRef` names no claim.
+    // Treat an unreadable `claimRef` as no claim.
     return false;
   }
 }

@@ -9,18 +9,22 @@ import {
 } from "../admission/index.js";
 import { piecesOf, type WireRange } from "./protobuf/wire.js";
 import type { ScannedRequest } from "./request.js";
-import { decodeStruct, decodeValue, unreadable } from "./protobuf/struct.js";
+import {
+  decodeStruct,
+  decodeValue,
+  unreadableError,
+} from "./protobuf/struct.js";
 import { findValue } from "./protobuf/struct-path.js";
 
-/** Bytes on the wire that a field of the composite resource may have to be read: no source is long. */
+/** Maximum encoded size of an XR field that the runtime reads. Module sources are much smaller. */
 export const maxFieldBytes = 64 * 1024;
 
 /**
- * The observed composite resource, of which nothing is read until something is asked; and then only
- * what lies on the way, for it may have megabytes.
+ * A lazy view of the observed composite resource (XR). An XR can be megabytes, so each lookup
+ * decodes only the requested path.
  *
  * Every getter and `field` throw FunctionError wire-malformed, or input-unreadable for a value that
- * is too large, too deep or no JSON.
+ * is too large, too deeply nested or not valid JSON.
  */
 export function readComposite(request: ScannedRequest): CompositeResource {
   return new ObservedComposite(request);
@@ -65,13 +69,15 @@ class ObservedComposite implements CompositeResource {
 const stateCompositeNumber = 1;
 const resourceResourceNumber = 1;
 
-/** As deep as the Input, whose place a field that is read here takes. */
+/** The same depth limit as for the Input, because an XR field replaces part of the Input. */
 const maxFieldDepth = 32;
 
-/** The same for how many values it has. */
+/** The same value limit as for the Input. */
 const maxFieldValues = 4_096;
 
-/** The pieces of `observed.composite.resource`, a Struct; messages on the way there merge. */
+/**
+ * The byte ranges of the Struct `observed.composite.resource`. Repeated parent messages are merged.
+ */
 export function compositePieces({
   bytes,
   observed,
@@ -101,22 +107,22 @@ function lookUp(
     maxValues: maxFieldValues,
   };
   if (path.length === 0) {
-    refuseLarge(resource, rules.subject);
+    checkFieldSize(resource, rules.subject);
     return { kind: "found", value: decodeStruct(bytes, resource, rules) };
   }
   const lookup = findValue(bytes, resource, path);
   if (lookup.kind === "missing") return lookup;
-  refuseLarge(lookup.pieces, rules.subject);
+  checkFieldSize(lookup.pieces, rules.subject);
   const value: JsonValue = decodeValue(bytes, lookup.pieces, rules);
   return { kind: "found", value };
 }
 
-function refuseLarge(pieces: readonly WireRange[], subject: string): void {
+function checkFieldSize(pieces: readonly WireRange[], subject: string): void {
   const size = pieces.reduce((sum, { start, end }) => sum + end - start, 0);
   if (size <= maxFieldBytes) return;
-  throw unreadable(
+  throw unreadableError(
     subject,
-    `it has ${size} bytes, more than the ${maxFieldBytes} bytes such a field may have`,
+    `it has ${size} bytes, more than the limit of ${maxFieldBytes} bytes`,
   );
 }
 

@@ -19,20 +19,20 @@ import {
   type WireRange,
 } from "./protobuf/wire.js";
 
-/** The configuration of a step's module, whoever wrote it. */
+/** The configuration of a step's module, from the Input or from the XR. */
 export interface StepConfig {
   /**
-   * Decodes it; undefined when there is none.
+   * Decodes the configuration. Returns undefined if there is none.
    * @throws FunctionError input-unreadable, wire-malformed
    */
   read(): JsonValue | undefined;
-  /** The request, or what is left of it, with the configuration where the module looks for it. */
-  placeIn(bytes: Uint8Array): Uint8Array;
+  /** Returns the forwarded request with the configuration at `input.config`. */
+  injectInto(bytes: Uint8Array): Uint8Array;
 }
 
 /**
- * Finds a step's configuration: in its Input, or where `configFrom` says in the composite resource.
- * Nothing is decoded yet.
+ * Locates a step's configuration without decoding it: in the Input, or at the XR's `configFrom`
+ * path.
  * @throws AdmissionError config-unset, config-invalid; FunctionError wire-malformed
  */
 export function findConfig(
@@ -40,7 +40,7 @@ export function findConfig(
   { configFrom }: Pick<AdmittedInput, "configFrom">,
 ): StepConfig {
   if (configFrom === null)
-    return { read: () => readConfig(request), placeIn: (bytes) => bytes };
+    return { read: () => readConfig(request), injectInto: (bytes) => bytes };
   const { bytes } = request;
   const value = findInComposite(request, configFrom);
   const rules = configRules(
@@ -48,11 +48,11 @@ export function findConfig(
   );
   return {
     read: () => decodeValue(bytes, value, rules),
-    placeIn: (forwarded) => withConfig(forwarded, configEntry(bytes, value)),
+    injectInto: (forwarded) => withConfig(forwarded, configEntry(bytes, value)),
   };
 }
 
-/** The pieces of the Value, which is an object. */
+/** Returns the byte ranges of the Value at `configFrom`, which must be an object. */
 function findInComposite(
   request: ScannedRequest,
   configFrom: ConfigFrom,
@@ -67,12 +67,14 @@ function findInComposite(
     requireConfig(configFrom, found);
     return [];
   }
-  requireConfig(configFrom, outlineOf(bytes, found.pieces));
+  requireConfig(configFrom, placeholderFor(bytes, found.pieces));
   return found.pieces;
 }
 
-/** What stands for a value of each kind where only its kind matters. */
-const OUTLINES = {
+/**
+ * A placeholder for each Value kind, so that the type can be validated without decoding the value.
+ */
+const PLACEHOLDERS = {
   null: null,
   number: 0,
   string: "",
@@ -81,26 +83,26 @@ const OUTLINES = {
   list: [],
 } as const;
 
-function outlineOf(
+function placeholderFor(
   bytes: Uint8Array,
   value: readonly WireRange[],
 ): FieldLookup {
-  return { kind: "found", value: OUTLINES[contentOf(bytes, value).kind] };
+  return { kind: "found", value: PLACEHOLDERS[contentOf(bytes, value).kind] };
 }
 
-/** The field `config` of a Struct, its value in the caller's own bytes. */
+/** Encodes the Struct entry `config`, reusing the request's bytes for its value. */
 function configEntry(
   bytes: Uint8Array,
   value: readonly WireRange[],
 ): Uint8Array {
-  // Pieces of a message merge when they stand one after the other.
+  // Concatenating encoded messages merges them.
   const merged = value.map(({ start, end }) => bytes.subarray(start, end));
   return Buffer.concat(mapEntryChunks(structFieldsNumber, configKey, merged));
 }
 
 /**
- * The request with one more entry at the end of its Input; of two with one key the last counts. A
- * second `input` would do for decoders that merge, and some that guests are built with do not.
+ * Appends an entry to the request's Input, where it overrides earlier entries with the same key.
+ * Appending a second `input` field would be simpler, but some guest decoders do not merge messages.
  */
 function withConfig(bytes: Uint8Array, entry: Uint8Array): Uint8Array {
   const reader = new WireReader(bytes);

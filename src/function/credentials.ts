@@ -3,7 +3,7 @@ import { FunctionError } from "./error.js";
 import { entryKeyNumber, readMapEntry } from "./protobuf/map-entry.js";
 import {
   piecesOf,
-  tooMany,
+  tooManyOccurrences,
   bytesValues,
   decodeText,
   WireReader,
@@ -12,24 +12,26 @@ import {
 } from "./protobuf/wire.js";
 import type { ScannedRequest } from "./request.js";
 
-/** A step credential: its values by their keys. */
+/** The key-value data of a step credential. */
 export type CredentialData = ReadonlyMap<string, Uint8Array>;
 
-/** Keys of the step credentials that are read, all together; a Secret has 1 MiB at most. */
+/**
+ * Maximum number of keys across all step credentials that are read. A Secret holds at most 1 MiB.
+ */
 export const maxDataKeys = 16_384;
 
-/** Names that one entry of `credentials` may have; encoders write one. */
+/** Maximum number of key fields in one `credentials` map entry. Encoders write exactly one. */
 export const maxEntryNames = 8;
 
 /**
- * The request as a module may see it: without the step credentials that are not in `granted`, and
- * otherwise the caller's own bytes, in their order. Copies only when there is one to remove.
+ * Removes the step credentials that are not in `granted` from a request. All other bytes keep their
+ * order, and the request is copied only if something is removed.
  *
- * What is kept is kept whole, a value that another replaces included: an entry is kept only when
- * each name in it is granted, so all its values belong to a granted credential, whichever name goes
- * with which value; and of several entries of one granted name all are kept. Whatever else has the
- * number of `credentials` goes, whether decoders look at it or not.
- * @throws FunctionError wire-malformed when an entry cannot be told granted or not
+ * A map entry is kept or removed as a whole. It is kept only if every key in it is granted, so its
+ * values belong to a granted credential however a decoder pairs keys with values. Duplicate entries
+ * for a granted name are all kept. Any other field with the `credentials` field number is removed,
+ * even if decoders would skip it.
+ * @throws FunctionError wire-malformed when an entry is too malformed to check
  */
 export function withholdCredentials(
   request: ScannedRequest,
@@ -39,26 +41,26 @@ export function withholdCredentials(
   const withheld = request.credentials.filter(
     (field) => !isGranted(bytes, field, granted),
   );
-  return withheld.length === 0 ? bytes : without(bytes, withheld);
+  return withheld.length === 0 ? bytes : removeRanges(bytes, withheld);
 }
 
 /**
- * Which step credentials a module does without, though its author may expect them.
- * @param carried what its request carries
+ * Lists the step credentials that a module does not receive, although its author may expect them.
+ * @param carried the credentials that are forwarded to the module
  */
 export function withheldNames(
   names: Iterable<string>,
   carried: ReadonlySet<string>,
   source: ModuleSource,
 ): string[] {
-  // It is for the registry, and no module expects it.
+  // The pull credential is for the registry, so no module expects it.
   const pullCredential = source.type === "OCI" ? source.credentials : null;
   return [...names].filter(
     (name) => !carried.has(name) && name !== pullCredential,
   );
 }
 
-/** Names of the step credentials that the request carries. Never throws: what is none has no name. */
+/** Lists the names of the request's step credentials. Skips malformed entries and never throws. */
 export function credentialNames(request: ScannedRequest): string[] {
   const { bytes } = request;
   return request.credentials.flatMap((field) => {
@@ -66,16 +68,16 @@ export function credentialNames(request: ScannedRequest): string[] {
       const entry = entryOf(bytes, field);
       return entry === undefined ? [] : [readMapEntry(bytes, entry).key];
     } catch {
-      // No module gets it either.
+      // A malformed entry is never forwarded to a module either.
       return [];
     }
   });
 }
 
 /**
- * Those of the named step credentials that the request carries, as a decoder reads them. The values
- * are the request's own bytes, not copies.
- * @throws FunctionError wire-malformed, also when they have more keys than {@link maxDataKeys}
+ * Reads the named step credentials from the request, as a protobuf decoder would. The values are
+ * views of the request's bytes, not copies.
+ * @throws FunctionError wire-malformed, also when they have more than {@link maxDataKeys} keys
  */
 export function readCredentials(
   request: ScannedRequest,
@@ -91,16 +93,19 @@ export function readCredentials(
     const { key, values } = readMapEntry(bytes, entry);
     if (wanted.has(key)) found.set(key, values);
   }
-  const reading = { bytes, keyCount: 0 };
+  const state = { bytes, keyCount: 0 };
   return new Map(
-    [...found].map(([name, pieces]) => [name, readData(reading, pieces)]),
+    [...found].map(([name, pieces]) => [name, readData(state, pieces)]),
   );
 }
 
 const credentialsDataNumber = 1;
 const dataEntriesNumber = 1;
 
-/** The entry in a field with the number of `credentials`; none when decoders skip the field. */
+/**
+ * Returns the map entry in a `credentials` field, or undefined if the field has the wrong wire
+ * type.
+ */
 function entryOf(bytes: Uint8Array, field: WireRange): WireRange | undefined {
   const reader = new WireReader(bytes, field);
   reader.next();
@@ -108,15 +113,16 @@ function entryOf(bytes: Uint8Array, field: WireRange): WireRange | undefined {
 }
 
 /**
- * Decoders go by the last name in an entry and by "" when there is none. A sloppy one may go by the
- * first, or by what has the number of a name and is no text: then nobody can say whose it is.
+ * Whether every key of a map entry is granted. Conforming decoders use the last key, or "" if there
+ * is none. A lax decoder may use the first key, or a key of the wrong wire type, so all are
+ * checked.
  */
 function isGranted(
   bytes: Uint8Array,
   field: WireRange,
   granted: ReadonlySet<string>,
 ): boolean {
-  // Most requests: what is not forwarded need not be understood.
+  // Common case: nothing is granted, so the entry need not be parsed.
   if (granted.size === 0) return false;
   const entry = entryOf(bytes, field);
   if (entry === undefined) return false;
@@ -126,14 +132,18 @@ function isGranted(
     if (reader.fieldNumber !== entryKeyNumber) continue;
     if (reader.wireType !== wireType.bytes) return false;
     nameCount += 1;
-    if (nameCount > maxEntryNames) throw tooMany("key", maxEntryNames);
+    if (nameCount > maxEntryNames)
+      throw tooManyOccurrences("key", maxEntryNames);
     if (!granted.has(decodeText(bytes, reader.value()))) return false;
   }
   return nameCount > 0 || granted.has("");
 }
 
-/** One slice for what is between two ranges, none where they touch. */
-function without(bytes: Uint8Array, removed: readonly WireRange[]): Uint8Array {
+/** Copies `bytes` without the `removed` ranges. Adjacent ranges produce no empty slices. */
+function removeRanges(
+  bytes: Uint8Array,
+  removed: readonly WireRange[],
+): Uint8Array {
   const kept: Uint8Array[] = [];
   let keptFrom = 0;
   for (const { start, end } of removed) {
@@ -144,17 +154,17 @@ function without(bytes: Uint8Array, removed: readonly WireRange[]): Uint8Array {
   return Buffer.concat(kept);
 }
 
-interface Reading {
+interface ReadState {
   readonly bytes: Uint8Array;
   keyCount: number;
 }
 
-/** From the pieces of one Credentials message. */
+/** Reads the data of one Credentials message from its byte ranges. */
 function readData(
-  reading: Reading,
+  state: ReadState,
   credentials: readonly WireRange[],
 ): CredentialData {
-  const { bytes } = reading;
+  const { bytes } = state;
   const data = new Map<string, Uint8Array>();
   for (const piece of piecesOf(
     bytes,
@@ -163,7 +173,7 @@ function readData(
     "credential_data",
   )) {
     for (const entry of bytesValues(bytes, piece, dataEntriesNumber)) {
-      countKey(reading);
+      countKey(state);
       const { key, values } = readMapEntry(bytes, entry);
       const { start, end } = values.at(-1) ?? { start: 0, end: 0 };
       data.set(key, bytes.subarray(start, end));
@@ -172,9 +182,9 @@ function readData(
   return data;
 }
 
-function countKey(reading: Reading): void {
-  reading.keyCount += 1;
-  if (reading.keyCount <= maxDataKeys) return;
+function countKey(state: ReadState): void {
+  state.keyCount += 1;
+  if (state.keyCount <= maxDataKeys) return;
   throw new FunctionError(
     "wire-malformed",
     `the step's credentials have more than ${maxDataKeys} keys`,

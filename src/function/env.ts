@@ -11,31 +11,31 @@ import { readCredentials, type CredentialData } from "./credentials.js";
 import type { ScannedRequest } from "./request.js";
 
 /**
- * The variables of a module's environment, in the order of `bindings`, from the request's step
- * credentials.
- * @param bindings as in `requires.env` of the module's manifest: all of them, for a refusal tells
- *   the place of one
- * @param isAsked leaves out those it is false for; default none
+ * Builds a module's environment variables from the request's step credentials, in the order of
+ * `bindings`.
+ * @param bindings the complete `requires.env` of the module manifest, because errors report an
+ * index into it
+ * @param include selects the bindings to resolve; default: all
  * @throws AdmissionError credential-missing, env-invalid; FunctionError wire-malformed
  */
-export function materialiseEnv(
+export function resolveEnv(
   request: ScannedRequest,
   bindings: readonly EnvBinding[],
   moduleDescription: string,
-  isAsked: (binding: EnvBinding) => boolean = () => true,
+  include: (binding: EnvBinding) => boolean = () => true,
 ): EnvVariable[] {
-  const asked = bindings.filter(isAsked);
-  if (asked.length === 0) return [];
-  const names = asked.map(({ credential }) => credential);
+  const included = bindings.filter(include);
+  if (included.length === 0) return [];
+  const names = included.map(({ credential }) => credential);
   const carried = readCredentials(request, names);
-  return asked.map((binding) => {
+  return included.map((binding) => {
     const { name, credential } = binding;
     const data = carried.get(credential);
-    const place = `requires.env[${bindings.indexOf(binding)}]`;
-    const field = `${place} (${escaped(name)})`;
+    const fieldPath = `requires.env[${bindings.indexOf(binding)}]`;
+    const field = `${fieldPath} (${escaped(name)})`;
     if (data === undefined)
       throw credentialMissing(moduleDescription, field, credential);
-    const result = textAt(data, binding);
+    const result = readString(data, binding);
     if (result.kind === "ok") return { name, value: result.value };
     throw new AdmissionError(
       result.code,
@@ -45,8 +45,8 @@ export function materialiseEnv(
 }
 
 /**
- * Makes sure that the request carries every credential its module reads from it.
- * @param names as in `requires.credentials` of the module's manifest
+ * Checks that the request carries every credential that the module requires.
+ * @param names `requires.credentials` of the module manifest
  * @throws AdmissionError credential-missing, FunctionError wire-malformed
  */
 export function requireCredentials(
@@ -67,11 +67,11 @@ type TextResult =
   | {
       readonly kind: "error";
       readonly code: "credential-missing" | "env-invalid";
-      /** Says nothing of the value: it is a secret. */
+      /** Never includes the value, which is a secret. */
       readonly message: string;
     };
 
-function textAt(
+function readString(
   data: CredentialData,
   { credential, key }: EnvBinding,
 ): TextResult {
@@ -80,20 +80,20 @@ function textAt(
     const message = `credential ${quoted(credential)} has no key ${quoted(key)}`;
     return { kind: "error", code: "credential-missing", message };
   }
-  const what = `key ${quoted(key)} of credential ${quoted(credential)}`;
+  const subject = `key ${quoted(key)} of credential ${quoted(credential)}`;
   if (!isUtf8(bytes)) {
-    const message = `${what} is not UTF-8 text`;
+    const message = `${subject} is not UTF-8 text`;
     return { kind: "error", code: "env-invalid", message };
   }
-  // A variable ends at the first one: the module would see another value than the author wrote.
+  // An environment variable ends at the first NUL, so the module would see a truncated value.
   if (bytes.includes(0)) {
-    const message = `${what} holds a NUL character`;
+    const message = `${subject} holds a NUL character`;
     return { kind: "error", code: "env-invalid", message };
   }
   return { kind: "ok", value: textOf(bytes) };
 }
 
-/** A byte order mark is a character like any other. */
+/** Decodes UTF-8 and keeps a leading byte order mark. */
 function textOf(bytes: Uint8Array): string {
   const { buffer, byteOffset, byteLength } = bytes;
   return Buffer.from(buffer, byteOffset, byteLength).toString("utf8");

@@ -1,20 +1,25 @@
 import { WasmFunctionError } from "../common/errors.js";
 
-/** Why a request, or the response to it, cannot go on. `docs/errors.md` says what to do about each. */
+/** Why a request or its response failed. `docs/errors.md` lists the fix for each code. */
 export type FunctionErrorCode =
-  /** The bytes are no protobuf message. */
+  /** The bytes are not a valid protobuf message. */
   | "wire-malformed"
   /** The request has no Input. */
   | "input-missing"
-  /** The Input, its config or a field of the XR is too deep or too large to read, or holds NaN. */
+  /**
+   * The Input, its config or an XR field is too deeply nested or too large to read, or contains
+   * NaN.
+   */
   | "input-unreadable"
-  /** The module's response, or what a skipped step returns, is larger than Crossplane can receive. */
+  /** The response of a module or of a skipped step is larger than Crossplane can receive. */
   | "response-too-large"
-  /** The module's response is no protobuf message. */
+  /** The module's response is not a valid protobuf message. */
   | "response-malformed"
   /** The call was refused so that its tenant does not delay others. */
   | "tenant-throttled"
-  /** The server cannot start: an address it cannot listen on, or certificates it cannot use. */
+  /**
+   * The server cannot start, for example because its listen address or certificates are unusable.
+   */
   | "start-refused";
 
 /** Thrown by everything in `src/function/`. */

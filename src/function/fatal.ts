@@ -8,7 +8,7 @@ import type { FunctionErrorCode } from "./error.js";
 type ErrorCode =
   AdmissionErrorCode | EngineErrorCode | FunctionErrorCode | LoaderErrorCode;
 
-/** What a caller is told when a request cannot go on. */
+/** A failed request, as it is reported to the caller. */
 export interface Fatal {
   readonly code: ErrorCode | "internal";
   readonly message: string;
@@ -17,11 +17,11 @@ export interface Fatal {
    * one must not be.
    */
   readonly permanence: "permanent" | "transient";
-  /** How the request is counted. */
+  /** The request's outcome in metrics. */
   readonly outcome: Extract<RequestOutcome, "refused" | "error">;
 }
 
-/** Turns anything that was thrown into what the caller is told. Never throws. */
+/** Converts any thrown value to the fatal result for the caller. Never throws. */
 export function fatalFrom(thrown: unknown): Fatal {
   if (isKnown(thrown)) {
     const { code, message } = thrown;
@@ -32,7 +32,8 @@ export function fatalFrom(thrown: unknown): Fatal {
     const outcome = isRefusal ? "refused" : "error";
     return { code, message, permanence: permanenceByCode[code], outcome };
   }
-  // A fault of ours: what it says is for the operator's log, not for an XR author.
+  // A runtime bug. Its details belong in the operator's log, not in a result that XR authors can
+  // read.
   const message = "internal error of the function runtime: see its log";
   return {
     code: "internal",
@@ -43,9 +44,10 @@ export function fatalFrom(thrown: unknown): Fatal {
 }
 
 /**
- * Permanent is what the same request meets again until somebody changes something: it follows from
- * the request, the operator's flags and policy, and the module's bytes alone. A guest has a clock and may depend on the
- * outside world, so nothing it does is permanent, and neither is what depends on load or on files.
+ * A failure is permanent if it depends only on the request, the operator's flags and policy, and
+ * the module's bytes, so that a retry fails the same way. A guest has a clock and may depend on
+ * external services, so its failures are transient. So are failures that depend on load or on
+ * files.
  */
 const permanenceByCode = {
   "input-version": "permanent",
@@ -63,7 +65,7 @@ const permanenceByCode = {
   "pull-refused": "permanent",
   "spend-refused": "permanent",
   "signature-unverifiable": "permanent",
-  // A delivery may come at any time.
+  // A signed manifest may be delivered at any time.
   "module-absent": "transient",
   "module-ambiguous": "transient",
   "authority-refused": "transient",
@@ -75,7 +77,7 @@ const permanenceByCode = {
   "operator-policy-missing": "permanent",
   "composition-refused": "permanent",
   "operator-refused": "permanent",
-  // The module may return something else the next time.
+  // The module may return a different response on the next run.
   "compose-refused": "transient",
   "require-refused": "transient",
   "condition-refused": "transient",
@@ -112,7 +114,7 @@ const permanenceByCode = {
   "expected-digest-mismatch": "transient",
   "artifact-invalid": "transient",
   "access-unproven": "transient",
-  // Somebody may sign it at any time.
+  // The module may be signed at any time.
   "signature-missing": "transient",
   "signature-invalid": "transient",
   "signature-unchecked": "transient",
@@ -151,7 +153,10 @@ function isKnown(thrown: unknown): thrown is WasmFunctionError<ErrorCode> {
   );
 }
 
-/** An engine's error whose message says which module it is about; anything else as it is. */
+/**
+ * Prefixes an EngineError's message with the module, unless it already names it. Returns other
+ * errors unchanged.
+ */
 export function namingModule(
   thrown: unknown,
   moduleDescription: string,

@@ -1,17 +1,17 @@
 import { hash } from "node:crypto";
 
-/** By this label Crossplane finds what belongs to one composite resource. */
+/** Crossplane uses this label to find the resources that belong to a composite resource. */
 export const COMPOSITE_LABEL = "crossplane.io/composite";
 
-/** What Kubernetes allows a name that may become a label or a host name. */
+/** The Kubernetes length limit for a name that may become a label value or a hostname. */
 const MAX_NAME_LENGTH = 63;
 const HASH_LENGTH = 12;
 
 /**
  * The name that Crossplane 2.0.2 and later gives a composed resource (`names.ChildName`).
- * @param prefix its `generateName`, of which the end is cut where the whole would be too long
- * @param ownerUid of the composite resource
- * @param resourceName its name in the pipeline
+ * @param prefix the resource's `generateName`, truncated if the name would be too long
+ * @param ownerUid the UID of the composite resource
+ * @param resourceName the composition resource name
  */
 export function generatedName(
   prefix: string,

@@ -1,11 +1,11 @@
 /**
- * What Crossplane sees: the gRPC server and the path of a request through it.
+ * The gRPC server that Crossplane calls, and the request lifecycle. Start reading at
+ * run-function.ts.
  *
- * Owns: the wire contract, TLS, deadlines, what is forwarded to a module and what comes back, and
- * how every error is told to the caller.
- * Begin at run-function.ts: it is the way of a request, with what each line of its log says.
- * Never: judges an Input (src/admission), finds a module (src/loader) or runs one (src/engine).
- * Who decides instead: those three, in the order of run-function.ts.
+ * Owns: the wire contract, TLS, deadlines, the data that is forwarded to and from a module, and
+ * error reporting to the caller.
+ * Never: validates an Input (src/admission), resolves a module (src/loader) or runs one
+ * (src/engine). run-function.ts calls those packages in that order.
  */
 export { withheldNames } from "./credentials.js";
 export { createExplainLog } from "./explain/explainer.js";

@@ -10,31 +10,32 @@ import {
 } from "../admission/index.js";
 import { readInput, type ScannedRequest } from "./request.js";
 
-/** A step as its Input describes it; requests share it. */
+/** A pipeline step with a validated Input. Requests with the same Input share this object. */
 export interface AdmittedStep {
-  /** Frozen. */
+  /** The validated Input, deeply frozen. */
   readonly input: AdmittedInput;
   /**
-   * Which runs share `limits.concurrency`; "" when the step has none. A request does not say which
-   * step it comes from; those of one Input but for its config are one, whatever their XRs choose.
+   * Runs with the same key share `limits.concurrency`; "" if the step sets no limit. A request does
+   * not identify its step, so Inputs that differ only in `config` are one step, whichever module
+   * their XRs choose.
    */
   readonly key: string;
   /**
-   * Manifests that the step's own `config` has been held to and passed, with what is said all the
-   * same. Empty where `configFrom` leads to the composite resource's.
+   * The module manifests that the step's `config` is compatible with, and the warnings for each.
+   * Empty if the step uses `configFrom`.
    */
-  readonly suits: WeakMap<ModuleManifest, readonly string[]>;
+  readonly compatibleManifests: WeakMap<ModuleManifest, readonly string[]>;
 }
 
 const maxEntries = 256;
 const maxCachedBytes = 8 * 1024 * 1024;
-/** Longer ones are known by their digest. */
+/** Inputs larger than this are keyed by their digest. */
 const maxKeyBytes = 16 * 1024;
 
 /**
- * Reads and admits the Input of requests. A reconcile sends the same bytes again and again, so the
- * last 256 that were admitted, of up to 8 MiB together, are remembered; a refusal never is.
- * @param admit must depend on the Input alone: its ceilings are fixed when the program starts
+ * Reads and validates the Input of a request. Every reconcile sends the same bytes, so the last 256
+ * valid Inputs are cached, up to 8 MiB in total. Refusals are not cached.
+ * @param admit must depend only on the Input; its ceilings are fixed at startup
  */
 export function createInputCache(
   admit: (input: JsonObject) => AdmittedInput,
@@ -60,12 +61,12 @@ function readStep(
   admit: (input: JsonObject) => AdmittedInput,
 ): AdmittedStep {
   const input = deepFreeze(admit(readInput(request)));
-  const suits = new WeakMap<ModuleManifest, readonly string[]>();
+  const compatibleManifests = new WeakMap<ModuleManifest, readonly string[]>();
   const key = input.limits.concurrency === null ? "" : stepId(input);
-  return Object.freeze({ input, key, suits });
+  return Object.freeze({ input, key, compatibleManifests });
 }
 
-/** The Input's bytes; none when they come in several pieces, which nobody sends. */
+/** The Input's bytes. Undefined if the field is absent or repeated, which encoders never do. */
 function inputBytes({ bytes, input }: ScannedRequest): Buffer | undefined {
   const [range] = input;
   if (range === undefined || input.length > 1) return undefined;
@@ -79,15 +80,15 @@ function inputBytes({ bytes, input }: ScannedRequest): Buffer | undefined {
 function keyOf(bytes: Buffer): string {
   if (bytes.length > maxKeyBytes)
     return `sha256:${createHash("sha256").update(bytes).digest("base64")}`;
-  // Latin 1 is one character per byte, whatever the bytes.
+  // Latin-1 maps every byte to exactly one character.
   return `bytes:${bytes.toString("latin1")}`;
 }
 
 const stepIds = new WeakMap<AdmittedInput, string>();
 
 /**
- * Identifies a step by its Input without the config. Its bytes cannot: Crossplane writes maps in
- * random order.
+ * Identifies a step by its Input without the config. The encoded bytes are unsuitable, because
+ * Crossplane serializes maps in random order.
  */
 export function stepId(input: AdmittedInput): string {
   const known = stepIds.get(input);

@@ -12,7 +12,7 @@ import type { EnvVariable, Logger, RequestScope } from "../common/ports.js";
 import type { Engine, ModuleLease } from "../engine/index.js";
 import type { ResolvedModule } from "../loader/index.js";
 import { credentialNames } from "./credentials.js";
-import { materialiseEnv, requireCredentials } from "./env.js";
+import { resolveEnv, requireCredentials } from "./env.js";
 import type { ScannedRequest } from "./request.js";
 
 export type ChosenModule = Extract<ChosenSource, { kind: "module" }>;
@@ -42,7 +42,7 @@ export interface Preparation {
    * refused grant are then thrown together, as an AggregateError.
    */
   readonly offline?: {
-    /** The step's credentials; null = unknown too. */
+    /** The names of the step's credentials; null = unknown. */
     readonly credentials: ReadonlySet<string> | null;
   };
 }
@@ -107,7 +107,7 @@ export async function prepareModule(
     requireCredentials(request, grants.credentials, module);
     // Offline, only a missing credential can be detected, not a missing key.
     const isRead = ({ credential }: EnvBinding) => !declared?.has(credential);
-    env = materialiseEnv(request, grants.env, module, isRead);
+    env = resolveEnv(request, grants.env, module, isRead);
   }
 
   step.onLoad(grants);

@@ -5,11 +5,14 @@
 import { requestJson } from "./recording/request-json.js";
 import { forEachSecret, type SecretValue } from "./recording/secret-fields.js";
 import {
-  createSecretTexts,
-  type SecretTexts,
-} from "./recording/secret-texts.js";
+  createSecretMatcher,
+  type SecretMatcher,
+} from "./recording/secret-matcher.js";
 
-/** What a refusal quotes from a response: strings from `quoted`, and a selector's labels, which have no quotes. */
+/**
+ * Matches the response text that a refusal quotes: strings from `quoted`, and a selector's unquoted
+ * labels.
+ */
 const QUOTED =
   /"(?:[^"\\]|\\.)*"|(?<= with labels )(?:[^"\\]|\\.)*(?= (?:in namespace |\(requirements\.\w+\[)")/gu;
 const REDACTED = '"(redacted)"';
@@ -47,26 +50,27 @@ export function redactQuotedSecrets(
     const chars = secrets.reduce((sum, { value }) => sum + value.length, 0);
     if (secrets.length > MAX_SECRETS || chars > MAX_SECRET_CHARS)
       return message.replace(QUOTED, REDACTED);
-    const texts = createSecretTexts(MAX_FORMS);
-    for (const secret of secrets) texts.add(secret);
+    const matcher = createSecretMatcher(MAX_FORMS);
+    for (const secret of secrets) matcher.add(secret);
     return message.replace(QUOTED, (text) =>
-      mayBeSecret(text, texts) ? REDACTED : text,
+      mayBeSecret(text, matcher) ? REDACTED : text,
     );
   } catch {
     return message.replace(QUOTED, REDACTED);
   }
 }
 
-function mayBeSecret(quotedText: string, secrets: SecretTexts): boolean {
+function mayBeSecret(quotedText: string, secrets: SecretMatcher): boolean {
   const json = quotedText.startsWith('"') ? quotedText : `"${quotedText}"`;
   const text = JSON.parse(json) as string;
-  return text.endsWith("…") || secrets.without(text) !== text;
+  return text.endsWith("…") || secrets.redact(text) !== text;
 }
 
 function secretsOf(request: Uint8Array): SecretValue[] {
   const secrets: SecretValue[] = [];
   forEachSecret(requestJson(request), (secret) => {
-    // Every object from `kubectl apply` has that annotation. A Secret in it is visited separately.
+    // `kubectl apply` puts the last-applied annotation on every object. A Secret inside it is
+    // visited separately.
     if (secret.value !== "" && secret.kind !== "applied") secrets.push(secret);
   });
   return secrets;

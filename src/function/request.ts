@@ -17,34 +17,34 @@ import {
 } from "./protobuf/struct.js";
 import { findValue } from "./protobuf/struct-path.js";
 
-/** A RunFunctionRequest of which only the outermost fields have been looked at. */
+/** A RunFunctionRequest whose top-level fields are located but not decoded. */
 export interface ScannedRequest {
   readonly bytes: Uint8Array;
-  /** `meta.tag`, of 64 KiB at most; "" when there is none. */
+  /** `meta.tag`, at most 64 KiB; "" if unset. */
   readonly tag: string;
-  /** Values of `meta`, in order. */
+  /** The byte range of each occurrence of `meta`, in order. */
   readonly meta: readonly WireRange[];
-  /** Values of `observed`, in order; a decoder merges them. */
+  /** The byte range of each occurrence of `observed`, in order. Decoders merge them. */
   readonly observed: readonly WireRange[];
-  /** Values of `input`, in order. */
+  /** The byte range of each occurrence of `input`, in order. */
   readonly input: readonly WireRange[];
-  /** Values of `desired`, in order. */
+  /** The byte range of each occurrence of `desired`, in order. */
   readonly desired: readonly WireRange[];
-  /** Values of `context`, in order. */
+  /** The byte range of each occurrence of `context`, in order. */
   readonly context: readonly WireRange[];
-  /** Whole fields, tag included, that carry `credentials`. */
+  /** The byte range of each `credentials` field, including its tag. */
   readonly credentials: readonly WireRange[];
 }
 
-/** Whole fields that carry a credential. */
+/** Maximum number of `credentials` fields in a request. */
 export const maxCredentialFields = 4_096;
 
-/** The caller's tag comes back in `meta` of every response. */
+/** Maximum size of `meta.tag`, which every response echoes. */
 export const maxTagBytes = 64 * 1024;
 
 /**
- * Finds the parts of a RunFunctionRequest that the host needs; state is not decoded.
- * @throws FunctionError wire-malformed, also when a field is there more often than anybody means
+ * Locates the fields of a RunFunctionRequest that the host needs, without decoding state.
+ * @throws FunctionError wire-malformed, also when a field occurs more often than its limit
  */
 export function scanRequest(bytes: Uint8Array): ScannedRequest {
   const found = {
@@ -57,7 +57,8 @@ export function scanRequest(bytes: Uint8Array): ScannedRequest {
   const credentials: WireRange[] = [];
   const reader = new WireReader(bytes);
   while (reader.next()) {
-    // A decoder skips a credential that is not of wire type bytes; a sloppy one may not.
+    // Include every wire type: a conforming decoder skips a mistyped credential, but a lax one may
+    // not.
     if (reader.fieldNumber === requestField.credentials) {
       const field = { start: reader.start, end: reader.end };
       addPiece(credentials, field, "credentials", maxCredentialFields);
@@ -87,14 +88,17 @@ export function advertisesCapabilities({
   });
 }
 
-/** The first 128 characters of a request's tag, escaped: a log has them in every line. */
+/**
+ * The first 128 characters of a request's tag, escaped. Every log line of the request includes
+ * them.
+ */
 export function logTagOf({ tag }: ScannedRequest): string {
   return escaped(tag, 128);
 }
 
 /**
- * What the log calls a composite resource: `XBucket/default/my-bucket`, or `XBucket/my-bucket` when it is
- * cluster-wide; undefined for an Operation, which has none.
+ * Formats a composite resource for the log: `XBucket/default/my-bucket`, or `XBucket/my-bucket` if
+ * it is cluster-scoped. Undefined for an Operation, which has no composite resource.
  */
 export function logXrOf(
   kind: string,
@@ -106,8 +110,7 @@ export function logXrOf(
 }
 
 /**
- * Decodes the request's Input, all but what is in its `config`, which belongs to the module: that
- * comes out empty.
+ * Decodes the request's Input. `config` belongs to the module, so it is returned empty.
  * @throws FunctionError input-missing, input-unreadable, wire-malformed
  */
 export function readInput(request: ScannedRequest): JsonObject {
@@ -126,8 +129,7 @@ export function readInput(request: ScannedRequest): JsonObject {
 }
 
 /**
- * Decodes what {@link readInput} leaves out: the Input's `config`; undefined when it is absent or
- * null.
+ * Decodes the Input's `config`, which {@link readInput} skips. Undefined if it is absent or null.
  * @throws FunctionError input-unreadable, wire-malformed
  */
 export function readConfig(request: ScannedRequest): JsonValue | undefined {
@@ -138,25 +140,25 @@ export function readConfig(request: ScannedRequest): JsonValue | undefined {
   return decodeValue(bytes, lookup.pieces, rules) ?? undefined;
 }
 
-/** How a module's configuration is decoded, which `subject` names. */
+/** The limits for decoding a module's configuration. `subject` names it in error messages. */
 export function configRules(subject: string): StructRules {
   return { subject, maxDepth: maxConfigDepth, maxValues: maxConfigValues };
 }
 
-/** Where in its Input a module looks for its configuration. */
+/** The Input field that holds the module's configuration. */
 export const configKey = "config";
 
-/** Objects and lists that a value of the Input may lie in, outside its config. */
+/** Maximum nesting depth of the Input, excluding its config. */
 const maxInputDepth = 32;
 
-/** Values of the Input, outside its config: a field it does not know costs as much as any other. */
+/** Maximum number of values in the Input, excluding its config. Unknown fields are included. */
 const maxInputValues = 4_096;
 
-/** The same two for its config, where authors put whole manifests. */
+/** The config has higher limits, because authors put whole Kubernetes manifests in it. */
 const maxConfigDepth = 128;
 const maxConfigValues = 100_000;
 
-/** Numbers of the fields of RunFunctionRequest. */
+/** Field numbers of RunFunctionRequest. */
 export const requestField = {
   meta: 1,
   observed: 2,
@@ -174,7 +176,7 @@ const metaCapabilitiesNumber = 2;
 
 type MessageName = "meta" | "observed" | "desired" | "input" | "context";
 
-/** The message fields of a RunFunctionRequest that the host reads, by their numbers. */
+/** Maps a field number to the RunFunctionRequest message field that the host reads. */
 function messageAt(fieldNumber: number): MessageName | undefined {
   switch (fieldNumber) {
     case requestField.meta:
@@ -201,6 +203,6 @@ function readTag(bytes: Uint8Array, meta: readonly WireRange[]): string {
   if (size <= maxTagBytes) return decodeText(bytes, tag);
   throw new FunctionError(
     "wire-malformed",
-    `meta.tag has ${size} bytes, more than the ${maxTagBytes} bytes it may have`,
+    `meta.tag has ${size} bytes, more than the limit of ${maxTagBytes} bytes`,
   );
 }

@@ -1,4 +1,4 @@
-/** Numbers of the RunFunctionResponse fields the host reads or writes. */
+/** Field numbers of RunFunctionResponse. */
 export const responseField = {
   meta: 1,
   desired: 2,
@@ -10,7 +10,7 @@ export const responseField = {
 } as const;
 
 /**
- * Fields of one response that are looked at on this thread, which everybody shares: a guest may make
- * millions of two bytes each. An honest response has a few for each result, and one for each resource.
+ * Maximum number of response fields to scan on the shared event loop. A hostile guest could return
+ * millions of two-byte fields. A normal response has a few per result and one per resource.
  */
 export const maxScannedFields = 100_000;

@@ -9,10 +9,10 @@ import {
   type WireRange,
 } from "./protobuf/wire.js";
 
-/** What Crossplane can receive: gRPC's default, which it cannot raise. */
+/** The largest message that Crossplane can receive: gRPC's default limit, which it cannot raise. */
 export const maxReceivableBytes = 4 * 1024 * 1024;
 
-/** The refusal of a module's response that Crossplane could not receive. */
+/** The error for a module response that is too large for Crossplane to receive. */
 export function responseTooLarge(
   response: Uint8Array,
   moduleDescription: string,
@@ -23,7 +23,7 @@ export function responseTooLarge(
   );
 }
 
-/** The same of what a step that runs nothing returns. */
+/** The error for a skipped step whose response is too large for Crossplane to receive. */
 export function stateTooLarge(response: Uint8Array): FunctionError {
   return tooLarge(
     response,
@@ -38,8 +38,8 @@ function tooLarge(response: Uint8Array, message: string): FunctionError {
 }
 
 /**
- * The `count` largest desired resources of a response with their sizes, for a message; "" when it
- * has none. Of what the bound on scanned fields lets it see.
+ * Lists the `count` largest desired resources of a response with their sizes, for an error message.
+ * Returns "" if there are none. Considers only fields within the scan limit.
  * @throws FunctionError wire-malformed
  */
 function describeLargestResources(response: Uint8Array, count: number): string {

@@ -7,14 +7,14 @@ import {
 } from "./protobuf/wire.js";
 import { responseField } from "./response-fields.js";
 
-/** Numbers of the fields of ResponseMeta and `google.protobuf.Duration`. */
+/** Field numbers of ResponseMeta and `google.protobuf.Duration`. */
 export const metaField = { tag: 1, ttl: 2 } as const;
 export const durationField = { seconds: 1, nanos: 2 } as const;
 
 export const nanosPerSecond = 1_000_000_000n;
 
 /**
- * `meta.ttl` of a response in nanoseconds, as Go's `AsDuration` adds it up; 0 when it has none.
+ * Reads a response's `meta.ttl` in nanoseconds, computed like Go's `AsDuration`; 0 if unset.
  * @throws FunctionError wire-malformed
  */
 export function readTtlNanos(bytes: Uint8Array): bigint {

@@ -29,21 +29,21 @@ import {
   type WireRange,
 } from "./protobuf/wire.js";
 
-/** What the `meta` of a response is made from that has none. */
+/** The inputs for adding or adjusting the `meta` of a response. */
 export interface MetaSource {
   readonly request: ScannedRequest;
-  /** Of a response whose requirements the request meets; another one has none. */
+  /** The TTL for a response without `meta`. A response with unmet requirements gets 0 instead. */
   readonly ttlNanos: bigint;
   /** The module's own TTL is raised to this unless it is 0. Default: no minimum. */
   readonly minTtlNanos?: bigint;
-  /** The Input's `ttl`, which replaces both. */
+  /** The Input's `ttl`, which overrides both `ttlNanos` and `minTtlNanos`. */
   readonly stepTtlNanos?: bigint | undefined;
 }
 
 /**
- * A module's response as the caller gets it: its own bytes, with a `meta` behind them when it has
- * none or its TTL changes, and a warning result for each thing there is to say. The engine has already checked that
- * they are a RunFunctionResponse.
+ * Prepares a module's response for the caller. Keeps its bytes, appends a `meta` if it has none or
+ * its TTL changes, and appends one result per warning. The engine has already checked that the
+ * bytes are a RunFunctionResponse.
  * @throws FunctionError response-too-large, response-malformed
  */
 export function finishResponse(
@@ -55,35 +55,37 @@ export function finishResponse(
   try {
     if (bytes.length > maxReceivableBytes)
       throw responseTooLarge(bytes, moduleDescription);
-    const found = lookThrough(bytes);
+    const found = findTopLevelFields(bytes);
     const response = found.meta
       ? withAdjustedTtl(bytes, source)
-      : Buffer.concat([bytes, missingMeta(bytes, found, source)]);
+      : Buffer.concat([bytes, defaultMeta(bytes, found, source)]);
     if (response.length > maxReceivableBytes)
       throw responseTooLarge(response, moduleDescription);
     if (warnings.length === 0) return response;
     const results = Buffer.concat(
       warnings.map((text) => encodeResult(Severity.WARNING, text)),
     );
-    // What is said beside a response must not cost the response.
+    // Drop the warnings if they would make the response too large.
     return response.length + results.length > maxReceivableBytes
       ? response
       : Buffer.concat([response, results]);
   } catch (thrown) {
-    throw asNoResponse(thrown, moduleDescription);
+    throw asMalformedResponse(thrown, moduleDescription);
   }
 }
 
 /**
- * What the first fatal result of a module's response says, for the log: printable, 1,000 characters at
- * most; null when there is none among the first {@link maxScannedFields} fields. The engine has
- * already checked the response.
+ * Returns the message of a response's first fatal result for the log, escaped and truncated to
+ * 1,000 characters. Returns null if there is none in the first {@link maxScannedFields} fields. The
+ * engine has already validated the response.
  */
 export function findFatalResult(bytes: Uint8Array): string | null {
   return scanResults(bytes).fatal;
 }
 
-/** As {@link findFatalResult}, and whether the scan reached the end of the response. */
+/**
+ * Like {@link findFatalResult}, but also reports whether the scan reached the end of the response.
+ */
 export function scanResults(bytes: Uint8Array): {
   readonly fatal: string | null;
   readonly isComplete: boolean;
@@ -103,9 +105,9 @@ export function scanResults(bytes: Uint8Array): {
       if (fieldNumber === resultField.message && type === wireType.bytes)
         message = result.value();
     }
-    // Cut short, it may go on to say that it is none.
+    // If the scan limit interrupted this result, a later field could still override its severity.
     if (!isFatal || unscanned < 0) continue;
-    // A character has 4 bytes at most.
+    // A UTF-8 character has at most 4 bytes.
     const end = Math.min(message.end, message.start + 4 * 1_001);
     const text = new TextDecoder().decode(bytes.subarray(message.start, end));
     return { fatal: printable(text, 1_000), isComplete: false };
@@ -114,9 +116,9 @@ export function scanResults(bytes: Uint8Array): {
 }
 
 /**
- * A response that ends the pipeline with `message`. Desired state and context are the caller's
- * own bytes, so that nothing is deleted. Only where they would make the response too large to be
- * received are they left out: Crossplane looks at neither after a fatal result.
+ * Builds a response with the fatal result `message`. It copies the request's desired state and
+ * context, so that nothing is deleted. They are omitted only if they would make the response too
+ * large, which is safe because Crossplane ignores both after a fatal result.
  */
 export function fatalResponse(
   request: ScannedRequest,
@@ -125,9 +127,9 @@ export function fatalResponse(
 ): Uint8Array {
   const result = encodeResult(Severity.FATAL, message);
   const meta = encodeMeta({ tag: request.tag, ttlNanos });
-  const verdict = Buffer.concat([meta, result]);
-  const response = Buffer.concat([verdict, ...copyState(request)]);
-  return response.length > maxReceivableBytes ? verdict : response;
+  const withoutState = Buffer.concat([meta, result]);
+  const response = Buffer.concat([withoutState, ...copyState(request)]);
+  return response.length > maxReceivableBytes ? withoutState : response;
 }
 
 /**
@@ -150,9 +152,9 @@ export function withLeadingWarning(
 }
 
 /**
- * A response that changes nothing, for a step that runs nothing: desired state and context are the
- * caller's own bytes.
- * @throws FunctionError response-too-large; wire-malformed when what is too large is no message
+ * Builds the response of a skipped step, which returns the request's desired state and context
+ * unchanged.
+ * @throws FunctionError response-too-large; wire-malformed if the oversized state is also malformed
  */
 export function skippedResponse(
   request: ScannedRequest,
@@ -164,7 +166,7 @@ export function skippedResponse(
   return response;
 }
 
-/** Numbers of the fields of Result. */
+/** Field numbers of Result. */
 export const resultField = {
   severity: 1,
   message: 2,
@@ -172,14 +174,14 @@ export const resultField = {
   target: 4,
 } as const;
 
-/** What a module's response has. */
-interface Found {
+/** Which top-level fields a module's response has. */
+interface TopLevelFields {
   readonly meta: boolean;
-  /** Only looked for where there is no meta. */
+  /** Reliable only if `meta` is false, because the scan stops at `meta`. */
   readonly requirements: boolean;
 }
 
-function lookThrough(bytes: Uint8Array): Found {
+function findTopLevelFields(bytes: Uint8Array): TopLevelFields {
   let requirements = false;
   const reader = new WireReader(bytes);
   for (let scanned = 0; reader.next(); scanned += 1) {
@@ -198,27 +200,27 @@ function lookThrough(bytes: Uint8Array): Found {
   return { meta: false, requirements };
 }
 
-function missingMeta(
+function defaultMeta(
   bytes: Uint8Array,
-  { requirements }: Found,
+  { requirements }: TopLevelFields,
   { request, stepTtlNanos, ttlNanos }: MetaSource,
 ): Uint8Array {
-  // Some Crossplanes would keep a response that a module gave before it saw what it asked for.
-  const unfinished = requirements && hasUnmetRequirements(bytes, request.bytes);
+  // With a non-zero TTL, some Crossplane versions would cache a response whose requirements are
+  // unmet.
+  const isUnmet = requirements && hasUnmetRequirements(bytes, request.bytes);
   return encodeMeta({
     tag: request.tag,
-    ttlNanos: unfinished ? 0n : (stepTtlNanos ?? ttlNanos),
+    ttlNanos: isUnmet ? 0n : (stepTtlNanos ?? ttlNanos),
   });
 }
 
-/** The `meta` of a response. */
 interface ResponseMetaValues {
   readonly tag: string;
-  /** How long Crossplane may use this response for an equal request; 0 = not at all. */
+  /** How long Crossplane may reuse this response for an identical request; 0 = never. */
   readonly ttlNanos: bigint;
 }
 
-/** By hand: on the path of every request the generated encoder takes 20 µs. */
+/** Encodes `meta` by hand, because the generated encoder would add 20 µs to every request. */
 export function encodeMeta({ tag, ttlNanos }: ResponseMetaValues): Uint8Array {
   const meta = Buffer.concat([
     bytesField(metaField.tag, Buffer.from(tag)),
@@ -227,7 +229,7 @@ export function encodeMeta({ tag, ttlNanos }: ResponseMetaValues): Uint8Array {
   return bytesField(responseField.meta, meta);
 }
 
-/** Writes zeros too, so that it replaces both fields of a TTL that it is merged with. */
+/** Writes zero values explicitly, so that merging overrides both fields of an existing TTL. */
 function encodeTtl(ttlNanos: bigint): Uint8Array {
   const ttl = Buffer.concat([
     varintField(durationField.seconds, Number(ttlNanos / nanosPerSecond)),
@@ -244,7 +246,7 @@ export function withTag(bytes: Uint8Array, tag: string): Uint8Array {
 
 /** Whether a response has a `meta`. @throws FunctionError wire-malformed */
 export function hasMeta(bytes: Uint8Array): boolean {
-  return lookThrough(bytes).meta;
+  return findTopLevelFields(bytes).meta;
 }
 
 function withAdjustedTtl(
@@ -262,11 +264,13 @@ function withAdjustedTtl(
       : withTtl(minTtlNanos);
   // A fatal result without a TTL is how a module reports a transient failure.
   if (ttlNanos === 0n && findFatalResult(bytes) !== null) return bytes;
-  const unfinished = hasUnmetRequirements(bytes, request.bytes);
-  return withTtl(unfinished ? 0n : stepTtlNanos);
+  const isUnmet = hasUnmetRequirements(bytes, request.bytes);
+  return withTtl(isUnmet ? 0n : stepTtlNanos);
 }
 
-/** A response that has one result and nothing else: merged with another it adds to its results. */
+/**
+ * Encodes a response with a single result. Concatenating it with another response adds that result.
+ */
 function encodeResult(
   severity: Severity,
   message: string,
@@ -275,12 +279,12 @@ function encodeResult(
   return toBinary(
     RunFunctionResponseSchema,
     create(RunFunctionResponseSchema, {
-      results: [{ severity, message: shownMessage(message), target }],
+      results: [{ severity, message: sanitizeMessage(message), target }],
     }),
   );
 }
 
-/** Desired state and context of the request as fields of a response. */
+/** Encodes the request's desired state and context as response fields. */
 export function copyState({
   bytes,
   desired,
@@ -294,8 +298,11 @@ export function copyState({
   ];
 }
 
-/** What is thrown when a module's response cannot be read; anything but `wire-malformed` as it is. */
-export function asNoResponse(
+/**
+ * Converts a wire-malformed error from reading a module's response to response-malformed. Returns
+ * other errors unchanged.
+ */
+export function asMalformedResponse(
   thrown: unknown,
   moduleDescription: string,
 ): unknown {
@@ -310,18 +317,20 @@ export function asNoResponse(
 
 const maxMessageBytes = 4096;
 
-/** One line of valid UTF-8, at most 4 KiB. */
-function shownMessage(message: string): string {
+/** Reduces a result message to one line of valid UTF-8, at most 4 KiB. */
+function sanitizeMessage(message: string): string {
   return truncateUtf8(
     message.replace(/[\p{Cc}\u2028\u2029]+/gu, " "),
     maxMessageBytes,
   );
 }
 
-/** Valid UTF-8 of at most `maxBytes`, which ends in `…` if it was truncated. */
+/**
+ * Truncates text to at most `maxBytes` of valid UTF-8, and ends it with `…` if it was truncated.
+ */
 export function truncateUtf8(text: string, maxBytes: number): string {
   const buffer = Buffer.allocUnsafe(maxBytes);
-  // Never cuts a character in two, and replaces what is no character.
+  // `encodeInto` never splits a character, and replaces lone surrogates.
   const { read, written } = new TextEncoder().encodeInto(text, buffer);
   if (read === text.length) return buffer.toString("utf8", 0, written);
   const shorter = new TextEncoder().encodeInto(

@@ -31,13 +31,13 @@ import type {
 } from "../common/ports.js";
 import type { RecordedOutcome } from "./recording/format.js";
 import { withLogFields } from "../common/request-scope.js";
-import { concernsClaim } from "./claim-warning.js";
+import { isFixableByClaimAuthor } from "./claim-warning.js";
 import { readComposite } from "./composite.js";
 import { findConfig, type StepConfig } from "./config.js";
 import { readCredentials, withholdCredentials } from "./credentials.js";
 import { FunctionError } from "./error.js";
 import type { Explainer } from "./explain/explainer.js";
-import { Trail } from "./explain/explanation.js";
+import { RequestTrace } from "./explain/explanation.js";
 import { fatalFrom, type Fatal, namingModule } from "./fatal.js";
 import type { ResponseCache } from "./response-cache/response-cache.js";
 import { holdToFence } from "./response-policy/index.js";
@@ -62,21 +62,20 @@ import { rebuildResponse, restrictRequest } from "./restricted/index.js";
 import type { TenantCall, TenantThrottle } from "./tenants/throttle.js";
 import { createStepWarnings, type StepWarnings } from "./step-warnings.js";
 
-/** What the pipeline works with. */
 export interface RunFunctionOptions {
   readonly admission: Admission;
   readonly loader: Pick<Loader, "resolve">;
   readonly engine: Pick<Engine, "load" | "run">;
   readonly egress: Pick<Egress, "open">;
-  /** Null = no request is recorded, which is the default. */
+  /** Null = requests are not recorded, which is the default. */
   readonly recorder: Recorder | null;
   /** By default every call runs its module. */
   readonly responseCache?: ResponseCache | null;
-  /** By default there are no tenants: every call is the platform's, as in a command. */
+  /** Default: no throttling, as in CLI commands, where no call belongs to a tenant. */
   readonly throttle?: TenantThrottle;
   /** By default no request is explained. */
   readonly explainer?: Explainer;
-  /** TTL of the host's own responses; those of transient failures have none. */
+  /** TTL of the runtime's own responses. Transient failures get 0 instead. */
   readonly ttlNanos: bigint;
   /** Minimum non-zero TTL of a module that `module.from` chose. Default: no minimum. */
   readonly minModuleTtlNanos?: bigint;
@@ -85,24 +84,23 @@ export interface RunFunctionOptions {
   readonly metrics: Metrics;
 }
 
-/** How a call ends. */
 export type CallOutcome =
-  /** RunFunctionResponse bytes. */
+  /** An encoded RunFunctionResponse. */
   | { readonly kind: "response"; readonly bytes: Uint8Array }
-  /** The request is no protobuf message. */
+  /** The request is not a valid protobuf message. */
   | { readonly kind: "malformed"; readonly message: string }
-  /** The caller has gone; nobody reads a response. */
+  /** The caller cancelled the call, so no response is needed. */
   | { readonly kind: "cancelled" };
 
-/** Takes the bytes of a RunFunctionRequest to the outcome of the call. Never rejects. */
+/** Handles one encoded RunFunctionRequest. Never rejects. */
 export type RunFunction = (
   bytes: Uint8Array,
   scope: RequestScope,
 ) => Promise<CallOutcome>;
 
 /**
- * The way of a request, from its bytes to those of the response: this function, {@link runStep} and
- * {@link runModule}, in this order.
+ * Creates the request handler. A request passes through this function, {@link runStep} and
+ * {@link runModule}, in that order.
  */
 export function createRunFunction(options: RunFunctionOptions): RunFunction {
   const { admission, clock, explainer, metrics, throttle } = options;
@@ -112,7 +110,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
     const startedAtMs = clock.monotonicMs();
     let request: ScannedRequest | undefined;
     let call: StepCall | undefined;
-    let trail: Trail | undefined;
+    let trace: RequestTrace | undefined;
     let demand: RequestDemand | undefined;
     let tenantCall: TenantCall | undefined;
     let logFields = () => caller.logFields;
@@ -121,10 +119,10 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       request = scanRequest(bytes);
       const xr = readComposite(request);
       logFields = requestFields(request, xr);
-      if (explainer?.wants(request, xr)) trail = new Trail(clock);
+      if (explainer?.wants(request, xr)) trace = new RequestTrace(clock);
       logger = logger.child(logFields);
       const step = readStep(request);
-      trail?.admitted(step.input);
+      trace?.admitted(step.input);
       const tenant =
         throttle && step.input.module.kind === "from"
           ? tenantNamespaceOf(xr)
@@ -134,16 +132,16 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       const scope = withLogFields(
         tenantCall?.scope ?? caller,
         logFields,
-        trail,
+        trace,
         demand,
       );
-      call = { step, request, xr, scope, logger, trail, warnings, tenantCall };
+      call = { step, request, xr, scope, logger, trace, warnings, tenantCall };
       const { outcome, reason, bytes: response } = await runStep(call, options);
       tenantCall?.end();
       metrics.requestEnded(outcome);
-      if (trail)
+      if (trace)
         explainer?.tell(
-          trail.end({ outcome, code: null, reason }),
+          trace.end({ outcome, code: null, reason }),
           logFields(),
         );
       return { kind: "response", bytes: response };
@@ -157,9 +155,9 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       metrics.requestEnded(fatal.outcome);
       const elapsedMs = Math.round(clock.monotonicMs() - startedAtMs);
       logFatal(fatal, thrown, elapsedMs, logger);
-      if (trail)
+      if (trace)
         explainer?.tell(
-          trail.end({ ...fatal, reason: fatal.message }),
+          trace.end({ ...fatal, reason: fatal.message }),
           logFields(),
         );
       if (caller.cancelled) return { kind: "cancelled" };
@@ -171,7 +169,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
           ? (call?.step.input.ttlNanos ?? options.ttlNanos)
           : 0n;
       let response = fatalResponse(request, fatal.message, ttlNanos);
-      if (call && concernsClaim(fatal.code, call.step.input, call.xr))
+      if (call && isFixableByClaimAuthor(fatal.code, call.step.input, call.xr))
         response = withLeadingWarning(response, fatal.message, "claim");
       return { kind: "response", bytes: response };
     } finally {
@@ -180,29 +178,33 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
   };
 }
 
-/** What every line of a request says. Most have none, so the composite resource is read for the first. */
+/**
+ * The log fields of a request. Most requests log nothing, so the XR is read lazily for the first
+ * line.
+ */
 function requestFields(
   request: ScannedRequest,
   xr: CompositeResource,
 ): () => LogFields {
   let fields: LogFields = {};
-  // Dropped once it is read: a load that outlives a failed call keeps this function, but not the request.
-  let unread: [ScannedRequest, CompositeResource] | null = [request, xr];
+  // Released after the first read, so that a load that outlives a failed call does not retain the
+  // request.
+  let pending: [ScannedRequest, CompositeResource] | null = [request, xr];
   return () => {
-    if (unread)
-      fields = { tag: logTagOf(unread[0]), xr: describeXr(unread[1]) };
-    unread = null;
+    if (pending)
+      fields = { tag: logTagOf(pending[0]), xr: describeXr(pending[1]) };
+    pending = null;
     return fields;
   };
 }
 
-/** undefined for what cannot be read, too. */
+/** The XR's name for the log. Undefined if there is no XR or it is unreadable. */
 function describeXr(xr: CompositeResource): string | undefined {
   try {
     const name = textOf(xr.field(["metadata", "name"]));
     return logXrOf(xr.kind, xr.namespace, name);
   } catch {
-    // Where that matters, the request is refused for it.
+    // If the step needs these fields, reading them fails the request elsewhere.
     return undefined;
   }
 }
@@ -214,17 +216,17 @@ interface StepCall {
   readonly xr: CompositeResource;
   readonly scope: RequestScope;
   readonly logger: Logger;
-  /** Of a request that is to be explained. */
-  readonly trail: Trail | undefined;
+  /** Set only if the request is being explained. */
+  readonly trace: RequestTrace | undefined;
   readonly warnings: StepWarnings;
-  /** Undefined for the platform's calls. */
+  /** Undefined unless the call belongs to a tenant. */
   readonly tenantCall: TenantCall | undefined;
 }
 
-/** What a step returns, and how it is counted. */
+/** A step's response, and its outcome for metrics. */
 interface StepOutcome {
   readonly outcome: "ok" | "fatal" | "skipped";
-  /** What the module's fatal result says. */
+  /** The message of the module's fatal result. */
   readonly reason: string | null;
   readonly bytes: Uint8Array;
 }
@@ -248,7 +250,7 @@ async function runStep(
     logger.info({ outcome: "skipped" }, "the step has no module to run");
     return { outcome: "skipped", reason: null, bytes };
   }
-  await call.warnings.unrestricted(call);
+  await call.warnings.warnIfUnrestricted(call);
   return await runModule(chosen, call, options);
 }
 
@@ -258,19 +260,19 @@ async function runModule(
   options: RunFunctionOptions,
 ): Promise<StepOutcome> {
   const { loader, engine, responseCache, ttlNanos } = options;
-  const { step, request, scope, tenantCall, trail, xr } = call;
+  const { step, request, scope, tenantCall, trace, xr } = call;
   const { profile } = step.input;
   const minTtlNanos = isTenantStep(step.input)
     ? (options.minModuleTtlNanos ?? 0n)
     : 0n;
   const config = findConfig(request, step.input);
-  trail?.begin("resolve");
+  trace?.begin("resolve");
   const found = await loader.resolve(
     chosen.source,
     pullContext(chosen, call),
     scope,
   );
-  trail?.found(found);
+  trace?.setModule(found);
   const { module } = found;
   const { description } = module;
   const logger = call.logger.child({ digest: module.digest });
@@ -284,23 +286,23 @@ async function runModule(
         request,
         scope,
         logger: call.logger,
-        onManifest: (manifest) => trail?.read(manifest),
+        onManifest: (manifest) => trace?.setManifest(manifest),
         checkCompatibility: (manifest) =>
-          suitModule(manifest, description, step, config),
+          checkCompatibility(manifest, description, step, config),
         onGranted: (granted) =>
-          call.warnings.withheldCredentials(
+          call.warnings.warnIfCredentialsWithheld(
             call,
             chosen.source,
             granted,
             description,
           ),
-        onLoad: () => trail?.begin("load"),
+        onLoad: () => trace?.begin("load"),
       },
       options,
     );
     const forwarded = () =>
-      config.placeIn(withholdCredentials(request, grants.carried));
-    const openFence = () =>
+      config.injectInto(withholdCredentials(request, grants.carried));
+    const openResponsePolicy = () =>
       options.admission.fenceAnswer(
         {
           module: description,
@@ -313,13 +315,13 @@ async function runModule(
       );
     let egressFailures: readonly RequestFailure[] = [];
     try {
-      trail?.begin("run");
+      trace?.begin("run");
       const sent = forwarded();
       const visible = profile
         ? await restrictRequest(
             sent === request.bytes ? request : scanRequest(sent),
-            openFence(),
-            trail && ((path) => trail.hid(path)),
+            openResponsePolicy(),
+            trace && ((path) => trace.addHidden(path)),
           )
         : sent;
       const hasSecrets = () =>
@@ -345,10 +347,10 @@ async function runModule(
             grants,
             xr: describeXr(xr) ?? "",
             tag: request.tag,
-            onOutcome: (used) => trail?.usedResponseCache(used),
+            onOutcome: (used) => trace?.setResponseCacheOutcome(used),
           })
         : engine.run(lease, runRequest, scope));
-      trail?.begin("answer");
+      trace?.begin("answer");
       const response = profile
         ? rebuildResponse(returned, {
             request,
@@ -365,8 +367,8 @@ async function runModule(
       );
       const reason = findFatalResult(response);
       outcome = reason === null ? "ok" : "fatal";
-      const fence = openFence();
-      if (fence !== null)
+      const responsePolicy = openResponsePolicy();
+      if (responsePolicy !== null)
         await holdToFence(
           {
             bytes: response,
@@ -374,7 +376,7 @@ async function runModule(
             request,
             module: description,
           },
-          fence,
+          responsePolicy,
         );
       found.warning?.said();
       if (reason === null) return { outcome, reason, bytes };
@@ -385,7 +387,8 @@ async function runModule(
         bytes: reportFatalResult(bytes, fatal, call, logger),
       };
     } catch (thrown) {
-      // Refusals of a response quote names that the module chose. The engine withholds its own text.
+      // Refusals of a response quote names that the module chose, which may contain secrets. The
+      // engine redacts its own errors.
       if (thrown instanceof AdmissionError || thrown instanceof FunctionError)
         thrown.message = redactQuotedSecrets(thrown.message, forwarded());
       throw thrown;
@@ -402,7 +405,7 @@ async function runModule(
       outcome,
       step,
       request,
-      bytes: () => config.placeIn(request.bytes),
+      bytes: () => config.injectInto(request.bytes),
     });
   }
 }
@@ -427,7 +430,7 @@ function reportFatalResult(
     { module: description, reason, ...(detail !== undefined && { detail }) },
     "the module returned a fatal result",
   );
-  const isForClaim = concernsClaim(null, step.input, xr);
+  const isForClaim = isFixableByClaimAuthor(null, step.input, xr);
   if (!isForClaim && detail === undefined) return response;
   const isSensitive = hasSecrets();
   // The claim's author may not be allowed to read the composite resource, or the request's secrets.
@@ -447,7 +450,7 @@ function reportFatalResult(
   );
 }
 
-/** A run's way to the servers that its module was granted. */
+/** Opens HTTP egress for a run, limited to the hosts that its module was granted. */
 function openEgress(
   { egress }: Grants,
   digest: Digest,
@@ -458,7 +461,7 @@ function openEgress(
   return options.egress.open({ ...egress, digest, logger });
 }
 
-/** What the request has for pulling its module, and where it may be led to. */
+/** The pull credential, redirect policy and signature requirement for pulling the module. */
 function pullContext(
   { redirectFence, signature, source }: ChosenModule,
   { request }: StepCall,
@@ -466,33 +469,36 @@ function pullContext(
   const name = source.type === "OCI" ? source.credentials : null;
   const data =
     name === null ? undefined : readCredentials(request, [name]).get(name);
-  // A copy, so that a download that outlives the call does not keep the whole request.
+  // Copy the data, so that a download that outlives the call does not retain the whole request.
   const copy =
     data &&
     new Map(Array.from(data, ([key, value]) => [key, Buffer.from(value)]));
   return {
-    credentialOf: (asked) => (asked === name ? (copy ?? null) : null),
+    credentialOf: (requested) => (requested === name ? (copy ?? null) : null),
     redirectFence,
     signature,
   };
 }
 
-/** Holds the runtime and the step to what the module needs; returns what is said all the same. */
-function suitModule(
+/**
+ * Validates the runtime version and the step's config against the module manifest. Returns
+ * warnings.
+ */
+function checkCompatibility(
   manifest: ModuleManifest,
   description: string,
-  { input, suits }: AdmittedStep,
+  { input, compatibleManifests }: AdmittedStep,
   config: StepConfig,
 ): readonly string[] {
   const check = () =>
     checkSuitability(manifest, description, () => config.read());
-  // A step is one for many composite resources, and each has a configuration of its own.
+  // With `configFrom`, each XR has its own configuration, so the result cannot be cached per step.
   if (input.configFrom !== null) return check();
-  const known = suits.get(manifest);
+  const known = compatibleManifests.get(manifest);
   if (known !== undefined) return known;
-  const remarks = check();
-  suits.set(manifest, remarks);
-  return remarks;
+  const warnings = check();
+  compatibleManifests.set(manifest, warnings);
+  return warnings;
 }
 
 function logFatal(

@@ -19,10 +19,10 @@ interface Call {
 
 /** Warnings about a step's configuration. Each is logged once per step. */
 export interface StepWarnings {
-  /** A `module.from` step whose policies leave part of the response unrestricted. */
-  unrestricted(call: Call): Promise<void>;
-  /** Step credentials that the module does not receive, and would miss without an error. */
-  withheldCredentials(
+  /** Warns about a `module.from` step whose policies leave part of the response unrestricted. */
+  warnIfUnrestricted(call: Call): Promise<void>;
+  /** Warns about step credentials that the module does not receive, which is otherwise silent. */
+  warnIfCredentialsWithheld(
     call: Call,
     source: ModuleSource,
     grants: Grants,
@@ -38,7 +38,7 @@ export function createStepWarnings(
   const checked = createLogOnce();
   const withheld = createLogOnce();
   return {
-    async unrestricted({ step, logger }) {
+    async warnIfUnrestricted({ step, logger }) {
       const { module } = step.input;
       if (module.kind !== "from" || !checked.shouldLog(stepId(step.input)))
         return;
@@ -50,7 +50,12 @@ export function createStepWarnings(
       );
     },
 
-    withheldCredentials({ step, request, logger }, source, grants, module) {
+    warnIfCredentialsWithheld(
+      { step, request, logger },
+      source,
+      grants,
+      module,
+    ) {
       if (request.credentials.length === 0) return;
       const names = withheldNames(
         credentialNames(request),
@@ -68,7 +73,7 @@ export function createStepWarnings(
         { module, credentials },
         grants.credentials.includes(ANY_CREDENTIAL)
           ? "step credentials are withheld, because a policy or the signed module manifest does not permit them"
-          : "the module does not get these credentials of its step: it has no manifest that requires them",
+          : "step credentials are withheld, because no module manifest requires them",
       );
     },
   };

@@ -5,18 +5,17 @@ import type { Loader } from "../loader/index.js";
 import type { Clock, Logger, ModuleSource } from "../common/ports.js";
 import { createRequestScope } from "../common/request-scope.js";
 
-/** How long a registry may take to say which module is meant. */
-const RESOLVE_BUDGET_MS = 600_000;
+/** Timeout for resolving a module reference. */
+const RESOLVE_TIMEOUT_MS = 600_000;
 /**
- * How long a module may take to be fetched and compiled. What bounds a compile is CPU time: on a busy node, or
- * with a tenth of a core, that may be many times as long by the clock.
+ * Timeout for downloading and compiling a module. Compiles are limited by CPU time, and on a busy
+ * node or with 10% of a core they take many times longer in wall-clock time.
  */
-const LOAD_BUDGET_MS = 3_600_000;
+const LOAD_TIMEOUT_MS = 3_600_000;
 
 /**
- * Loads modules into memory, as requests would that have no step credential.
- * One that cannot be loaded is logged: a request for it says why, and every other one is served.
- * Never rejects.
+ * Preloads modules into memory, like a request without step credentials. A module that fails to
+ * load is logged and does not affect the others; a request for it reports the error. Never rejects.
  */
 export async function warmModules(
   sources: readonly ModuleSource[],
@@ -34,16 +33,19 @@ export async function warmModules(
 ): Promise<void> {
   const warm = async (source: ModuleSource): Promise<void> => {
     const startedAtMs = clock.monotonicMs();
-    const within = (budgetMs: number) =>
-      createRequestScope({ deadlineAtMs: startedAtMs + budgetMs });
+    const scopeWithTimeout = (timeoutMs: number) =>
+      createRequestScope({ deadlineAtMs: startedAtMs + timeoutMs });
     try {
       const signature = await admission.demandSignature(source, logger);
       const { module } = await loader.resolve(
         source,
         { credentialOf: () => null, redirectFence: null, signature },
-        within(RESOLVE_BUDGET_MS),
+        scopeWithTimeout(RESOLVE_TIMEOUT_MS),
       );
-      const lease = await engine.load(module, within(LOAD_BUDGET_MS));
+      const lease = await engine.load(
+        module,
+        scopeWithTimeout(LOAD_TIMEOUT_MS),
+      );
       lease.release();
       const elapsedMs = Math.round(clock.monotonicMs() - startedAtMs);
       logger.info({ module: module.description, elapsedMs }, "module is warm");

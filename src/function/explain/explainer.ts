@@ -3,28 +3,32 @@ import type { LogFields, Logger } from "../../common/ports.js";
 import type { ScannedRequest } from "../request.js";
 import type { Explanation } from "./explanation.js";
 
-/** Who wants to know the way of requests. Never throws. */
+/** Selects the requests to trace, and receives their explanations. Never throws. */
 export interface Explainer {
   wants(request: ScannedRequest, xr: CompositeResource): boolean;
-  /** @param logFields whose request it was */
+  /** @param logFields identify the request */
   tell(explanation: Explanation, logFields: LogFields): void;
 }
 
 const ANNOTATION = "wasm.fn.crossplane.io/explain";
 const ANNOTATION_BYTES = Buffer.from(ANNOTATION);
-/** Up to here a search through all bytes is quicker than the way to the annotation. */
+/** Up to this request size, a byte search for the annotation is faster than a field lookup. */
 const MAX_SEARCHED_BYTES = 16 * 1024;
-/** Any tenant can set the annotation. A little more than a second: timers fire early, too. */
-const PAUSE_MS = 1_005;
+/**
+ * Rate limit, because any tenant can set the annotation. Slightly over 1 s, because timers can fire
+ * early.
+ */
+const LOG_INTERVAL_MS = 1_005;
 const MAX_STEPS = 10;
 
 /**
- * Logs the way of requests whose composite resource asks for it, one a second at most. The steps of a pipeline
- * come within milliseconds, and only the first would ever be told: those with other modules wait their turn.
+ * Logs the explanation of requests whose XR has the explain annotation, at most one per second. The
+ * steps of a pipeline arrive within milliseconds, so steps with other modules are queued. Otherwise
+ * only the first step would ever be logged.
  */
 export function createExplainLog(logger: Logger): Explainer {
-  /** The composite resource that is being told of; null = the last line is a second old. */
-  let turn: {
+  /** The XR whose steps are being logged; null = the last line is at least a second old. */
+  let current: {
     readonly xr: unknown;
     readonly sources: Set<string | null>;
   } | null = null;
@@ -33,11 +37,11 @@ export function createExplainLog(logger: Logger): Explainer {
   function writeNext(): void {
     const fields = waiting.shift();
     if (fields === undefined) {
-      turn = null;
+      current = null;
       return;
     }
     logger.info(fields, "request explained");
-    setTimeout(writeNext, PAUSE_MS).unref();
+    setTimeout(writeNext, LOG_INTERVAL_MS).unref();
   }
 
   return {
@@ -45,9 +49,13 @@ export function createExplainLog(logger: Logger): Explainer {
     tell(explanation, logFields) {
       const { xr } = logFields;
       const { source } = explanation;
-      turn ??= { xr, sources: new Set() };
-      const { sources } = turn;
-      if (turn.xr !== xr || sources.has(source) || sources.size === MAX_STEPS)
+      current ??= { xr, sources: new Set() };
+      const { sources } = current;
+      if (
+        current.xr !== xr ||
+        sources.has(source) ||
+        sources.size === MAX_STEPS
+      )
         return;
       sources.add(source);
       waiting.push({ ...logFields, ...explanation });
@@ -69,7 +77,7 @@ function isAnnotated(
   try {
     return textOf(xr.field(["metadata", "annotations", ANNOTATION])) === "true";
   } catch {
-    // Where that matters, the request is refused for it.
+    // If the step needs the XR's metadata, reading it fails the request elsewhere.
     return false;
   }
 }

@@ -20,27 +20,33 @@ import type {
 import type { Fatal } from "../fatal.js";
 import type { CacheOutcome } from "../response-cache/response-cache.js";
 
-/** The way of one request; null where it did not come that far. `docs/rolling-out.md` promises its fields. */
-export interface Explanation extends Ending {
-  /** As messages call it. */
+/**
+ * The trace of one request. A field is null if the request ended before its stage.
+ * `docs/rolling-out.md` documents the fields as stable.
+ */
+export interface Explanation extends RequestResult {
+  /** The module source, formatted as in error messages. */
   readonly source: string | null;
-  /** Where the composite resource names the module; null = the Input does. */
+  /** The XR field path that names the module; null = the Input names it. */
   readonly from: string | null;
-  /** What the policies said of the source. */
+  /** The policy decisions about the module source. */
   readonly fence: readonly Ruling[];
-  /** Of the module's bytes, and of the OCI manifest that names them. */
+  /** The digests of the module's bytes and of its OCI manifest. */
   readonly digest: Digest | null;
   readonly artifact: Digest | null;
   readonly cache: CacheTier | null;
   readonly manifest: Pick<ModuleManifest, "name" | "version"> | null;
-  /** What the manifest requires, and what the layers said that were asked. */
+  /**
+   * The module manifest's requirements, each with the decisions of the policy layers that evaluated
+   * it.
+   */
   readonly asks: readonly {
     readonly what: string;
     readonly rulings: readonly Ruling[];
   }[];
-  /** What the policies said of what the module wrote and asked Crossplane for. */
+  /** The policy decisions about the response's changes and required resources. */
   readonly answer: readonly Ruling[];
-  /** How many of `asks` and `answer` are not there, for they were too many. */
+  /** The number of entries dropped from `asks` and `answer` because of the length limit. */
   readonly omitted: number;
   readonly limits: RunLimits | null;
   readonly profile: ProfileName | null;
@@ -48,35 +54,35 @@ export interface Explanation extends Ending {
   readonly hidden: readonly string[];
   /** Null = the response cache was not used. */
   readonly responseCache: CacheOutcome | null;
-  /** The stages that it came to, in order. */
+  /** The duration of each stage that the request reached, in order. */
   readonly stagesMs: Readonly<Partial<Record<Stage, number>>>;
 }
 
 /** How a request ended. */
-export interface Ending {
+export interface RequestResult {
   readonly outcome: RequestOutcome;
-  /** Null = the runtime did not end it. */
+  /** The runtime's error code; null = the runtime reported no error. */
   readonly code: Fatal["code"] | null;
-  /** The fatal result, the runtime's or the module's. */
+  /** The message of the fatal result, from the runtime or the module. */
   readonly reason: string | null;
 }
 
-/** A policy's decision, for people. */
+/** A human-readable policy decision. */
 export interface Ruling extends Omit<PolicyDecision, "question"> {
   readonly action: string;
-  /** The parts of the question, such as `location=ghcr.io/acme/greeter`. */
+  /** The attributes of the authorization request, such as `location=ghcr.io/acme/greeter`. */
   readonly about: string;
 }
 
 type Stage =
   "input" | "source" | "resolve" | "grant" | "load" | "run" | "answer";
 
-/** Of each list: a module's author must not be able to fill the log. */
+/** Maximum length of each list, so that a module author cannot flood the log. */
 const MAX_LISTED = 32;
 const MAX_ABOUT_CHARS = 300;
 
-/** Collects what happens to one request. */
-export class Trail implements Witness {
+/** Collects the stages and policy decisions of one request. */
+export class RequestTrace implements Witness {
   readonly #clock: Clock;
   readonly #stagesMs: Partial<Record<Stage, number>> = {};
   readonly #decisions: (readonly [Stage, PolicyDecision])[] = [];
@@ -108,11 +114,11 @@ export class Trail implements Witness {
     this.#decisions.push([this.#stage, decision]);
   }
 
-  found(module: ResolvedModule): void {
+  setModule(module: ResolvedModule): void {
     this.#found = module;
   }
 
-  read(manifest: ModuleManifest | null): void {
+  setManifest(manifest: ModuleManifest | null): void {
     this.#manifest = manifest;
     this.begin("grant");
   }
@@ -121,15 +127,15 @@ export class Trail implements Witness {
     this.#cache = from;
   }
 
-  hid(path: string): void {
+  addHidden(path: string): void {
     this.#hidden.add(path);
   }
 
-  usedResponseCache(outcome: CacheOutcome): void {
+  setResponseCacheOutcome(outcome: CacheOutcome): void {
     this.#responseCache = outcome;
   }
 
-  /** Ends the stage before. */
+  /** Starts a stage, and records the duration of the previous one. */
   begin(stage: Stage): void {
     const nowMs = this.#clock.monotonicMs();
     this.#stagesMs[this.#stage] = Number((nowMs - this.#sinceMs).toFixed(2));
@@ -137,32 +143,35 @@ export class Trail implements Witness {
     this.#sinceMs = nowMs;
   }
 
-  end({ outcome, code, reason }: Ending): Explanation {
+  end({ outcome, code, reason }: RequestResult): Explanation {
     this.begin(this.#stage);
     const choice = this.#input?.module;
     const manifest = this.#manifest;
-    const allAsks = this.#asks();
-    const allOfAnswer = this.#decisionsIn("answer");
-    // What was refused is why somebody asks.
-    const asks = allAsks.filter(
+    const allRequirements = this.#requirements();
+    const responseDecisions = this.#decisionsIn("answer");
+    // Denials are always listed, because they are usually the reason for requesting an explanation.
+    const asks = allRequirements.filter(
       ({ rulings }, at) =>
         at < MAX_LISTED || rulings.some(({ allowed }) => !allowed),
     );
-    const answer = allOfAnswer
+    const answer = responseDecisions
       .filter(({ allowed }, at) => at < MAX_LISTED || !allowed)
-      .map(rulingOf);
+      .map(explainDecision);
     return {
       ...{ outcome, code, reason },
       source: this.#source && describeSource(this.#source),
       from: choice?.kind === "from" ? choice.pathText : null,
-      fence: this.#decisionsIn("source").map(rulingOf),
+      fence: this.#decisionsIn("source").map(explainDecision),
       digest: this.#found?.module.digest ?? null,
       artifact: this.#found?.imageDigest ?? null,
       cache: this.#cache,
       manifest: manifest && { name: manifest.name, version: manifest.version },
       ...{ asks, answer },
       omitted:
-        allAsks.length - asks.length + allOfAnswer.length - answer.length,
+        allRequirements.length -
+        asks.length +
+        responseDecisions.length -
+        answer.length,
       limits: this.#input?.limits ?? null,
       profile: this.#input?.profile ? "restricted" : null,
       hidden: [...this.#hidden].sort().slice(0, MAX_LISTED),
@@ -177,7 +186,7 @@ export class Trail implements Witness {
     );
   }
 
-  #asks(): Explanation["asks"] {
+  #requirements(): Explanation["asks"] {
     if (this.#manifest === null) return [];
     const decided = new Map(
       this.#decisionsIn("grant").map((one) => [
@@ -192,13 +201,18 @@ export class Trail implements Witness {
           .flatMap(
             (layer) => decided.get(JSON.stringify([layer, question])) ?? [],
           )
-          .map(rulingOf),
+          .map(explainDecision),
       }),
     );
   }
 }
 
-function rulingOf({ layer, question, allowed, rules }: PolicyDecision): Ruling {
+function explainDecision({
+  layer,
+  question,
+  allowed,
+  rules,
+}: PolicyDecision): Ruling {
   const { action, ...parts } = question;
   const about = Object.entries(parts)
     .filter(([, value]) => (value ?? "") !== "")

@@ -19,7 +19,7 @@ export type CacheOutcome = "hit" | MissOutcome;
 export interface CachedCall {
   readonly maxAgeMs: number;
   readonly grants: Grants;
-  /** Identifies the composite resource. It affects only what is evicted. */
+  /** Identifies the composite resource. Used only for eviction. */
   readonly xr: string;
   /** `meta.tag` of the request. */
   readonly tag: string;
@@ -27,7 +27,7 @@ export interface CachedCall {
 }
 
 export interface ResponseCache {
-  /** As {@link Engine.run}, but may return the response of an earlier run. */
+  /** Like {@link Engine.run}, but may return the response of an earlier run. */
   run(
     lease: ModuleLease,
     request: RunRequest,
@@ -57,7 +57,7 @@ export function createResponseCache(
       metrics.responseLookedUp(cached ? "hit" : "miss");
       if (cached) {
         call.onOutcome("hit");
-        // Without a `meta`, the caller adds one.
+        // A response without `meta` has no tag to replace; the caller adds one.
         return cached.ttlMs === null
           ? cached.bytes
           : withTag(cached.bytes, call.tag);
@@ -97,7 +97,7 @@ export function createResponseCache(
   };
 }
 
-/** Everything besides the request that a run can see. */
+/** The cache key's part for everything that a run can observe besides the request. */
 function contextOf(
   { digest }: ModuleLease,
   { limits, env }: RunRequest,

@@ -1,16 +1,16 @@
 /**
- * The entries of the response cache, and their eviction.
+ * Storage and eviction for the response cache.
  *
- * Crossplane polls in a cycle, so LRU would evict each entry just before it is needed. This store instead
- * evicts only entries that are unlikely to be used again, and refuses new ones when there are none. The exception
- * keeps it fair: a tenant takes room from whoever holds more than it would.
+ * Crossplane polls in a cycle, so LRU would evict each entry just before it is needed. This store
+ * instead evicts only entries that are unlikely to be used again, and refuses new ones when there
+ * are none. For fairness, a tenant may also evict entries of a tenant that uses more space.
  */
 import type { Clock, RequestHashes, Tenant } from "../../common/ports.js";
 import { largestUser } from "../../util/fair-share.js";
 
 export interface CachedResponse {
   readonly bytes: Uint8Array;
-  /** `meta.ttl`; null = it has no `meta`. */
+  /** `meta.ttl`; null = the response has no `meta`. */
   readonly ttlMs: number | null;
 }
 
@@ -30,11 +30,14 @@ interface Current {
   readonly entries: Set<Entry>;
 }
 
-/** Of an entry's objects, hashes and places in the maps. */
+/** The memory that an entry's objects, hashes and map slots use. */
 const ENTRY_OVERHEAD_BYTES = 1024;
 /** Crossplane calls a step up to six times in one reconcile, to resolve its requirements. */
 const MAX_ENTRIES_PER_STEP = 8;
-/** Longer than usual poll intervals. An entry's TTL can extend it. */
+/**
+ * Entries become evictable after this idle time, which exceeds usual poll intervals. A long TTL
+ * extends it.
+ */
 const MIN_IDLE_MS = 15 * 60_000;
 const SWEEP_INTERVAL_MS = 10_000;
 
@@ -43,11 +46,11 @@ export class ResponseStore {
   readonly #clock: Clock;
   readonly #onSize: (bytes: number) => void;
   readonly #entries = new Map<string, Entry>();
-  /** By XR. Every entry is either here or in {@link #evictable}. */
+  /** Entries by XR. Every entry is either here or in {@link #evictable}. */
   readonly #current = new Map<string, Current>();
   /** Superseded and idle entries, oldest first. They still hit until their space is needed. */
   readonly #evictable = new Set<Entry>();
-  /** The entries in {@link #current} again, by tenant. */
+  /** The entries of {@link #current}, indexed by tenant. */
   readonly #shares = new Map<
     Tenant,
     { bytes: number; readonly entries: Set<Entry> }
@@ -85,7 +88,7 @@ export class ResponseStore {
     expiresAtMs: number,
     tenant: Tenant = null,
   ): boolean {
-    // Two concurrent misses of one request.
+    // A concurrent miss for the same request already stored the entry.
     if (this.#entries.has(hashes.key)) return true;
     const sizeBytes = bytes.length + 2 * xr.length + ENTRY_OVERHEAD_BYTES;
     while (this.#bytes - this.#evictableBytes + sizeBytes > this.#maxBytes) {
@@ -98,7 +101,7 @@ export class ResponseStore {
       this.#delete(entry);
     }
     const entry: Entry = {
-      // A copy has no spare capacity, which the size would not count.
+      // Copy the bytes, so that the entry retains no spare capacity that `sizeBytes` omits.
       bytes: new Uint8Array(bytes),
       ttlMs,
       hashes,
@@ -114,7 +117,10 @@ export class ResponseStore {
     return true;
   }
 
-  /** The least recently used entry of the largest user, unless that would be `tenant` with its new entry. */
+  /**
+   * The least recently used entry of the tenant that uses the most space. Undefined if that would
+   * be `tenant` with its new entry.
+   */
   #entryOfLargerUser(tenant: Tenant, sizeBytes: number): Entry | undefined {
     const usage = new Map(
       Array.from(this.#shares, ([user, { bytes }]) => [user, bytes]),
@@ -126,7 +132,10 @@ export class ResponseStore {
     return oldest;
   }
 
-  /** Observed state includes resource versions, so an earlier one does not come back. */
+  /**
+   * Makes an XR's entries evictable when its observed state changes. That state includes resource
+   * versions, so it never recurs.
+   */
   #observe(xr: string, observed: string): void {
     const current = this.#current.get(xr);
     if (current === undefined || current.observed === observed) return;

@@ -20,10 +20,16 @@ import { EngineError } from "../../engine/index.js";
 import { FunctionError } from "../error.js";
 import { TimeoutBreaker } from "./timeout-breaker.js";
 
-/** Calls of a slow tenant that keep waiting, for loads and for runs each. */
+/**
+ * The number of a throttled tenant's calls that may keep waiting, separately for loads and for
+ * runs.
+ */
 const MAX_WAITING = 4;
 const SLOW_WAIT_MS = 5_000;
-/** Only runs this long make a long queue the tenant's own doing. A burst of quick ones is served. */
+/**
+ * A long queue is throttled only if the tenant's runs take this long. A burst of fast runs is
+ * served.
+ */
 const SLOW_RUN_MS = 1_000;
 /** How long a tenant stays throttled after its last slow load or run. */
 const COOLDOWN_MS = 10_000;
@@ -34,7 +40,10 @@ const MAX_TENANTS = 10_000;
 
 type Reason = Exclude<ThrottleReason, "cache-full" | "queue-full">;
 
-/** The same on every call and replica, because a changed status triggers a reconcile. */
+/**
+ * These texts are identical on every call and replica, because a changed status triggers a
+ * reconcile.
+ */
 const EXPLANATIONS: Record<Reason, string> = {
   "slow-load": `a module has been loading for more than ${SLOW_WAIT_MS / 1000} s, and ${MAX_WAITING} of its calls are already waiting; the load continues, and Crossplane will retry`,
   "slow-run": `its runs are slow, and ${MAX_WAITING} of its calls are already running or waiting; Crossplane will retry`,
@@ -44,10 +53,10 @@ const EXPLANATIONS: Record<Reason, string> = {
 
 /** One call of a tenant. It starts in the load phase. */
 export interface TenantCall {
-  /** Cancelled when the caller goes away, or the call is throttled. */
+  /** Cancelled when the caller cancels or the call is throttled. */
   readonly scope: RequestScope;
   /**
-   * The module is loaded, and the call waits for a run slot.
+   * Marks the call as waiting for a run slot, after its module has loaded.
    * @throws FunctionError tenant-throttled
    */
   enqueue(digest: Digest): void;
@@ -56,7 +65,7 @@ export interface TenantCall {
   requeued(): void;
   /** The error that replaces whatever a throttled call threw; null = it is not throttled. */
   throttled(): FunctionError | null;
-  /** @param thrown what the call failed with, if it did */
+  /** @param thrown the call's error, if it failed */
   end(thrown?: unknown): void;
 }
 
@@ -87,7 +96,7 @@ class TenantState {
   readonly metrics: Pick<Metrics, "tenantThrottled">;
   readonly breaker = new TimeoutBreaker();
   lastStartAtMs = -Infinity;
-  /** In order of arrival. */
+  /** The tenant's calls in order of arrival. */
   readonly #calls = new Set<Call>();
   #slowLoadAtMs = -Infinity;
   #slowRunAtMs = -Infinity;
@@ -120,7 +129,7 @@ class TenantState {
     this.#timer = undefined;
   }
 
-  /** Takes note of a call that has been in its phase for long. */
+  /** Records a slow load or run if the call has been in that phase for too long. */
   observe({ phase, sinceMs }: Call, nowMs: number): void {
     if (phase === "load" && nowMs - sinceMs >= SLOW_WAIT_MS)
       this.#slowLoadAtMs = nowMs;
@@ -129,7 +138,9 @@ class TenantState {
       this.#slowRunAtMs = nowMs;
   }
 
-  /** The runs that are queued when the breaker opens would time out as well. */
+  /**
+   * Records a timeout. If the breaker opens, throttles the queued runs, which would also time out.
+   */
   timedOut(digest: Digest, nowMs: number): void {
     this.breaker.timedOut(digest, nowMs);
     for (const call of this.#calls)
@@ -158,7 +169,7 @@ class TenantState {
     const hasWaitedLong = queued.some(
       ({ sinceMs }) => nowMs - sinceMs >= SLOW_WAIT_MS,
     );
-    // Its calls hold workers just the same when its runs cannot start at all.
+    // Runs that cannot start at all block Crossplane's workers just as slow runs do.
     if (hasWaitedLong && nowMs - this.lastStartAtMs >= SLOW_WAIT_MS)
       this.#slowRunAtMs = nowMs;
     if (nowMs - this.#slowRunAtMs >= COOLDOWN_MS) return;
@@ -251,7 +262,10 @@ class Call implements TenantCall {
   }
 }
 
-/** A run that the caller's deadline or cancellation ends early says nothing about the module. */
+/**
+ * Classifies a run for the breaker. A short run that ends by deadline or cancellation is
+ * inconclusive.
+ */
 function outcomeOf(
   thrown: unknown,
   runMs: number,

@@ -56,7 +56,10 @@ export class TimeoutBreaker {
     this.#lastOutcomes.set(digest, "timeout");
   }
 
-  /** The tenant's other, healthy modules prove nothing about the ones that time out. */
+  /**
+   * Closes the breaker, unless the module was already known to be healthy: its success does not
+   * show that the timeouts are fixed.
+   */
   endedInTime(digest: Digest): void {
     if (this.#lastOutcomes.get(digest) === "in-time") return;
     this.#lastOutcomes.set(digest, "in-time");

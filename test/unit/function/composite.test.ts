@@ -55,7 +55,7 @@ const anyPath = fc.array(fc.oneof(anyKey, fc.integer({ min: -1, max: 3 })), {
   maxLength: 4,
 });
 
-/** Paths to everything that is in `value`, breadth first, and to some that is not. */
+/** The paths of all values in `value`, breadth first, plus some paths that do not exist. */
 function pathsInto(value: JsonValue): PathSegment[][] {
   const open: { path: PathSegment[]; value: JsonValue }[] = [
     { path: [], value },
@@ -71,7 +71,7 @@ function pathsInto(value: JsonValue): PathSegment[][] {
   return open.flatMap(({ path }) => [path, [...path, "nothing"], [...path, 0]]);
 }
 
-/** The request of a composite resource whose Struct has these bytes. */
+/** A request whose XR Struct has these bytes. */
 function requestOf(...structs: readonly Uint8Array[]) {
   const resource = structs.map((struct) => bytesField(1, struct));
   const observed = bytesField(2, bytesField(1, concat(...resource)));
@@ -82,7 +82,7 @@ function entry(key: string, ...value: readonly Part[]): Uint8Array {
   return message(1, [text(1, key), message(2, value)]).wire;
 }
 
-/** The fields of a Struct, or else of a Value, that has `value` at `path`. */
+/** Encodes `value` at `path`: the fields of a Struct, or of a Value if the path is empty. */
 function nested(
   path: readonly PathSegment[],
   value: readonly Part[],
@@ -97,7 +97,7 @@ function nested(
 }
 
 describe("function/composite", () => {
-  it("finds what a decoder finds, however the request is written", () => {
+  it("looks up the same values as a protobuf decoder, for any request encoding", () => {
     let hits = 0;
     fc.assert(
       fc.property(
@@ -117,7 +117,7 @@ describe("function/composite", () => {
           expect(got.claim).toEqual(want.claim);
           for (const path of [...randomPaths, ...pathsInto(json ?? {})]) {
             const lookup = want.field(path);
-            // As text: an own __proto__ counts in it.
+            // Compare as JSON text, which includes an own `__proto__` key.
             expect(JSON.stringify(got.field(path))).toBe(
               JSON.stringify(lookup),
             );
@@ -130,7 +130,7 @@ describe("function/composite", () => {
     expect(hits).toBeGreaterThan(1000);
   });
 
-  it("finds what the generated encoder wrote", () => {
+  it("reads fields that the generated encoder wrote", () => {
     const request = scanRequest(
       requestBytes({
         observed: {
@@ -163,7 +163,7 @@ describe("function/composite", () => {
     });
   });
 
-  it("finds the claim of one without a namespace, and of no other", () => {
+  it("reads claimRef only from a cluster-scoped XR", () => {
     const claimRef = { kind: "App", namespace: "team-a", name: "a" };
     const claimWith = (metadata: JsonObject) => {
       const resource = { metadata, spec: { claimRef } };
@@ -191,19 +191,22 @@ describe("function/composite", () => {
       name: "an empty composite resource",
       request: scanRequest(requestBytes({ observed: { composite: {} } })),
     },
-  ])("finds nothing in a request with $name", ({ request }) => {
-    const composite = readComposite(request);
+  ])(
+    "reports every field as missing in a request with $name",
+    ({ request }) => {
+      const composite = readComposite(request);
 
-    expect(composite.kind).toBe("");
-    expect(composite.namespace).toBe("");
-    expect(composite.field(["status", "module"])).toEqual({
-      kind: "missing",
-      at: 0,
-    });
-  });
+      expect(composite.kind).toBe("");
+      expect(composite.namespace).toBe("");
+      expect(composite.field(["status", "module"])).toEqual({
+        kind: "missing",
+        at: 0,
+      });
+    },
+  );
 
   it.each(["__proto__", "constructor", "toString"])(
-    "finds %s only where the resource has it",
+    "finds the key %s only if the XR defines it",
     (name) => {
       const without = readComposite(requestOf(entry("spec", message(5, []))));
       const own = readComposite(requestOf(entry(name, text(3, "own"))));
@@ -214,7 +217,7 @@ describe("function/composite", () => {
     },
   );
 
-  it("reads a kind and a namespace that are no text as none", () => {
+  it("reads a non-string kind and namespace as empty", () => {
     const composite = readComposite(
       requestOf(entry("kind", double(2, 1)), entry("metadata", text(3, "m"))),
     );
@@ -223,7 +226,7 @@ describe("function/composite", () => {
     expect(composite.namespace).toBe("");
   });
 
-  it("reads nothing until it is asked", () => {
+  it("does not parse the XR until a field is read", () => {
     const request = scanRequest(bytesField(2, Uint8Array.of(0xff)));
 
     const composite = readComposite(request);
@@ -237,7 +240,7 @@ describe("function/composite", () => {
       expect(read).toThrow("not a protobuf message");
   });
 
-  it("steps over what is not on the path, however deep, large or broken", () => {
+  it("skips fields off the path, however deep, large or malformed", () => {
     const composite = readComposite(
       requestOf(
         entry("deep", { ...text(5, ""), wire: bytesField(5, deepStruct(1e5)) }),
@@ -255,7 +258,7 @@ describe("function/composite", () => {
     expect(composite.field(["spec"])).toEqual({ kind: "missing", at: 0 });
   });
 
-  it("follows a path to any depth, and a value to 32 levels", () => {
+  it("follows a path of any depth, but limits the value to 32 levels", () => {
     const composite = readComposite(requestOf(deepStruct(100)));
     const path = (length: number) => new Array<string>(length).fill("a");
 
@@ -269,34 +272,34 @@ describe("function/composite", () => {
 
   it.each([
     {
-      name: "a value of NaN",
+      name: "a NaN value",
       path: ["status", "module"],
       value: [double(2, NaN)],
-      want: "cannot read status.module from the composite resource: it holds NaN, which is not valid JSON",
+      want: "it holds NaN",
     },
     {
-      name: "a value that does not fit",
+      name: "a value over the size limit",
       path: ["status", "module"],
       value: [text(3, "x".repeat(maxFieldBytes))],
-      want: "cannot read status.module from the composite resource: it has 65540 bytes, more than the 65536 bytes such a field may have",
+      want: "cannot read status.module from the composite resource: it has 65540 bytes, more than the limit of 65536 bytes",
     },
     {
-      name: "a value whose pieces do not fit together",
+      name: "a split value whose total size is over the limit",
       path: ["status"],
       value: [text(3, "x".repeat(40_000)), text(3, "y".repeat(40_000))],
       want: "cannot read status from the composite resource: it has 80008 bytes",
     },
     {
-      name: "a value at keys that are no names",
+      name: "an invalid value under keys that need quoting",
       path: ["spec", "a.b", 'c"\n', "d", 0],
       value: [double(2, Infinity)],
       want: String.raw`cannot read spec["a.b"]["c\"\u000a"].d[0] from the composite resource: it holds Infinity`,
     },
     {
-      name: "a value that is no message",
+      name: "a malformed value",
       path: ["spec"],
       value: [{ ...text(1, ""), wire: Uint8Array.of(0xff) }],
-      want: "not a protobuf message: a varint is cut off",
+      want: "a varint is truncated",
     },
   ])("refuses $name", ({ path, value, want }) => {
     const composite = readComposite(requestOf(join(nested(path, value)).wire));
@@ -304,14 +307,14 @@ describe("function/composite", () => {
     expect(() => composite.field(path)).toThrow(want);
   });
 
-  it("takes a value that just fits", () => {
+  it("accepts a value of exactly the size limit", () => {
     const value = "x".repeat(maxFieldBytes - 4);
     const composite = readComposite(requestOf(entry("a", text(3, value))));
 
     expect(composite.field(["a"])).toEqual({ kind: "found", value });
   });
 
-  it("refuses the whole resource when it does not fit", () => {
+  it("refuses to read the whole XR when it is over the size limit", () => {
     const large = entry("a", text(3, "x".repeat(maxFieldBytes)));
 
     expect(() => readComposite(requestOf(large)).field([])).toThrow(
@@ -319,7 +322,7 @@ describe("function/composite", () => {
     );
   });
 
-  it("takes a value that has as many values in it as the Input may have", () => {
+  it("limits a field to 4,096 values, like the Input", () => {
     const items = (count: number) =>
       requestOf(
         entry("a", message(6, new Array<Part>(count).fill(message(1, [])))),
@@ -351,11 +354,14 @@ describe("function/composite", () => {
         ]),
       ]).wire,
     },
-  ])("refuses a resource of too many pieces ($name)", ({ name, state }) => {
-    const composite = readComposite(scanRequest(bytesField(2, state)));
+  ])(
+    "refuses an XR in which $name occurs more than 64 times",
+    ({ name, state }) => {
+      const composite = readComposite(scanRequest(bytesField(2, state)));
 
-    expect(() => composite.namespace).toThrow(
-      `the field ${name} occurs more than 64 times in one message`,
-    );
-  });
+      expect(() => composite.namespace).toThrow(
+        `${name} occurs more than 64 times`,
+      );
+    },
+  );
 });

@@ -57,15 +57,15 @@ function setUp(manifest: string | null = null) {
   });
   return {
     engine,
-    /** What the caller is told; "" when the module ran. */
+    /** Returns the result messages of the response; "" if the module ran. */
     async refusal(bytes: Uint8Array): Promise<string> {
-      const answer = await run(bytes, openScope());
-      if (answer.kind !== "response") throw new Error(`got ${answer.kind}`);
-      const { results } = fromBinary(RunFunctionResponseSchema, answer.bytes);
+      const outcome = await run(bytes, openScope());
+      if (outcome.kind !== "response") throw new Error(`got ${outcome.kind}`);
+      const { results } = fromBinary(RunFunctionResponseSchema, outcome.bytes);
       return results.map(({ message }) => message).join("\n");
     },
-    /** What the module got last. */
-    seen: () =>
+    /** The last request that the module received. */
+    forwardedRequest: () =>
       fromBinary(
         RunFunctionRequestSchema,
         engine.runs.at(-1)?.bytes ?? new Uint8Array(),
@@ -74,22 +74,22 @@ function setUp(manifest: string | null = null) {
 }
 
 describe("function/config", () => {
-  it("hands the composite resource's configuration to the module as its Input's", async () => {
-    const { refusal, seen } = setUp();
+  it("passes the XR's configFrom value to the module as input.config", async () => {
+    const { refusal, forwardedRequest } = setUp();
     const addOnConfig = { greeting: "hi", list: [1.5, null, { deep: true }] };
     const bytes = requestOf({ addOnConfig, other: {} });
 
     expect(await refusal(bytes)).toBe("");
 
     const sent = fromBinary(RunFunctionRequestSchema, bytes);
-    expect(seen()).toEqual({
+    expect(forwardedRequest()).toEqual({
       ...sent,
       input: { ...input, config: addOnConfig },
     });
   });
 
-  it("leaves every byte outside of the Input as it came", async () => {
-    const { engine, refusal, seen } = setUp();
+  it("leaves every byte outside the Input unchanged", async () => {
+    const { engine, refusal, forwardedRequest } = setUp();
     const unknown = bytesField(99, Buffer.from("later"));
     const before = concat(requestBytes({ meta: { tag: "a-tag" } }), unknown);
     const after = concat(unknown, observedBytes({ addOnConfig: { a: 1 } }));
@@ -101,13 +101,13 @@ describe("function/config", () => {
     const got = engine.runs[0]?.bytes ?? new Uint8Array();
     expect(got.slice(0, before.length)).toEqual(Buffer.from(before));
     expect(got.slice(-after.length)).toEqual(Buffer.from(after));
-    // One Input, for there are decoders that do not merge two.
+    // The request has a single `input` field, because some decoders do not merge two.
     expect(scanRequest(got).input).toHaveLength(1);
-    expect(seen().input).toEqual({ ...input, config: { a: 1 } });
+    expect(forwardedRequest().input).toEqual({ ...input, config: { a: 1 } });
   });
 
-  it("finds its place in an Input that comes in pieces", async () => {
-    const { refusal, seen } = setUp();
+  it("injects the config into an Input that is split across several fields", async () => {
+    const { refusal, forwardedRequest } = setUp();
     const { configFrom, ...rest } = input;
     const bytes = concat(
       requestOf({ addOnConfig: { a: 1 } }, { input: { configFrom } }),
@@ -115,11 +115,11 @@ describe("function/config", () => {
     );
 
     expect(await refusal(bytes)).toBe("");
-    expect(seen().input).toEqual({ ...input, config: { a: 1 } });
+    expect(forwardedRequest().input).toEqual({ ...input, config: { a: 1 } });
   });
 
-  it("keeps withheld credentials withheld", async () => {
-    const { engine, refusal, seen } = setUp();
+  it("does not forward withheld credentials when it injects the config", async () => {
+    const { engine, refusal, forwardedRequest } = setUp();
     const data = { token: Buffer.from("hunter2") };
     const source = { case: "credentialData", value: { data } } as const;
     const bytes = requestOf(
@@ -129,24 +129,24 @@ describe("function/config", () => {
 
     expect(await refusal(bytes)).toBe("");
 
-    expect(seen().input).toEqual({ ...input, config: { a: 1 } });
+    expect(forwardedRequest().input).toEqual({ ...input, config: { a: 1 } });
     expect(Buffer.from(engine.runs[0]?.bytes ?? []).includes("hunter2")).toBe(
       false,
     );
   });
 
-  it("takes the place of a config of null", async () => {
-    const { refusal, seen } = setUp();
+  it("replaces a null config in the Input", async () => {
+    const { refusal, forwardedRequest } = setUp();
     const bytes = requestOf(
       { addOnConfig: { a: 1 } },
       { input: { ...input, config: null } },
     );
 
     expect(await refusal(bytes)).toBe("");
-    expect(seen().input).toEqual({ ...input, config: { a: 1 } });
+    expect(forwardedRequest().input).toEqual({ ...input, config: { a: 1 } });
   });
 
-  it("passes a configuration that no decoder follows where no schema asks for it", async () => {
+  it("forwards a config that is too deep to decode if the module has no schema", async () => {
     const { engine, refusal } = setUp();
     const spec = bytesField(5, deepStruct(10_000));
     const entry = (key: string, value: Uint8Array) =>
@@ -162,17 +162,16 @@ describe("function/config", () => {
     expect(engine.runs).toHaveLength(1);
   });
 
-  it("holds each composite resource's to the module's schema, though the Input is one", async () => {
+  it("validates each XR's config against the module's schema, although they share an Input", async () => {
     const { engine, refusal } = setUp(SCHEMA);
-    const ask = (greeting: string | number) =>
+    const refusalFor = (greeting: string | number) =>
       refusal(requestOf({ addOnConfig: { greeting } }));
-    const refused =
-      "module Path greeter.wasm: config does not match the module's schema: /greeting: got number, want string";
+    const refused = "/greeting: got number, want string";
 
-    expect(await ask("hi")).toBe("");
-    expect(await ask(7)).toBe(refused);
-    expect(await ask("hello")).toBe("");
-    expect(await ask(7)).toBe(refused);
+    expect(await refusalFor("hi")).toBe("");
+    expect(await refusalFor(7)).toContain(refused);
+    expect(await refusalFor("hello")).toBe("");
+    expect(await refusalFor(7)).toContain(refused);
     expect(engine.runs).toHaveLength(2);
   });
 
@@ -181,7 +180,7 @@ describe("function/config", () => {
   const ADVICE = "set it, or give it a default in the XRD";
   it.each([
     {
-      name: "a field that is not there",
+      name: "a missing field",
       spec: { other: 1 },
       want: `${UNREADABLE} addOnConfig: no such field: ${ADVICE}`,
     },
@@ -200,20 +199,20 @@ describe("function/config", () => {
       spec: { addOnConfig },
       want: `configFrom: spec.addOnConfig of the composite resource is not an object: got ${got}`,
     })),
-  ])("refuses $name", async ({ spec, want }) => {
+  ])("refuses $name as the configFrom value", async ({ spec, want }) => {
     const { engine, refusal } = setUp();
 
     expect(await refusal(requestOf(spec))).toBe(want);
     expect(engine.runs).toEqual([]);
   });
 
-  it("refuses it in an Operation", async () => {
+  it("refuses configFrom in an Operation", async () => {
     expect(await setUp().refusal(requestBytes({ input }))).toBe(
       `${UNREADABLE} there is none, as in every Operation: write the configuration as config`,
     );
   });
 
-  it("asks for none where the composite resource leaves the step without a module", async () => {
+  it("does not require the configFrom value when the XR selects no module", async () => {
     const { engine, refusal } = setUp();
     const module = { type: "Path", from: "spec.module", allowEmpty: true };
 

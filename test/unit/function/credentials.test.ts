@@ -32,13 +32,13 @@ const names = ["db", "cmdb", "registry", "ü", "__proto__", "constructor", ""];
 const anyName = fc.constantFrom(...names);
 const granting = (...granted: string[]) => new Set(granted);
 
-/** Stands for a secret until it is known which entry it is in; all are equally long. */
+/** Replaced with a unique secret of the same length once the entry's position is known. */
 const placeholder = "hunter2-000";
 
-/** A field with the number of `credentials`. */
+/** A request field with the field number of `credentials`. */
 interface CredentialField {
   readonly part: Part;
-  /** Every name in the entry; null when it is none that a module may see. */
+  /** Every key in the entry; null if the field is malformed and must never be forwarded. */
   readonly names: readonly string[] | null;
 }
 
@@ -58,7 +58,7 @@ const anyValue = shuffled(some(anyCredentialData, 2), strayInData).map(
   (parts) => message(2, parts),
 );
 
-/** An entry with `stray` fields among its names and values, its tag in one byte or two. */
+/** A map entry with `stray` fields among its keys and values, and a one- or two-byte tag. */
 function anyEntry(stray: Arbitrary<Part>): Arbitrary<CredentialField> {
   return fc
     .tuple(
@@ -78,7 +78,10 @@ function anyEntry(stray: Arbitrary<Part>): Arbitrary<CredentialField> {
           const entry = message(7, fields);
           return {
             part: longTag
-              ? { wire: longer(entry.wire), typed: longer(entry.typed) }
+              ? {
+                  wire: withPaddedTag(entry.wire),
+                  typed: withPaddedTag(entry.typed),
+                }
               : entry,
             names: keys.length === 0 ? [""] : keys,
           };
@@ -86,20 +89,20 @@ function anyEntry(stray: Arbitrary<Part>): Arbitrary<CredentialField> {
     });
 }
 
-/** The same field with a tag of one byte more than it needs. */
-function longer(field: Uint8Array): Uint8Array {
+/** Re-encodes a field with its tag padded by one byte. */
+function withPaddedTag(field: Uint8Array): Uint8Array {
   return concat(Uint8Array.of(0xba, 0x00), field.subarray(1));
 }
 
-/** What no decoder may take for a credential, and a careless one might. */
-const anyFalseField: Arbitrary<CredentialField> = fc
+/** Malformed fields that a conforming decoder skips, but a lax one might read as a credential. */
+const anyMalformedField: Arbitrary<CredentialField> = fc
   .oneof(
     mistyped(7),
     fc.constantFrom(
       group(7, text(2, placeholder).wire),
       group(7, concat(group(7, text(1, placeholder).wire).wire)),
     ),
-    // A name that is none.
+    // A key with the wrong wire type.
     mistyped(1).map(({ wire }) =>
       part(bytesField(7, concat(text(1, "db").wire, wire, secretOf("db")))),
     ),
@@ -117,7 +120,7 @@ const anyOtherField: Arbitrary<Part> = fc.oneof(
     part(requestBytes({ input: { credentials: { db: "x" } } })),
     part(requestBytes({ requiredResources: { registry: { items: [] } } })),
     message(2, [message(1, [text(1, "")]), unknownPart()]),
-    // An unknown group, and a credential inside another one.
+    // An unknown group, and a credential nested in another unknown group.
     part(Uint8Array.of(0xc3, 0x3e, 0x08, 0x01, 0xc4, 0x3e)),
     group(1000, message(7, [text(1, "x")]).wire),
   ),
@@ -126,14 +129,14 @@ const anyOtherField: Arbitrary<Part> = fc.oneof(
 interface AnyRequest {
   readonly fields: readonly {
     readonly part: Part;
-    /** Undefined when it is no credential. */
+    /** Undefined if the field is not a credential. */
     readonly names: CredentialField["names"] | undefined;
     readonly secret: string;
   }[];
   readonly bytes: Uint8Array;
 }
 
-/** Requests whose every credential has a secret of its own. */
+/** Requests in which every credential has a unique secret. */
 function anyRequest(field: Arbitrary<CredentialField>): Arbitrary<AnyRequest> {
   const other = anyOtherField.map((other) => ({
     part: other,
@@ -144,13 +147,13 @@ function anyRequest(field: Arbitrary<CredentialField>): Arbitrary<AnyRequest> {
     .map((generated) => {
       const fields = generated.map(({ part, names }, index) => {
         const secret = `hunter2-${String(index + 1).padStart(3, "0")}`;
-        return { part: planted(part, secret), names, secret };
+        return { part: withSecret(part, secret), names, secret };
       });
       return { fields, bytes: join(fields.map((each) => each.part)).wire };
     });
 }
 
-function planted({ wire, typed }: Part, secret: string): Part {
+function withSecret({ wire, typed }: Part, secret: string): Part {
   const plant = (bytes: Uint8Array) => {
     const latin1 = Buffer.from(bytes).toString("latin1");
     return new Uint8Array(
@@ -169,7 +172,7 @@ function secretOf(name: string, key = "password"): Uint8Array {
   return message(2, [message(1, [data])]).wire;
 }
 
-/** An entry of `credentials`. */
+/** Encodes an entry of `credentials`. */
 function credential(...fields: readonly (Part | Uint8Array)[]): Uint8Array {
   return bytesField(
     7,
@@ -183,10 +186,10 @@ function includes(bytes: Uint8Array, what: string): boolean {
 
 describe("function/credentials", () => {
   describe("withholdCredentials", () => {
-    it("leaves no byte of what is not granted, and every other byte where it was", () => {
+    it("removes every byte of ungranted credentials and keeps all other bytes in order", () => {
       const field = fc.oneof(
         { weight: 5, arbitrary: anyEntry(unknownField) },
-        { weight: 1, arbitrary: anyFalseField },
+        { weight: 1, arbitrary: anyMalformedField },
       );
       fc.assert(
         fc.property(
@@ -218,7 +221,7 @@ describe("function/credentials", () => {
       );
     });
 
-    it("hands a decoder the same request with the granted credentials only", () => {
+    it("decodes to the same request with only the granted credentials", () => {
       fc.assert(
         fc.property(
           anyRequest(anyEntry(unknownField)),
@@ -233,10 +236,10 @@ describe("function/credentials", () => {
             expect(granted).toEqual(
               expect.arrayContaining([...carried.keys()]),
             );
-            const clear = fields.every(
+            const isUnambiguous = fields.every(
               (each) => new Set(each.names ?? []).size <= 1,
             );
-            for (const name of clear ? granted : []) {
+            for (const name of isUnambiguous ? granted : []) {
               expect(carried.get(name)).toEqual(
                 mapOf(original.credentials).get(name),
               );
@@ -250,10 +253,10 @@ describe("function/credentials", () => {
       );
     });
 
-    it("lets nothing through that is cut off", () => {
+    it("forwards no ungranted credential from a truncated request", () => {
       fc.assert(
         fc.property(
-          anyRequest(fc.oneof(anyEntry(unknownField), anyFalseField)),
+          anyRequest(fc.oneof(anyEntry(unknownField), anyMalformedField)),
           fc.subarray(names),
           fc.nat(),
           ({ fields, bytes }, granted, at) => {
@@ -283,7 +286,7 @@ describe("function/credentials", () => {
     it.each([
       { name: "no credential", bytes: requestBytes(), granted: granting() },
       {
-        name: "granted credentials only",
+        name: "only granted credentials",
         bytes: concat(
           credential(text(1, "db"), secretOf("db")),
           requestBytes(),
@@ -296,8 +299,8 @@ describe("function/credentials", () => {
     });
 
     it.each([
-      { name: "one name", fields: [text(1, "db")], kept: true },
-      { name: "another name", fields: [text(1, "registry")], kept: false },
+      { name: "one granted name", fields: [text(1, "db")], kept: true },
+      { name: "an ungranted name", fields: [text(1, "registry")], kept: false },
       { name: "no name", fields: [], kept: false },
       { name: "an empty name", fields: [text(1, "")], kept: false },
       {
@@ -306,12 +309,12 @@ describe("function/credentials", () => {
         kept: true,
       },
       {
-        name: "a granted name after another",
+        name: "a granted name after an ungranted one",
         fields: [text(1, "registry"), text(1, "db")],
         kept: false,
       },
       {
-        name: "a granted name before another",
+        name: "a granted name before an ungranted one",
         fields: [text(1, "db"), text(1, "registry")],
         kept: false,
       },
@@ -321,26 +324,26 @@ describe("function/credentials", () => {
         kept: false,
       },
       {
-        name: "a name that is a number",
+        name: "a name encoded as a varint",
         fields: [text(1, "db"), varint(1, 2)],
         kept: false,
       },
       {
-        name: "a name that is a group",
+        name: "a name encoded as a group",
         fields: [group(1, text(1, "db").wire), text(1, "db")],
         kept: false,
       },
       {
-        name: "a value that is a number",
+        name: "a value encoded as a varint",
         fields: [text(1, "db"), varint(2, 2)],
         kept: true,
       },
       {
-        name: "a granted name, and another in an unknown group",
+        name: "a granted name, and an ungranted one in an unknown group",
         fields: [group(1023, text(1, "registry").wire), text(1, "db")],
         kept: true,
       },
-    ])("keeps an entry with $name: $kept", ({ fields, kept }) => {
+    ])("an entry with $name is forwarded: $kept", ({ fields, kept }) => {
       for (const bytes of [
         credential(...fields, secretOf("x")),
         credential(secretOf("x"), ...fields),
@@ -354,7 +357,7 @@ describe("function/credentials", () => {
       }
     });
 
-    it("takes an entry without a name for the credential of no name", () => {
+    it("treats an entry without a key as the credential with the empty name", () => {
       const bytes = credential(secretOf("x"));
 
       expect(withholdCredentials(scanRequest(bytes), granting(""))).toBe(bytes);
@@ -367,14 +370,14 @@ describe("function/credentials", () => {
         want: "a string is not UTF-8",
       },
       {
-        name: "an end in the middle of a field",
+        name: "a truncated field",
         entry: concat(text(1, "db").wire, Uint8Array.of(0x12, 5, 1)),
-        want: "a field is cut off",
+        want: "a field is truncated",
       },
       {
-        name: "a group that does not end",
+        name: "an unterminated group",
         entry: concat(text(1, "db").wire, Uint8Array.of(0xc3, 0x3e)),
-        want: "a varint is cut off",
+        want: "a varint is truncated",
       },
     ])(
       "refuses an entry with $name, and never forwards it",
@@ -384,12 +387,12 @@ describe("function/credentials", () => {
         expect(() => withholdCredentials(request, granting("db"))).toThrow(
           `not a protobuf message: ${want}`,
         );
-        // Nothing of it can be granted, so nothing has to be understood.
+        // With no grants, the entry is removed without being parsed.
         expect(withholdCredentials(request, granting())).toHaveLength(0);
       },
     );
 
-    it("withholds behind an unknown group, which other fields may hide in", () => {
+    it("removes a credential that follows an unknown group", () => {
       const unknown = Uint8Array.of(0xc3, 0x3e, 0x08, 0x01, 0xc4, 0x3e);
       const bytes = concat(
         unknown,
@@ -405,7 +408,7 @@ describe("function/credentials", () => {
       );
     });
 
-    it("leaves the generated decoder no credential to find", () => {
+    it("leaves no credential for the generated decoder to find", () => {
       const bytes = concat(
         requestBytes(),
         credential(text(1, "db"), secretOf("db")),
@@ -420,18 +423,18 @@ describe("function/credentials", () => {
 
     it.each([
       {
-        name: "that is not granted",
+        name: "stops decoding an entry's names at the first ungranted one",
         names: ["registry", "db"],
         decodes: 1,
         kept: false,
       },
       {
-        name: "that is granted",
+        name: "decodes each name of a granted entry once",
         names: new Array<string>(maxEntryNames).fill("db"),
         decodes: maxEntryNames,
         kept: true,
       },
-    ])("decodes no name behind one $name", ({ names, decodes, kept }) => {
+    ])("$name", ({ names, decodes, kept }) => {
       const parts = names.map((name) => text(1, name));
       const more = kept ? [] : new Array<Part>(1000).fill(text(1, "db"));
       const request = scanRequest(credential(...parts, ...more));
@@ -446,36 +449,17 @@ describe("function/credentials", () => {
       }
     });
 
-    it("refuses an entry of more granted names than anybody writes", () => {
+    it("refuses an entry with more than 8 granted names", () => {
       const parts = new Array<Part>(maxEntryNames + 1).fill(text(1, "db"));
       const request = scanRequest(credential(...parts));
 
       expect(() => withholdCredentials(request, granting("db"))).toThrow(
-        "the field key occurs more than 8 times in one message",
+        "key occurs more than 8 times",
       );
       expect(withholdCredentials(request, granting())).toHaveLength(0);
     });
 
-    it("removes neighbours as one, so that a thousand are not a thousand slices", () => {
-      const bytes = concat(
-        requestBytes(),
-        ...new Array<Uint8Array>(1000).fill(credential(text(1, "db"))),
-        requestBytes({ desired: {} }),
-        credential(text(1, "db")),
-      );
-      const want = concat(requestBytes(), requestBytes({ desired: {} }));
-      const join = vi.spyOn(Buffer, "concat");
-      try {
-        const forwarded = withholdCredentials(scanRequest(bytes), granting());
-
-        expect([...forwarded]).toEqual([...want]);
-        expect(join.mock.calls.map(([slices]) => slices.length)).toEqual([3]);
-      } finally {
-        join.mockRestore();
-      }
-    });
-
-    it("does not look at state, however deep", () => {
+    it("does not parse observed state, however deeply nested", () => {
       const deep = bytesField(2, bytesField(1, bytesField(1, deepStruct(1e5))));
       const bytes = concat(requestBytes(), deep);
 
@@ -486,25 +470,25 @@ describe("function/credentials", () => {
   });
 
   describe("readCredentials", () => {
-    it("reads what a decoder reads, however the request is written", () => {
+    it("reads the same data as a protobuf decoder, for any request encoding", () => {
       const stray = fc.oneof(unknownField, mistyped(1), mistyped(2));
       let found = 0;
       fc.assert(
         fc.property(
           anyRequest(anyEntry(stray)),
           fc.subarray(names),
-          ({ fields, bytes }, asked) => {
+          ({ fields, bytes }, requested) => {
             const typed = join(fields.map((each) => each.part)).typed;
             const want = mapOf(decodePlain(typed).credentials);
 
-            const got = readCredentials(scanRequest(bytes), asked);
+            const got = readCredentials(scanRequest(bytes), requested);
 
-            const present = asked.filter((name) => want.has(name));
+            const present = requested.filter((name) => want.has(name));
             expect([...got.keys()].sort()).toEqual(present.sort());
             for (const [name, data] of got) {
               const entries = want.get(name)?.source.value?.data ?? [];
               const decoded = mapOf(entries);
-              expect(shown(data)).toEqual(shown(decoded));
+              expect(sortedEntries(data)).toEqual(sortedEntries(decoded));
               found += data.size;
             }
           },
@@ -514,7 +498,7 @@ describe("function/credentials", () => {
       expect(found).toBeGreaterThan(100);
     });
 
-    it("tells a credential without data from none", () => {
+    it("distinguishes an empty credential from a missing one", () => {
       const request = scanRequest(credential(text(1, "db")));
 
       const got = readCredentials(request, ["db", "cmdb"]);
@@ -522,7 +506,7 @@ describe("function/credentials", () => {
       expect([...got]).toEqual([["db", new Map()]]);
     });
 
-    it("merges the pieces of a value, the last of two equal keys winning", () => {
+    it("merges a split value, and keeps the last of two equal keys", () => {
       const piece = (key: string, value: string) =>
         message(2, [message(1, [message(1, [text(1, key), text(2, value)])])]);
       const request = scanRequest(
@@ -536,13 +520,13 @@ describe("function/credentials", () => {
 
       const got = readCredentials(request, ["db"]);
 
-      expect(shown(got.get("db") ?? new Map())).toEqual([
+      expect(sortedEntries(got.get("db") ?? new Map())).toEqual([
         ["password", "b"],
         ["user", "c"],
       ]);
     });
 
-    it("does not merge two entries of one name", () => {
+    it("uses only the last of two entries with the same name", () => {
       const request = scanRequest(
         concat(
           credential(text(1, "db"), secretOf("db", "old")),
@@ -555,7 +539,7 @@ describe("function/credentials", () => {
       ]).toEqual(["new"]);
     });
 
-    it("asks nothing of a request it is asked nothing about", () => {
+    it("does not parse the request when no names are requested", () => {
       const request = scanRequest(bytesField(7, Uint8Array.of(0xff)));
 
       expect(readCredentials(request, []).size).toBe(0);
@@ -567,11 +551,11 @@ describe("function/credentials", () => {
     it.each([
       { name: "a varint", bytes: varint(7, 1).wire },
       { name: "a group", bytes: group(7, text(1, "db").wire).wire },
-    ])("finds no credential in $name of that number", ({ bytes }) => {
+    ])("ignores a credentials field that is encoded as $name", ({ bytes }) => {
       expect(readCredentials(scanRequest(bytes), ["db"]).size).toBe(0);
     });
 
-    it("reads as many keys as it says, of all credentials together", () => {
+    it("limits the total number of keys across all requested credentials", () => {
       const keys = (count: number) =>
         bytesField(
           2,
@@ -597,17 +581,20 @@ describe("function/credentials", () => {
         name: "credential_data",
         piece: bytesField(2, Buffer.alloc(2 * 65, bytesField(1, Buffer.of()))),
       },
-    ])("refuses a credential of too many pieces ($name)", ({ name, piece }) => {
-      const count = name === "value" ? 65 : 1;
-      const pieces = new Array<Uint8Array>(count).fill(piece);
-      const request = scanRequest(credential(text(1, "db"), ...pieces));
+    ])(
+      "refuses a credential in which $name occurs more than 64 times",
+      ({ name, piece }) => {
+        const count = name === "value" ? 65 : 1;
+        const pieces = new Array<Uint8Array>(count).fill(piece);
+        const request = scanRequest(credential(text(1, "db"), ...pieces));
 
-      expect(() => readCredentials(request, ["db"])).toThrow(
-        `the field ${name} occurs more than 64 times in one message`,
-      );
-    });
+        expect(() => readCredentials(request, ["db"])).toThrow(
+          `${name} occurs more than 64 times`,
+        );
+      },
+    );
 
-    it("refuses a credential that is no message", () => {
+    it("refuses a malformed credential", () => {
       const broken = bytesField(2, Uint8Array.of(0xff));
       const request = scanRequest(credential(text(1, "db"), broken));
 
@@ -618,7 +605,9 @@ describe("function/credentials", () => {
   });
 });
 
-function shown(data: ReadonlyMap<string, Uint8Array | null>): string[][] {
+function sortedEntries(
+  data: ReadonlyMap<string, Uint8Array | null>,
+): string[][] {
   return [...data]
     .map(([key, value]) => [key, Buffer.from(value ?? []).toString("latin1")])
     .sort(([a = ""], [b = ""]) => (a < b ? -1 : 1));

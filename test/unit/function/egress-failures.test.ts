@@ -73,11 +73,11 @@ async function warnings(
 describe("function/run-function, a fatal result after a failed HTTP request", () => {
   it.each([
     {
-      name: "gives the reason",
+      name: "adds a warning with the egress error",
       want: [`${FATAL}; ${FAILED} ${FAILURE.error}`],
     },
     {
-      name: "does not repeat a reason that the module reported",
+      name: "does not repeat an egress error that the module already reported",
       message: `cannot fetch: ${FAILURE.error}`,
       want: [],
     },
@@ -87,12 +87,12 @@ describe("function/run-function, a fatal result after a failed HTTP request", ()
       want: [`${FATAL}; ${FAILED} ${FAILURE.summary}`],
     },
     {
-      name: "adds the reason to the claim's warning",
+      name: "adds the egress error to the claim's warning",
       isClaim: true,
       want: [`${FATAL}: NetworkError; ${FAILED} ${FAILURE.error}`],
     },
     {
-      name: "gives the claim a summary when it cannot see the module's message",
+      name: "gives the claim only a summary when the request has secrets",
       message: FAILURE.error,
       isClaim: true,
       hasSecrets: true,

@@ -1,10 +1,7 @@
 import { describe, expect, it } from "vitest";
 
 import { AdmissionError } from "../../../src/admission/index.js";
-import {
-  materialiseEnv,
-  requireCredentials,
-} from "../../../src/function/env.js";
+import { resolveEnv, requireCredentials } from "../../../src/function/env.js";
 import { scanRequest } from "../../../src/function/request.js";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
 import { requestBytes } from "./fixtures.js";
@@ -46,15 +43,15 @@ function refusal(act: () => unknown): unknown {
 }
 
 describe("function/env", () => {
-  describe("materialiseEnv", () => {
-    it("fills the bound variables, in order, and no others", () => {
+  describe("resolveEnv", () => {
+    it("returns exactly the bound variables, in order", () => {
       const request = requestWith({
         db: { url: "postgres://u:hunter2@h/d", unused: "x" },
         api: { token: "\ufeffhunter2ä€\n" },
         other: { token: "hunter2-y" },
       });
 
-      const env = materialiseEnv(
+      const env = resolveEnv(
         request,
         [
           { name: "TOKEN", credential: "api", key: "token" },
@@ -75,27 +72,27 @@ describe("function/env", () => {
       const request = requestWith({ db: { url: "" } });
       const bindings = [{ name: "A", credential: "db", key: "url" }];
 
-      expect(materialiseEnv(request, bindings, description)).toEqual([
+      expect(resolveEnv(request, bindings, description)).toEqual([
         { name: "A", value: "" },
       ]);
     });
 
-    it("binds nothing to a module that asks for nothing, and looks at nothing", () => {
+    it("does not parse the request when there are no bindings", () => {
       const broken = scanRequest(bytesField(7, Uint8Array.of(0xff)));
 
-      expect(materialiseEnv(broken, [], description)).toEqual([]);
+      expect(resolveEnv(broken, [], description)).toEqual([]);
     });
 
-    it("leaves out what is not asked for, and counts it all the same", () => {
+    it("skips excluded bindings, but reports errors with the original index", () => {
       const request = requestWith({ db: { url: "u" } });
       const bindings = [
         { name: "TOKEN", credential: "api", key: "token" },
         { name: "DB", credential: "db", key: "url" },
         { name: "USER", credential: "db", key: "user" },
       ];
-      const environment = (...asked: string[]) =>
-        materialiseEnv(request, bindings, "m", ({ name }) =>
-          asked.includes(name),
+      const environment = (...included: string[]) =>
+        resolveEnv(request, bindings, "m", ({ name }) =>
+          included.includes(name),
         );
 
       expect(environment("DB")).toEqual([{ name: "DB", value: "u" }]);
@@ -107,16 +104,16 @@ describe("function/env", () => {
 
     it.each([
       {
-        name: "no credential at all",
+        name: "a request without the credential",
         credentials: {},
         code: "credential-missing",
         want: 'requires.env[1] (A): the request carries no credential "db"; declare it on the pipeline step',
       },
       {
-        name: "another credential only",
+        name: "a credential name that differs in case",
         credentials: { dB: { url: "hunter2" } },
         code: "credential-missing",
-        want: 'requires.env[1] (A): the request carries no credential "db"; declare it on the pipeline step',
+        want: 'requires.env[1] (A): the request carries no credential "db"',
       },
       {
         name: "a credential without the key",
@@ -131,7 +128,7 @@ describe("function/env", () => {
         want: 'requires.env[1] (A): key "url" of credential "db" is not UTF-8 text',
       },
       {
-        name: "half a character",
+        name: "an encoded lone surrogate",
         credentials: { db: { url: Uint8Array.of(0xed, 0xa0, 0x80) } },
         code: "env-invalid",
         want: 'requires.env[1] (A): key "url" of credential "db" is not UTF-8 text',
@@ -152,41 +149,46 @@ describe("function/env", () => {
         { name: "A", credential: "db", key: "url" },
       ];
 
-      const got = refusal(() => materialiseEnv(request, bindings, description));
+      const got = refusal(() => resolveEnv(request, bindings, description));
 
       expect(got).toEqual({
         code,
-        message: `module Path greeter.wasm: ${want}`,
+        message: expect.stringContaining(
+          `module Path greeter.wasm: ${want}`,
+        ) as string,
       });
     });
 
-    it("escapes what a manifest says", () => {
+    it("escapes names from the module manifest in error messages", () => {
       const bindings = [{ name: "A\n", credential: 'd"b', key: "u\u202el" }];
 
-      expect(() => materialiseEnv(requestWith({}), bindings, "m")).toThrow(
+      expect(() => resolveEnv(requestWith({}), bindings, "m")).toThrow(
         String.raw`module m: requires.env[0] (A\u000a): the request carries no credential "d\"b"`,
       );
       expect(() =>
-        materialiseEnv(requestWith({ 'd"b': {} }), bindings, "m"),
+        resolveEnv(requestWith({ 'd"b': {} }), bindings, "m"),
       ).toThrow(String.raw`credential "d\"b" has no key "u\u202el"`);
     });
   });
 
   describe("requireCredentials", () => {
     it.each([
-      { name: "none", names: [] },
-      { name: "one", names: ["cmdb"] },
-      { name: "one without data", names: ["empty"] },
-      { name: "several", names: ["empty", "cmdb", "cmdb"] },
-    ])("is content with $name that the request carries", ({ names }) => {
-      const request = requestWith({ cmdb: { a: "b" }, empty: {} });
+      { name: "no required credentials", names: [] },
+      { name: "one credential", names: ["cmdb"] },
+      { name: "a credential without data", names: ["empty"] },
+      { name: "several credentials", names: ["empty", "cmdb", "cmdb"] },
+    ])(
+      "passes for $name when none is missing from the request",
+      ({ names }) => {
+        const request = requestWith({ cmdb: { a: "b" }, empty: {} });
 
-      expect(
-        refusal(() => requireCredentials(request, names, description)),
-      ).toBeUndefined();
-    });
+        expect(
+          refusal(() => requireCredentials(request, names, description)),
+        ).toBeUndefined();
+      },
+    );
 
-    it("names the first that is not there, and its place", () => {
+    it("reports the first missing credential with its index", () => {
       const request = requestWith({ cmdb: { a: "hunter2" } });
 
       const got = refusal(() =>

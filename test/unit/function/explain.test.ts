@@ -44,23 +44,27 @@ describe("function/explain", () => {
   it.each([
     { name: "the annotation", request: {}, want: 1 },
     {
-      name: "it in a large request",
+      name: "the annotation in a large request",
       request: { spec: { a: "x".repeat(1e5) } },
       want: 1,
     },
-    { name: "false", request: { annotations: { [KEY]: "false" } }, want: 0 },
     {
-      name: "one too long to read",
+      name: "the annotation set to false",
+      request: { annotations: { [KEY]: "false" } },
+      want: 0,
+    },
+    {
+      name: "an annotation that is too long to read",
       request: { annotations: { [KEY]: "x".repeat(1e5) } },
       want: 0,
     },
     {
-      name: "its name elsewhere",
+      name: "the annotation's key in another field",
       request: { annotations: {}, spec: { [KEY]: "true" } },
       want: 0,
     },
   ])(
-    "logs $want lines for $name, and runs the module as ever",
+    "logs $want lines for $name, and runs the module normally",
     async ({ request, want }) => {
       const { call, engine, lines } = serve();
 
@@ -71,7 +75,7 @@ describe("function/explain", () => {
     },
   );
 
-  it("explains a request that is refused", async () => {
+  it("explains a refused request", async () => {
     const { call, lines } = serve();
 
     await call({ input: { modul: {} } });
@@ -89,21 +93,21 @@ describe("function/explain", () => {
     ]);
   });
 
-  it("logs one a second, and has the other steps of that pipeline wait", async () => {
+  it("logs one explanation per second, and queues the other steps of the same XR", async () => {
     const { call, lines } = serve();
-    const told = () =>
+    const logged = () =>
       lines.map(({ fields }) => [fields["xr"], fields["source"]].join(" "));
 
     for (const name of ["a", "a", "b"]) await call({ name });
     await call({ input: { module: { type: "Path", path: "next.wasm" } } });
     vi.advanceTimersByTime(999);
-    expect(told()).toEqual(["X/a Path greeter.wasm"]);
+    expect(logged()).toEqual(["X/a Path greeter.wasm"]);
 
     vi.advanceTimersByTime(1_000);
     await call({ name: "b" });
     vi.advanceTimersByTime(100);
     await call({ name: "c" });
-    expect(told().slice(1)).toEqual([
+    expect(logged().slice(1)).toEqual([
       "X/a Path next.wasm",
       "X/c Path greeter.wasm",
     ]);

@@ -14,7 +14,7 @@ describe("function/fatal", () => {
     new EngineError("module-invalid", "m"),
     new FunctionError("input-missing", "m"),
     new LoaderError("module-dir-unset", "m"),
-  ])("calls $code permanent", (thrown) => {
+  ])("classifies $code as permanent", (thrown) => {
     expect(fatalFrom(thrown)).toEqual({
       code: thrown.code,
       message: "m",
@@ -36,7 +36,7 @@ describe("function/fatal", () => {
     new EngineError("run-error", "m"),
     new LoaderError("module-not-found", "m"),
     new LoaderError("module-unreadable", "m"),
-  ])("calls $code transient", (thrown) => {
+  ])("classifies $code as transient", (thrown) => {
     expect(fatalFrom(thrown)).toEqual({
       code: thrown.code,
       message: "m",
@@ -46,14 +46,14 @@ describe("function/fatal", () => {
   });
 
   it.each([
-    { name: "an error of ours nobody expected", thrown: new Error("hunter2") },
-    { name: "no error at all", thrown: "hunter2" },
-    { name: "nothing", thrown: undefined },
+    { name: "an unexpected error", thrown: new Error("hunter2") },
+    { name: "a thrown string", thrown: "hunter2" },
+    { name: "undefined", thrown: undefined },
     {
-      name: "a code that is not in the map",
+      name: "an unknown error code",
       thrown: new FunctionError("toString" as never, "hunter2"),
     },
-  ])("tells nothing of $name", ({ thrown }) => {
+  ])("reports $name as an internal error without details", ({ thrown }) => {
     expect(fatalFrom(thrown)).toEqual({
       code: "internal",
       message: "internal error of the function runtime: see its log",

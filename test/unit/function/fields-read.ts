@@ -2,7 +2,10 @@ import { expect, onTestFinished } from "vitest";
 
 import { WireReader } from "../../../src/function/protobuf/wire.js";
 
-/** Counts the protobuf fields that are read until the test ends. A spy would keep every call. */
+/**
+ * Counts the protobuf fields that are read until the test ends. A spy would retain every call in
+ * memory.
+ */
 export function countFieldsRead(): () => number {
   const { next } = WireReader.prototype;
   let count = 0;

@@ -52,12 +52,12 @@ const greeter: ModuleFile = {
 
 export interface FakeEngine extends Engine {
   readonly runs: RunRequest[];
-  /** Whether each load could have a snapshot taken. */
+  /** The `maySnapshot` argument of each load. */
   readonly snapshots: (boolean | undefined)[];
   readonly released: () => number;
 }
 
-/** An engine whose runs are `run`; it remembers what it was asked. */
+/** An engine that delegates runs to `run` and records its calls. */
 export function fakeEngine(
   run: (request: RunRequest, scope: RequestScope) => Promise<Uint8Array>,
 ): FakeEngine {
@@ -98,7 +98,7 @@ export function openScope(): RequestScope {
   return createRequestScope({ deadlineAtMs: Infinity });
 }
 
-/** A loader that finds the greeter whatever it is asked for, with or without a manifest. */
+/** A loader that resolves every source to the greeter module, with an optional manifest. */
 export function fakeLoader(
   manifest: ModuleManifestBytes | null = null,
 ): Loader {
@@ -137,7 +137,7 @@ export function testAdmission(
   });
 }
 
-/** Counters that remember what they were told. */
+/** Metrics that record each call in `counted`. */
 export function recordingMetrics(): Metrics & { readonly counted: string[] } {
   const counted: string[] = [];
   return {
@@ -159,7 +159,7 @@ export function recordingMetrics(): Metrics & { readonly counted: string[] } {
     tagResolved: (source) => counted.push(`tag ${source}`),
     blobLookedUp: (event) => counted.push(`blob ${event}`),
     cacheSwept: (cache) => counted.push(`swept ${cache}`),
-    presenceDecided: (answer) => counted.push(`presence ${answer}`),
+    presenceDecided: (presence) => counted.push(`presence ${presence}`),
     signedManifests: (state, count) => counted.push(`signed ${state} ${count}`),
     clientRefused: (refusal) => counted.push(`client ${refusal}`),
     requestRecorded: (outcome) => counted.push(`recorded ${outcome}`),
@@ -177,7 +177,7 @@ const testEgress = createEgress({
   rateBurst: 0,
 });
 
-/** The pipeline around `engine`, everything else real enough to let a request through. */
+/** The request pipeline around `engine`, with working defaults for every other dependency. */
 export function pipelineAround(
   engine: Engine,
   overrides: Partial<RunFunctionOptions> = {},
@@ -202,7 +202,7 @@ export const greeterInput: JsonObject = {
   module: { type: "Path", path: "greeter.wasm" },
 };
 
-/** RunFunctionRequest bytes. */
+/** Encodes a RunFunctionRequest. */
 export function requestBytes(
   init: MessageInitShape<typeof RunFunctionRequestSchema> = {
     meta: { tag: "a-tag" },
@@ -215,7 +215,7 @@ export function requestBytes(
   );
 }
 
-/** RunFunctionResponse bytes. */
+/** Encodes a RunFunctionResponse. */
 export function responseBytes(
   init: MessageInitShape<typeof RunFunctionResponseSchema>,
 ): Uint8Array {
@@ -229,10 +229,12 @@ export function concat(...parts: readonly Uint8Array[]): Uint8Array {
   return new Uint8Array(Buffer.concat(parts));
 }
 
-/** A Struct `{"a": {"a": …}}` whose encoding `levels` objects deep no decoder follows. */
+/**
+ * Encodes the Struct `{"a": {"a": …}}` nested `levels` deep, which may exceed any decoder's limit.
+ */
 export function deepStruct(levels: number): Uint8Array {
   const key = bytesField(1, new TextEncoder().encode("a"));
-  // From the inside out; sizes first, so that the bytes are written once.
+  // Build from the inside out and track only sizes, so that the bytes are copied once.
   const chunks: Uint8Array[] = [];
   let length = 0;
   for (let level = 0; level < levels; level++) {

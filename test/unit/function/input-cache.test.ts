@@ -45,11 +45,11 @@ function withConfig(config: JsonObject): JsonObject {
 }
 
 describe("function/input-cache", () => {
-  it("admits the same Input once, whatever else the requests hold", () => {
+  it("validates an identical Input once, whatever else the requests contain", () => {
     const { admit, read } = setUp();
 
     const first = read(asRequest(greeterInput, "one"));
-    // The Input lies elsewhere in other bytes, which themselves lie behind something else.
+    // Put the Input at another offset in a request that itself has a non-zero buffer offset.
     const padded = concat(
       new Uint8Array(5),
       asRequest(greeterInput, "another"),
@@ -63,7 +63,7 @@ describe("function/input-cache", () => {
     expect(admit).toHaveBeenCalledTimes(1);
   });
 
-  it("admits an Input that differs in one byte", () => {
+  it("validates an Input again if it differs in one byte", () => {
     const { admit, readInput } = setUp();
 
     const first = readInput(withConfig({ greeting: "\u00e9" }));
@@ -73,7 +73,7 @@ describe("function/input-cache", () => {
     expect(admit).toHaveBeenCalledTimes(2);
   });
 
-  it("hands out what nobody can change", () => {
+  it("returns a deeply frozen step", () => {
     const { readInput } = setUp();
 
     const step = readInput({ ...greeterInput, limits: { concurrency: 2 } });
@@ -82,7 +82,7 @@ describe("function/input-cache", () => {
       expect(Object.isFrozen(part)).toBe(true);
   });
 
-  it("does not remember a refusal", () => {
+  it("does not cache a refusal", () => {
     const { admit, readInput } = setUp();
     admit.mockImplementationOnce(() => {
       throw new AdmissionError("limit-exceeded", "too much");
@@ -97,7 +97,7 @@ describe("function/input-cache", () => {
     expect(admit).toHaveBeenCalledTimes(4);
   });
 
-  it("does not take an Input in two pieces for the same bytes in one", () => {
+  it("bypasses the cache for an Input that is split across two fields", () => {
     const { admit, read } = setUp();
     const whole = asRequest(greeterInput);
     const [range] = scanRequest(whole).input;
@@ -116,7 +116,7 @@ describe("function/input-cache", () => {
     expect(admit).toHaveBeenCalledTimes(3);
   });
 
-  it("knows a long Input again, and one that differs in its last byte", () => {
+  it("caches a large Input, and distinguishes one that differs in its last byte", () => {
     const { admit, readInput } = setUp();
     const long = (end: string) => ({
       ...greeterInput,
@@ -132,7 +132,7 @@ describe("function/input-cache", () => {
     expect(admit).toHaveBeenCalledTimes(2);
   });
 
-  it("holds no more than 8 MiB of them", () => {
+  it("caches at most 8 MiB of Inputs", () => {
     const { admit, readInput } = setUp();
     const large = (n: number) => ({
       ...greeterInput,
@@ -146,7 +146,7 @@ describe("function/input-cache", () => {
     expect(admit).toHaveBeenCalledTimes(10);
   });
 
-  it("forgets the Input used longest ago beyond 256", () => {
+  it("evicts the least recently used Input beyond 256 entries", () => {
     const { admit, readInput } = setUp();
     const numbered = (n: number) => readInput(withConfig({ n }));
     for (let n = 0; n < 256; n++) numbered(n);
@@ -160,7 +160,7 @@ describe("function/input-cache", () => {
     expect(admit).toHaveBeenCalledTimes(258);
   });
 
-  it("gives steps one key when module and limits are the same", () => {
+  it("gives steps the same concurrency key when their module and limits match", () => {
     const { readInput } = setUp();
     const key = (concurrency: number | null, path: string, config = {}) =>
       readInput({

@@ -78,27 +78,32 @@ describe("function minimum TTL", () => {
   });
 
   it.each([
-    { name: "raises 1 ms", own: ttl(0, 1_000_000), want: ttl(10) },
+    { name: "raises a TTL of 1 ms", own: ttl(0, 1_000_000), want: ttl(10) },
     {
-      name: "raises a TTL just below",
+      name: "raises a TTL just below the minimum",
       own: ttl(9, 999_999_999),
       want: ttl(10),
     },
     {
-      name: "raises seconds that negative nanos cancel",
+      name: "raises a TTL that negative nanos bring below the minimum",
       own: ttl(10, -999_999_999),
       want: ttl(10),
     },
     { name: "raises a negative TTL", own: ttl(-5), want: ttl(10) },
     { name: "keeps a longer TTL", own: ttl(10, 1), want: ttl(10, 1) },
-    { name: "keeps 0", own: ttl(0), want: ttl(0) },
+    { name: "keeps a TTL of 0", own: ttl(0), want: ttl(0) },
     {
       name: "keeps the TTL of a module that the Composition chose",
       input: greeterInput,
       own: ttl(1),
       want: ttl(1),
     },
-    { name: "is disabled by 0", minimum: 0n, own: ttl(1), want: ttl(1) },
+    {
+      name: "is disabled by a minimum of 0",
+      minimum: 0n,
+      own: ttl(1),
+      want: ttl(1),
+    },
   ])("$name", async ({ own, want, input, minimum = minModuleTtlNanos }) => {
     const call = pipeline(
       { meta: { tag: "own", ttl: own } },
@@ -168,7 +173,7 @@ describe("function step TTL", () => {
       want: 2,
     },
     { name: "replaces a TTL of 0", result: { meta: meta(0) }, want: 2 },
-    { name: "applies without a meta", result: {}, want: 2 },
+    { name: "applies to a response without meta", result: {}, want: 2 },
     {
       name: "applies to a fatal result",
       result: { meta: meta(60), results: fatal },
@@ -207,7 +212,7 @@ describe("function step TTL", () => {
       want: 0,
     },
     {
-      name: "is 0 for unmet requirements without a meta",
+      name: "is 0 for unmet requirements in a response without meta",
       result: { requirements },
       want: 0,
     },
@@ -305,7 +310,11 @@ describe("function claim warning", () => {
       result: trap,
       input: greeterInput,
     },
-    { name: "its fatal result", result: ownFatal, input: greeterInput },
+    {
+      name: "a fatal result from a module that the Composition chose",
+      result: ownFatal,
+      input: greeterInput,
+    },
     { name: "an invalid policy", input: withPolicy("permit") },
     {
       name: "an overloaded runtime",
@@ -318,7 +327,7 @@ describe("function claim warning", () => {
     expect(results).toMatchObject([{ severity: Severity.FATAL }]);
   });
 
-  it("repeats a chosen module's fatal result, unless the request has secrets", async () => {
+  it("repeats the fatal result of an XR-chosen module, unless the request has secrets", async () => {
     const resources = {
       db: { connectionDetails: { password: Buffer.from("hunter2") } },
     };
@@ -389,22 +398,25 @@ describe("function unrestricted module.from steps", () => {
         rule("permit", "setContext", 'when { context.change == "add" }'),
       want: [],
     },
-  ])("logs what is left by $name", async ({ policy, operator, want }) => {
-    const { logger, lines } = recordingLogger();
-    const compiled = operator
-      ? (await policies.compile(operator, "operator")).policy
-      : null;
+  ])(
+    "logs the response parts that remain unrestricted with $name",
+    async ({ policy, operator, want }) => {
+      const { logger, lines } = recordingLogger();
+      const compiled = operator
+        ? (await policies.compile(operator, "operator")).policy
+        : null;
 
-    await pipeline(
-      {},
-      { logger },
-      compiled,
-    )({
-      input: { ...fromInput, ...(policy && { compositionPolicy: policy }) },
-    });
+      await pipeline(
+        {},
+        { logger },
+        compiled,
+      )({
+        input: { ...fromInput, ...(policy && { compositionPolicy: policy }) },
+      });
 
-    expect(logged(lines)).toEqual(want);
-  });
+      expect(logged(lines)).toEqual(want);
+    },
+  );
 
   it("logs once per step, in whatever order Crossplane writes the Input", async () => {
     const { logger, lines } = recordingLogger();

@@ -15,7 +15,7 @@ import {
 
 import { file_run_function } from "../../../src/gen/run_function_pb.js";
 
-/** A request as {@link decodePlain} returns it, as far as tests look. */
+/** The fields of a {@link decodePlain} result that tests use. */
 export interface PlainRequest extends Message {
   readonly observed?: { readonly composite?: { readonly resource?: Struct } };
   readonly input?: Struct;
@@ -51,26 +51,26 @@ interface Value {
 }
 
 /**
- * Decodes a RunFunctionRequest with the generated code's library, but with every map as the list of
- * entry messages that it is on the wire. As a map, that library neither merges the pieces of an
- * entry's value nor skips what it does not know in an entry, and loses the key `__proto__`.
+ * Decodes a RunFunctionRequest with protobuf-es, but keeps every map as its list of entry messages.
+ * When protobuf-es decodes a map, it does not merge split values or skip unknown entry fields, and
+ * it drops the key `__proto__`.
  */
 export function decodePlain(bytes: Uint8Array): PlainRequest {
-  // A copy, so that what comes out never is a Buffer, which compares as another type.
+  // Copy to a plain Uint8Array, because a Buffer would not compare equal to one.
   return fromBinary(requestSchema, new Uint8Array(bytes)) as PlainRequest;
 }
 
-/** Whether two requests say the same, in fields that are not known, too. */
+/** Whether two requests are equal, including their unknown fields. */
 export function samePlain(a: PlainRequest, b: PlainRequest): boolean {
   return equals(requestSchema, a, b, { registry, unknown: true });
 }
 
-/** What a map holds: the last entry of each key. */
+/** Converts map entries to a Map, in which the last entry of each key wins. */
 export function mapOf<V>(entries: readonly Entry<V>[]): Map<string, V | null> {
   return new Map(entries.map(({ key, value }) => [key, value ?? null]));
 }
 
-/** A decoded Struct as JSON, `__proto__` being a key like any other. */
+/** Converts a decoded Struct to JSON, with `__proto__` as an ordinary key. */
 export function jsonOf(struct: Struct): JsonObject {
   const json = Object.create(null) as JsonObject;
   for (const [key, value] of mapOf(struct.fields))
@@ -111,7 +111,10 @@ function messageNamed(name: string) {
   return schema;
 }
 
-/** Without maps, and under another package: the library treats Google's in a way of its own. */
+/**
+ * Rewrites a descriptor without map options and under another package, because protobuf-es
+ * special-cases `google.protobuf`.
+ */
 function plain(proto: (typeof file_run_function)["proto"]): JsonObject {
   const json = JSON.stringify(toJson(FileDescriptorProtoSchema, proto));
   return JSON.parse(

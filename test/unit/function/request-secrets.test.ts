@@ -45,7 +45,10 @@ const applied = (object: JsonObject) =>
 const policies = createTestPolicyEngine();
 afterAll(() => policies.close());
 
-/** At the default level: debug lines record policy requests with the names that a module chose. */
+/**
+ * Drops debug lines, as the default level does, because they log policy requests with names that a
+ * module chose.
+ */
 const logger: Logger = {
   ...recordingLogger().logger,
   debug: () => undefined,

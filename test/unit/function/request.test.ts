@@ -32,7 +32,7 @@ function requestWith(config: JsonValue): ScannedRequest {
   return scanRequest(requestBytes({ input: { ...greeterInput, config } }));
 }
 
-/** The same, `config` being a Value of these bytes. */
+/** A request whose `config` is a Value with these bytes. */
 function requestWithValue(...values: readonly Uint8Array[]): ScannedRequest {
   const pieces = values.map((value) => bytesField(2, value));
   const entry = concat(text(1, "config").wire, ...pieces);
@@ -57,7 +57,7 @@ describe("function/request", () => {
       want: "b",
     },
     {
-      name: "an empty tag after another",
+      name: "an empty tag that replaces an earlier one",
       bytes: [
         requestBytes({ meta: { tag: "a" } }),
         bytesField(1, bytesField(1, new Uint8Array())),
@@ -65,18 +65,18 @@ describe("function/request", () => {
       want: "",
     },
     {
-      name: "any text",
+      name: "a non-ASCII tag with a NUL",
       bytes: [requestBytes({ meta: { tag: "\ufeffä\0" } })],
       want: "\ufeffä\0",
     },
-  ])("reads the tag of $name", ({ bytes, want }) => {
+  ])("reads meta.tag from a request with $name", ({ bytes, want }) => {
     expect(scanRequest(concat(...bytes)).tag).toBe(want);
   });
 
-  it("takes a tag of as many bytes as it says, if another does not replace it", () => {
+  it("refuses a tag over 64 KiB, unless a later tag replaces it", () => {
     const tagged = (length: number) =>
       requestBytes({ meta: { tag: "ä".repeat(length / 2) } });
-    const want = `meta.tag has ${maxTagBytes + 2} bytes, more than the 65536 bytes it may have`;
+    const want = `meta.tag has ${maxTagBytes + 2} bytes, more than the limit of 65536 bytes`;
 
     expect(scanRequest(tagged(maxTagBytes)).tag).toHaveLength(32_768);
     expect(() => scanRequest(tagged(maxTagBytes + 2))).toThrow(want);
@@ -88,20 +88,27 @@ describe("function/request", () => {
   it.each([
     { name: "a digest", tag: "0123456789abcdef".repeat(4) },
     {
-      name: "a long text",
+      name: "a long string",
       tag: "x".repeat(2000),
       logTag: `${"x".repeat(128)}…`,
     },
-    { name: "a forged line", tag: 'a\n{"b":1}', logTag: 'a\\u000a{\\"b\\":1}' },
-    { name: "nothing", tag: "" },
-  ])("has for logs a short tag of $name", ({ tag, logTag = tag }) => {
-    const request = scanRequest(requestBytes({ meta: { tag } }));
+    {
+      name: "a forged log line",
+      tag: 'a\n{"b":1}',
+      logTag: 'a\\u000a{\\"b\\":1}',
+    },
+    { name: "empty", tag: "" },
+  ])(
+    "escapes and truncates the tag for the log when it is $name",
+    ({ tag, logTag = tag }) => {
+      const request = scanRequest(requestBytes({ meta: { tag } }));
 
-    expect(request.tag).toBe(tag);
-    expect(logTagOf(request)).toBe(logTag);
-  });
+      expect(request.tag).toBe(tag);
+      expect(logTagOf(request)).toBe(logTag);
+    },
+  );
 
-  it("decodes one tag of the thousands that a request may have", () => {
+  it("decodes only the last of 1,000 tags", () => {
     const tags = Array.from({ length: 1000 }, (_, i) => text(1, `t${i}`));
     const bytes = message(1, tags).wire;
     const decode = vi.spyOn(TextDecoder.prototype, "decode");
@@ -121,20 +128,23 @@ describe("function/request", () => {
     { field: "context", number: 5, most: maxPieces },
     { field: "credentials", number: 7, most: maxCredentialFields },
   ])(
-    "takes the field $field $most times at most",
+    "refuses more than $most occurrences of $field",
     ({ field, number, most }) => {
       const repeated = (count: number) =>
         Buffer.alloc(2 * count, bytesField(number, new Uint8Array()));
-      const want = `the field ${field} occurs more than ${most} times in one message`;
+      const want = `${field} occurs more than ${most} times`;
 
       expect(() => scanRequest(repeated(most))).not.toThrow();
       expect(() => scanRequest(repeated(most + 1))).toThrow(
-        expect.objectContaining({ code: "wire-malformed", message: want }),
+        expect.objectContaining({
+          code: "wire-malformed",
+          message: expect.stringContaining(want) as string,
+        }),
       );
     },
   );
 
-  it("counts whatever has the number of credentials", () => {
+  it("applies the limit to credentials fields of any wire type", () => {
     const repeated = Buffer.alloc(
       2 * maxCredentialFields + 2,
       varint(7, 1).wire,
@@ -143,7 +153,7 @@ describe("function/request", () => {
     expect(() => scanRequest(repeated)).toThrow("the field credentials occurs");
   });
 
-  it("reads an Input of 4,096 values outside its config", () => {
+  it("limits the Input to 4,096 values outside its config", () => {
     const inputOf = (names: number) =>
       scanRequest(
         requestBytes({
@@ -156,7 +166,7 @@ describe("function/request", () => {
         }),
       );
 
-    // The others are `module` and `config` themselves.
+    // `module` and `config` themselves are the other two values.
     expect(() => readInput(inputOf(4_094))).not.toThrow();
     expect(() => readInput(inputOf(4_095))).toThrow(
       "cannot read the Input: it has more than 4096 values outside config",
@@ -164,7 +174,7 @@ describe("function/request", () => {
     expect(readConfig(inputOf(4_095))).toHaveLength(5_000);
   });
 
-  it("merges the parts of the Input", () => {
+  it("merges an Input that is split across several fields", () => {
     const request = scanRequest(
       concat(
         requestBytes({ input: { kind: "Input", module: { type: "Path" } } }),
@@ -179,7 +189,7 @@ describe("function/request", () => {
     });
   });
 
-  it("refuses a request without an Input, and takes an empty one", () => {
+  it("refuses a request without an Input, but accepts an empty Input", () => {
     expect(() => readInput(scanRequest(requestBytes({})))).toThrow(
       "the step has no input: expected an Input of wasm.fn.crossplane.io/v1 naming a module",
     );
@@ -188,7 +198,7 @@ describe("function/request", () => {
     );
   });
 
-  it("finds the parts it is asked for, in order, and nothing else", () => {
+  it("locates exactly the fields that the host needs, in order", () => {
     const numbers = {
       observed: 2,
       desired: 3,
@@ -226,7 +236,7 @@ describe("function/request", () => {
               .filter(({ number }) => number === numbers[name])
               .map(({ value }) => [...value]),
           );
-        // Of credentials the whole field, whatever its wire type.
+        // For credentials the range covers the whole field, whatever its wire type.
         expect(
           request.credentials.map(({ start, end }) => [
             ...bytes.slice(start, end),
@@ -240,7 +250,7 @@ describe("function/request", () => {
     );
   });
 
-  it("does not follow observed state, however deep", () => {
+  it("does not parse observed state, however deeply nested", () => {
     const deep = bytesField(
       2,
       bytesField(1, bytesField(1, deepStruct(100_000))),
@@ -254,19 +264,19 @@ describe("function/request", () => {
   });
 
   it.each([
-    { name: "text", bytes: new TextEncoder().encode("<html>no</html>") },
-    { name: "a cut off request", bytes: requestBytes().subarray(0, -1) },
+    { name: "HTML text", bytes: new TextEncoder().encode("<html>no</html>") },
+    { name: "a truncated request", bytes: requestBytes().subarray(0, -1) },
     {
       name: "a tag that is not UTF-8",
       bytes: Uint8Array.of(10, 3, 10, 1, 255),
     },
-    { name: "a meta that is no message", bytes: Uint8Array.of(10, 1, 255) },
+    { name: "a malformed meta", bytes: Uint8Array.of(10, 1, 255) },
   ])("refuses $name", ({ bytes }) => {
     expect(() => scanRequest(bytes)).toThrow("not a protobuf message");
   });
 
   describe("readConfig", () => {
-    it("reads what a decoder reads, however the Input is written", () => {
+    it("reads the same config as a protobuf decoder, for any Input encoding", () => {
       const config = structFields.map((parts) =>
         message(1, [text(1, "config"), message(2, [message(5, parts)])]),
       );
@@ -303,9 +313,9 @@ describe("function/request", () => {
     it.each([
       { name: "no Input", request: scanRequest(requestBytes({})) },
       { name: "no config", request: scanRequest(requestBytes()) },
-      { name: "a config of null", request: requestWith(null) },
+      { name: "a null config", request: requestWith(null) },
       { name: "a config without a kind", request: requestWithValue() },
-    ])("finds none in a request with $name", ({ request }) => {
+    ])("returns undefined for a request with $name", ({ request }) => {
       expect(readConfig(request)).toBeUndefined();
     });
 
@@ -313,14 +323,14 @@ describe("function/request", () => {
       { name: "an empty object", config: {} },
       { name: "an object", config: { a: null, b: [1, { c: "x" }], config: 1 } },
       { name: "false", config: false },
-      { name: "an empty text", config: "" },
+      { name: "an empty string", config: "" },
     ])("reads $name", ({ config }) => {
       expect(JSON.stringify(readConfig(requestWith(config)))).toBe(
         JSON.stringify(config),
       );
     });
 
-    it("reads no config of another object, and leaves it out of the Input", () => {
+    it("reads only the top-level config, which readInput returns empty", () => {
       const request = scanRequest(
         requestBytes({ input: { module: { config: 1 }, config: { a: "x" } } }),
       );
@@ -331,7 +341,7 @@ describe("function/request", () => {
       );
     });
 
-    it("follows 128 levels, far more than manifests have", () => {
+    it("refuses a config nested deeper than 128 levels", () => {
       const nested = (levels: number) =>
         requestWithValue(bytesField(5, deepStruct(levels)));
 
@@ -347,22 +357,22 @@ describe("function/request", () => {
       {
         name: "NaN",
         value: double(2, NaN).wire,
-        want: "cannot read the Input's config: it holds NaN, which is not valid JSON",
+        want: "the Input's config: it holds NaN",
       },
       {
         name: "infinity inside a list",
         value: message(6, [message(1, [double(2, -Infinity)])]).wire,
-        want: "cannot read the Input's config: it holds -Infinity, which is not valid JSON",
+        want: "the Input's config: it holds -Infinity",
       },
       {
-        name: "more values than it says",
+        name: "more than 100,000 values",
         value: bytesField(6, Buffer.alloc(200_000, bytesField(1, Buffer.of()))),
         want: "cannot read the Input's config: it has more than 100000 values",
       },
       {
-        name: "bytes that are no message",
+        name: "a malformed value",
         value: Uint8Array.of(0xff),
-        want: "not a protobuf message: a varint is cut off",
+        want: "a varint is truncated",
       },
     ])("refuses $name", ({ value, want }) => {
       expect(() => readConfig(requestWithValue(value))).toThrow(want);

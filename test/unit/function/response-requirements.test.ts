@@ -10,14 +10,14 @@ import { concat, requestBytes, responseBytes } from "./fixtures.js";
 const name = (text: string) => bytesField(1, new TextEncoder().encode(text));
 const empty = new Uint8Array();
 
-/** What is asked for, and the request field that would carry it. */
+/** Each Requirements field, and the request field that satisfies it. */
 const kinds = [
-  { asked: "extraResources", carried: "extraResources" },
-  { asked: "resources", carried: "requiredResources" },
-  { asked: "schemas", carried: "requiredSchemas" },
+  { required: "extraResources", provided: "extraResources" },
+  { required: "resources", provided: "requiredResources" },
+  { required: "schemas", provided: "requiredSchemas" },
 ] as const;
 
-function asking(field: string, ...names: string[]): Uint8Array {
+function requiring(field: string, ...names: string[]): Uint8Array {
   const selector = { apiVersion: "v1", kind: "ConfigMap" };
   const entries = names.map((each) => [each, selector] as const);
   return responseBytes({
@@ -25,7 +25,7 @@ function asking(field: string, ...names: string[]): Uint8Array {
   });
 }
 
-function carrying(field: string, ...names: string[]): Uint8Array {
+function providing(field: string, ...names: string[]): Uint8Array {
   const entries = names.map((each) => [each, {}] as const);
   return requestBytes({
     meta: { tag: "t" },
@@ -34,99 +34,120 @@ function carrying(field: string, ...names: string[]): Uint8Array {
 }
 
 describe("function/response-requirements", () => {
-  for (const { asked, carried } of kinds) {
+  for (const { required, provided } of kinds) {
     it.each([
-      { name: "not at all", request: carrying(carried), want: true },
+      { name: "no keys", request: providing(provided), want: true },
       {
-        name: "by another name",
-        request: carrying(carried, "b"),
+        name: "another key",
+        request: providing(provided, "b"),
         want: true,
       },
       {
-        name: "by a name that begins alike",
-        request: carrying(carried, "aa", ""),
+        name: "a key with the same prefix",
+        request: providing(provided, "aa", ""),
         want: true,
       },
-      { name: "by its name", request: carrying(carried, "a"), want: false },
       {
-        name: "among others",
-        request: carrying(carried, "b", "a", "c"),
+        name: "the required key",
+        request: providing(provided, "a"),
         want: false,
       },
-    ])(`knows whether ${asked} are carried: $name`, ({ request, want }) => {
-      expect(hasUnmetRequirements(asking(asked, "a"), request)).toBe(want);
-    });
+      {
+        name: "the required key among others",
+        request: providing(provided, "b", "a", "c"),
+        want: false,
+      },
+    ])(
+      `required ${required} are unmet ($want) when the request has $name`,
+      ({ request, want }) => {
+        expect(hasUnmetRequirements(requiring(required, "a"), request)).toBe(
+          want,
+        );
+      },
+    );
 
-    for (const other of kinds.filter((kind) => kind.carried !== carried)) {
-      it(`does not take ${other.carried} for ${asked}`, () => {
-        const request = carrying(other.carried, "a");
+    for (const other of kinds.filter((kind) => kind.provided !== provided)) {
+      it(`does not accept ${other.provided} for required ${required}`, () => {
+        const request = providing(other.provided, "a");
 
-        expect(hasUnmetRequirements(asking(asked, "a"), request)).toBe(true);
+        expect(hasUnmetRequirements(requiring(required, "a"), request)).toBe(
+          true,
+        );
       });
     }
   }
 
-  // One bit for each kind: asked for, and carried.
+  // Bit masks with one bit per kind.
   const subsets = [0, 1, 2, 3, 4, 5, 6, 7];
-  it.each(subsets.flatMap((ask) => subsets.map((carry) => ({ ask, carry }))))(
-    "wants every kind that is asked for: $ask of $carry",
-    ({ ask, carry }) => {
+  it.each(
+    subsets.flatMap((requiredMask) =>
+      subsets.map((providedMask) => ({ requiredMask, providedMask })),
+    ),
+  )(
+    "is met only if every required kind is provided: required mask $requiredMask, provided mask $providedMask",
+    ({ requiredMask, providedMask }) => {
       const chosen = (subset: number) =>
         kinds.filter((_, index) => (subset >> index) & 1);
       const response = concat(
-        ...chosen(ask).map(({ asked }) => asking(asked, "a")),
+        ...chosen(requiredMask).map(({ required }) => requiring(required, "a")),
       );
       const request = concat(
-        ...chosen(carry).map((kind) => carrying(kind.carried, "a")),
+        ...chosen(providedMask).map((kind) => providing(kind.provided, "a")),
       );
 
-      const isMet = (ask & carry) === ask;
+      const isMet = (requiredMask & providedMask) === requiredMask;
       expect(hasUnmetRequirements(response, request)).toBe(!isMet);
     },
   );
 
   it.each([
     { name: "no requirements", response: responseBytes({ desired: {} }) },
-    { name: "empty ones", response: responseBytes({ requirements: {} }) },
     {
-      name: "ones no decoder knows",
+      name: "empty requirements",
+      response: responseBytes({ requirements: {} }),
+    },
+    {
+      name: "an unknown Requirements field",
       response: bytesField(5, bytesField(15, name("a"))),
     },
     {
-      name: "a field of their number that is no message",
+      name: "a mistyped requirements field",
       response: Uint8Array.of(5 * 8, 1),
     },
     {
-      name: "a map of their number that is none",
+      name: "a mistyped selector map",
       response: bytesField(5, Uint8Array.of(2 * 8, 1)),
     },
-  ])("finds nothing unmet in $name", ({ response }) => {
+  ])("is false for a response with $name", ({ response }) => {
     expect(hasUnmetRequirements(response, requestBytes())).toBe(false);
   });
 
   it.each([
     {
-      name: "of an entry with two keys the last",
+      name: "the last of an entry's two keys wins",
       response: bytesField(5, bytesField(2, concat(name("a"), name("b")))),
-      request: carrying("requiredResources", "b"),
+      request: providing("requiredResources", "b"),
     },
     {
-      name: "an entry without a key as one of the empty name",
+      name: "an entry without a key has the empty key",
       response: bytesField(5, bytesField(2, empty)),
       request: bytesField(8, bytesField(2, empty)),
     },
     {
-      name: "requirements in several pieces",
-      response: concat(asking("resources", "a"), asking("resources", "b")),
-      request: carrying("requiredResources", "a", "b"),
+      name: "split requirements merge",
+      response: concat(
+        requiring("resources", "a"),
+        requiring("resources", "b"),
+      ),
+      request: providing("requiredResources", "a", "b"),
     },
     {
-      name: "a key behind its value",
-      response: asking("schemas", "a"),
+      name: "a key may follow its value",
+      response: requiring("schemas", "a"),
       request: bytesField(9, concat(bytesField(2, empty), name("a"))),
     },
     {
-      name: "a name that is no text",
+      name: "a key need not be UTF-8",
       response: bytesField(
         5,
         bytesField(2, bytesField(1, Uint8Array.of(0xff))),
@@ -134,27 +155,27 @@ describe("function/response-requirements", () => {
       request: bytesField(8, bytesField(1, Uint8Array.of(0xff))),
     },
     {
-      name: "what was looked for and not found",
-      response: asking("resources", "a"),
+      name: "a key without items is provided",
+      response: requiring("resources", "a"),
       request: bytesField(8, name("a")),
     },
-  ])("reads as decoders do: $name", ({ response, request }) => {
+  ])("matches keys as a decoder does: $name", ({ response, request }) => {
     expect(hasUnmetRequirements(response, request)).toBe(false);
-    expect(hasUnmetRequirements(response, carrying("context"))).toBe(true);
+    expect(hasUnmetRequirements(response, providing("context"))).toBe(true);
   });
 
   it.each([
     {
-      name: "a response that is cut off",
+      name: "a truncated response",
       response: bytesField(5, Uint8Array.of(0x0a)),
-      request: carrying("requiredResources", "a"),
+      request: providing("requiredResources", "a"),
     },
     {
-      name: "a request that is",
-      response: asking("resources", "a"),
+      name: "a truncated request",
+      response: requiring("resources", "a"),
       request: bytesField(8, concat(name("a"), Uint8Array.of(0x12))),
     },
-  ])("takes for unmet $name", ({ response, request }) => {
+  ])("treats requirements as unmet for $name", ({ response, request }) => {
     expect(hasUnmetRequirements(response, request)).toBe(true);
   });
 
@@ -165,21 +186,21 @@ describe("function/response-requirements", () => {
       response: (count: number) =>
         bytesField(5, Buffer.alloc(entry.length * count, entry)),
       request: () => bytesField(8, empty),
-      // With the field that holds them.
+      // The enclosing field is the 100,000th.
       last: 99_999,
     },
     {
       name: "a request",
-      response: () => asking("resources", "a"),
+      response: () => requiring("resources", "a"),
       request: (count: number) =>
         concat(
           Buffer.alloc(entry.length * count, entry),
           bytesField(8, name("a")),
         ),
-      // With the last one and its key.
+      // The matching entry and its key are the last two fields.
       last: 99_998,
     },
-  ])("looks at 100,000 fields of $name", ({ response, request, last }) => {
+  ])("scans at most 100,000 fields of $name", ({ response, request, last }) => {
     const isUnmet = (count: number) =>
       hasUnmetRequirements(response(count), request(count));
 
@@ -188,7 +209,7 @@ describe("function/response-requirements", () => {
   });
 
   it("stops reading millions of fields at the limit", () => {
-    const response = asking("resources", "a");
+    const response = requiring("resources", "a");
     const entries = Buffer.alloc(entry.length * 2_000_000, entry);
 
     const fieldsRead = countFieldsRead();
@@ -198,21 +219,26 @@ describe("function/response-requirements", () => {
     expect(fieldsRead()).toBeLessThan(500_000);
   });
 
-  it("does not look at a request for an answer with a meta, or without requirements", () => {
+  it("does not read the request for a response with meta or without requirements", () => {
     const request = {
       ...scanRequest(requestBytes()),
       get bytes(): Uint8Array {
-        throw new Error("looked at");
+        throw new Error("request was read");
       },
     };
     const finish = (response: Uint8Array) =>
       finishResponse(response, { request, ttlNanos: 1n }, "Path a.wasm");
 
-    expect(() => finish(asking("resources", "a"))).toThrow("looked at");
+    expect(() => finish(requiring("resources", "a"))).toThrow(
+      "request was read",
+    );
     expect(() => finish(responseBytes({ desired: {} }))).not.toThrow();
     expect(() =>
       finish(
-        concat(asking("resources", "a"), responseBytes({ meta: { tag: "" } })),
+        concat(
+          requiring("resources", "a"),
+          responseBytes({ meta: { tag: "" } }),
+        ),
       ),
     ).not.toThrow();
   });

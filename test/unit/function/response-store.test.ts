@@ -31,7 +31,7 @@ function call(
   return false;
 }
 
-/** One poll interval. Returns the share of XRs for which `reconcile` reports a hit. */
+/** Simulates one poll interval. Returns the fraction of XRs for which `reconcile` reports a hit. */
 function cycle(
   count: number,
   reconcile = (index: number) => call(`xr-${index}`),
@@ -47,7 +47,7 @@ function cycle(
 
 describe("ResponseStore", () => {
   it.each([1, 10])(
-    "keeps half of a working set of twice its size, polled every %i minutes",
+    "hits 50% of a working set twice the cache size, polled every %i minutes",
     (minutes) => {
       const rates = Array.from({ length: 5 }, () =>
         cycle(200, undefined, minutes * MINUTE_MS),
@@ -102,7 +102,7 @@ describe("ResponseStore", () => {
     expect(reconcile()).not.toContain(false);
   });
 
-  it("replaces the entries of edited XRs at once when it is full", () => {
+  it("replaces the entries of edited XRs immediately when the cache is full", () => {
     cycle(100);
     const edited = () =>
       cycle(100, (index) => call(`xr-${index}`, { observed: "edited" }));
@@ -140,7 +140,7 @@ describe("ResponseStore", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it("refuses a response larger than itself without evicting anything", () => {
+  it("refuses a response larger than the cache without evicting anything", () => {
     call("xr", { observed: "old" });
     call("xr", { observed: "new" });
     const huge = { bytes: new Uint8Array(MAX_BYTES), ttlMs: null };
@@ -189,7 +189,7 @@ describe("ResponseStore tenants", () => {
     },
   );
 
-  it("two large tenants settle at half each", () => {
+  it("two large tenants converge to half of the cache each", () => {
     for (let round = 0; round < 3; round++)
       for (const tenant of ["a", "b"]) poll(tenant, 200);
 

@@ -65,19 +65,19 @@ describe("function/response", () => {
     { name: "a meta", bytes: responseBytes({ meta: { tag: "own" } }) },
     { name: "an empty meta", bytes: bytesField(1, new Uint8Array()) },
     {
-      name: "a meta behind everything else",
+      name: "a meta as its last field",
       bytes: concat(
         responseBytes({ desired: { resources: { a: {} } } }),
         bytesField(1023, Uint8Array.of(1)),
         responseBytes({ meta: { ttl: { seconds: 5n } } }),
       ),
     },
-  ])("returns an answer with $name as it is", ({ bytes }) => {
+  ])("returns a response with $name unchanged", ({ bytes }) => {
     expect(finishResponse(bytes, meta, description)).toBe(bytes);
   });
 
   it.each([
-    { name: "nothing", bytes: new Uint8Array() },
+    { name: "no fields", bytes: new Uint8Array() },
     {
       name: "desired state and an unknown field",
       bytes: concat(
@@ -86,70 +86,82 @@ describe("function/response", () => {
       ),
     },
     {
-      name: "a field 1 that no decoder takes for a meta",
+      name: "a mistyped meta field",
       bytes: new BinaryWriter().tag(1, WireType.Varint).uint32(1).finish(),
     },
-  ])("puts a meta behind $name", ({ bytes }) => {
-    const answer = finishResponse(bytes, meta, description);
+  ])("appends a meta to a response with $name", ({ bytes }) => {
+    const response = finishResponse(bytes, meta, description);
 
-    expect(answer.subarray(0, bytes.length)).toEqual(Buffer.from(bytes));
-    expect(decode(answer.subarray(bytes.length)).meta).toMatchObject({
+    expect(response.subarray(0, bytes.length)).toEqual(Buffer.from(bytes));
+    expect(decode(response.subarray(bytes.length)).meta).toMatchObject({
       tag: "t",
       ttl: { seconds: 61n, nanos: 1 },
     });
   });
 
   it.each([
-    { name: "a long one", tag: "f".repeat(64), ttlNanos: 60_000_000_000n },
     {
-      name: "one longer than 127 bytes",
+      name: "a 64-character tag",
+      tag: "f".repeat(64),
+      ttlNanos: 60_000_000_000n,
+    },
+    {
+      name: "a tag longer than 127 bytes",
       tag: "\u00e9".repeat(70),
       ttlNanos: 1n,
     },
     { name: "no tag and no TTL", tag: "", ttlNanos: 0n },
     {
-      name: "the longest TTL a flag can hold",
+      name: "the longest TTL that a flag allows",
       tag: "t",
       ttlNanos: 2n ** 63n - 1n,
     },
-  ])("writes a meta as any decoder reads it: $name", ({ tag, ttlNanos }) => {
-    const request = scanRequest(requestBytes({ meta: { tag } }));
+  ])(
+    "encodes a meta that the generated decoder reads: $name",
+    ({ tag, ttlNanos }) => {
+      const request = scanRequest(requestBytes({ meta: { tag } }));
 
-    const answer = finishResponse(
-      new Uint8Array(),
-      { request, ttlNanos },
-      description,
-    );
+      const response = finishResponse(
+        new Uint8Array(),
+        { request, ttlNanos },
+        description,
+      );
 
-    const { meta: read } = decode(answer);
-    expect(read?.tag).toBe(tag);
-    const { seconds, nanos } = read?.ttl ?? { seconds: -1n, nanos: -1 };
-    expect(seconds * 1_000_000_000n + BigInt(nanos)).toBe(ttlNanos);
-    expect(decode(answer)).toMatchObject({ results: [], conditions: [] });
-  });
+      const { meta: read } = decode(response);
+      expect(read?.tag).toBe(tag);
+      const { seconds, nanos } = read?.ttl ?? { seconds: -1n, nanos: -1 };
+      expect(seconds * 1_000_000_000n + BigInt(nanos)).toBe(ttlNanos);
+      expect(decode(response)).toMatchObject({ results: [], conditions: [] });
+    },
+  );
 
   it.each([
-    { name: "a TTL", own: 5n, carried: [], want: 5n },
-    { name: "no TTL, but a meta", own: null, carried: [], want: undefined },
+    { name: "its own TTL is kept", own: 5n, provided: [], want: 5n },
     {
-      name: "no meta, and asks for more",
+      name: "a meta without a TTL is kept",
+      own: null,
+      provided: [],
+      want: undefined,
+    },
+    {
+      name: "0 without a meta if no requirement is met",
       own: undefined,
-      carried: [],
+      provided: [],
       want: 0n,
     },
     {
-      name: "no meta, and asks for more than it got",
+      name: "0 without a meta if only some requirements are met",
       own: undefined,
-      carried: ["a"],
+      provided: ["a"],
       want: 0n,
     },
     {
-      name: "no meta, and asks for what it got",
+      name: "the default without a meta if all requirements are met",
       own: undefined,
-      carried: ["a", "b"],
+      provided: ["a", "b"],
       want: 61n,
     },
-  ])("keeps an answer with requirements as long as it may: $name", (row) => {
+  ])("TTL of a response with requirements: $name", (row) => {
     const selector = { apiVersion: "v1", kind: "ConfigMap" };
     const bytes = responseBytes({
       requirements: { resources: { a: selector, b: selector } },
@@ -162,15 +174,15 @@ describe("function/response", () => {
     const request = scanRequest(
       requestBytes({
         requiredResources: Object.fromEntries(
-          row.carried.map((name) => [name, {}]),
+          row.provided.map((name) => [name, {}]),
         ),
       }),
     );
 
-    const answer = finishResponse(bytes, { ...meta, request }, description);
+    const response = finishResponse(bytes, { ...meta, request }, description);
 
-    expect(decode(answer).meta?.ttl?.seconds).toBe(row.want);
-    expect(decode(answer).requirements).toEqual(decode(bytes).requirements);
+    expect(decode(response).meta?.ttl?.seconds).toBe(row.want);
+    expect(decode(response).requirements).toEqual(decode(bytes).requirements);
   });
 
   const blob = (bytes: number) => ({
@@ -187,7 +199,7 @@ describe("function/response", () => {
     });
   };
 
-  it("returns as much as Crossplane can receive, and not a byte more", () => {
+  it("accepts a response of exactly 4 MiB, and refuses one byte more", () => {
     const largest = sized(maxReceivableBytes);
 
     expect(largest.length).toBe(maxReceivableBytes);
@@ -199,24 +211,24 @@ describe("function/response", () => {
     );
   });
 
-  it("counts the meta it appends", () => {
+  it("includes the appended meta in the size limit", () => {
     const bytes = bytesField(1023, new Uint8Array(maxReceivableBytes - 6));
 
     expect(bytes.length).toBe(maxReceivableBytes);
     expect(() => finishResponse(bytes, meta, description)).toThrow(
-      "more than the 4194304 bytes Crossplane can receive",
+      "more than the 4194304 bytes",
     );
   });
 
   describe("with a warning", () => {
-    const warning = "ghcr.io/a/b:v1: no answer";
+    const warning = "ghcr.io/a/b:v1: no response";
     const result = responseBytes({
       results: [{ severity: Severity.WARNING, message: warning }],
     });
     const finish = (bytes: Uint8Array, text = warning) =>
       finishResponse(bytes, meta, description, [text]);
 
-    it("puts it behind the module's own bytes", () => {
+    it("appends the warning after the module's bytes", () => {
       const bytes = responseBytes({
         meta: { tag: "own" },
         results: [{ severity: Severity.NORMAL, message: "greeted" }],
@@ -229,7 +241,7 @@ describe("function/response", () => {
       ]);
     });
 
-    it("puts it behind the meta that the module did not give", () => {
+    it("appends the warning after the added meta", () => {
       const bytes = responseBytes({ desired: { resources: { a: {} } } });
 
       expect(finish(bytes)).toEqual(
@@ -237,7 +249,7 @@ describe("function/response", () => {
       );
     });
 
-    it("leaves it out of an answer that it would make too large", () => {
+    it("drops the warning if it would make the response too large", () => {
       const largest = sized(maxReceivableBytes - result.length);
       const larger = sized(maxReceivableBytes - result.length + 1);
 
@@ -245,26 +257,26 @@ describe("function/response", () => {
       expect(finish(larger)).toBe(larger);
     });
 
-    it("leaves it out, not the meta, where there is no room for both", () => {
+    it("drops the warning and keeps the meta when only one fits", () => {
       const metaBytes = finishResponse(new Uint8Array(), meta, description);
       const bytes = bytesField(
         1023,
         new Uint8Array(maxReceivableBytes - metaBytes.length - 6),
       );
 
-      const answer = finish(bytes);
+      const response = finish(bytes);
 
-      expect(answer).toHaveLength(maxReceivableBytes);
-      expect(answer.subarray(bytes.length)).toEqual(Buffer.from(metaBytes));
+      expect(response).toHaveLength(maxReceivableBytes);
+      expect(response.subarray(bytes.length)).toEqual(Buffer.from(metaBytes));
     });
 
-    it("refuses what is too large without it, too", () => {
+    it("still refuses a response that is too large without the warning", () => {
       expect(() => finish(sized(maxReceivableBytes + 1))).toThrow(
         "returned 4194305 bytes",
       );
     });
 
-    it("makes one line of it, and no long one", () => {
+    it("reduces the warning to one line of at most 4 KiB", () => {
       const text = `a\nb\u2028${"x".repeat(5_000)}`;
 
       const { results } = decode(finish(new Uint8Array(), text));
@@ -274,7 +286,7 @@ describe("function/response", () => {
     });
   });
 
-  it("names the three largest resources, escaped and cut", () => {
+  it("lists the three largest resources of an oversized response, with names escaped and truncated", () => {
     const bytes = concat(
       responseBytes({
         desired: { resources: { small: blob(1), 'a"\n': blob(2_000_000) } },
@@ -296,14 +308,18 @@ describe("function/response", () => {
   });
 
   it.each([
-    { name: "a meta first", at: 0, want: "the answer" },
+    { name: "finds a meta in the first field", at: 0, want: "accepted" },
     {
-      name: "a meta in the last place looked at",
+      name: "finds a meta at the limit",
       at: 100_000,
-      want: "the answer",
+      want: "accepted",
     },
-    { name: "a meta behind that", at: 100_001, want: "a refusal" },
-  ])("looks at 100,000 fields for a meta, and finds $name", ({ at, want }) => {
+    {
+      name: "refuses a response whose meta is beyond the limit",
+      at: 100_001,
+      want: "refused",
+    },
+  ])("scans at most 100,000 fields: $name", ({ at, want }) => {
     const field = bytesField(9, new Uint8Array());
     const bytes = concat(
       ...new Array<Uint8Array>(at).fill(field),
@@ -312,26 +328,26 @@ describe("function/response", () => {
 
     const finish = () => finishResponse(bytes, meta, description);
 
-    if (want === "the answer") expect(finish()).toBe(bytes);
+    if (want === "accepted") expect(finish()).toBe(bytes);
     else
       expect(finish).toThrow(
         "module Path big.wasm returned an invalid RunFunctionResponse: it has more than 100000 fields",
       );
   });
 
-  it("spends no more on an answer of millions of resources than on one of many", () => {
+  it("stops at the scan limit in an oversized response with millions of resources", () => {
     const entry = bytesField(2, new Uint8Array());
     const state = bytesField(2, Buffer.alloc(3_000_000 * entry.length, entry));
 
     const fieldsRead = countFieldsRead();
     expect(() => finishResponse(state, meta, description)).toThrow(
-      "more than the 4194304 bytes Crossplane can receive",
+      "more than the 4194304 bytes",
     );
 
     expect(fieldsRead()).toBeLessThan(500_000);
   });
 
-  it("says so without a list when desired state is not what is large", () => {
+  it("lists no resources for an oversized response without desired state", () => {
     const bytes = bytesField(1023, new Uint8Array(5_000_000));
 
     expect(() => finishResponse(bytes, meta, description)).toThrow(
@@ -340,15 +356,15 @@ describe("function/response", () => {
   });
 
   it.each([
-    { name: "text", bytes: new TextEncoder().encode("<html>") },
+    { name: "HTML text", bytes: new TextEncoder().encode("<html>") },
     {
-      name: "too much of something broken",
+      name: "oversized malformed bytes",
       bytes: concat(
         bytesField(2, Uint8Array.of(0xff)),
         bytesField(1023, new Uint8Array(maxReceivableBytes)),
       ),
     },
-  ])("refuses $name as no response", ({ bytes }) => {
+  ])("refuses $name as an invalid response", ({ bytes }) => {
     expect(() => finishResponse(bytes, meta, description)).toThrow(
       "module Path big.wasm returned an invalid RunFunctionResponse: not a protobuf message",
     );
@@ -389,7 +405,7 @@ describe("function/response", () => {
       some(unknownField),
     ).map((parts) => join(parts).wire);
 
-    it("changes nothing a decoder sees", () => {
+    it("decodes to the request's desired state and context", () => {
       const options = {
         registry: createRegistry(file_run_function),
         unknown: true,
@@ -400,20 +416,20 @@ describe("function/response", () => {
           : equals(StateSchema, a, b, options);
       fc.assert(
         fc.property(anyRequest, (bytes) => {
-          const answer = decode(
+          const response = decode(
             skippedResponse(scanRequest(bytes), 90_000_000_000n),
           );
 
           const request = fromBinary(RunFunctionRequestSchema, bytes);
-          expect(same(answer.desired, request.desired)).toBe(true);
-          expect(answer.context).toEqual(request.context);
-          expect(answer.meta).toMatchObject({
+          expect(same(response.desired, request.desired)).toBe(true);
+          expect(response.context).toEqual(request.context);
+          expect(response.meta).toMatchObject({
             tag: request.meta?.tag ?? "",
             ttl: { seconds: 90n, nanos: 0 },
           });
-          expect(answer.results).toEqual([]);
-          expect(answer.conditions).toEqual([]);
-          expect(answer.requirements).toBeUndefined();
+          expect(response.results).toEqual([]);
+          expect(response.conditions).toEqual([]);
+          expect(response.requirements).toBeUndefined();
         }),
         { numRuns: 300 },
       );
@@ -422,18 +438,18 @@ describe("function/response", () => {
     it("keeps desired state and context byte for byte", () => {
       fc.assert(
         fc.property(anyRequest, (bytes) => {
-          const answer = skippedResponse(scanRequest(bytes), 0n);
+          const response = skippedResponse(scanRequest(bytes), 0n);
 
-          expect(hex(valuesOf(answer, 2))).toEqual(hex(valuesOf(bytes, 3)));
-          expect(hex(valuesOf(answer, 4))).toEqual(hex(valuesOf(bytes, 5)));
+          expect(hex(valuesOf(response, 2))).toEqual(hex(valuesOf(bytes, 3)));
+          expect(hex(valuesOf(response, 4))).toEqual(hex(valuesOf(bytes, 5)));
         }),
       );
       const deep = concat(bytesField(3, deepStruct(100_000)));
-      const answer = skippedResponse(scanRequest(deep), 0n);
-      expect(hex(valuesOf(answer, 2))).toEqual(hex(valuesOf(deep, 3)));
+      const response = skippedResponse(scanRequest(deep), 0n);
+      expect(hex(valuesOf(response, 2))).toEqual(hex(valuesOf(deep, 3)));
     });
 
-    it("returns as much as Crossplane can receive, and says what is too large", () => {
+    it("accepts exactly 4 MiB, and lists the largest resources above that", () => {
       const request = (bytes: number) =>
         scanRequest(
           concat(
@@ -455,7 +471,7 @@ describe("function/response", () => {
       );
     });
 
-    it("refuses what is too large under its own code", () => {
+    it("refuses oversized state with response-too-large", () => {
       const request = scanRequest(bytesField(5, new Uint8Array(5_000_000)));
 
       expect(() => skippedResponse(request, 0n)).toThrow(
@@ -466,7 +482,7 @@ describe("function/response", () => {
 
   describe("fatalResponse", () => {
     it("keeps desired state and context byte for byte", () => {
-      // No decoder would read these, or write them back as they are.
+      // A decoder would reject these bytes or re-encode them differently.
       const desired = [bytesField(2, deepStruct(100_000)), Uint8Array.of(8, 1)];
       const context = [deepStruct(2), bytesField(9, Uint8Array.of(1))];
       const request = concat(
@@ -478,58 +494,58 @@ describe("function/response", () => {
         ...context.map((value) => bytesField(5, value)),
       );
 
-      const answer = fatalResponse(scanRequest(request), "why", 0n);
+      const response = fatalResponse(scanRequest(request), "why", 0n);
 
-      // Megabytes: compared as text, element by element takes minutes.
-      expect(hex(valuesOf(answer, 2))).toEqual(hex(desired));
-      expect(hex(valuesOf(answer, 4))).toEqual(hex(context));
-      expect(valuesOf(answer, 1)).toHaveLength(1);
-      expect(valuesOf(answer, 3)).toHaveLength(1);
+      // Compare as hex, because comparing megabytes element by element takes minutes.
+      expect(hex(valuesOf(response, 2))).toEqual(hex(desired));
+      expect(hex(valuesOf(response, 4))).toEqual(hex(context));
+      expect(valuesOf(response, 1)).toHaveLength(1);
+      expect(valuesOf(response, 3)).toHaveLength(1);
     });
 
-    it("carries tag, TTL and one fatal result", () => {
+    it("has the request's tag, the TTL and one fatal result", () => {
       const request = scanRequest(requestBytes({ meta: { tag: "t" } }));
 
-      const answer = decode(fatalResponse(request, "why", 1_500_000_000n));
+      const response = decode(fatalResponse(request, "why", 1_500_000_000n));
 
-      expect(answer.meta).toMatchObject({
+      expect(response.meta).toMatchObject({
         tag: "t",
         ttl: { seconds: 1n, nanos: 500_000_000 },
       });
-      expect(answer.results).toMatchObject([
+      expect(response.results).toMatchObject([
         { severity: Severity.FATAL, message: "why" },
       ]);
-      expect(answer.desired).toBeUndefined();
-      expect(answer.context).toBeUndefined();
+      expect(response.desired).toBeUndefined();
+      expect(response.context).toBeUndefined();
     });
 
-    it("says a TTL of 0 rather than none", () => {
+    it("encodes a TTL of 0 explicitly", () => {
       const request = scanRequest(requestBytes({}));
 
-      const answer = decode(fatalResponse(request, "why", 0n));
+      const response = decode(fatalResponse(request, "why", 0n));
 
-      expect(answer.meta?.ttl).toMatchObject({ seconds: 0n, nanos: 0 });
+      expect(response.meta?.ttl).toMatchObject({ seconds: 0n, nanos: 0 });
     });
 
-    it("leaves out state that would keep the answer from arriving", () => {
+    it("omits state that would make the response too large", () => {
       const state = bytesField(3, bytesField(9, new Uint8Array(5_000_000)));
 
-      const answer = fatalResponse(scanRequest(state), "why", 0n);
+      const response = fatalResponse(scanRequest(state), "why", 0n);
 
-      expect(decode(answer).results[0]?.message).toBe("why");
-      expect(answer.length).toBeLessThan(100);
+      expect(decode(response).results[0]?.message).toBe("why");
+      expect(response.length).toBeLessThan(100);
     });
 
     it.each([
       { name: "line breaks", message: "a\r\nb\u2028c\0d", want: "a b c d" },
-      { name: "half a character", message: "a\ud800b", want: "a\ufffdb" },
+      { name: "a lone surrogate", message: "a\ud800b", want: "a\ufffdb" },
       {
         name: "more than 4 KiB",
         message: "x".repeat(5000),
         want: `${"x".repeat(4093)}…`,
       },
       {
-        name: "a character across the end",
+        name: "a multi-byte character at the limit",
         message: "€".repeat(2000),
         want: `${"€".repeat(1364)}…`,
       },
@@ -538,27 +554,27 @@ describe("function/response", () => {
         message: "x".repeat(4096),
         want: "x".repeat(4096),
       },
-    ])("shows a message with $name", ({ message, want }) => {
+    ])("sanitizes a message with $name", ({ message, want }) => {
       const request = scanRequest(requestBytes({}));
 
-      const answer = decode(fatalResponse(request, message, 0n));
+      const response = decode(fatalResponse(request, message, 0n));
 
-      expect(answer.results[0]?.message).toBe(want);
+      expect(response.results[0]?.message).toBe(want);
     });
   });
 });
 
 describe("function/response findFatalResult", () => {
-  it("finds what a decoder finds", () => {
+  it("finds the same first fatal result as a protobuf decoder", () => {
     const severity = fc.constantFrom(0, 1, 1, 2, 3, 129);
-    const words = fc.constantFrom("", "no quota", "ü");
+    const fatalText = fc.constantFrom("", "no quota", "ü");
     const result = shuffled(
       some(
         severity.map((value) => varint(1, value)),
         2,
       ),
       some(
-        words.map((value) => text(2, value)),
+        fatalText.map((value) => text(2, value)),
         2,
       ),
       some(fc.oneof(unknownField, mistyped(2)), 1),
@@ -581,16 +597,19 @@ describe("function/response findFatalResult", () => {
   });
 
   it.each([
-    { words: 'a\tb "c" \\d', want: 'a\tb "c" \\d' },
-    { words: "a\nb\u202ec\u009b", want: "a\\u{a}b\\u{202e}c\\u{9b}" },
-    { words: "日".repeat(1_000_000), want: `${"日".repeat(1_000)}…` },
-  ])("gives a log text of a bounded length: $want", ({ words, want }) => {
-    const results = [{ severity: Severity.FATAL, message: words }];
+    { fatalText: 'a\tb "c" \\d', want: 'a\tb "c" \\d' },
+    { fatalText: "a\nb\u202ec\u009b", want: "a\\u{a}b\\u{202e}c\\u{9b}" },
+    { fatalText: "日".repeat(1_000_000), want: `${"日".repeat(1_000)}…` },
+  ])(
+    "escapes and truncates the message for the log: $want",
+    ({ fatalText, want }) => {
+      const results = [{ severity: Severity.FATAL, message: fatalText }];
 
-    expect(findFatalResult(responseBytes({ results }))).toBe(want);
-  });
+      expect(findFatalResult(responseBytes({ results }))).toBe(want);
+    },
+  );
 
-  it("looks at 100,000 fields, those of results among them", () => {
+  it("scans at most 100,000 fields, including those inside results", () => {
     const last = [{ severity: Severity.FATAL, message: "last" }];
     const bytes = (count: number) =>
       concat(

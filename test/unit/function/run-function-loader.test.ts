@@ -25,19 +25,19 @@ import {
   testAdmission,
 } from "./fixtures.js";
 
-const okAnswer = responseBytes({ meta: { tag: "own" } });
-const okEngine = () => fakeEngine(() => Promise.resolve(okAnswer));
+const okResponse = responseBytes({ meta: { tag: "own" } });
+const okEngine = () => fakeEngine(() => Promise.resolve(okResponse));
 
-function bytesOf(answer: CallOutcome): Uint8Array {
-  if (answer.kind !== "response") throw new Error(`got ${answer.kind}`);
-  return answer.bytes;
+function bytesOf(outcome: CallOutcome): Uint8Array {
+  if (outcome.kind !== "response") throw new Error(`got ${outcome.kind}`);
+  return outcome.bytes;
 }
 
-function decode(answer: CallOutcome) {
-  return fromBinary(RunFunctionResponseSchema, bytesOf(answer));
+function decode(outcome: CallOutcome) {
+  return fromBinary(RunFunctionResponseSchema, bytesOf(outcome));
 }
 
-/** A loader whose `resolve` adds to what {@link fakeLoader} finds. */
+/** A {@link fakeLoader} whose result has these fields overridden. */
 function loaderWith(
   found: Partial<Awaited<ReturnType<Loader["resolve"]>>>,
 ): Loader {
@@ -50,45 +50,45 @@ function loaderWith(
   };
 }
 
-/** A loader that remembers what it was asked for, and with what. */
-function watchedLoader() {
+/** A loader that records the source and pull context of each call. */
+function recordingLoader() {
   const loader = fakeLoader();
-  const asked: { source: ModuleSource; context: PullContext }[] = [];
+  const calls: { source: ModuleSource; context: PullContext }[] = [];
   return {
     ...loader,
-    asked,
+    calls,
     resolve(...args: Parameters<Loader["resolve"]>) {
       const [source, context] = args;
-      asked.push({ source, context });
+      calls.push({ source, context });
       return loader.resolve(...args);
     },
   };
 }
 
-describe("function/run-function what the loader says", () => {
-  const text = "ghcr.io/a/b:v1: no answer; using sha256:0";
-  let saidCount = 0;
+describe("function/run-function loader results", () => {
+  const text = "ghcr.io/a/b:v1: no response; using sha256:0";
+  let deliveredCount = 0;
   const warning = {
     text,
     said() {
-      saidCount += 1;
+      deliveredCount += 1;
     },
   };
 
-  it("says that its warning was said when an answer went out, and not before", async () => {
+  it("marks the loader's warning as delivered only when a response includes it", async () => {
     const loader = loaderWith({ warning });
     const trap = new EngineError("run-trap", "it trapped");
     const failing = fakeEngine(() => Promise.reject(trap));
-    saidCount = 0;
+    deliveredCount = 0;
 
     await pipelineAround(failing, { loader })(requestBytes(), openScope());
-    expect(saidCount).toBe(0);
+    expect(deliveredCount).toBe(0);
     await pipelineAround(okEngine(), { loader })(requestBytes(), openScope());
 
-    expect(saidCount).toBe(1);
+    expect(deliveredCount).toBe(1);
   });
 
-  it("puts its warning behind the module's own results and changes nothing else", async () => {
+  it("appends the loader's warning after the module's results and changes nothing else", async () => {
     const own = responseBytes({
       meta: { tag: "own" },
       desired: { resources: { kept: { ready: 1 } } },
@@ -97,10 +97,10 @@ describe("function/run-function what the loader says", () => {
     const engine = fakeEngine(() => Promise.resolve(own));
     const run = pipelineAround(engine, { loader: loaderWith({ warning }) });
 
-    const answer = await run(requestBytes(), openScope());
+    const outcome = await run(requestBytes(), openScope());
 
-    expect(bytesOf(answer).subarray(0, own.length)).toEqual(Buffer.from(own));
-    expect(decode(answer)).toMatchObject({
+    expect(bytesOf(outcome).subarray(0, own.length)).toEqual(Buffer.from(own));
+    expect(decode(outcome)).toMatchObject({
       meta: { tag: "own" },
       desired: { resources: { kept: { ready: 1 } } },
       results: [
@@ -110,7 +110,7 @@ describe("function/run-function what the loader says", () => {
     });
   });
 
-  it("adds tag and --ttl to an answer without meta, warning or not", async () => {
+  it("adds the tag and --ttl to a response without meta when there is a warning", async () => {
     const engine = fakeEngine(() => Promise.resolve(new Uint8Array()));
     const run = pipelineAround(engine, { loader: loaderWith({ warning }) });
 
@@ -129,7 +129,7 @@ describe("function/run-function what the loader says", () => {
 
   it.each([
     {
-      name: "the module",
+      name: "resolving the module",
       loader: {
         ...fakeLoader(),
         resolve: () => Promise.reject(refusal),
@@ -137,28 +137,28 @@ describe("function/run-function what the loader says", () => {
       engine: okEngine(),
     },
     {
-      name: "the manifest",
+      name: "reading the module manifest",
       loader: loaderWith({ readModuleManifest: () => Promise.reject(refusal) }),
       engine: okEngine(),
     },
     {
-      name: "the bytes, when the engine asks for them",
+      name: "loading the module's bytes",
       loader: loaderWith({ warning }),
       engine: { ...okEngine(), load: () => Promise.reject(refusal) },
     },
   ])(
-    "answers a refusal of $name with its sentence, for no time at all",
+    "returns a loader error from $name as a fatal result with TTL 0",
     async ({ loader, engine }) => {
       const { logger, lines } = recordingLogger();
       const run = pipelineAround(engine, { loader, logger });
 
-      const answer = decode(await run(requestBytes(), openScope()));
+      const response = decode(await run(requestBytes(), openScope()));
 
-      expect(answer.results).toMatchObject([
+      expect(response.results).toMatchObject([
         { severity: Severity.FATAL, message: refusal.message },
       ]);
-      expect(answer.results).toHaveLength(1);
-      expect(answer.meta).toMatchObject({ tag: "a-tag", ttl: none });
+      expect(response.results).toHaveLength(1);
+      expect(response.meta).toMatchObject({ tag: "a-tag", ttl: none });
       expect(lines).toMatchObject([
         {
           level: "warn",
@@ -174,7 +174,7 @@ describe("function/run-function what the loader says", () => {
   );
 });
 
-describe("function/run-function what the loader is given", () => {
+describe("function/run-function pull context", () => {
   const pulledWith = (credentials: string) => ({
     ...greeterInput,
     module: {
@@ -186,8 +186,8 @@ describe("function/run-function what the loader is given", () => {
     },
   });
 
-  it("is the data of the step credential that the source names, and no other", async () => {
-    const loader = watchedLoader();
+  it("provides only the step credential that the source names", async () => {
+    const loader = recordingLoader();
     const run = pipelineAround(okEngine(), { loader });
     const data = (key: string, value: string) => ({
       source: {
@@ -208,7 +208,7 @@ describe("function/run-function what the loader is given", () => {
     await run(request("hunter2-second"), openScope());
 
     const read = (name: string) =>
-      loader.asked.map(({ context }) => {
+      loader.calls.map(({ context }) => {
         const found = context.credentialOf(name);
         return (
           found &&
@@ -227,8 +227,8 @@ describe("function/run-function what the loader is given", () => {
     expect(read("")).toEqual([null, null]);
   });
 
-  it("tells a credential without data from one that is not there", async () => {
-    const loader = watchedLoader();
+  it("distinguishes an empty credential from a missing one", async () => {
+    const loader = recordingLoader();
     const run = pipelineAround(okEngine(), { loader });
     const source = { case: "credentialData", value: {} } as const;
 
@@ -240,7 +240,7 @@ describe("function/run-function what the loader is given", () => {
       openScope(),
     );
 
-    expect(loader.asked[0]?.context.credentialOf("empty")).toEqual(new Map());
+    expect(loader.calls[0]?.context.credentialOf("empty")).toEqual(new Map());
   });
 
   const digest = `sha256:${"a".repeat(64)}`;
@@ -249,7 +249,10 @@ describe("function/run-function what the loader is given", () => {
 
   it.each([
     { name: "the Input's Path", module: { type: "Path", path: "m.wasm" } },
-    { name: "the Input's reference", module: { type: "OCI", oci: { ref } } },
+    {
+      name: "the Input's OCI reference",
+      module: { type: "OCI", oci: { ref } },
+    },
     { name: "the Input's URL", module: { type: "HTTP", http } },
     {
       name: "a Path that the XR chose",
@@ -257,7 +260,7 @@ describe("function/run-function what the loader is given", () => {
       chosen: "m.wasm",
     },
     {
-      name: "a reference that the XR chose",
+      name: "an OCI reference that the XR chose",
       module: { type: "OCI", from: "spec.module" },
       chosen: { ref },
     },
@@ -265,36 +268,38 @@ describe("function/run-function what the loader is given", () => {
       name: "a URL that the XR chose",
       module: { type: "HTTP", from: "spec.module" },
       chosen: http,
-      isFenced: true,
+      hasRedirectPolicy: true,
     },
   ])(
-    "has a fence of redirects, or none, for $name",
-    async ({ module, chosen, isFenced = false }) => {
-      const loader = watchedLoader();
+    "restricts redirects only for XR-chosen URLs: $name",
+    async ({ module, chosen, hasRedirectPolicy = false }) => {
+      const loader = recordingLoader();
       const run = pipelineAround(okEngine(), { loader });
       const resource = { kind: "XApp", spec: { module: chosen ?? null } };
 
-      const answer = await run(
+      const outcome = await run(
         requestBytes({
           observed: { composite: { resource } },
-          input: { ...greeterInput, module, compositionPolicy: "fence" },
+          input: { ...greeterInput, module, compositionPolicy: "composition" },
         }),
         openScope(),
       );
 
-      expect(bytesOf(answer)).toEqual(okAnswer);
-      expect(loader.asked).toMatchObject([{ source: { type: module.type } }]);
-      expect(loader.asked[0]?.context.redirectFence !== null).toBe(isFenced);
+      expect(bytesOf(outcome)).toEqual(okResponse);
+      expect(loader.calls).toMatchObject([{ source: { type: module.type } }]);
+      expect(loader.calls[0]?.context.redirectFence !== null).toBe(
+        hasRedirectPolicy,
+      );
     },
   );
 
-  it("is the very fence that admission made", async () => {
+  it("passes admission's redirect policy to the loader unchanged", async () => {
     const admission = testAdmission();
     const redirectFence: RedirectFence = {
       key: "a key",
       admit: () => Promise.resolve(),
     };
-    const loader = watchedLoader();
+    const loader = recordingLoader();
     const run = pipelineAround(okEngine(), {
       loader,
       admission: {
@@ -310,6 +315,6 @@ describe("function/run-function what the loader is given", () => {
 
     await run(requestBytes(), openScope());
 
-    expect(loader.asked[0]?.context.redirectFence).toBe(redirectFence);
+    expect(loader.calls[0]?.context.redirectFence).toBe(redirectFence);
   });
 });

@@ -28,7 +28,9 @@ function requestOf(resource: JsonObject | undefined, input = greeterInput) {
   });
 }
 
-/** What is logged of a request whose module logs a line and then ends as `end` does. */
+/**
+ * Returns the log lines and metrics of a request whose module logs one line and then calls `end`.
+ */
 async function linesOf(
   bytes: Uint8Array,
   end: () => Promise<Uint8Array> = () => Promise.resolve(new Uint8Array()),
@@ -56,7 +58,7 @@ describe("function/run-function log", () => {
       messages: ["guest log", "request failed"],
     },
     {
-      name: "a fault of ours",
+      name: "an internal error",
       end: () => Promise.reject(new TypeError("boom")),
       messages: ["guest log", "internal error"],
     },
@@ -70,25 +72,28 @@ describe("function/run-function log", () => {
         ),
       messages: ["guest log", "the module returned a fatal result"],
     },
-  ])("says whose request it was: $name", async ({ bytes, end, messages }) => {
-    const { lines } = await linesOf(bytes ?? requestOf(bucket), end);
+  ])(
+    "includes the tag and XR in every log line for $name",
+    async ({ bytes, end, messages }) => {
+      const { lines } = await linesOf(bytes ?? requestOf(bucket), end);
 
-    expect(lines.map(({ message }) => message)).toEqual(messages);
-    for (const { fields } of lines)
-      expect(fields).toMatchObject({
-        tag: "a-tag",
-        xr: "XBucket/default/my-bucket",
-      });
-  });
+      expect(lines.map(({ message }) => message)).toEqual(messages);
+      for (const { fields } of lines)
+        expect(fields).toMatchObject({
+          tag: "a-tag",
+          xr: "XBucket/default/my-bucket",
+        });
+    },
+  );
 
   it.each([
     {
-      name: "one without a namespace",
+      name: "a cluster-scoped XR",
       resource: { ...bucket, metadata: { name: "my-bucket" } },
       want: "XBucket/my-bucket",
     },
     {
-      name: "one of a claim, whose namespace is not its own",
+      name: "a claim's XR, without the claim's namespace",
       resource: {
         ...bucket,
         metadata: { name: "my-bucket-x7" },
@@ -97,18 +102,18 @@ describe("function/run-function log", () => {
       want: "XBucket/my-bucket-x7",
     },
     {
-      name: "one without a name yet",
+      name: "an XR without a name",
       resource: { ...bucket, metadata: { generateName: "b-" } },
       want: "XBucket",
     },
-    { name: "an Operation's, which is none", resource: undefined },
+    { name: "an Operation, which has no XR", resource: undefined },
     {
-      name: "text that would be more than one line",
+      name: "a name with control characters",
       resource: { ...bucket, metadata: { name: 'a\n{"level":"error"}\u202e' } },
       want: 'XBucket/a\\u{a}{"level":"error"}\\u{202e}',
     },
     {
-      name: "a name of megabytes",
+      name: "a multi-megabyte name",
       resource: { ...bucket, metadata: { name: "n".repeat(3_000_000) } },
     },
     {
@@ -117,28 +122,28 @@ describe("function/run-function log", () => {
       want: `X/${"n".repeat(398)}…`,
     },
     {
-      name: "what is no text",
+      name: "a non-string name and namespace",
       resource: { ...bucket, metadata: { name: 7, namespace: ["a"] } },
       want: "XBucket",
     },
-  ])("calls the composite resource by $name", async ({ resource, want }) => {
+  ])("formats the xr log field for $name", async ({ resource, want }) => {
     const { lines } = await linesOf(requestOf(resource));
 
     expect(lines[0]?.fields["xr"]).toBe(want);
     expect(lines[0]?.fields["tag"]).toBe("a-tag");
   });
 
-  it("logs and counts a module's own fatal result, and no other", async () => {
+  it("logs and counts only the first fatal result of a module", async () => {
     const results = [
       { severity: Severity.WARNING, message: "soon full" },
       { severity: Severity.FATAL, message: "no quota\nfor team-a" },
       { severity: Severity.FATAL, message: "and no room" },
     ];
-    const answering = (count: number) => () =>
+    const returning = (count: number) => () =>
       Promise.resolve(responseBytes({ results: results.slice(0, count) }));
 
-    const warned = await linesOf(requestOf(bucket), answering(1));
-    const ended = await linesOf(requestOf(bucket), answering(3));
+    const warned = await linesOf(requestOf(bucket), returning(1));
+    const ended = await linesOf(requestOf(bucket), returning(3));
 
     expect(warned.counted).toEqual(["ok"]);
     expect(warned.lines).toHaveLength(1);

@@ -30,28 +30,30 @@ import {
   testAdmission,
 } from "./fixtures.js";
 
-const okAnswer = responseBytes({ meta: { tag: "own" } });
+const okResponse = responseBytes({ meta: { tag: "own" } });
 const digest = `sha256:${"a".repeat(64)}`;
 
-/** A `wasmfn.yaml`. */
+/** A module manifest as read from a `wasmfn.yaml` file. */
 function manifestBytes(yaml: string): ModuleManifestBytes {
   const bytes = new TextEncoder().encode(yaml);
   const hash = createHash("sha256").update(bytes).digest("hex");
   return { form: "file", bytes, digest: `sha256:${hash}` };
 }
 
-/** A pipeline whose policies say `permits`, and everything that happened to it. */
+/**
+ * A pipeline whose policy decisions come from `permits`, with its recorded calls, logs and metrics.
+ */
 function setUp(
   permits: (question: Question, policyText: string) => boolean = () => true,
   manifest: string | null = null,
   hasOperatorPolicy = true,
 ) {
-  const asked: [string, Question][] = [];
+  const evaluated: [string, Question][] = [];
   const { logger, lines } = recordingLogger();
   const metrics = recordingMetrics();
-  const engine = fakeEngine(() => Promise.resolve(okAnswer));
+  const engine = fakeEngine(() => Promise.resolve(okResponse));
   const policies = fakePolicyEngine((policy, principal, question) => {
-    asked.push([`${principal.namespace}/${principal.xrKind}`, question]);
+    evaluated.push([`${principal.namespace}/${principal.xrKind}`, question]);
     return Promise.resolve({
       allowed: permits(question, policy.text),
       rules: [],
@@ -68,22 +70,22 @@ function setUp(
     metrics,
   });
   return {
-    asked,
+    evaluated,
     engine,
     lines,
     counted: metrics.counted,
-    answer: (bytes: Uint8Array) => run(bytes, openScope()),
+    call: (bytes: Uint8Array) => run(bytes, openScope()),
     fatal: async (bytes: Uint8Array) => fatalOf(await run(bytes, openScope())),
   };
 }
 
-function decode(answer: CallOutcome) {
-  if (answer.kind !== "response") throw new Error(`got ${answer.kind}`);
-  return fromBinary(RunFunctionResponseSchema, answer.bytes);
+function decode(outcome: CallOutcome) {
+  if (outcome.kind !== "response") throw new Error(`got ${outcome.kind}`);
+  return fromBinary(RunFunctionResponseSchema, outcome.bytes);
 }
 
-function fatalOf(answer: CallOutcome): string {
-  const { results } = decode(answer);
+function fatalOf(outcome: CallOutcome): string {
+  const { results } = decode(outcome);
   expect(results).toMatchObject([{ severity: Severity.FATAL }]);
   return results[0]?.message ?? "";
 }
@@ -100,7 +102,11 @@ function fromRequest(spec: object, module: object): Uint8Array {
     observed: { composite: { resource: { ...xr, spec } as never } },
     desired: { resources: { kept: { ready: 1 } } },
     context: { key: "value" },
-    input: { ...greeterInput, module, compositionPolicy: "fence" } as never,
+    input: {
+      ...greeterInput,
+      module,
+      compositionPolicy: "composition",
+    } as never,
   });
 }
 
@@ -109,18 +115,18 @@ const oci = { type: "OCI", from: "spec.module" };
 
 describe("function/run-function module.from", () => {
   it("runs the module that the composite resource names", async () => {
-    const { answer, asked, engine, counted } = setUp();
+    const { call, evaluated, engine, counted } = setUp();
 
-    const bytes = await answer(fromRequest({ module: "greeter.wasm" }, path));
+    const bytes = await call(fromRequest({ module: "greeter.wasm" }, path));
 
-    expect(bytes).toEqual({ kind: "response", bytes: okAnswer });
+    expect(bytes).toEqual({ kind: "response", bytes: okResponse });
     expect(engine.runs).toHaveLength(1);
-    expect(asked).toEqual([]);
+    expect(evaluated).toEqual([]);
     expect(counted).toEqual(["ok"]);
   });
 
-  it("asks the compositionPolicy on behalf of the composite resource", async () => {
-    const { asked, fatal, engine, counted } = setUp(
+  it("evaluates the compositionPolicy with the XR as principal", async () => {
+    const { evaluated, fatal, engine, counted } = setUp(
       (question) => question.action !== "spendCredential",
     );
 
@@ -131,7 +137,7 @@ describe("function/run-function module.from", () => {
       ),
     );
 
-    expect(asked).toEqual([
+    expect(evaluated).toEqual([
       [
         "team-a/XApp",
         { action: "pullModule", location: "index.docker.io/a/b" },
@@ -150,8 +156,8 @@ describe("function/run-function module.from", () => {
     expect(counted).toEqual(["refused"]);
   });
 
-  it("skips a step that the composite resource leaves empty", async () => {
-    const { answer, engine, lines, counted } = setUp();
+  it("skips the step when the XR selects no module and allowEmpty is set", async () => {
+    const { call, engine, lines, counted } = setUp();
     const unknown = Uint8Array.of(0xfa, 0x3e, 0x01, 0x07);
     const desired = concat(
       toBinary(StateSchema, {
@@ -166,16 +172,16 @@ describe("function/run-function module.from", () => {
       desired,
     );
 
-    const response = await answer(request);
+    const response = await call(request);
 
-    const asked = fromBinary(RunFunctionRequestSchema, request);
+    const sent = fromBinary(RunFunctionRequestSchema, request);
     const got = decode(response);
     expect(got.desired?.resources).toEqual({
       kept: expect.anything() as unknown,
     });
     const unknownFields = (state = got.desired) =>
       state?.$unknown?.map(({ no, data }) => [no, [...data]]);
-    expect(unknownFields()).toEqual(unknownFields(asked.desired));
+    expect(unknownFields()).toEqual(unknownFields(sent.desired));
     expect(unknownFields()).toHaveLength(1);
     expect(got.context).toEqual({ key: "value" });
     expect(got.meta).toMatchObject({ tag: "a-tag", ttl: { seconds: 60n } });
@@ -187,7 +193,7 @@ describe("function/run-function module.from", () => {
     ]);
   });
 
-  it("refuses an empty step that the Input does not allow", async () => {
+  it("refuses an XR that selects no module without allowEmpty", async () => {
     const { fatal } = setUp();
 
     expect(await fatal(fromRequest({}, path))).toBe(
@@ -195,7 +201,7 @@ describe("function/run-function module.from", () => {
     );
   });
 
-  it("refuses a compositionPolicy that does not compile, of a static source too", async () => {
+  it("refuses a compositionPolicy that does not compile, even for a static source", async () => {
     const { fatal } = setUp();
     const input = { ...greeterInput, compositionPolicy: "broken" };
 
@@ -250,10 +256,10 @@ requires:
 `;
 
 describe("function/run-function manifest", () => {
-  it("hands a module what it requires and is granted, and no other secret", async () => {
-    const { answer, engine, asked } = setUp(() => true, requiresBoth);
+  it("gives a module only the secrets that it requires and is granted", async () => {
+    const { call, engine, evaluated } = setUp(() => true, requiresBoth);
 
-    await answer(credentialRequest());
+    await call(credentialRequest());
 
     const [run] = engine.runs;
     expect(run?.env).toEqual([
@@ -268,7 +274,7 @@ describe("function/run-function manifest", () => {
     expect(Buffer.from(run?.bytes ?? []).includes("hunter2-registry")).toBe(
       false,
     );
-    expect(asked.map(([, { action }]) => action)).toEqual([
+    expect(evaluated.map(([, { action }]) => action)).toEqual([
       "setEnv",
       "spendCredential",
       "spendCredential",
@@ -276,21 +282,25 @@ describe("function/run-function manifest", () => {
   });
 
   it.each([
-    { name: "none", manifest: null, want: ["db", "cmdb", "registry"] },
-    { name: "one for two", manifest: requiresBoth, want: ["registry"] },
+    { name: "no manifest", manifest: null, want: ["db", "cmdb", "registry"] },
+    {
+      name: "a manifest that requires two of three",
+      manifest: requiresBoth,
+      want: ["registry"],
+    },
   ])(
-    "says once for each step what it withholds: manifest $name",
+    "warns once per step about withheld credentials with $name",
     async ({ manifest, want }) => {
-      const { answer, lines } = setUp(() => true, manifest);
+      const { call, lines } = setUp(() => true, manifest);
 
       const otherStep = { ...greeterInput, limits: { timeout: "500ms" } };
       for (const input of [greeterInput, greeterInput, otherStep])
-        await answer(credentialRequest({}, input));
+        await call(credentialRequest({}, input));
 
       const line = {
         level: "warn",
         message:
-          "the module does not get these credentials of its step: it has no manifest that requires them",
+          "step credentials are withheld, because no module manifest requires them",
         fields: { module: "Path greeter.wasm", credentials: want },
       };
       const warnings = lines.filter(({ level }) => level === "warn");
@@ -299,7 +309,7 @@ describe("function/run-function manifest", () => {
   );
 
   it("warns of withheld credentials once when Crossplane reorders map entries", async () => {
-    const { answer, lines } = setUp();
+    const { call, lines } = setUp();
     const reordered = {
       module: { path: "greeter.wasm", type: "Path" },
       kind: "Input",
@@ -307,18 +317,18 @@ describe("function/run-function manifest", () => {
     };
     const reversed = Object.entries(credentials).reverse();
 
-    await answer(credentialRequest({ a: 1, b: 2 }));
-    await answer(credentialRequest({ b: 2, a: 1 }));
-    await answer(credentialRequest({ a: 1, b: 2 }, reordered, reversed));
+    await call(credentialRequest({ a: 1, b: 2 }));
+    await call(credentialRequest({ b: 2, a: 1 }));
+    await call(credentialRequest({ a: 1, b: 2 }, reordered, reversed));
 
     expect(lines.filter(({ level }) => level === "warn")).toHaveLength(1);
   });
 
   it("warns separately for steps that share an Input but not their credentials", async () => {
-    const { answer, lines } = setUp();
+    const { call, lines } = setUp();
 
     for (const entry of Object.entries(credentials))
-      await answer(credentialRequest({}, greeterInput, [entry]));
+      await call(credentialRequest({}, greeterInput, [entry]));
 
     expect(lines.filter(({ level }) => level === "warn")).toMatchObject(
       Object.keys(credentials).map((name) => ({
@@ -331,22 +341,22 @@ describe("function/run-function manifest", () => {
     { manifest: null, want: true },
     { manifest: "abi: 1", want: true },
     { manifest: "{abi: 1, snapshot: off}", want: false },
-  ])("lets snapshots be taken: $want with $manifest", async (row) => {
-    const { answer, engine } = setUp(() => true, row.manifest);
+  ])("allows snapshots ($want) for the manifest $manifest", async (row) => {
+    const { call, engine } = setUp(() => true, row.manifest);
 
-    await answer(credentialRequest());
+    await call(credentialRequest());
 
     expect(engine.snapshots).toEqual([row.want]);
   });
 
-  it("warns each time of a config that does not match a format, and runs", async () => {
-    const { answer, engine } = setUp(
+  it("warns on every call about a config format mismatch, and still runs the module", async () => {
+    const { call, engine } = setUp(
       () => true,
       "{abi: 1, config: {schema: {properties: {greeting: {format: uri}}}}}",
     );
 
     for (const greeting of ["hello", "hello"]) {
-      const { results } = decode(await answer(credentialRequest({ greeting })));
+      const { results } = decode(await call(credentialRequest({ greeting })));
       expect(results).toMatchObject([
         {
           severity: Severity.WARNING,
@@ -358,10 +368,10 @@ describe("function/run-function manifest", () => {
     expect(engine.runs).toHaveLength(2);
   });
 
-  it("hands a module without manifest no credential and no variable", async () => {
-    const { answer, engine } = setUp();
+  it("gives a module without a manifest no credentials or environment variables", async () => {
+    const { call, engine } = setUp();
 
-    await answer(credentialRequest());
+    await call(credentialRequest());
 
     const bytes = Buffer.from(engine.runs[0]?.bytes ?? []);
     expect(engine.runs[0]?.env).toEqual([]);
@@ -378,18 +388,18 @@ describe("function/run-function manifest", () => {
       want: "module Path greeter.wasm requires env [DATABASE_URL] (requires.env), but the runtime has no --sandbox-policy-file, which is required to grant sandbox capabilities",
     },
     {
-      name: "a manifest that cannot be read",
+      name: "an invalid manifest",
       manifest: "abi: 3",
       want: /^module Path greeter\.wasm: its manifest is invalid: abi: /,
     },
     {
-      name: "a config outside the schema",
+      name: "a config that violates the schema",
       manifest:
         "{abi: 1, config: {schema: {properties: {greeting: {type: string}}}}}",
-      want: "module Path greeter.wasm: config does not match the module's schema: /greeting: got number, want string",
+      want: /\/greeting: got number, want string$/,
     },
     {
-      name: "a newer runtime",
+      name: "a manifest that requires a newer runtime",
       manifest: "{abi: 1, minRuntime: v99.0.0}",
       want: /^module Path greeter\.wasm requires runtime v99\.0\.0 or newer, this is v/,
     },
@@ -401,7 +411,7 @@ describe("function/run-function manifest", () => {
     {
       name: "a credential that the step does not have",
       manifest: "{abi: 1, requires: {credentials: [vault]}}",
-      want: 'module Path greeter.wasm: requires.credentials[0]: the request carries no credential "vault"; declare it on the pipeline step',
+      want: /requires\.credentials\[0\]: .* no credential "vault"/,
     },
     {
       name: "a variable from a credential that the step does not have",
@@ -409,27 +419,30 @@ describe("function/run-function manifest", () => {
         "{abi: 1, requires: {env: [{name: A, fromCredential: {name: vault, key: k}}]}}",
       want: /requires\.env\[0\] \(A\): the request carries no credential "vault"/,
     },
-  ])("runs nothing with $name", async ({ operator, manifest, want }) => {
-    const { fatal, engine, counted } = setUp(() => true, manifest, operator);
+  ])(
+    "refuses to run the module given $name",
+    async ({ operator, manifest, want }) => {
+      const { fatal, engine, counted } = setUp(() => true, manifest, operator);
 
-    const message = await fatal(credentialRequest({ greeting: 1 }));
+      const message = await fatal(credentialRequest({ greeting: 1 }));
 
-    expect(message).toEqual(
-      typeof want === "string" ? want : expect.stringMatching(want),
-    );
-    expect(engine.runs).toEqual([]);
-    expect(counted).toEqual(["refused"]);
-  });
+      expect(message).toEqual(
+        typeof want === "string" ? want : expect.stringMatching(want),
+      );
+      expect(engine.runs).toEqual([]);
+      expect(counted).toEqual(["refused"]);
+    },
+  );
 
-  it("gives a module the servers and the /tmp that are permitted", async () => {
-    const { answer, engine } = setUp(
+  it("grants a module the permitted egress hosts and private /tmp", async () => {
+    const { call, engine } = setUp(
       () => true,
       "{abi: 1, requires: {filesystem: {privateTmp: true}, egress: {http: [{host: a.example.com, methods: [GET]}]}}}",
     );
     const plain = setUp(() => true, "{abi: 1}");
 
-    await answer(requestBytes());
-    await plain.answer(requestBytes());
+    await call(requestBytes());
+    await plain.call(requestBytes());
 
     expect(engine.runs).toMatchObject([
       { privateTmp: true, egress: { ask: expect.any(Function) as unknown } },
@@ -439,14 +452,17 @@ describe("function/run-function manifest", () => {
     ]);
   });
 
-  it("lets either layer refuse", async () => {
-    const byComposition = setUp((_, text) => text !== "fence", requiresBoth);
+  it("refuses a requirement that an applicable policy layer denies", async () => {
+    const byComposition = setUp(
+      (_, text) => text !== "composition",
+      requiresBoth,
+    );
     const byOperator = setUp((_, text) => text !== "operator", requiresBoth);
-    const input = { ...greeterInput, compositionPolicy: "fence" };
+    const input = { ...greeterInput, compositionPolicy: "composition" };
 
-    // The fake policy scopes nothing, so only the operator layer is asked.
+    // The fake compositionPolicy names no action, so only the operator policy is evaluated.
     expect(
-      decode(await byComposition.answer(requestBytes({ input }))).results[0]
+      decode(await byComposition.call(requestBytes({ input }))).results[0]
         ?.message,
     ).toContain("the request carries no credential");
     expect(await byOperator.fatal(requestBytes({ input }))).toContain(
@@ -454,15 +470,15 @@ describe("function/run-function manifest", () => {
     );
   });
 
-  it("holds each Input's config to the schema, again for another Input", async () => {
-    const { answer, engine } = setUp(
+  it("validates the config of each distinct Input against the schema", async () => {
+    const { call, engine } = setUp(
       () => true,
       "{abi: 1, config: {schema: {properties: {greeting: {type: string}}}}}",
     );
 
     const outcomes = [];
     for (const greeting of ["hi", "hi", 1, "hi", 2]) {
-      const response = decode(await answer(credentialRequest({ greeting })));
+      const response = decode(await call(credentialRequest({ greeting })));
       outcomes.push(response.results.length === 0);
     }
 

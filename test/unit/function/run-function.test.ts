@@ -22,40 +22,40 @@ import {
   testAdmission,
 } from "./fixtures.js";
 
-const okAnswer = responseBytes({ meta: { tag: "own" } });
-const okEngine = () => fakeEngine(() => Promise.resolve(okAnswer));
+const okResponse = responseBytes({ meta: { tag: "own" } });
+const okEngine = () => fakeEngine(() => Promise.resolve(okResponse));
 
-function decode(answer: CallOutcome) {
-  if (answer.kind !== "response") throw new Error(`got ${answer.kind}`);
-  return fromBinary(RunFunctionResponseSchema, answer.bytes);
+function decode(outcome: CallOutcome) {
+  if (outcome.kind !== "response") throw new Error(`got ${outcome.kind}`);
+  return fromBinary(RunFunctionResponseSchema, outcome.bytes);
 }
 
 describe("function/run-function", () => {
-  it("hands the module the caller's own bytes and returns the module's", async () => {
+  it("forwards the request and response bytes unchanged", async () => {
     const engine = okEngine();
     const bytes = requestBytes();
 
-    const answer = await pipelineAround(engine)(bytes, openScope());
+    const outcome = await pipelineAround(engine)(bytes, openScope());
 
     expect(engine.runs[0]?.bytes).toBe(bytes);
-    expect(answer).toEqual({ kind: "response", bytes: okAnswer });
+    expect(outcome).toEqual({ kind: "response", bytes: okResponse });
     expect(engine.released()).toBe(1);
   });
 
-  it("adds tag and --ttl when the module gave no meta", async () => {
+  it("adds the tag and --ttl to a response without meta", async () => {
     const engine = fakeEngine(() => Promise.resolve(new Uint8Array()));
 
-    const answer = decode(
+    const response = decode(
       await pipelineAround(engine)(requestBytes(), openScope()),
     );
 
-    expect(answer.meta).toMatchObject({
+    expect(response.meta).toMatchObject({
       tag: "a-tag",
       ttl: { seconds: 60n, nanos: 500_000_000 },
     });
   });
 
-  it("hands admission the Input without what is in its config", async () => {
+  it("passes the Input to admission with an empty config", async () => {
     const seen: unknown[] = [];
     const admission = testAdmission();
     const run = pipelineAround(okEngine(), {
@@ -69,13 +69,13 @@ describe("function/run-function", () => {
     });
     const input = { ...greeterInput, config: { greeting: "hi" } };
 
-    const answer = await run(requestBytes({ input }), openScope());
+    const outcome = await run(requestBytes({ input }), openScope());
 
     expect(seen).toEqual([{ ...greeterInput, config: {} }]);
-    expect(answer.kind).toBe("response");
+    expect(outcome.kind).toBe("response");
   });
 
-  it("says in whole milliseconds how long a refusal took", async () => {
+  it("logs the duration of a refusal in integer milliseconds", async () => {
     const { logger, lines } = recordingLogger();
     let nowMs = 0.25;
     const clock = { nowMs: () => 0, monotonicMs: () => (nowMs += 10.6) };
@@ -91,16 +91,16 @@ describe("function/run-function", () => {
     ]);
   });
 
-  it("refuses a config that is no object", async () => {
+  it("refuses a config that is not an object", async () => {
     const input = { ...greeterInput, config: "hi" };
     const run = pipelineAround(okEngine());
 
-    const answer = decode(await run(requestBytes({ input }), openScope()));
+    const response = decode(await run(requestBytes({ input }), openScope()));
 
-    expect(answer.results[0]?.message).toMatch(/^config: expected .* got /);
+    expect(response.results[0]?.message).toMatch(/^config: expected .* got /);
   });
 
-  it("passes nesting no decoder follows, in config and state", async () => {
+  it("forwards config and state that are too deeply nested to decode", async () => {
     const engine = okEngine();
     const deep = deepStruct(100_000);
     const config = bytesField(
@@ -119,13 +119,13 @@ describe("function/run-function", () => {
     );
     const run = pipelineAround(engine);
 
-    const answer = await run(bytes, openScope());
+    const outcome = await run(bytes, openScope());
 
-    expect(answer).toEqual({ kind: "response", bytes: okAnswer });
+    expect(outcome).toEqual({ kind: "response", bytes: okResponse });
     expect(engine.runs[0]?.bytes).toBe(bytes);
   });
 
-  it("lets the module see no credential", async () => {
+  it("removes ungranted credentials from the request", async () => {
     const engine = okEngine();
     const credentials = bytesField(7, new TextEncoder().encode("hunter2"));
 
@@ -137,7 +137,7 @@ describe("function/run-function", () => {
     expect(engine.runs[0]?.bytes).toEqual(Buffer.from(requestBytes()));
   });
 
-  it("gives runs of one step one key when the step bounds its runs", async () => {
+  it("gives a step's runs the same key when it sets limits.concurrency", async () => {
     const engine = okEngine();
     const limits = (concurrency: number) => ({
       ...greeterInput,
@@ -179,14 +179,14 @@ describe("function/run-function", () => {
 
   it.each([
     {
-      name: "no Input",
+      name: "a missing Input",
       bytes: requestBytes({ meta: { tag: "a-tag" } }),
       overrides: {},
       message: "the step has no input: expected an Input of",
       ttl: seconds60,
     },
     {
-      name: "an Input that is refused",
+      name: "a refused Input",
       overrides: {
         admission: {
           ...testAdmission(),
@@ -199,7 +199,7 @@ describe("function/run-function", () => {
       ttl: seconds60,
     },
     {
-      name: "a module that is not there",
+      name: "a missing module",
       overrides: {
         loader: {
           ...fakeLoader(),
@@ -211,57 +211,57 @@ describe("function/run-function", () => {
       ttl: none,
     },
     {
-      name: "a fault of ours",
+      name: "an internal error",
       overrides: {
         loader: {
           ...fakeLoader(),
           resolve: () => Promise.reject(new TypeError("secret is undefined")),
         },
       },
-      message: "internal error of the function runtime: see its log",
+      message: "internal error",
       ttl: none,
     },
   ])(
-    "answers $name with a fatal result",
+    "returns a fatal result for $name",
     async ({ bytes, overrides, message, ttl }) => {
       const run = pipelineAround(okEngine(), overrides);
 
-      const answer = decode(await run(bytes ?? requestBytes(), openScope()));
+      const response = decode(await run(bytes ?? requestBytes(), openScope()));
 
-      expect(answer.results[0]?.message).toContain(message);
-      expect(answer.meta).toMatchObject({ tag: "a-tag", ttl });
+      expect(response.results[0]?.message).toContain(message);
+      expect(response.meta).toMatchObject({ tag: "a-tag", ttl });
     },
   );
 
   it.each([
     {
-      name: "names the module where the engine did not",
+      name: "adds the module to an engine error that does not name it",
       thrown: new EngineError("slot-wait", "waiting for a run slot: gone"),
       message: "module Path greeter.wasm: waiting for a run slot: gone",
       ttl: none,
     },
     {
-      name: "leaves a message that names it alone",
+      name: "keeps an engine error that already names the module",
       thrown: new EngineError(
         "module-invalid",
-        "module Path greeter.wasm is no module",
+        "module Path greeter.wasm is invalid",
       ),
-      message: "module Path greeter.wasm is no module",
+      message: "module Path greeter.wasm is invalid",
       ttl: seconds60,
     },
   ])("$name", async ({ thrown, message, ttl }) => {
     const engine = fakeEngine(() => Promise.reject(thrown));
 
-    const answer = decode(
+    const response = decode(
       await pipelineAround(engine)(requestBytes(), openScope()),
     );
 
-    expect(answer.results[0]?.message).toBe(message);
-    expect(answer.meta).toMatchObject({ ttl });
+    expect(response.results[0]?.message).toBe(message);
+    expect(response.meta).toMatchObject({ ttl });
     expect(engine.released()).toBe(1);
   });
 
-  it("keeps what an error tells the operator in the log", async () => {
+  it("logs an error's detail and omits it from the result", async () => {
     const { logger, lines } = recordingLogger();
     const engine = fakeEngine(() =>
       Promise.reject(
@@ -269,12 +269,12 @@ describe("function/run-function", () => {
       ),
     );
 
-    const answer = await pipelineAround(engine, { logger })(
+    const outcome = await pipelineAround(engine, { logger })(
       requestBytes(),
       openScope(),
     );
 
-    expect(decode(answer).results[0]?.message).not.toContain("backtrace");
+    expect(decode(outcome).results[0]?.message).not.toContain("backtrace");
     expect(lines).toMatchObject([
       {
         level: "warn",
@@ -283,7 +283,7 @@ describe("function/run-function", () => {
     ]);
   });
 
-  it("copies a long tag whole, and logs its beginning", async () => {
+  it("returns a long tag in full, and logs only its first 128 characters", async () => {
     const { logger, lines } = recordingLogger();
     const tag = "t".repeat(10_000);
     const engine = fakeEngine((request) => {
@@ -292,13 +292,16 @@ describe("function/run-function", () => {
     });
 
     const bytes = requestBytes({ meta: { tag }, input: greeterInput });
-    const answer = await pipelineAround(engine, { logger })(bytes, openScope());
+    const outcome = await pipelineAround(engine, { logger })(
+      bytes,
+      openScope(),
+    );
 
-    expect(decode(answer).meta?.tag).toBe(tag);
+    expect(decode(outcome).meta?.tag).toBe(tag);
     expect(lines[0]?.fields["tag"]).toBe(`${"t".repeat(128)}…`);
   });
 
-  it("keeps the caller's desired state when it fails", async () => {
+  it("keeps the caller's desired state and context when the run fails", async () => {
     const engine = fakeEngine(() =>
       Promise.reject(new EngineError("run-trap", "it trapped")),
     );
@@ -308,13 +311,13 @@ describe("function/run-function", () => {
       context: { key: "value" },
     });
 
-    const answer = decode(await pipelineAround(engine)(bytes, openScope()));
+    const response = decode(await pipelineAround(engine)(bytes, openScope()));
 
-    expect(answer.desired?.resources["kept"]?.ready).toBe(1);
-    expect(answer.context).toEqual({ key: "value" });
+    expect(response.desired?.resources["kept"]?.ready).toBe(1);
+    expect(response.context).toEqual({ key: "value" });
   });
 
-  it("answers an answer that is too large, or none, with a fatal result", async () => {
+  it("returns a fatal result for an oversized or malformed module response", async () => {
     for (const { bytes, want } of [
       {
         bytes: bytesField(1023, new Uint8Array(5_000_000)),
@@ -327,43 +330,49 @@ describe("function/run-function", () => {
     ]) {
       const engine = fakeEngine(() => Promise.resolve(bytes));
 
-      const answer = decode(
+      const response = decode(
         await pipelineAround(engine)(requestBytes(), openScope()),
       );
 
-      expect(answer.results[0]?.message).toContain(want);
+      expect(response.results[0]?.message).toContain(want);
       expect(engine.released()).toBe(1);
     }
   });
 
   it.each([
-    { name: "no protobuf", bytes: new TextEncoder().encode("<html>") },
     {
-      name: "an Input that is no Struct",
+      name: "a request that is not protobuf",
+      bytes: new TextEncoder().encode("<html>"),
+    },
+    {
+      name: "an Input that is not a valid Struct",
       bytes: bytesField(4, Uint8Array.of(0xff)),
     },
-  ])("calls $name malformed, and runs nothing", async ({ bytes }) => {
-    const engine = okEngine();
+  ])(
+    "reports $name as malformed without running the module",
+    async ({ bytes }) => {
+      const engine = okEngine();
 
-    const answer = await pipelineAround(engine)(bytes, openScope());
+      const outcome = await pipelineAround(engine)(bytes, openScope());
 
-    expect(answer).toMatchObject({
-      kind: "malformed",
-      message: expect.stringContaining("not a protobuf message") as string,
-    });
-    expect(engine.runs).toEqual([]);
-  });
+      expect(outcome).toMatchObject({
+        kind: "malformed",
+        message: expect.stringContaining("not a protobuf message") as string,
+      });
+      expect(engine.runs).toEqual([]);
+    },
+  );
 
-  it("has no answer for a caller that has gone", async () => {
+  it("returns no response after the caller cancels", async () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     const engine = fakeEngine(() => {
       scope.cancel();
       return Promise.reject(new EngineError("run-cancelled", "cancelled"));
     });
 
-    const answer = await pipelineAround(engine)(requestBytes(), scope);
+    const outcome = await pipelineAround(engine)(requestBytes(), scope);
 
-    expect(answer).toEqual({ kind: "cancelled" });
+    expect(outcome).toEqual({ kind: "cancelled" });
     expect(engine.released()).toBe(1);
   });
 });

@@ -27,7 +27,9 @@ function queue(count) {
   return calls;
 }
 
-/** One call that runs for 100 ms; returns "throttled" if it may not. */
+/**
+ * Simulates a call that runs for 100 ms. Returns `outcome`, or "throttled" if the call is refused.
+ */
 function run(module, outcome, tenant = "a") {
   const [call] = enter(1, tenant);
   try {
@@ -64,7 +66,7 @@ describe("tenant throttle: slow loads", () => {
     expect(metrics.counted).toEqual(Array(101).fill("throttled slow-load"));
   });
 
-  it("then refuses further waiting calls at once, but serves loaded modules", () => {
+  it("refuses further waiting calls of a slow tenant promptly, but serves loaded modules", () => {
     enter(4);
     vi.advanceTimersByTime(60_000);
 
@@ -75,7 +77,7 @@ describe("tenant throttle: slow loads", () => {
     expect([cold.scope.cancelled, warm.scope.cancelled]).toEqual([true, false]);
   });
 
-  it("a single caller waits as long as it likes", () => {
+  it("never throttles a single waiting call", () => {
     const calls = enter(1);
 
     vi.advanceTimersByTime(600_000);
@@ -122,7 +124,7 @@ describe("tenant throttle: slow runs", () => {
     ]);
   });
 
-  it("serves a burst of 300 quick runs, however long its queue is", () => {
+  it("serves a burst of 300 fast runs, however long the queue is", () => {
     for (const call of queue(300)) {
       call.started();
       vi.advanceTimersByTime(100);
@@ -135,7 +137,7 @@ describe("tenant throttle: slow runs", () => {
 
 describe("tenant throttle: circuit breaker", () => {
   const open = () => [1, 2, 3].map((module) => run(module, "run-timeout"));
-  /** Seconds until a call is let through. */
+  /** The number of seconds until the breaker admits a call. */
   function backoff(module) {
     let seconds = 0;
     for (; run(module, "run-timeout") === "throttled"; seconds++)
@@ -194,7 +196,7 @@ describe("tenant throttle: circuit breaker", () => {
   });
 
   it.each(["run-trap", "run-cancelled", "run-deadline"])(
-    "a quick %s is not a timeout",
+    "does not count a fast %s as a timeout",
     (code) => {
       expect(Array.from({ length: 5 }, () => run(1, code))).not.toContain(
         "throttled",

@@ -18,9 +18,12 @@ function source(path: string): ModuleSource {
   return { type: "Path", path, manifestPath: null };
 }
 
-/** A world in which every source is found under its path; what happens in it goes into `events`. */
+/**
+ * A fake loader and engine that resolve every source by its path and record their calls in
+ * `events`.
+ */
 function setUp(
-  world: {
+  overrides: {
     readonly resolve?: (path: string) => Promise<FoundModule>;
     readonly load?: (module: FoundModule) => Promise<void>;
     readonly signature?: SignatureDemand;
@@ -36,35 +39,35 @@ function setUp(
     Promise.resolve(moduleFile(1, { description: `Path ${path}` }));
   const loader: Loader = {
     ...fakeLoader(),
-    async resolve(asked, context, scope) {
-      const path = asked.type === "Path" ? asked.path : "";
+    async resolve(requested, context, scope) {
+      const path = requested.type === "Path" ? requested.path : "";
       events.push(`resolve ${path}`);
       contexts.push(context);
       scopes.push(scope);
-      const module = await (world.resolve ?? find)(path);
+      const module = await (overrides.resolve ?? find)(path);
       return {
         module,
         imageDigest: null,
         warning: null,
         readModuleManifest: () =>
-          Promise.reject(new Error("nobody asks for it")),
+          Promise.reject(new Error("the manifest must not be read")),
       };
     },
   };
   const engine: Engine = {
-    ...fakeEngine(() => Promise.reject(new Error("nothing is run"))),
+    ...fakeEngine(() => Promise.reject(new Error("the module must not run"))),
     async load(module, scope) {
       const { description, digest } = module;
       events.push(`load ${description}`);
       scopes.push(scope);
-      await world.load?.(module);
+      await overrides.load?.(module);
       atMs += 250.4;
       const release = () => events.push(`release ${description}`);
       return { digest, description, abi: 1, release } satisfies ModuleLease;
     },
   };
   const admission = {
-    demandSignature: () => Promise.resolve(world.signature ?? null),
+    demandSignature: () => Promise.resolve(overrides.signature ?? null),
   };
   return {
     events,
@@ -83,7 +86,7 @@ function setUp(
 }
 
 describe("function/warm-modules", () => {
-  it("loads each, and holds none", async () => {
+  it("loads each module and releases its lease", async () => {
     const { warm, events, lines } = setUp();
 
     await warm("a.wasm", "b.wasm");
@@ -103,7 +106,7 @@ describe("function/warm-modules", () => {
     );
   });
 
-  it("asks as a request without step credentials, that the Input's author chose", async () => {
+  it("resolves modules without step credentials or a redirect policy", async () => {
     const { warm, contexts } = setUp();
 
     await warm("a.wasm");
@@ -112,7 +115,7 @@ describe("function/warm-modules", () => {
     expect(contexts[0]?.redirectFence).toBeNull();
   });
 
-  it("holds them to the operator's demand that they be signed", async () => {
+  it("applies the operator's signature requirement", async () => {
     const signature = {
       ...{ key: "k", location: "l" },
       trusts: () => Promise.resolve(false),
@@ -124,7 +127,7 @@ describe("function/warm-modules", () => {
     expect(contexts[0]?.signature).toBe(signature);
   });
 
-  it("gives them ten minutes to be found, and an hour to be compiled on a busy node", async () => {
+  it("allows 10 minutes to resolve a module and 1 hour to load it", async () => {
     const { warm, scopes, advance } = setUp({
       load: () => {
         advance(600_000);
@@ -139,7 +142,7 @@ describe("function/warm-modules", () => {
     ]);
   });
 
-  it("says which it cannot load and why, and goes on with the next", async () => {
+  it("logs each module that fails to load, and continues with the others", async () => {
     const { warm, events, lines } = setUp({
       resolve: (path) =>
         path === "gone.wasm"
@@ -174,7 +177,7 @@ describe("function/warm-modules", () => {
     ]);
   });
 
-  it("has nothing to do without modules", async () => {
+  it("does nothing for an empty list", async () => {
     const { warm, events, lines } = setUp();
 
     await warm();

@@ -4,17 +4,14 @@ import fc, { type Arbitrary } from "fast-check";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
 import { concat } from "./fixtures.js";
 
-/** A piece of a message, in two spellings. */
+/** An encoded part of a message, in two variants. */
 export interface Part {
   readonly wire: Uint8Array;
-  /**
-   * The same for a decoder that does not look at wire types: without the fields that another one
-   * skips because theirs is not the declared one.
-   */
+  /** `wire` without its mistyped fields, for reference decoders that do not check wire types. */
   readonly typed: Uint8Array;
 }
 
-/** A field that every decoder reads alike. */
+/** A field that every decoder reads the same way. */
 export function part(bytes: Uint8Array): Part {
   return { wire: bytes, typed: bytes };
 }
@@ -26,7 +23,7 @@ export function join(parts: readonly Part[]): Part {
   };
 }
 
-/** A field of wire type bytes that holds a message. */
+/** A length-delimited field that holds a message. */
 export function message(fieldNumber: number, parts: readonly Part[]): Part {
   const { wire, typed } = join(parts);
   return {
@@ -55,7 +52,7 @@ export function group(fieldNumber: number, content: Uint8Array): Part {
   return part(writer.finish());
 }
 
-/** Fields that no message here declares, groups within groups among them. */
+/** Fields that no message declares, including nested groups. */
 export const unknownField: Arbitrary<Part> = fc.letrec<{ field: Part }>(
   (tie) => {
     const number = fc.oneof(
@@ -78,7 +75,7 @@ export const unknownField: Arbitrary<Part> = fc.letrec<{ field: Part }>(
   },
 ).field;
 
-/** Fields with the number of one of type bytes and another wire type; decoders skip them. */
+/** Fields with the number of a length-delimited field but another wire type. Decoders skip them. */
 export function mistyped(fieldNumber: number): Arbitrary<Part> {
   const content = fc.constantFrom(new Uint8Array(), varint(1, 5).wire);
   return fc
@@ -98,7 +95,7 @@ export function shuffled(...lists: Arbitrary<Part[]>[]): Arbitrary<Part[]> {
   });
 }
 
-/** Up to `maxLength` of `arbitrary`, 3 unless told. */
+/** Up to `maxLength` values of `arbitrary`. */
 export function some(
   arbitrary: Arbitrary<Part>,
   maxLength = 3,
@@ -106,7 +103,7 @@ export function some(
   return fc.array(arbitrary, { maxLength });
 }
 
-/** Keys, some of which every JavaScript object seems to have. */
+/** Struct keys, including some that exist on `Object.prototype`. */
 export const anyKey = fc.constantFrom(
   ..."kind metadata namespace spec status a.b 0 ü __proto__ constructor".split(
     " ",
@@ -114,7 +111,10 @@ export const anyKey = fc.constantFrom(
   "",
 );
 
-/** Fields of a map entry: mostly one key and one value, in any order, and anything between. */
+/**
+ * The fields of a map entry: usually one key and one value, in any order, with optional stray
+ * fields.
+ */
 function entryFields(value: Arbitrary<Part[]>): Arbitrary<Part[]> {
   const key = anyKey.map((name) => text(1, name));
   const piece = value.map((parts) => message(2, parts));
@@ -127,7 +127,10 @@ function entryFields(value: Arbitrary<Part[]>): Arbitrary<Part[]> {
   return shuffled(usually(key), usually(piece), some(stray, 1));
 }
 
-/** The fields of a `google.protobuf.Struct`, with all that a decoder puts up with. */
+/**
+ * The fields of a `google.protobuf.Struct`, including every non-standard encoding that decoders
+ * accept.
+ */
 export const structFields: Arbitrary<Part[]> = fc.letrec<{
   struct: Part[];
   value: Part[];
@@ -151,7 +154,7 @@ export const structFields: Arbitrary<Part[]> = fc.letrec<{
       .double({ noNaN: true, noDefaultInfinity: true })
       .map((number) => double(2, number)),
     fc.constantFrom("", "x", "ü\0", "team-a").map((word) => text(3, word)),
-    fc.constantFrom(0, 1).map((truth) => varint(4, truth)),
+    fc.constantFrom(0, 1).map((bool) => varint(4, bool)),
     tie("struct").map((parts) => message(5, parts)),
     list.map((parts) => message(6, parts)),
   );
