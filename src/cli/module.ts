@@ -14,8 +14,8 @@ import { addRunCommand } from "./module/run.js";
 import { addStepCommand } from "./module/step.js";
 
 /**
- * Adds `module`, the commands for those who publish modules. Each sets `process.exitCode`: 0 done,
- * 1 the module or its manifest is refused, 2 anything else.
+ * Adds the `module` command group, for module authors. Each command sets `process.exitCode`: 0 for
+ * success, 1 if the module or its manifest is refused, 2 for any other error.
  */
 export function addModuleCommand(program: Command, host: ModuleHost): void {
   const group = declare(program, "module").addHelpText("after", HELP);

@@ -15,19 +15,19 @@ import {
   type CompositionOptions,
 } from "./compare/composite-resources.js";
 import {
-  createJudge,
+  createComparer,
   type Finding,
   notCompared,
   unlessInconclusive,
-} from "./compare/judge.js";
+} from "./compare/compare-sample.js";
 import { exitCodeOf, REPORTS } from "./compare/report.js";
-import type { Bench } from "./compare/rounds.js";
+import type { CompareContext } from "./compare/rounds.js";
 import {
   recordedSamples,
   type RecordingOptions,
 } from "./compare/recorded-samples.js";
 import type { Sample, Samples } from "./compare/samples.js";
-import { withheldCredentials } from "./compare/stand-ins.js";
+import { withheldCredentials } from "./compare/placeholders.js";
 import {
   compileVersions,
   newlyRequired,
@@ -51,7 +51,7 @@ import {
   type RequestOptions,
 } from "../pipeline/request-options.js";
 
-/** Adds `module compare`, which says what a new version of a module would change, and for whom. */
+/** Adds `module compare`, which reports how a new module version would change each XR. */
 export function addCompareCommand(group: Command, host: RuntimeHost): void {
   const command = group
     .command("compare")
@@ -130,8 +130,8 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
   addFlags(command, commandFlags["module compare"])
     .addHelpText("after", HELP)
     .action(async (old: string, next: string, options: Options) => {
-      process.exitCode = await attemptVerdict("module compare", (say) =>
-        compare([old, next], options, command, host, say),
+      process.exitCode = await attemptVerdict("module compare", (print) =>
+        compare([old, next], options, command, host, print),
       );
     });
 }
@@ -164,16 +164,16 @@ async function compare(
   options: Options,
   command: Command,
   host: RuntimeHost,
-  say: Say,
+  print: Say,
 ): Promise<ExitCode> {
-  const readSamples = samplesOf(options);
+  const readSamples = chooseSampleReader(options);
   const given = readSettings(command, host.env);
   const settings = {
     ...given,
     allowUnpinnedTags: true,
     moduleDir: given.moduleDir ?? process.cwd(),
   };
-  const files = await readRequestFiles(options, say);
+  const files = await readRequestFiles(options, print);
   const { extraResources, requiredResources, requiredSchemas } = options;
   const hasPool =
     (requiredResources ?? extraResources ?? requiredSchemas) !== undefined;
@@ -181,8 +181,9 @@ async function compare(
   const parts = await openRunRuntime(
     settings,
     host,
-    say,
-    // Nothing is given away: no server is reached, no request has a credential, and /tmp is memory.
+    print,
+    // Granting everything is safe: there is no network access, requests carry no credentials, and
+    // /tmp is in memory.
     { engine: WORKLOADS.manyRuns, grantsAll: true, logger: silentLogger },
   );
   try {
@@ -202,12 +203,17 @@ async function compare(
     ]);
     const bench = { versions: { old, new: next }, parts, pool };
     const { remarks, samples, unaffected, unusable } = await sayingSo(
-      say,
+      print,
       readSamples(bench, files, settings),
     );
-    await sayingSo(say, compileVersions(bench.versions, parts));
+    await sayingSo(print, compileVersions(bench.versions, parts));
     const findings = [
-      ...(await judgeAll(samples, bench, options.allowRedacted ?? false, say)),
+      ...(await compareAll(
+        samples,
+        bench,
+        options.allowRedacted ?? false,
+        print,
+      )),
       ...unusable.map(({ name, reason, step }) => ({
         ...notCompared(name, reason),
         step,
@@ -236,10 +242,14 @@ async function compare(
   }
 }
 
-/** Where the requests come from. */
-function samplesOf(
+/** Chooses the source of the requests: a recording, or XRs and a Composition. */
+function chooseSampleReader(
   options: Options,
-): (bench: Bench, files: RequestFiles, settings: Settings) => Promise<Samples> {
+): (
+  bench: CompareContext,
+  files: RequestFiles,
+  settings: Settings,
+) => Promise<Samples> {
   const { composition, functionModule = [], requests, xrs } = options;
   if (requests !== undefined)
     return (bench) => recordedSamples({ ...options, requests }, bench);
@@ -257,26 +267,30 @@ function samplesOf(
   );
 }
 
-/** Answers are read while other requests run. */
-const AT_ONCE = 4;
+/** Lets responses be decoded while other requests run. */
+const CONCURRENCY = 4;
 
-async function judgeAll(
+async function compareAll(
   samples: readonly Sample[],
-  bench: Bench,
+  bench: CompareContext,
   allowRedacted: boolean,
-  say: Say,
+  print: Say,
 ): Promise<Finding[]> {
-  const judge = createJudge(bench);
-  const limit = pLimit(AT_ONCE);
-  const left = () => limit.activeCount + limit.pendingCount;
+  const compareSample = createComparer(bench);
+  const limit = pLimit(CONCURRENCY);
+  const remaining = () => limit.activeCount + limit.pendingCount;
   try {
     return await sayingSo(
-      say,
+      print,
       limit.map(samples, async (sample) => ({
-        ...unlessInconclusive(await judge(sample), sample, allowRedacted),
+        ...unlessInconclusive(
+          await compareSample(sample),
+          sample,
+          allowRedacted,
+        ),
         step: sample.step,
       })),
-      () => `${samples.length - left()} of ${samples.length} compared`,
+      () => `${samples.length - remaining()} of ${samples.length} compared`,
     );
   } finally {
     limit.clearQueue();

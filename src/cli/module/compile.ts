@@ -22,8 +22,8 @@ import {
   chooseCpus,
   type CodeOptions,
   type CodeParts,
-  type CodeShop,
-  openCodeShop,
+  type Precompiler,
+  openPrecompiler,
   subjectAt,
 } from "./compile/precompile.js";
 import { readTargets, type Target } from "./compile/targets.js";
@@ -46,7 +46,7 @@ interface Options extends CodeOptions {
   readonly check?: true;
 }
 
-/** Adds `module compile`, which publishes the machine code of modules that are in a registry. */
+/** Adds `module compile`, which publishes precompiled code for modules in a registry. */
 export function addCompileCommand(group: Command, host: ModuleHost): void {
   const command = group
     .command("compile")
@@ -66,8 +66,8 @@ export function addCompileCommand(group: Command, host: ModuleHost): void {
   addFlags(command, commandFlags["module compile"])
     .addHelpText("after", HELP)
     .action(async (args: string[], options: Options) => {
-      process.exitCode = await attemptVerdict("module compile", (say) =>
-        compileAll(args, options, command, host, say),
+      process.exitCode = await attemptVerdict("module compile", (print) =>
+        compileAll(args, options, command, host, print),
       );
     });
 }
@@ -96,10 +96,10 @@ Exit codes:
 
 interface Job extends CodeParts {
   readonly cpus: readonly CpuCode[];
-  /** Whose code counts as published. */
+  /** Existing code counts as published only if one of these keys signed it. */
   readonly keys: readonly CodeKey[];
   /** Null with `--check`. */
-  readonly code: CodeShop | null;
+  readonly precompiler: Precompiler | null;
 }
 
 async function compileAll(
@@ -107,23 +107,26 @@ async function compileAll(
   options: Options,
   command: Command,
   host: ModuleHost,
-  say: Say,
+  print: Say,
 ): Promise<ExitCode> {
   const config = readSettings(command, host.env);
-  const targets = await readTargets(args, config, host.stdin, say);
-  // A module may come from a mirror. Its code always goes to the registry.
+  const targets = await readTargets(args, config, host.stdin, print);
+  // A module may be pulled from a mirror, but its code is always pushed to the registry.
   const direct = { ...config, registryMirrors: new Map<string, string>() };
-  const publisher = openPublisher(direct, host, say);
-  const parts = { config, host, publisher, say };
-  const isQuiet = !options.check && args.length === 1 && !targets[0]?.place;
-  let code: CodeShop | null = null;
+  const publisher = openPublisher(direct, host, print);
+  const parts = { config, host, publisher, print };
+  const isQuiet = !options.check && args.length === 1 && !targets[0]?.usedAt;
+  let precompiler: Precompiler | null = null;
   let worst: ExitCode = 0;
   try {
-    if (!options.check && options.compiledCodeKey !== undefined)
-      code = await openCodeShop(options, parts);
-    const cpus = code?.cpus ?? chooseCpus(options.cpu, config);
-    const keys = code ? [code.key] : await readKeys(options, config);
-    const job = { ...parts, cpus, keys, code };
+    const keyFile = options.check ? undefined : options.compiledCodeKey;
+    if (keyFile !== undefined)
+      precompiler = await openPrecompiler(keyFile, options.cpu, parts);
+    const cpus = precompiler?.cpus ?? chooseCpus(options.cpu, config);
+    const keys = precompiler
+      ? [precompiler.key]
+      : await readKeys(options, config);
+    const job = { ...parts, cpus, keys, precompiler };
     for (const target of targets) {
       const { exitCode, status } = await compileTarget(target, job);
       if (!isQuiet) process.stdout.write(`${target.ref.text}: ${status}\n`);
@@ -131,7 +134,7 @@ async function compileAll(
     }
     return worst;
   } finally {
-    await code?.close();
+    await precompiler?.close();
     await publisher.close();
   }
 }
@@ -162,27 +165,31 @@ interface Result {
 
 /** Never rejects. */
 async function compileTarget(
-  { place, ref }: Target,
+  { usedAt, ref }: Target,
   job: Job,
 ): Promise<Result> {
   try {
     const subject = await subjectWithoutPull(ref, job);
     const result = subject && (await check(ref, subject, job));
-    if (result && (result.exitCode === 0 || job.code === null)) return result;
+    if (result && (result.exitCode === 0 || job.precompiler === null))
+      return result;
     return await withFetchedModule(
       ref,
       job.config,
       job.host,
-      job.say,
+      job.print,
       (module) => compileFetched(ref, module, job),
     );
   } catch (thrown) {
-    job.say(`${place === null ? "" : `${place}: `}${failureText(thrown)}`);
+    job.print(`${usedAt === null ? "" : `${usedAt}: `}${failureText(thrown)}`);
     return { status: "failed", exitCode: exitCodeOf(thrown) };
   }
 }
 
-/** Null if only a pull can tell: a mirror may resolve the tag differently, or the module is in a tar layer. */
+/**
+ * Returns null if the module must be pulled to identify it: a mirror may resolve the tag
+ * differently, or the module is in a tar layer.
+ */
 async function subjectWithoutPull(
   ref: OciReference,
   { config, publisher }: Job,
@@ -198,7 +205,7 @@ async function subjectWithoutPull(
 async function check(
   ref: OciReference,
   subject: CodeSubject,
-  { code, cpus, keys, publisher, say }: Job,
+  { precompiler, cpus, keys, publisher, print }: Job,
 ): Promise<Result & { readonly missing: readonly CpuCode[] }> {
   const missing = await publisher.missingCode(
     ...[ref, subject, cpus, keys, unbounded()],
@@ -206,7 +213,7 @@ async function check(
   const names = missing.map(({ cpu }) => cpu).join(", ");
   if (missing.length > 0)
     return { missing, status: `missing for ${names}`, exitCode: 1 };
-  if (code !== null) say("its compiled code is there already");
+  if (precompiler !== null) print("precompiled code already exists");
   return { missing, status: "up to date", exitCode: 0 };
 }
 
@@ -215,18 +222,24 @@ async function compileFetched(
   { file, imageDigest: digest, manifest }: FetchedModule,
   job: Job,
 ): Promise<Result> {
-  const { code, config, publisher } = job;
-  // By digest: the registry's tag may differ from its mirror's, or have moved since the pull.
+  const { precompiler, config, publisher } = job;
+  // Look it up by digest, because the registry's tag may differ from its mirror's, or have moved
+  // since the pull.
   const subject = await subjectAt(
     { ...ref, tag: null, digest },
     ...[file.digest, publisher, config.maxModuleBytes, unbounded()],
   );
   const { missing, ...result } = await check(ref, subject, job);
-  if (missing.length === 0 || code === null) return result;
+  if (missing.length === 0 || precompiler === null) return result;
   const maySnapshot = manifest?.manifest.snapshot ?? true;
   await withTemporaryDir(async (directory) => {
-    const made = await code.make(file, missing, directory, maySnapshot);
-    await code.publish(ref, subject, made, unbounded());
+    const compiled = await precompiler.compile(
+      file,
+      missing,
+      directory,
+      maySnapshot,
+    );
+    await precompiler.publish(ref, subject, compiled, unbounded());
   });
   return { status: "published", exitCode: 0 };
 }

@@ -33,7 +33,7 @@ import {
 import { sayingSo } from "../common/guest-log.js";
 import { requestIn } from "./run/request.js";
 
-/** Adds `module explain`, which prints the way of one request through the runtime. */
+/** Adds `module explain`, which prints the trace of one request through the runtime. */
 export function addExplainCommand(group: Command, host: RuntimeHost): void {
   const command = group
     .command("explain")
@@ -61,8 +61,8 @@ export function addExplainCommand(group: Command, host: RuntimeHost): void {
   addFlags(command, commandFlags["module explain"])
     .addHelpText("after", HELP)
     .action(async (location: string, options: Options) => {
-      process.exitCode = await attemptVerdict("module explain", (say) =>
-        explain(location, options, command, host, say),
+      process.exitCode = await attemptVerdict("module explain", (print) =>
+        explain(location, options, command, host, print),
       );
     });
 }
@@ -94,19 +94,19 @@ async function explain(
   options: Options,
   command: Command,
   host: RuntimeHost,
-  say: Say,
+  print: Say,
 ): Promise<ExitCode> {
   const settings = readSettings(command, host.env);
   requireModuleDir(settings);
-  const { recording, request } = await findRequest(location, options, say);
-  const local = await openRunRuntime(settings, host, say);
+  const { recording, request } = await findRequest(location, options, print);
+  const local = await openRunRuntime(settings, host, print);
   try {
     const atUnixMs = recording
       ? Date.parse(recording.time)
       : host.clock.nowMs();
     const bytes = toBinary(RunFunctionRequestSchema, request);
     const { calls, explanation } = await sayingSo(
-      say,
+      print,
       replay(bytes, { atUnixMs, seed: 0 }, local),
     );
     const explained: Explained = {
@@ -130,11 +130,11 @@ async function explain(
   }
 }
 
-async function findRequest(location: string, options: Options, say: Say) {
+async function findRequest(location: string, options: Options, print: Say) {
   const where = escaped(location, 4096);
   const found = await readRecordings([location]).catch(
     async (thrown: unknown) => {
-      // People write requests, too.
+      // The file may hold a hand-written request instead of a recording.
       const bare = await readFileText(location)
         .then((text) => requestIn(text, location))
         .catch(() => null);
@@ -148,7 +148,7 @@ async function findRequest(location: string, options: Options, say: Say) {
   );
   if (!("requests" in found)) return { recording: null, request: found };
   for (const one of found.unreadable)
-    say(`skipped ${one.where}: ${one.reason}`);
+    print(`skipped ${one.where}: ${one.reason}`);
   const recording = choose(found.requests, where, options);
   return { recording, request: requestOf(recording.request, recording.where) };
 }

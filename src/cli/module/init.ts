@@ -13,7 +13,7 @@ import { type NewFile, readTemplate } from "./init/template.js";
 import { typeScriptConversion } from "./init/typescript-function.js";
 import { attempt, type Say } from "../common/exit-code.js";
 
-/** Adds `module init`, which writes a module to begin with. */
+/** Adds `module init`, which scaffolds a module project. */
 export function addInitCommand(group: Command): void {
   group
     .command("init")
@@ -32,8 +32,8 @@ export function addInitCommand(group: Command): void {
     )
     .addHelpText("after", HELP)
     .action(async (path: string, { lang }: { lang: string }) => {
-      process.exitCode = await attempt("module init", (say) =>
-        init(path, lang, say),
+      process.exitCode = await attempt("module init", (print) =>
+        init(path, lang, print),
       );
     });
 }
@@ -56,13 +56,18 @@ const CONVERSIONS: Readonly<Record<string, Conversion>> = {
   typescript: typeScriptConversion,
 };
 
-async function init(path: string, lang: string, say: Say): Promise<void> {
+async function init(path: string, lang: string, print: Say): Promise<void> {
   // `resolve` would turn an unset shell variable into the current directory.
   if (path === "") requireName(path);
   const folder = resolve(path);
   const conversion = CONVERSIONS[lang];
   if (conversion && (await conversion.applies(folder))) {
-    await addToFunction(await conversion.additions(folder), folder, path, say);
+    await addToFunction(
+      await conversion.additions(folder),
+      folder,
+      path,
+      print,
+    );
     return;
   }
   const name = basename(folder);
@@ -70,8 +75,8 @@ async function init(path: string, lang: string, say: Say): Promise<void> {
   const files = await readTemplate(lang, name);
   await makeFolder(folder, path);
   await write(files, folder, path, [folder]);
-  say(`${shown(path)} created with ${files.length} files`);
-  process.stdout.write(`${goTo(folder)}./build
+  print(`${shown(path)} created with ${files.length} files`);
+  process.stdout.write(`${cdCommand(folder)}./build
 function-wasm module run out/${name}.wasm --xr xr.yaml --config '{greeting: hello}'
 `);
 }
@@ -80,18 +85,20 @@ async function addToFunction(
   { files, name, notes = [] }: Additions,
   folder: string,
   path: string,
-  say: Say,
+  print: Say,
 ): Promise<void> {
   await write(files, folder, path, []);
-  for (const file of files) say(`added ${file.path}`);
-  if (files.length === 0) say("everything is there already");
-  for (const note of notes) say(note);
-  process.stdout.write(`${goTo(folder)}./build
+  for (const file of files) print(`added ${file.path}`);
+  if (files.length === 0) print("all files already exist");
+  for (const note of notes) print(note);
+  process.stdout.write(`${cdCommand(folder)}./build
 function-wasm module run out/${name}.wasm
 `);
 }
 
-/** Names go into file names, package names of four languages, DNS labels and references. */
+/**
+ * The name is used in file names, package names of four languages, DNS labels and OCI references.
+ */
 const NAME = /^[a-z](?:[a-z0-9-]{0,61}[a-z0-9])?$/u;
 
 function requireName(name: string): void {
@@ -102,16 +109,16 @@ function requireName(name: string): void {
     );
 }
 
-/** A folder that is there is somebody's work. */
+/** Creates the folder. Refuses an existing one, to avoid overwriting the user's work. */
 async function makeFolder(folder: string, path: string): Promise<void> {
   try {
     await mkdir(dirname(folder), { recursive: true });
     await mkdir(folder);
   } catch (thrown) {
-    const isThere = errnoOf(thrown) === "EEXIST";
+    const alreadyExists = errnoOf(thrown) === "EEXIST";
     throw new FileError(
-      isThere ? "file-invalid" : "file-unreadable",
-      isThere
+      alreadyExists ? "file-invalid" : "file-unreadable",
+      alreadyExists
         ? `${shown(path)} already exists: choose another name, or move it`
         : `cannot create ${shown(path)}: ${errorText(thrown)}`,
       { cause: thrown },
@@ -120,22 +127,22 @@ async function makeFolder(folder: string, path: string): Promise<void> {
 }
 
 /**
- * Writes files that are not there, or none.
- * @param made what goes with them when that fails
+ * Writes new files without overwriting any, and removes them all if one fails.
+ * @param created further paths to remove on failure
  */
 async function write(
   files: readonly NewFile[],
   folder: string,
   path: string,
-  made: readonly string[],
+  created: readonly string[],
 ): Promise<void> {
-  const undo = [...made];
+  const undo = [...created];
   try {
     for (const file of files) {
-      const place = join(folder, file.path);
-      await mkdir(dirname(place), { recursive: true });
-      await writeFile(place, file.text, { mode: file.mode, flag: "wx" });
-      undo.push(place);
+      const target = join(folder, file.path);
+      await mkdir(dirname(target), { recursive: true });
+      await writeFile(target, file.text, { mode: file.mode, flag: "wx" });
+      undo.push(target);
     }
   } catch (thrown) {
     for (const each of undo) await rm(each, { recursive: true, force: true });
@@ -147,8 +154,8 @@ async function write(
   }
 }
 
-/** The command that goes to a folder; none from within it. */
-function goTo(folder: string): string {
+/** The `cd` command for a folder, or "" if it is the current directory. */
+function cdCommand(folder: string): string {
   const path = relative("", folder);
   if (path === "") return "";
   const isPlain = /^[\w./-]+$/u.test(path);

@@ -18,14 +18,14 @@ import {
   publishedCode,
   schemaReport,
 } from "./inspect/report.js";
-import { checkModule, judgeModule } from "./shared/local-module.js";
+import { checkModule, compileModule } from "./shared/local-module.js";
 import type { ManifestOption } from "./shared/manifest-file.js";
 import { openPublisher } from "../common/open-publisher.js";
 import { attempt, type Say } from "../common/exit-code.js";
 import { readArtifact } from "./shared/read-artifact.js";
 import { isFile, readSubject } from "../common/references.js";
 
-/** Adds `module inspect`, which tells what a module is without running it. */
+/** Adds `module inspect`, which describes a module without running it. */
 export function addInspectCommand(group: Command, host: ModuleHost): void {
   const command = group
     .command("inspect")
@@ -55,8 +55,8 @@ export function addInspectCommand(group: Command, host: ModuleHost): void {
   addFlags(command, commandFlags["module inspect"])
     .addHelpText("after", HELP)
     .action(async (subject: string, options: Options) => {
-      process.exitCode = await attempt("module inspect", (say) =>
-        inspect(subject, options, command, host, say),
+      process.exitCode = await attempt("module inspect", (print) =>
+        inspect(subject, options, command, host, print),
       );
     });
 }
@@ -83,20 +83,31 @@ async function inspect(
   options: Options,
   command: Command,
   host: ModuleHost,
-  say: Say,
+  print: Say,
 ): Promise<void> {
   const { compile, manifest, output, schema } = options;
   const config = readSettings(command, host.env);
   if (await isFile(subject)) {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
-    const subjectParts = [subject, manifest, config, host, say, scope] as const;
+    const subjectParts = [
+      subject,
+      manifest,
+      config,
+      host,
+      print,
+      scope,
+    ] as const;
     const local = compile
-      ? await judgeModule(...subjectParts, COMPILED_WELL)
+      ? await compileModule(...subjectParts, FULL_COMPILE)
       : await checkModule(...subjectParts);
     const layer = local.manifest?.layerBytes;
     process.stdout.write(
       schema
-        ? schemaText(layer ? configSchemaOf("layer", layer) : null, output, say)
+        ? schemaText(
+            layer ? configSchemaOf("layer", layer) : null,
+            output,
+            print,
+          )
         : fileReport(local, output),
     );
     return;
@@ -112,20 +123,20 @@ async function inspect(
       "--compile applies only to a file: download the module with `module pull` first",
     );
   const ref = readSubject(subject, config);
-  await inspectReference(ref, config, options, host, say);
+  await inspectReference(ref, config, options, host, print);
 }
 
-/** Who asks for it wants to know what servers will say. */
-const COMPILED_WELL = { compileForOthers: null, isQuickEnough: false };
+/** `--compile` must predict what a server would do, so baseline code is not enough. */
+const FULL_COMPILE = { compileForOthers: null, acceptsBaselineCode: false };
 
-/** Any config will do for a module without a schema, which is a schema as well. */
+/** A module without a schema accepts any config, so this prints the empty schema. */
 function schemaText(
   schema: JsonValue | null,
   output: Options["output"],
-  say: Say,
+  print: Say,
 ): string {
   if (schema === null)
-    say("the module has no config schema, so it accepts any object");
+    print("the module has no config schema, so it accepts any object");
   return schemaReport(schema ?? {}, output);
 }
 
@@ -134,24 +145,24 @@ async function inspectReference(
   config: Settings,
   { output, schema }: Options,
   host: ModuleHost,
-  say: Say,
+  print: Say,
 ): Promise<void> {
-  const publisher = openPublisher(config, host, say);
+  const publisher = openPublisher(config, host, print);
   try {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     const { artifact, configSchema, manifest } = await readArtifact(
       ...[ref, publisher, config.maxModuleBytes, scope],
     );
     if (schema) {
-      process.stdout.write(schemaText(configSchema, output, say));
+      process.stdout.write(schemaText(configSchema, output, print));
       return;
     }
     const code = await publisher
       .listCode(ref, artifact.digest, [], scope)
       .catch((thrown: unknown) => {
-        // Of the module itself all is known.
+        // The module's own metadata is complete, so report the failure and continue.
         if (!(thrown instanceof LoaderError)) throw thrown;
-        say(`cannot check for precompiled code: ${failureText(thrown)}`);
+        print(`cannot check for precompiled code: ${failureText(thrown)}`);
         return [];
       });
     const kinds = code.length === 0 ? [] : codeKinds(config.moduleStackBytes);

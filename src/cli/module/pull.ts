@@ -62,8 +62,8 @@ export function addPullCommand(group: Command, host: ModuleHost): void {
   addFlags(command, commandFlags["module pull"])
     .addHelpText("after", HELP)
     .action(async (refText: string, options: Options) => {
-      process.exitCode = await attempt("module pull", (say) =>
-        pull(refText, options, command, host, say),
+      process.exitCode = await attempt("module pull", (print) =>
+        pull(refText, options, command, host, print),
       );
     });
 }
@@ -88,10 +88,10 @@ interface Options {
   readonly output: "text" | "json";
 }
 
-/** Where what was pulled goes. */
+/** The output files. */
 interface Destination {
   readonly wasm: OutputFile;
-  /** null = nowhere. */
+  /** null = the manifest is not written. */
   readonly manifest: OutputFile | null;
 }
 
@@ -100,18 +100,18 @@ async function pull(
   options: Options,
   command: Command,
   host: ModuleHost,
-  say: Say,
+  print: Say,
 ): Promise<void> {
   const config = readSettings(command, host.env);
   const ref = readFullReference(refText, schemeOptions(config));
   const to = destination(ref, options);
-  await requireTwoFiles(to, options);
+  await requireDistinctFiles(to, options);
   await requireWritable(to.wasm);
-  // Whether there is a manifest is not known yet: only who names a file for it expects one.
+  // The module may have no manifest, so check its file early only if the user named one.
   if (options.manifestFile !== undefined && to.manifest !== null)
     await requireWritable(to.manifest);
-  await withFetchedModule(ref, config, host, say, async (pulled) => {
-    await writeFiles(pulled, to, say);
+  await withFetchedModule(ref, config, host, print, async (pulled) => {
+    await writeFiles(pulled, to, print);
     process.stdout.write(report(pulled, to, options.output));
   });
 }
@@ -146,10 +146,10 @@ function destination(ref: OciReference, options: Options): Destination {
 }
 
 /**
- * The one written last would take the place of the other.
+ * Refuses one path for both files, because the second would overwrite the first.
  * @throws ConfigError flag-invalid
  */
-async function requireTwoFiles(
+async function requireDistinctFiles(
   { wasm, manifest }: Destination,
   options: Options,
 ): Promise<void> {
@@ -168,7 +168,7 @@ async function requireTwoFiles(
 async function writeFiles(
   pulled: FetchedModule,
   to: Destination,
-  say: Say,
+  print: Say,
 ): Promise<void> {
   const contents: OutputContent[] = [
     { file: to.wasm, chunks: contentOf(pulled.file) },
@@ -181,17 +181,20 @@ async function writeFiles(
   }
   for (const { file } of contents) await requireWritable(file);
   await writeOutputFiles(contents, (path, sizeBytes) => {
-    say(`wrote ${escaped(path, 1000)} (${sizeBytes} bytes)`);
+    print(`wrote ${escaped(path, 1000)} (${sizeBytes} bytes)`);
   });
 }
 
-/** @param json of a manifest that was read without complaint */
+/** @param json a manifest that has already been validated */
 function yamlOf(json: Uint8Array): Uint8Array {
   const value = JSON.parse(Buffer.from(json).toString("utf8")) as JsonObject;
   return Buffer.from(writeYaml(value), "utf8");
 }
 
-/** Others may write to the cache. */
+/**
+ * Streams the cached module and verifies its digest, because other processes can write to the
+ * cache.
+ */
 async function* contentOf({ filePath, digest, description }: ModuleFile) {
   const hash = createHash("sha256");
   for await (const chunk of createReadStream(filePath)) {

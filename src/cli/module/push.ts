@@ -23,7 +23,7 @@ import type { CodeForOthers } from "../../engine/index.js";
 import {
   addCodeOptions,
   type CodeOptions,
-  openCodeShop,
+  openPrecompiler,
   publishCode,
 } from "./compile/precompile.js";
 import { refuseOptionWithItsNo } from "../common/exclusive-options.js";
@@ -31,7 +31,7 @@ import type { ModuleHost } from "../common/host.js";
 import { jsonLine } from "../common/json-line.js";
 import {
   describeForPublication,
-  judgeModule,
+  compileModule,
   type LocalModule,
 } from "./shared/local-module.js";
 import { pinPublished, requireNaming } from "../pin/published.js";
@@ -44,7 +44,7 @@ import { progressText } from "./shared/progress-text.js";
 import { createdDate } from "./push/reproducible-date.js";
 import { withTemporaryDir } from "../files/temporary-dir.js";
 
-/** Adds `module push`, which publishes a module that the runtime would take. */
+/** Adds `module push`, which validates a module and publishes it. */
 export function addPushCommand(group: Command, host: ModuleHost): void {
   const command = group
     .command("push")
@@ -82,8 +82,8 @@ export function addPushCommand(group: Command, host: ModuleHost): void {
   addFlags(command, commandFlags["module push"])
     .addHelpText("after", HELP)
     .action(async (wasmFile: string, refText: string, options: Options) => {
-      process.exitCode = await attempt("module push", (say) =>
-        push(wasmFile, refText, options, command, host, say),
+      process.exitCode = await attempt("module push", (print) =>
+        push(wasmFile, refText, options, command, host, print),
       );
     });
 }
@@ -117,7 +117,7 @@ async function push(
   options: Options,
   command: Command,
   host: ModuleHost,
-  say: Say,
+  print: Say,
 ): Promise<void> {
   const { env } = host;
   const config = readSettings(command, env);
@@ -129,22 +129,33 @@ async function push(
   const { pin } = options;
   if (pin !== undefined) await requireNaming(pin, ref, parsers);
   const scope = createRequestScope({ deadlineAtMs: Infinity });
-  const publisher = openPublisher(config, host, say);
-  const code = await openCodeShop(options, { config, host, publisher, say });
+  const { compiledCodeKey: keyFile, cpu } = options;
+  if (keyFile === undefined && cpu !== undefined)
+    throw new ConfigError("flag-invalid", "--cpu requires --compiled-code-key");
+  const publisher = openPublisher(config, host, print);
+  const precompiler =
+    keyFile === undefined
+      ? null
+      : await openPrecompiler(keyFile, cpu, { config, host, publisher, print });
   try {
     await withTemporaryDir(async (directory) => {
-      const made: CodeForOthers[] = [];
-      const local = await judgeModule(
-        ...[wasmFile, options.manifest, config, host, say, scope],
+      const compiled: CodeForOthers[] = [];
+      const local = await compileModule(
+        ...[wasmFile, options.manifest, config, host, print, scope],
         {
-          isQuickEnough: true,
+          acceptsBaselineCode: true,
           compileForOthers:
-            code &&
+            precompiler &&
             (async (file, maySnapshot) => {
-              made.push(
-                ...(await code.make(file, code.cpus, directory, maySnapshot)),
+              compiled.push(
+                ...(await precompiler.compile(
+                  file,
+                  precompiler.cpus,
+                  directory,
+                  maySnapshot,
+                )),
               );
-              return made;
+              return compiled;
             }),
         },
       );
@@ -162,32 +173,32 @@ async function push(
         givenAnnotations: given,
         created,
         overwrite: options.overwrite ?? false,
-        onProgress: (event: PushProgress) => say(progressText(event)),
+        onProgress: (event: PushProgress) => print(progressText(event)),
       };
       const digest = await namingPlaceOnce(ref, () =>
         publisher.push(publication, scope),
       );
-      // The module is there, whatever becomes of its code.
+      // Print the reference now: the module is published even if pushing its code fails.
       process.stdout.write(report(ref, digest, local, options.output));
-      for (const place of pin
+      for (const location of pin
         ? await pinPublished(pin, ref, digest, parsers)
         : [])
-        say(`${place}: pinned to ${digest}`);
-      if (code !== null)
+        print(`${location}: pinned to ${digest}`);
+      if (precompiler !== null)
         await publishCode(
-          ...[{ ...ref, tag: null, digest }, local.file.digest, made],
-          ...[code, publisher, config.maxModuleBytes, say, scope],
+          ...[{ ...ref, tag: null, digest }, local.file.digest, compiled],
+          ...[precompiler, publisher, config.maxModuleBytes, print, scope],
         );
     });
   } finally {
-    await code?.close();
+    await precompiler?.close();
     await publisher.close();
   }
 }
 
 const TARGET_FORM = "registry/repository[:tag]";
 
-/** Where it is to go: which digest it will have is not for the command line to say. */
+/** Parses the destination. It must not have a digest, because the content determines that. */
 function readTarget(text: string, scheme: SchemeOptions): OciReference {
   const ref = readReference(text, scheme, TARGET_FORM);
   if (ref.digest === null) return ref;

@@ -19,7 +19,7 @@ import {
 import { jsonLine } from "../common/json-line.js";
 import { attempt, type Say } from "../common/exit-code.js";
 
-/** Adds `module recorded`, which prints the requests that a server keeps in `--record-dir`. */
+/** Adds `module recorded`, which prints the requests that a server stored in `--record-dir`. */
 export function addRecordedCommand(group: Command): void {
   group
     .command("recorded")
@@ -37,8 +37,8 @@ export function addRecordedCommand(group: Command): void {
     )
     .addHelpText("after", HELP)
     .action(async (dir: string, { module }: { readonly module?: string }) => {
-      process.exitCode = await attempt("module recorded", (say) =>
-        print(dir, module ?? null, say),
+      process.exitCode = await attempt("module recorded", (print) =>
+        printRecorded(dir, module ?? null, print),
       );
     });
 }
@@ -55,16 +55,16 @@ Exit codes:
   0  success, even if nothing is recorded yet
   2  error`;
 
-async function print(
+async function printRecorded(
   dir: string,
   module: string | null,
-  say: Say,
+  print: Say,
 ): Promise<void> {
   const others = new Set<string>();
   const entries: Entry[] = [];
   for await (const { where, recorded } of readRecordedRequests(dir)) {
     if (recorded.kind === "error") {
-      say(`skipped ${where}: ${recorded.message}`);
+      print(`skipped ${where}: ${recorded.message}`);
       continue;
     }
     const { value } = recorded;
@@ -79,16 +79,16 @@ async function print(
       entries.push({ ...headerOf(value), kind, version, name });
     }
   }
-  printGaps(currentOf(entries, byXrAndModule).filter(isGap), say);
+  printGaps(currentOf(entries, byXrAndModule).filter(isGap), print);
   if (entries.length > 0) return;
   if (module === null || others.size === 0) {
-    say(`no request is recorded in ${escaped(dir, 4096)} yet`);
+    print(`no request is recorded in ${escaped(dir, 4096)} yet`);
     return;
   }
   throw noSuchModule(module, [...others]);
 }
 
-function printGaps(gaps: readonly Gap[], say: Say): void {
+function printGaps(gaps: readonly Gap[], print: Say): void {
   for (const gap of gaps)
     process.stdout.write(jsonLine({ ...gap, name: undefined }));
   for (const text of new Set(gaps.map(gapText))) {
@@ -96,6 +96,6 @@ function printGaps(gaps: readonly Gap[], say: Say): void {
       .filter((gap) => gapText(gap) === text)
       .map(({ name }) => name);
     const count = `${names.length} ${names.length === 1 ? "request" : "requests"}`;
-    say(`${count} ${text}: ${listed(names, 3)}`);
+    print(`${count} ${text}: ${listed(names, 3)}`);
   }
 }

@@ -45,7 +45,7 @@ import {
 import { withSnapshotNote } from "./run/snapshot-note.js";
 import { fatalMessage, jsonReport, textReport } from "./run/report.js";
 
-/** Adds `module run`, which runs a module once and prints what it did. */
+/** Adds `module run`, which runs a module once and prints its response. */
 export function addRunCommand(group: Command, host: RuntimeHost): void {
   const command = group
     .command("run")
@@ -130,27 +130,27 @@ async function runCommand(
   host: RuntimeHost,
 ): Promise<ExitCode> {
   const last = { hasEndedPipeline: false };
-  const code = await attempt("module run", async (say) => {
+  const code = await attempt("module run", async (print) => {
     const settings = readSettings(command, host.env);
     const log: LoggedLine[] = [];
-    const print = logPrinter(say, settings);
+    const printLog = logPrinter(print, settings);
     const logger = moduleLogger((line) => {
       log.push(line);
-      if (options.output === "text") print(line);
+      if (options.output === "text") printLog(line);
     });
     const found = await findFiles(wasmFile, options.manifest);
     await requireModuleFile(wasmFile, settings.maxModuleBytes);
     const runtime = await openRunRuntime(
       { ...settings, moduleDir: found.moduleDir },
       host,
-      say,
+      print,
       { logger },
     );
     const once = async (local: RunFunction): Promise<void> => {
       log.length = 0;
       const response = await sayingSo(
-        say,
-        run(found.module, options, local, say),
+        print,
+        run(found.module, options, local, print),
       );
       const fatal = fatalMessage(response);
       last.hasEndedPipeline = fatal !== null;
@@ -159,18 +159,18 @@ async function runCommand(
           ? jsonReport(response, log)
           : textReport(response),
       );
-      if (fatal !== null) say(shown(fatal));
+      if (fatal !== null) print(shown(fatal));
       if (fatal?.includes("declare it on the pipeline step"))
-        say(
+        print(
           "pass a Secret with the credential's name in --function-credentials",
         );
     };
     try {
-      const engine = withSnapshotNote(runtime.engine(), say);
+      const engine = withSnapshotNote(runtime.engine(), print);
       // A new function for each run, because each logs a warning only once.
       const next = () => once(runtime.createFunction({ engine }));
       await (options.watch
-        ? forEver(filesOf(wasmFile, options), next, say)
+        ? runOnChange(watchedFiles(wasmFile, options), next, print)
         : next());
     } finally {
       await runtime.close();
@@ -183,9 +183,9 @@ async function run(
   module: JsonObject,
   options: Options,
   local: RunFunction,
-  say: Say,
+  print: Say,
 ): Promise<RunFunctionResponse> {
-  const { request, pool } = await readRequest(module, options, say);
+  const { request, pool } = await readRequest(module, options, print);
   return await callUntilStable(
     (next) => callFunction(local, toBinary(RunFunctionRequestSchema, next)),
     request,
@@ -193,7 +193,10 @@ async function run(
   );
 }
 
-/** The module as a step names it, and the directory that it and its manifest are in. */
+/**
+ * Returns the Input's `module` field for the file, and a directory that contains both it and its
+ * manifest.
+ */
 async function findFiles(
   wasmFile: string,
   option: ManifestOption,
@@ -218,7 +221,7 @@ async function findFiles(
   };
 }
 
-function filesOf(wasmFile: string, options: Options): readonly string[] {
+function watchedFiles(wasmFile: string, options: Options): readonly string[] {
   const { manifest = join(dirname(wasmFile), MANIFEST_NAME) } = options;
   return [
     ...[wasmFile, options.xr, options.xrd, options.config, options.request],
@@ -233,25 +236,25 @@ function filesOf(wasmFile: string, options: Options): readonly string[] {
     .filter((file) => !isInline(file));
 }
 
-const LOOK_EVERY_MS = 300;
+const POLL_INTERVAL_MS = 300;
 
-/** Does work now and whenever a file changes, until the process is ended. */
-async function forEver(
+/** Runs `work` now and whenever a file changes, until the process is terminated. */
+async function runOnChange(
   files: readonly string[],
   work: () => Promise<void>,
-  say: Say,
+  print: Say,
 ): Promise<void> {
   for (;;) {
     const changed = new Promise<string>((resolve) => {
       for (const file of files)
-        watchFile(file, { interval: LOOK_EVERY_MS }, (now, before) => {
-          // A build removes the file first.
+        watchFile(file, { interval: POLL_INTERVAL_MS }, (now, before) => {
+          // Ignore an empty or missing file, because a build removes its output first.
           if (now.size > 0 && now.mtimeMs !== before.mtimeMs) resolve(file);
         });
     });
     await attempt("module run", work);
     const file = await changed;
     for (const one of files) unwatchFile(one);
-    say(`${escaped(file, 1_000)} changed`);
+    print(`${escaped(file, 1_000)} changed`);
   }
 }

@@ -23,7 +23,7 @@ import {
 import { isName, NAME_RULE } from "../pipeline/xr/identity.js";
 import { stepText } from "./step/step-text.js";
 
-/** Adds `module step`, which writes the step of a Composition that runs a published module. */
+/** Adds `module step`, which prints a Composition pipeline step for a published module. */
 export function addStepCommand(group: Command, host: ModuleHost): void {
   const command = group
     .command("step")
@@ -59,8 +59,8 @@ export function addStepCommand(group: Command, host: ModuleHost): void {
   addFlags(command, commandFlags["module step"])
     .addHelpText("after", HELP)
     .action(async (refText: string, options: Options) => {
-      process.exitCode = await attempt("module step", (say) =>
-        step(refText, options, command, host, say),
+      process.exitCode = await attempt("module step", (print) =>
+        step(refText, options, command, host, print),
       );
     });
 }
@@ -110,34 +110,34 @@ async function step(
   { from, functionName, output, responseCache }: Options,
   command: Command,
   host: ModuleHost,
-  say: Say,
+  print: Say,
 ): Promise<void> {
   const config = readSettings(command, host.env);
   const ref = readFullReference(refText, schemeOptions(config));
   const scope = createRequestScope({ deadlineAtMs: Infinity });
-  const publisher = openPublisher(config, host, say);
+  const publisher = openPublisher(config, host, print);
   try {
     const found = await readArtifact(
       ...[ref, publisher, config.maxModuleBytes, scope],
     );
     if (found.manifest !== null)
       requireRuntime(found.manifest, `OCI ${ref.text}`);
-    const made = stepFor(ref, found, functionName, responseCache, from);
+    const moduleStep = stepFor(ref, found, functionName, responseCache, from);
     process.stdout.write(
       output === "json"
-        ? jsonLine({ ...jsonOf(made), configSchema: found.configSchema })
-        : stepText(made),
+        ? jsonLine({ ...jsonOf(moduleStep), configSchema: found.configSchema })
+        : stepText(moduleStep),
     );
   } finally {
     await publisher.close();
   }
 }
 
-function jsonOf(made: ModuleStep) {
-  const { configProblem, operatorPolicy, pullCredential, ref } = made;
+function jsonOf(moduleStep: ModuleStep) {
+  const { configProblem, operatorPolicy, pullCredential, ref } = moduleStep;
   return {
     ref,
-    step: stepObject(made),
+    step: stepObject(moduleStep),
     pullCredential: credentialObject(pullCredential),
     operatorPolicy,
     configProblem,

@@ -19,7 +19,7 @@ import {
 import { dirOf, runModule } from "./module/run-module.js";
 
 const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
-/** What only the proxy can find. */
+/** A hostname that only the proxy resolves. */
 const HOST = "reg.test:5000";
 
 let store: Store;
@@ -55,7 +55,7 @@ describe("cli/module through a proxy", () => {
       env: { http_proxy: `http://me:hunter2@${proxy.authority}` },
     });
 
-  it("publishes", async () => {
+  it("pushes a module without printing the proxy password", async () => {
     isPushing = true;
     const dir = await dirOf({ "a.wasm": WASM });
 
@@ -68,7 +68,7 @@ describe("cli/module through a proxy", () => {
     expect(stderr).not.toContain("hunter2");
   });
 
-  it("looks at a module, and pulls it", async () => {
+  it("inspects and pulls a module", async () => {
     const file = join(await dirOf(), "a.wasm");
     const ref = `${HOST}/a/b:v1`;
 
@@ -82,8 +82,8 @@ describe("cli/module through a proxy", () => {
   });
 });
 
-describe("cli/module and a mirror", () => {
-  it("asks it for what is pulled, and not when something is published or looked at", async () => {
+describe("cli/module with a registry mirror", () => {
+  it("uses the mirror for pull, but not for push or inspect", async () => {
     const dir = await dirOf({ "a.wasm": WASM });
     const mirrorOf = (host: string) => ({
       env: { REGISTRY_MIRROR: `${host}=${read.authority}` },

@@ -8,18 +8,18 @@ import { dirOf, runModule, sha256 } from "./module/run-module.js";
 
 const MANIFEST = '{"abi":1}';
 
-describe("cli/module: a registry that takes 20 s to say that it is busy", () => {
+describe("cli/module with a registry that returns 503 after 20 s", () => {
   it.each(
     ["inspect", "pull"].flatMap((command) => [
       { command, what: "an artifact", path: "/v2/a/b/manifests/v1" },
       {
         command,
-        what: "a module's manifest",
+        what: "a module manifest",
         path: `/v2/a/b/blobs/${sha256(MANIFEST)}`,
       },
       { command, what: "a token", path: "/token" },
     ]),
-  )("is asked for $what again by $command", async ({ command, path }) => {
+  )("$command retries the request for $what", async ({ command, path }) => {
     const registry = await startScriptedRegistry();
     onTestFinished(() => registry.stop());
     const wasm = Buffer.from("\0asm\x01\0\0\0 a module");

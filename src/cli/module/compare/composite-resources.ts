@@ -38,13 +38,13 @@ import {
 } from "../../pipeline/xr/read-xr.js";
 import type { RequestFiles } from "../../pipeline/request-files.js";
 import { lastRequest } from "./earlier-steps.js";
-import { findStep, isMeant, sourceOf } from "./find-step.js";
-import type { Bench } from "./rounds.js";
+import { findStep, matchesModule, sourceOf } from "./find-step.js";
+import type { CompareContext } from "./rounds.js";
 import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
 import { type Unaffected, whyUnaffected } from "./unaffected.js";
 import { groupByXr, type NamedXr, readXrs } from "./xr-files.js";
 
-/** The options that describe requests where none is recorded. */
+/** Options for building requests from XRs and a Composition instead of a recording. */
 export interface CompositionOptions extends SampleChoice {
   readonly xrs: readonly string[];
   readonly xrName?: string;
@@ -53,25 +53,25 @@ export interface CompositionOptions extends SampleChoice {
   readonly functionModule?: readonly Pair[];
 }
 
-/** What is the same for all composite resources. */
+/** State shared by all XRs. */
 interface Shared {
   readonly options: CompositionOptions;
   readonly files: RequestFiles;
   readonly functions: FunctionsFile | null;
   readonly modules: FunctionModules;
-  readonly bench: Bench;
+  readonly bench: CompareContext;
   readonly note: (line: string) => void;
 }
 
 /**
- * What the step of the old module would be asked for each composite resource, as `render` makes it.
- * @throws FileError file-unreadable, file-invalid also when there is none
+ * Builds the request that the old module's step would receive for each XR, as `render` does.
+ * @throws FileError file-unreadable; file-invalid, also if there is no XR to compare
  */
 export async function compositionSamples(
   options: CompositionOptions,
   files: RequestFiles,
   modules: FunctionModules,
-  bench: Bench,
+  bench: CompareContext,
 ): Promise<Samples> {
   const compositions = await namingFlag("--composition", () =>
     readCompositions(options.composition),
@@ -95,11 +95,11 @@ export async function compositionSamples(
   const samples: Sample[] = [];
   const unusable: Unusable[] = [];
   const unaffected: Unaffected[] = [];
-  const ofOthers: string[] = [];
+  const otherComposition: string[] = [];
   const withoutStep: string[] = [];
   for (const { name, xr } of selected(all, options)) {
     if (!compositions.some((one) => fits(one, xr))) {
-      ofOthers.push(name);
+      otherComposition.push(name);
       continue;
     }
     const composition = chooseComposition(
@@ -109,21 +109,21 @@ export async function compositionSamples(
     );
     const observed = composed.get(xr) ?? [];
     const found = withDefinition(xr, { ...files, observed });
-    const made = await sampleOf(name, found, composition, observed, shared);
-    if (made === null) withoutStep.push(name);
-    else if (made.kind === "sample") samples.push(made.sample);
+    const result = await sampleOf(name, found, composition, observed, shared);
+    if (result === null) withoutStep.push(name);
+    else if (result.kind === "sample") samples.push(result.sample);
     else
-      (made.kind === "unusable" ? unusable : unaffected).push({
+      (result.kind === "unusable" ? unusable : unaffected).push({
         name,
-        reason: made.reason,
+        reason: result.reason,
       });
   }
-  const passedOver = [
-    ...passing(
-      ofOthers,
+  const skipped = [
+    ...skippedNote(
+      otherComposition,
       `${namesOf(compositions)} does not match their apiVersion and kind, or they select another`,
     ),
-    ...passing(
+    ...skippedNote(
       withoutStep,
       `no step is known to run ${escaped(options.module ?? bench.versions.old.name, 1_000)} for them (select one with --step or --module)`,
     ),
@@ -133,31 +133,31 @@ export async function compositionSamples(
       samples,
       unusable,
       unaffected,
-      remarks: [...remarks, ...passedOver],
+      remarks: [...remarks, ...skipped],
     };
   throw new FileError(
     "file-invalid",
-    `--xrs: ${["expected composite resources to compare, got none", ...passedOver].join("; ")}`,
+    `--xrs: ${["expected composite resources to compare, got none", ...skipped].join("; ")}`,
   );
 }
 
-type Made =
+type SampleResult =
   | { readonly kind: "sample"; readonly sample: Sample }
   | { readonly kind: "unaffected" | "unusable"; readonly reason: string };
 
-/** Null = no step runs the old module for this XR. */
+/** Returns null if no step runs the old module for this XR. */
 async function sampleOf(
   name: string,
   found: FoundXr,
   composition: KubernetesObject,
   composed: readonly KubernetesObject[],
   shared: Shared,
-): Promise<Made | null> {
+): Promise<SampleResult | null> {
   const { bench, files, functions, modules, note, options } = shared;
   const { xr } = found;
   const written = readPipeline(composition, xr);
   const routes = new Map(findRoutes(written, { ...options, functions }, note));
-  // Whatever the Functions file says, our own steps are replayed here.
+  // function-wasm steps always run locally, regardless of the Functions file.
   for (const { functionName, input } of written)
     if (isOurs(input ?? undefined)) routes.set(functionName, { kind: "local" });
   const convertedOf = (one: Step) =>
@@ -186,7 +186,7 @@ async function sampleOf(
       .filter((one) => !canRun(one))
       .map(
         (one) =>
-          `the step ${quoted(one.name)} is another function's and was not run: give --function-module or --functions, or use a recording`,
+          `the step ${quoted(one.name)} uses another function and was not run: pass --function-module or --functions, or use a recording`,
       ),
     ...steps
       .filter((one) => bench.pool === null && one.requiredResources.size > 0)
@@ -222,7 +222,7 @@ async function sampleOf(
   };
 }
 
-/** An XR that is asked for by name is compared even if the rollout does not reach it. */
+/** An XR that is selected by name is compared even if the rollout does not reach it. */
 function isExplicit({ only, xrName }: CompositionOptions): boolean {
   return only !== undefined || xrName !== undefined;
 }
@@ -247,16 +247,16 @@ async function noteOtherModule(
   if (options.step !== undefined || options.module !== undefined) return;
   const source = await sourceOf(step.input ?? {}, xr, bench).catch(() => null);
   const versions = Object.values(bench.versions);
-  if (source && !versions.some((one) => isMeant(source, one, undefined)))
+  if (source && !versions.some((one) => matchesModule(source, one, undefined)))
     note(
-      `${escaped(locationOf(source), 1_000)} of the step ${quoted(step.name)} was taken for the old module`,
+      `${escaped(locationOf(source), 1_000)} of the step ${quoted(step.name)} is assumed to be the old module`,
     );
 }
 
-function passing(names: readonly string[], why: string): string[] {
+function skippedNote(names: readonly string[], why: string): string[] {
   return names.length === 0
     ? []
-    : [`passed over because ${why}: ${listed(names, 3)}`];
+    : [`skipped because ${why}: ${listed(names, 3)}`];
 }
 
 async function readCompositions(location: string): Promise<KubernetesObject[]> {
@@ -269,7 +269,7 @@ async function readCompositions(location: string): Promise<KubernetesObject[]> {
   );
 }
 
-/** None for a Composition without a pipeline. */
+/** Returns no steps for a Composition without a pipeline. */
 function stepsOf({ root }: KubernetesObject): Step[] {
   const spec = path(root, "spec");
   return list(path(spec, "pipeline")).length === 0 ? [] : readSteps(spec);

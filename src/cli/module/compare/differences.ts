@@ -18,7 +18,7 @@ import { severityName } from "../../pipeline/pipeline.js";
 import { compare } from "../../pipeline/requirements.js";
 import { isJsonObject } from "../../../util/json.js";
 
-/** One thing in which two answers differ. */
+/** One difference between two responses. */
 export interface Difference {
   readonly part:
     | "resource"
@@ -29,21 +29,24 @@ export interface Difference {
     | "context"
     | "output"
     | "meta";
-  /** A composed resource's name in the pipeline, and its kind; null for the other parts. */
+  /** A composed resource's name in the pipeline, and its kind; null for other parts. */
   readonly name: string | null;
   readonly kind: string | null;
-  /** Such as `spec.forProvider.region`; "" = the resource as a whole. */
+  /** A field path such as `spec.forProvider.region`; "" = the whole resource. */
   readonly field: string;
   readonly change: "added" | "changed" | "removed";
-  /** Undefined where there is none, and for a whole resource. */
+  /** Undefined if the value is absent on that side, or the difference is a whole resource. */
   readonly old: JsonValue | undefined;
   readonly new: JsonValue | undefined;
-  /** Whether the values are a Secret's or connection details, which no report shows. */
+  /** True for Secret data and connection details, which reports must mask. */
   readonly isSecret: boolean;
 }
 
-/** A response, or as much of one as a request has. */
-export type Answer = Partial<
+/**
+ * The fields of a response that are compared. A request's desired state and context also fit this
+ * type.
+ */
+export type ComparedResponse = Partial<
   Pick<
     RunFunctionResponse,
     | "conditions"
@@ -56,14 +59,23 @@ export type Answer = Partial<
   >
 >;
 
-/** What is beside a resource's own fields; no field's path has brackets like these. */
+/**
+ * Pseudo-fields for a resource's readiness and connection details. No real field path has this
+ * form.
+ */
 const READY = "(ready)";
 const CONNECTION_DETAILS = "(connection details)";
 
-/** All that Crossplane would see differently: composed resources in order of name, then the rest. */
-export function differencesOf(old: Answer, next: Answer): Difference[] {
+/**
+ * Lists every difference that Crossplane would see: composed resources sorted by name, then the
+ * other parts.
+ */
+export function differencesOf(
+  old: ComparedResponse,
+  next: ComparedResponse,
+): Difference[] {
   const found: Difference[] = [];
-  const placeOf = (part: Difference["part"]): Place => ({
+  const partLocation = (part: Difference["part"]): DiffLocation => ({
     part,
     name: null,
     kind: null,
@@ -75,11 +87,11 @@ export function differencesOf(old: Answer, next: Answer): Difference[] {
     next.desired?.resources ?? {},
   )) {
     const kind = textOrEmpty((b ?? a)?.resource?.["kind"]) || null;
-    const place = { ...placeOf("resource"), name, kind };
-    if (a && b) walkResources(a, b, place, found);
+    const location = { ...partLocation("resource"), name, kind };
+    if (a && b) walkResources(a, b, location, found);
     else
       found.push({
-        ...place,
+        ...location,
         change: changeOf(a, b),
         old: undefined,
         new: undefined,
@@ -88,21 +100,21 @@ export function differencesOf(old: Answer, next: Answer): Difference[] {
   walkResources(
     old.desired?.composite,
     next.desired?.composite,
-    placeOf("composite"),
+    partLocation("composite"),
     found,
   );
   const [before, after] = [restOf(old), restOf(next)];
   for (const part of Object.keys(before) as (keyof typeof before)[])
-    walk(before[part], after[part], placeOf(part), found);
+    walk(before[part], after[part], partLocation(part), found);
   return found;
 }
 
-/** Where a difference is, for people: `bucket (Bucket)`, `context`. */
-export function holderOf({ kind, name, part }: Difference): string {
+/** A human-readable label for the object that differs, such as `bucket (Bucket)` or `context`. */
+export function subjectLabel({ kind, name, part }: Difference): string {
   return `${name ?? part}${kind === null ? "" : ` (${kind})`}`;
 }
 
-/** The differences that are not among the others, with the same values. */
+/** Returns `differences` without those that also occur, with the same values, in `others`. */
 export function except(
   differences: readonly Difference[],
   others: readonly Difference[],
@@ -111,9 +123,9 @@ export function except(
   return differences.filter((one) => !known.has(JSON.stringify(one)));
 }
 
-type Place = Omit<Difference, "change" | "new" | "old">;
+type DiffLocation = Omit<Difference, "change" | "new" | "old">;
 
-function restOf(answer: Answer) {
+function restOf(response: ComparedResponse) {
   const {
     conditions = [],
     context = {},
@@ -121,7 +133,7 @@ function restOf(answer: Answer) {
     output = {},
     requirements,
     results = [],
-  } = answer;
+  } = response;
   return {
     results: results.map(({ message, reason, severity, target }) => {
       const head = [
@@ -131,7 +143,7 @@ function restOf(answer: Answer) {
       ];
       return `${head.flat().join(", ")}: ${message}`;
     }),
-    // Their order means nothing, and of two of one type the later counts.
+    // Condition order is irrelevant, and the last condition of a type wins.
     conditions: Object.fromEntries(
       conditions.map((one) => [
         one.type,
@@ -148,7 +160,7 @@ function restOf(answer: Answer) {
 function walkResources(
   a: Resource | undefined,
   b: Resource | undefined,
-  place: Place,
+  location: DiffLocation,
   found: Difference[],
 ): void {
   const ready = (one?: Resource) =>
@@ -160,46 +172,54 @@ function walkResources(
         Buffer.from(bytes).toString("base64"),
       ]),
     );
-  walk(a?.resource ?? {}, b?.resource ?? {}, place, found);
-  walk(ready(a), ready(b), { ...place, field: READY }, found);
+  walk(a?.resource ?? {}, b?.resource ?? {}, location, found);
+  walk(ready(a), ready(b), { ...location, field: READY }, found);
   walk(
     details(a),
     details(b),
-    { ...place, field: CONNECTION_DETAILS, isSecret: true },
+    { ...location, field: CONNECTION_DETAILS, isSecret: true },
     found,
   );
 }
 
 type Value = JsonValue | undefined;
 
-/** Down to single values, also in what is added or removed: a Secret may be anywhere in it. */
-function walk(a: Value, b: Value, place: Place, found: Difference[]): void {
+/**
+ * Recurses to leaf values, even in added or removed subtrees, because a Secret can be nested
+ * anywhere.
+ */
+function walk(
+  a: Value,
+  b: Value,
+  location: DiffLocation,
+  found: Difference[],
+): void {
   if (isDeepStrictEqual(a, b)) return;
-  const below = (name: string | number): Place => ({
-    ...place,
-    field: appendFieldPath(place.field, name),
+  const child = (name: string | number): DiffLocation => ({
+    ...location,
+    field: appendFieldPath(location.field, name),
     isSecret:
-      place.isSecret ||
+      location.isSecret ||
       (typeof name === "string" &&
         [a, b].some((one) => isSecretField(objectOrEmpty(one), name))),
   });
   if (!hasMembers(a) && !hasMembers(b)) {
-    found.push({ ...place, change: changeOf(a, b), old: a, new: b });
+    found.push({ ...location, change: changeOf(a, b), old: a, new: b });
   } else if (
     (a === undefined || isJsonObject(a)) &&
     (b === undefined || isJsonObject(b))
   ) {
     for (const [name, x, y] of membersOf(a ?? {}, b ?? {}))
-      walk(x, y, below(name), found);
+      walk(x, y, child(name), found);
   } else if (
     (a === undefined || Array.isArray(a)) &&
     (b === undefined || Array.isArray(b))
   ) {
     for (const [at, x, y] of itemsOf(a ?? [], b ?? []))
-      walk(x, y, below(at), found);
+      walk(x, y, child(at), found);
   } else {
-    walk(a, undefined, place, found);
-    walk(undefined, b, place, found);
+    walk(a, undefined, location, found);
+    walk(undefined, b, location, found);
   }
 }
 
@@ -220,7 +240,10 @@ function membersOf<T>(a: Record<string, T>, b: Record<string, T>) {
     .map((name) => [name, own(a, name), own(b, name)] as const);
 }
 
-/** Without the end that both have: an item that is put in does not change all behind it. */
+/**
+ * Pairs items by index after dropping the common suffix, so one insertion does not change every
+ * later item.
+ */
 function itemsOf(a: readonly JsonValue[], b: readonly JsonValue[]) {
   const [left, right] = [[...a], [...b]];
   while (left.length > 0 && isDeepStrictEqual(left.at(-1), right.at(-1))) {

@@ -25,11 +25,14 @@ interface Routing {
   readonly atUnixMs: number;
 }
 
-/** The function name of the last step here; no real one is empty. */
+/** Placeholder function name for the compared step. No real function has an empty name. */
 const COMPARED = "";
 const REMOTE_TIMEOUT = { ms: 60_000, text: "1m" };
 
-/** Runs the steps before the last one, and returns that one's request in protojson, or why it has none. */
+/**
+ * Runs all steps before the last one. Returns the last step's request in protojson, or an error
+ * message if an earlier step failed.
+ */
 export async function lastRequest(
   inputs: RenderInputs,
   { atUnixMs, modules, routes }: Routing,

@@ -12,17 +12,17 @@ import type { KubernetesObject } from "../../files/kubernetes-object.js";
 import { packageName } from "../../files/package-name.js";
 import { isOurs } from "../../files/steps.js";
 import type { Step } from "../../pipeline/composition.js";
-import type { Bench } from "./rounds.js";
+import type { CompareContext } from "./rounds.js";
 import type { SampleChoice } from "./samples.js";
 import type { Version } from "./versions.js";
 
-/** The step that runs the old module for a composite resource; undefined = none does. */
+/** Finds the step that runs the old module for an XR, or undefined if there is none. */
 export async function findStep(
   pipeline: readonly Step[],
   convertedOf: (step: Step) => Version | undefined,
   xr: KubernetesObject,
   { module, step: name }: SampleChoice,
-  bench: Bench,
+  bench: CompareContext,
 ): Promise<Step | undefined> {
   const { old } = bench.versions;
   const namesOfSteps = (steps: readonly Step[]) =>
@@ -46,7 +46,8 @@ export async function findStep(
   const isOnlyOne = candidates.length === 1 && module === undefined;
   const found: Step[] = [];
   for (const step of candidates) {
-    // The Composition may name the new module already, in another place.
+    // Accept the only static step, because the Composition may already name the new module at
+    // another location.
     if (isOnlyOne && !objectOrEmpty(step.input?.["module"])["from"])
       return step;
     if (convertedOf(step) !== undefined) {
@@ -55,9 +56,9 @@ export async function findStep(
     }
     const source = await sourceOf(step.input ?? {}, xr, bench);
     if (source === null) continue;
-    // Nothing says in which registry a file is.
+    // If <old> is a file, its registry is unknown, so any OCI source may be it.
     const isUnknown = isOnlyOne && old.ref === null && source.type === "OCI";
-    if (isUnknown || isMeant(source, old, module)) found.push(step);
+    if (isUnknown || matchesModule(source, old, module)) found.push(step);
   }
   if (found.length < 2) return found[0];
   throw new FileError(
@@ -66,7 +67,7 @@ export async function findStep(
   );
 }
 
-export function isMeant(
+export function matchesModule(
   source: ModuleSource,
   old: Version,
   module: string | undefined,
@@ -83,11 +84,11 @@ export function isMeant(
   }
 }
 
-/** Null = the step runs no module for it. */
+/** Returns null if the step runs no module for this XR. */
 export async function sourceOf(
   input: JsonObject,
   { object }: KubernetesObject,
-  { parts: { admission, logger } }: Bench,
+  { parts: { admission, logger } }: CompareContext,
 ): Promise<ModuleSource | null> {
   const admitted = admission.readInput(input);
   if (admitted.module.kind === "static") return admitted.module.source;

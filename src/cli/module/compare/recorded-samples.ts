@@ -21,7 +21,7 @@ import {
   type Recordings,
 } from "../../files/recorded-requests.js";
 import { sourceOf } from "./find-step.js";
-import type { Bench } from "./rounds.js";
+import type { CompareContext } from "./rounds.js";
 import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
 import {
   crossplaneFields,
@@ -39,12 +39,12 @@ export interface RecordingOptions extends SampleChoice {
 type Entry = Recording | Gap;
 
 /**
- * The newest recorded request of each composite resource and step that ran the old module.
- * @throws FileError file-unreadable, file-invalid also when there is none
+ * Selects the newest recorded request for each XR and step that ran the old module.
+ * @throws FileError file-unreadable; file-invalid, also if no request matches
  */
 export async function recordedSamples(
   options: RecordingOptions,
-  bench: Bench,
+  bench: CompareContext,
 ): Promise<Samples> {
   const { liveXrs = [], only = [] } = options;
   const recordings = await namingFlag("--requests", () =>
@@ -102,7 +102,7 @@ export async function recordedSamples(
     samples,
     unusable,
     unaffected: [...unaffected.values()],
-    remarks: ofOtherVersions(recordings.requests, chosen),
+    remarks: otherVersionNotes(recordings.requests, chosen),
   };
 }
 
@@ -142,7 +142,10 @@ async function readLiveXrs(
   return new Map(xrs.map((one) => [one.name, one]));
 }
 
-/** A paused or deleted XR sends no more requests, so only `--live-xrs` shows that. */
+/**
+ * Why the rollout does not reach an XR, or null. A paused or deleted XR sends no more requests, so
+ * only `--live-xrs` reveals its state.
+ */
 function whyNotReached(
   entry: Entry,
   live: ReadonlyMap<string, NamedXr>,
@@ -154,7 +157,7 @@ function whyNotReached(
     for (const name of live.keys())
       if (name.startsWith(kindPrefix))
         return "no longer exists: it is not in --live-xrs";
-  // Without its Input, it is unknown whether a revision holds the module back.
+  // A gap has no Input, so assume that no revision pins the module.
   const input = isGap(entry)
     ? { module: { from: "unknown" } }
     : objectOrEmpty(request["input"]);
@@ -162,14 +165,14 @@ function whyNotReached(
 }
 
 /**
- * The live XRs that use a Composition of the chosen requests, and have no current request at all.
- * @returns each with the reason why the rollout does not reach it, or null
+ * Finds the live XRs that use a Composition of the chosen requests but have no current request.
+ * @returns each XR with the reason why the rollout does not reach it, or null
  */
 async function unrecorded(
   live: ReadonlyMap<string, NamedXr>,
   chosen: readonly Entry[],
   { gaps, requests }: Recordings,
-  bench: Bench,
+  bench: CompareContext,
 ): Promise<{ name: string; reason: string | null }[]> {
   const examples = new Map<string, Recording>();
   for (const one of chosen)
@@ -207,8 +210,10 @@ function generationOf(live: NamedXr | undefined): number {
   return typeof generation === "number" ? generation : 0;
 }
 
-/** Whoever reads "all the same" must know who was not asked. */
-function ofOtherVersions(
+/**
+ * Notes the XRs that ran another version, so that a report of no differences does not hide them.
+ */
+function otherVersionNotes(
   all: readonly Recording[],
   chosen: readonly Entry[],
 ): string[] {
@@ -222,6 +227,6 @@ function ofOtherVersions(
   return others.length === 0
     ? []
     : [
-        `passed over because they ran another version of the module (--module includes them): ${listed(others, 3)}`,
+        `skipped because they ran another version of the module (--module includes them): ${listed(others, 3)}`,
       ];
 }

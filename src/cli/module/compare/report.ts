@@ -4,29 +4,31 @@ import { listed, printable } from "../../../common/errors.js";
 import { jsonLine } from "../../common/json-line.js";
 import type { ExitCode } from "../../common/exit-code.js";
 import { shown } from "../../common/guest-log.js";
-import { type Difference, holderOf } from "./differences.js";
-import type { Finding } from "./judge.js";
+import { type Difference, subjectLabel } from "./differences.js";
+import type { Finding } from "./compare-sample.js";
 import type { Unaffected } from "./unaffected.js";
 import type { Both, Version } from "./versions.js";
 
-/** All that a comparison came to. */
 interface Comparison {
   readonly versions: Both<Version>;
   readonly findings: readonly Finding[];
   readonly unaffected?: readonly Unaffected[];
   readonly remarks: readonly string[];
-  /** Whether people are shown every difference, and long values whole. */
+  /** Whether human-readable reports show every difference and untruncated values. */
   readonly isInFull: boolean;
 }
 
-/** The formats of `--output`. */
+/** The report function for each `--output` format. */
 export const REPORTS = {
   text: textReport,
   json: jsonReport,
   markdown: markdownReport,
 };
 
-/** 1 as soon as one thing is known to change; 0 only when something was compared and all is known. */
+/**
+ * 1 if any XR is known to change. 0 only if something was compared and nothing is inconclusive.
+ * Otherwise 2.
+ */
 export function exitCodeOf(findings: readonly Finding[]): ExitCode {
   const { same, total, unknown } = countOf(findings);
   if (same + unknown < total) return 1;
@@ -35,9 +37,9 @@ export function exitCodeOf(findings: readonly Finding[]): ExitCode {
 
 const MAX_DIFFERENCES = 20;
 const MAX_VALUE_CHARS = 100;
-/** One long name does not push all lines to the right. */
+/** Longer names do not widen the column. */
 const MAX_COLUMN_CHARS = 60;
-/** GitHub takes a comment of 65,536 characters. */
+/** GitHub limits a comment to 65,536 characters. */
 const MAX_COMMENT_CHARS = 60_000;
 const HIDDEN = "(secret)";
 const NOT_REACHED = "not reached by the rollout";
@@ -74,7 +76,7 @@ function textReport(comparison: Comparison): string {
     .join("");
 }
 
-/** `docs/rolling-out.md` promises its fields. */
+/** These fields are a public interface, documented in `docs/rolling-out.md`. */
 function jsonReport({
   findings,
   remarks,
@@ -105,12 +107,12 @@ function jsonReport({
   });
 }
 
-/** What a reviewer must see comes first. */
+/** Verdicts in the order in which a reviewer needs to see them. */
 const URGENCY = ["fails", "unknown", "changed", "recovers", "same"];
 
 function markdownReport(comparison: Comparison): string {
   const { findings, isInFull, remarks, unaffected = [], versions } = comparison;
-  const told = findings
+  const reported = findings
     .filter(
       (one) =>
         one.verdict !== "same" || one.reason !== null || one.remarks.length > 0,
@@ -118,7 +120,7 @@ function markdownReport(comparison: Comparison): string {
     .sort((a, b) => URGENCY.indexOf(a.verdict) - URGENCY.indexOf(b.verdict));
   const items = [
     ...remarks.map((remark) => `- note: ${code(remark)}\n`),
-    ...told.map((finding) =>
+    ...reported.map((finding) =>
       [
         `- **${code(labelOf(finding))}** ${verdictText(finding, code)}\n`,
         ...detailsOf(finding, isInFull).map(
@@ -139,15 +141,17 @@ function markdownReport(comparison: Comparison): string {
   return text;
 }
 
-/** Text of a tenant or a module, which links nothing and mentions nobody. */
+/**
+ * Wraps untrusted tenant or module text in a code span, so that it cannot create links or mentions.
+ */
 function code(text: string): string {
   const line = shown(text) || " ";
   const longest = (line.match(/`+/gu) ?? []).reduce(
     (most, { length }) => Math.max(most, length),
     0,
   );
-  const fence = "`".repeat(longest + 1);
-  return longest === 0 ? `\`${line}\`` : `${fence} ${line} ${fence}`;
+  const delimiter = "`".repeat(longest + 1);
+  return longest === 0 ? `\`${line}\`` : `${delimiter} ${line} ${delimiter}`;
 }
 
 function countOf(findings: readonly Finding[]) {
@@ -187,7 +191,7 @@ function summaryOf({ findings, unaffected = [] }: Comparison): string {
   ].join(", ");
 }
 
-/** @param quote is given what is not our own words */
+/** @param quote applied to text that comes from a module or tenant */
 function verdictText(
   { differences, reason, resources, verdict }: Finding,
   quote = (text: string) => text,
@@ -215,17 +219,17 @@ function detailsOf(
   { differences, remarks }: Finding,
   isInFull: boolean,
 ): Row[] {
-  // That a resource is deleted is never cut off.
-  const told = differences.filter(
+  // Never truncate the deletion of a resource.
+  const reported = differences.filter(
     ({ change, field }, at) =>
       isInFull ||
       at < MAX_DIFFERENCES ||
       (field === "" && change === "removed"),
   );
-  const more = differences.length - told.length;
+  const more = differences.length - reported.length;
   return [
-    ...told.map((one): Row => [
-      printable(holderOf(one), 300),
+    ...reported.map((one): Row => [
+      printable(subjectLabel(one), 300),
       changeText(one, isInFull),
     ]),
     ...[
@@ -245,7 +249,7 @@ function changeText(difference: Difference, isInFull: boolean): string {
   const { change, field, old, new: next } = withoutSecrets(difference);
   if (field === "") return change;
   const [a, b] = [valueText(old), valueText(next)];
-  // Of a long text the part in which the difference begins.
+  // For long values, show the part where they start to differ.
   let same = 0;
   while (same < a.length && a[same] === b[same]) same += 1;
   const from =
@@ -260,13 +264,13 @@ function changeText(difference: Difference, isInFull: boolean): string {
   return `${field}: ${cut(a)} → ${cut(b)}`;
 }
 
-/** Text that would pass for something else, or whose ends would not be seen. */
-const UNCLEAR =
+/** Strings that need quotes: they resemble another type, or have invisible characters or edges. */
+const AMBIGUOUS =
   /^(?:true|false|null|\(none\)|[-+\d.e]*)$|^[\s"[{]|\s$|[→\p{C}]/u;
 
 function valueText(value: JsonValue | undefined): string {
   if (value === undefined) return "(none)";
-  return typeof value === "string" && !UNCLEAR.test(value)
+  return typeof value === "string" && !AMBIGUOUS.test(value)
     ? value
     : JSON.stringify(value);
 }

@@ -19,7 +19,7 @@ import {
 } from "../../../runtime/replay.js";
 import { fatalMessage } from "../run/report.js";
 import {
-  type Answer,
+  type ComparedResponse,
   type Difference,
   differencesOf,
   except,
@@ -27,107 +27,113 @@ import {
 import type { Sample } from "./samples.js";
 import type { Both, Side, Version } from "./versions.js";
 
-/** What requests are run with. */
-export interface Bench {
+/** The two modules and the runtime that runs them. */
+export interface CompareContext {
   readonly versions: Both<Version>;
   readonly parts: Runtime;
-  /** What modules may ask for; null = nobody knows what the cluster has. */
+  /** The resources that modules can require; null = the cluster's resources are unknown. */
   readonly pool: Pool | null;
 }
 
-/** What one module made of a request. */
+/** The result of running one module on a request. */
 export interface Run {
-  /** Of one that fails its fatal result alone: Crossplane applies nothing of it. */
-  readonly answer: Answer;
-  /** Null = the pipeline goes on. */
+  /** For a failed run, only the fatal result, because Crossplane applies nothing else. */
+  readonly response: ComparedResponse;
+  /** The fatal message; null = the pipeline continues. */
   readonly failure: string | null;
   readonly explanation: Explanation;
   readonly calls: readonly string[];
-  /** The names of what it asks Crossplane for and did not get: its answer is not its last word. */
+  /** Names of requirements that were not met. If there are any, the response is not final. */
   readonly unmet: readonly string[];
 }
 
-/** What both made of it, with the same clock and random numbers. */
+/** The results of both modules, run with the same clock and random numbers. */
 export interface Round extends Both<Run> {
-  /** What the request had of an answer already. */
-  readonly given: Answer;
+  /** The desired state and context that the request already contained. */
+  readonly given: ComparedResponse;
   readonly differences: readonly Difference[];
 }
 
 /**
  * Runs both modules once.
- * @param draw rounds with the same number have the same random numbers
- * @param request in protojson; by default the sample's
+ * @param seedIndex rounds with the same index get the same random numbers
+ * @param request in protojson; defaults to the sample's
  * @throws FileError file-invalid; RenderError
  */
-export type Play = (draw: number, request?: JsonObject) => Promise<Round>;
+export type RunRound = (
+  seedIndex: number,
+  request?: JsonObject,
+) => Promise<Round>;
 
 /**
- * Plays rounds of one request.
- * @param startsAnew as in {@link ReplayOptions}
+ * Returns a function that runs rounds for one sample.
+ * @param skipSnapshot initializes the modules from scratch; see {@link ReplayOptions}
  */
-export function playerOf(
+export function createRoundRunner(
   sample: Sample,
-  bench: Bench,
-  startsAnew: boolean,
-): Play {
+  bench: CompareContext,
+  skipSnapshot: boolean,
+): RunRound {
   const { atUnixMs, name, where } = sample;
-  const encode = (json: JsonObject): Asked => {
+  const encode = (json: JsonObject): EncodedRequest => {
     const request = requestOf(json, where);
     return { request, bytes: toBinary(RunFunctionRequestSchema, request) };
   };
   const own = encode(sample.request);
-  return async (draw, json = sample.request) => {
-    const asked = json === sample.request ? own : encode(json);
+  return async (seedIndex, json = sample.request) => {
+    const encoded = json === sample.request ? own : encode(json);
     const seed = createHash("sha256")
-      .update(`${draw} ${name}`)
+      .update(`${seedIndex} ${name}`)
       .digest()
       .readUInt32BE();
     const runOf = (side: Side) =>
       run(
-        asked,
+        encoded,
         {
           atUnixMs,
           seed,
-          startsAnew,
+          startsAnew: skipSnapshot,
           keepsCrashText: true,
           module: bench.versions[side],
         },
         bench,
       );
     const [old, next] = await Promise.all([runOf("old"), runOf("new")]);
-    const { context, desired } = asked.request;
+    const { context, desired } = encoded.request;
     const isAlike = (old.failure === null) === (next.failure === null);
     return {
       ...{ old, new: next, given: { context, desired } },
       differences: differencesOf(
-        isAlike ? old.answer : failureOf(old.failure),
-        isAlike ? next.answer : failureOf(next.failure),
+        isAlike ? old.response : failureOf(old.failure),
+        isAlike ? next.response : failureOf(next.failure),
       ),
     };
   };
 }
 
-/** What one module answers differently in two rounds, but for what it only hands on from their requests. */
+/**
+ * The differences between one module's responses in two rounds, except those it only copied from
+ * the requests.
+ */
 export function driftOf(side: Side, a: Round, b: Round): Difference[] {
-  const drift = differencesOf(a[side].answer, b[side].answer);
+  const drift = differencesOf(a[side].response, b[side].response);
   return drift.length === 0
     ? []
     : except(drift, differencesOf(a.given, b.given));
 }
 
-interface Asked {
+interface EncodedRequest {
   readonly request: RunFunctionRequest;
   readonly bytes: Uint8Array;
 }
 
 async function run(
-  asked: Asked,
+  encoded: EncodedRequest,
   options: Required<ReplayOptions>,
-  { parts, pool }: Bench,
+  { parts, pool }: CompareContext,
 ): Promise<Run> {
-  const request = { ...asked.request };
-  let last = await replay(asked.bytes, options, parts);
+  const request = { ...encoded.request };
+  let last = await replay(encoded.bytes, options, parts);
   const calls = [...last.calls];
   if (pool !== null && last.response.requirements !== undefined) {
     const call = async (next: RunFunctionRequest) => {
@@ -142,7 +148,7 @@ async function run(
     await callUntilStable(call, request, pool);
   }
   const { explanation, response } = last;
-  // The runtime's own results name the module, and that is no difference.
+  // The runtime's own results name the module, which must not count as a difference.
   for (const result of response.results)
     result.message = result.message.replace(
       `module ${options.module.found.module.description}`,
@@ -151,12 +157,12 @@ async function run(
   const failure = fatalMessage(response);
   return {
     ...{ failure, explanation, calls },
-    answer: failure === null ? response : failureOf(failure),
-    unmet: failure === null ? unmetBy(asked.request, response, request) : [],
+    response: failure === null ? response : failureOf(failure),
+    unmet: failure === null ? unmetBy(encoded.request, response, request) : [],
   };
 }
 
-function failureOf(message: string | null): Answer {
+function failureOf(message: string | null): ComparedResponse {
   return message === null
     ? {}
     : {

@@ -3,41 +3,41 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import type { Recording } from "../../files/recorded-requests.js";
 import type { Unaffected } from "./unaffected.js";
 
-/** A request that both modules are asked. */
+/** A request that is sent to both modules. */
 export interface Sample {
-  /** Of its composite resource. */
+  /** The name of its XR. */
   readonly name: string;
-  /** The id of its step, where the XR has several that run the module. */
+  /** The step ID, if several steps of the XR run the module. */
   readonly step?: string | undefined;
-  /** Where it was read. */
+  /** The file location that it was read from. */
   readonly where: string;
   /** In protojson. */
   readonly request: JsonObject;
   readonly atUnixMs: number;
-  /** Paths into `request` whose values are not those of the cluster. */
+  /** Paths in `request` whose values are redacted or missing. */
   readonly leftOut: readonly string[];
-  /** What else the cluster's request would have, a sentence each. */
+  /** One message for each other thing that the request lacks compared with the cluster's. */
   readonly missing: readonly string[];
-  /** What came of it in the cluster; null = it was made here. */
+  /** The outcome in the cluster; null = the request was built locally. */
   readonly outcome: Recording["outcome"] | null;
 }
 
-/** A request that should have been compared. */
+/** A request that should be compared but cannot be. */
 export interface Unusable extends Pick<Sample, "name" | "step"> {
   readonly reason: string;
 }
 
-/** What modules are compared on. */
+/** The requests selected for a comparison. */
 export interface Samples {
-  /** In order of name. */
+  /** Sorted by name. */
   readonly samples: readonly Sample[];
   readonly unusable: readonly Unusable[];
   readonly unaffected: readonly Unaffected[];
-  /** What a reader must know of all of them, a line each. */
+  /** One-line notes that apply to the whole comparison. */
   readonly remarks: readonly string[];
 }
 
-/** The options that choose among requests. */
+/** The options that select requests. */
 export interface SampleChoice {
   readonly module?: string;
   readonly only?: readonly string[];

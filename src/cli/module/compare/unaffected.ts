@@ -1,4 +1,4 @@
-/** Which composite resources a changed Composition does not reach. */
+/** Finds the XRs that a Composition change does not reach. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { printable } from "../../../common/errors.js";
@@ -6,16 +6,17 @@ import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
 import { idleState } from "../../pipeline/xr/stored-xr.js";
 
-/** A composite resource that is listed, but not compared. */
+/** An XR that is listed in the report but not compared. */
 export interface Unaffected {
   readonly name: string;
   readonly reason: string;
 }
 
 /**
- * Follows Crossplane's `APIRevisionFetcher`. Null = the rollout reaches the XR.
- * @param input of the step that runs the module
- * @param composition if known; its revision gets its labels
+ * Why a rollout does not reach the XR, or null if it does. Mirrors Crossplane's
+ * `APIRevisionFetcher`.
+ * @param input the Input of the step that runs the module
+ * @param composition the Composition, if known; its revision inherits its labels
  */
 export function whyUnaffected(
   xr: JsonObject,

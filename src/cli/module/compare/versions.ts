@@ -5,32 +5,33 @@ import type { FoundModule } from "../../common/find-module.js";
 
 export const SIDES = ["old", "new"] as const;
 
-/** Which of the two modules. */
 export type Side = (typeof SIDES)[number];
 
-/** Something that there is one of for each. */
+/** One value for the old module and one for the new. */
 export type Both<T> = Readonly<Record<Side, T>>;
 
-/** One of the modules that are compared. */
+/** One of the two compared modules. */
 export type Version = FoundModule;
 
 const scope = createRequestScope({ deadlineAtMs: Infinity });
 
 /**
- * Brings both into memory, with their snapshots.
+ * Loads both modules, and waits for their snapshots.
  * @throws EngineError, LoaderError
  */
 export async function compileVersions(
   versions: Both<Version>,
   { engine }: Runtime,
 ): Promise<void> {
-  // The new one first: it is the one that may be refused.
+  // Load the new one first, because it is more likely to be refused.
   for (const { found, manifest } of [versions.new, versions.old])
     (await engine().load(found.module, scope, manifest?.snapshot)).release();
   await engine().snapshotsSettled();
 }
 
-/** What the operator has to grant before the new one runs, a line each. */
+/**
+ * One note for each capability that only the new module requires, and that the operator must grant.
+ */
 export function newlyRequired(versions: Both<Version>): string[] {
   const requiredBy = ({ manifest }: Version) =>
     manifest === null ? [] : requirementsOf(manifest.requires);

@@ -1,4 +1,4 @@
-/** Reads many composite resources, and finds the composed resources of each. */
+/** Reads XRs from files, and assigns composed resources to them. */
 import { listed } from "../../../common/errors.js";
 import { COMPOSITE_LABEL, logXrOf } from "../../../function/index.js";
 import type { Say } from "../../common/exit-code.js";
@@ -18,12 +18,12 @@ import {
 import { compare } from "../../pipeline/requirements.js";
 
 export interface NamedXr {
-  /** As a recording has it. */
+  /** The XR's name in the format that recordings use. */
   readonly name: string;
   readonly xr: KubernetesObject;
 }
 
-/** In order of name; of two with one name the later counts. */
+/** Returns the XRs sorted by name. If a name occurs twice, the later one wins. */
 export async function readXrs(
   locations: readonly string[],
 ): Promise<NamedXr[]> {
@@ -45,7 +45,7 @@ export async function readXrs(
 export function groupByXr(
   objects: readonly KubernetesObject[],
   xrs: readonly KubernetesObject[],
-  say: Say,
+  print: Say,
 ): ReadonlyMap<KubernetesObject, readonly KubernetesObject[]> {
   const groups = new Map(xrs.map((xr) => [xr, [] as KubernetesObject[]]));
   const index = new Map<string, KubernetesObject[]>();
@@ -80,7 +80,7 @@ export function groupByXr(
       "file-invalid",
       `expected composed resources of the XRs in --xrs, got only ${names}: check their metadata.ownerReferences`,
     );
-  say(`ignored observed resources that belong to no XR in --xrs: ${names}`);
+  print(`ignored observed resources that belong to no XR in --xrs: ${names}`);
   return groups;
 }
 

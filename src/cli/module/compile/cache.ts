@@ -10,102 +10,105 @@ import type { UserCache } from "../../../runtime/user-cache.js";
 import { writeFileAtomic } from "../../../util/atomic-file.js";
 
 /**
- * Machine code for other machines in the user's cache: whoever publishes a module once more, or in another
- * place, need not compile it again.
+ * Caches precompiled (AOT) code in the user's cache, so that publishing a module again, or to
+ * another repository, does not recompile it.
  */
-export interface KeptCode {
-  /** What was kept, whole and unchanged; `null` = nothing. Never rejects. */
-  find(wanted: WantedCode): Promise<readonly CodeForOthers[] | null>;
-  /** Keeps a copy. Never rejects. */
-  keep(wanted: WantedCode, made: readonly CodeForOthers[]): Promise<void>;
+export interface PrecompiledCache {
+  /** Returns the cached code if it is complete and unmodified, otherwise `null`. Never rejects. */
+  find(key: CodeCacheKey): Promise<readonly CodeForOthers[] | null>;
+  /** Stores a copy. Never rejects. */
+  store(key: CodeCacheKey, compiled: readonly CodeForOthers[]): Promise<void>;
 }
 
-/** Which code is meant. */
-export interface WantedCode {
-  /** The module's own digest. */
+/** The cache key. */
+export interface CodeCacheKey {
+  /** The digest of the module's bytes. */
   readonly module: Digest;
   readonly cpu: CpuCode;
   /** As in {@link CodeMaker.make}. */
   readonly maySnapshot: boolean;
 }
 
-/** Opens it; nothing is there before something is kept. */
-export function openKeptCode(
+/** Opens the cache. Its directory is created on the first write. */
+export function openPrecompiledCache(
   { artifactKey, cacheDir }: UserCache,
   clock: Clock,
-): KeptCode {
-  /** Its names are those of artifacts, and so it is swept as they are. */
-  function placeOf({ cpu, maySnapshot, module }: WantedCode): Place {
+): PrecompiledCache {
+  /** Entries are named like compiled artifacts, so the same sweep evicts them. */
+  function pathsOf({ cpu, maySnapshot, module }: CodeCacheKey): EntryPaths {
     const directory = join(cacheDir, "compiled", cpu.compatibilityHash);
     const name = `${module.replace(":", "-")}.packed${maySnapshot ? "" : "-plain"}`;
     return { directory, record: join(directory, name) };
   }
 
-  /** It is signed before it is published: nobody else may have written it. */
-  function macOf({ record }: Place, text: string): Buffer {
+  /**
+   * Authenticates an entry. Cached code is later signed and published, so it must not come from
+   * another writer.
+   */
+  function macOf({ record }: EntryPaths, text: string): Buffer {
     return createHmac("sha256", artifactKey)
       .update(`${record}\0${text}`)
       .digest();
   }
 
   return {
-    async find(wanted) {
-      const place = placeOf(wanted);
+    async find(key) {
+      const paths = pathsOf(key);
       try {
         const [text = "", mac = ""] = (
-          await readFile(place.record, "utf8")
+          await readFile(paths.record, "utf8")
         ).split("\n");
-        const expected = macOf(place, text);
+        const expected = macOf(paths, text);
         const given = Buffer.from(mac, "hex");
         if (given.length !== expected.length) return null;
         if (!timingSafeEqual(given, expected)) return null;
-        const kept = JSON.parse(text) as readonly KeptFile[];
+        const cached = JSON.parse(text) as readonly CachedFile[];
         const now = new Date(clock.nowMs());
-        for (const { code, digest } of kept) {
+        for (const { code, digest } of cached) {
           if ((await digestOf(code.packedPath)) !== digest) return null;
-          // A sweep leaves what was used just now.
+          // Update the modification time, because sweeps keep recently used files.
           await utimes(code.packedPath, now, now);
         }
-        return kept.map(({ code }) => code);
+        return cached.map(({ code }) => code);
       } catch {
         return null;
       }
     },
 
-    async keep(wanted, made) {
-      const place = placeOf(wanted);
+    async store(key, compiled) {
+      const paths = pathsOf(key);
       try {
-        await mkdir(place.directory, { recursive: true, mode: 0o700 });
-        const kept: KeptFile[] = [];
-        for (const code of made) {
-          const packedPath = `${place.record}.${code.variant}`;
+        await mkdir(paths.directory, { recursive: true, mode: 0o700 });
+        const cached: CachedFile[] = [];
+        for (const code of compiled) {
+          const packedPath = `${paths.record}.${code.variant}`;
           const digest = await digestOf(code.packedPath);
           await writeFileAtomic(packedPath, await readFile(code.packedPath), {
             fsync: "none",
           });
-          kept.push({ digest, code: { ...code, packedPath } });
+          cached.push({ digest, code: { ...code, packedPath } });
         }
-        const text = JSON.stringify(kept);
-        const mac = macOf(place, text).toString("hex");
-        await writeFileAtomic(place.record, `${text}\n${mac}`, {
+        const text = JSON.stringify(cached);
+        const mac = macOf(paths, text).toString("hex");
+        await writeFileAtomic(paths.record, `${text}\n${mac}`, {
           fsync: "none",
         });
       } catch {
-        // The next one compiles it.
+        // Caching is best effort: the next run compiles again.
       }
     },
   };
 }
 
-interface Place {
+interface EntryPaths {
   readonly directory: string;
-  /** The file that says what there is. */
+  /** The file that lists the entry's code files. */
   readonly record: string;
 }
 
-interface KeptFile {
+interface CachedFile {
   readonly code: CodeForOthers;
-  /** Of the packed file. */
+  /** The digest of the packed file. */
   readonly digest: Digest;
 }
 

@@ -30,17 +30,17 @@ import { noMetrics } from "../../../runtime/noop.js";
 import { type CacheUse, openUserCache } from "../../../runtime/user-cache.js";
 import { compileLogger } from "../../common/loggers.js";
 import type { ModuleHost } from "../../common/host.js";
-import { openKeptCode } from "./cache.js";
+import { openPrecompiledCache } from "./cache.js";
 import type { Say } from "../../common/exit-code.js";
 import { progressText } from "../shared/progress-text.js";
 
-/** The options of commands that publish machine code. */
+/** The options of commands that publish precompiled code. */
 export interface CodeOptions {
   readonly compiledCodeKey?: string;
   readonly cpu?: readonly string[];
 }
 
-/** Adds them. */
+/** Adds `--compiled-code-key` and `--cpu` to a command. */
 export function addCodeOptions(command: Command): Command {
   return command
     .option(
@@ -54,32 +54,31 @@ export function addCodeOptions(command: Command): Command {
     );
 }
 
-/** What code is made and published with. */
 export interface CodeParts {
   readonly host: ModuleHost;
   readonly config: Settings;
-  readonly say: Say;
+  readonly print: Say;
   readonly publisher: Publisher;
 }
 
-/** Makes machine code of modules, and publishes it. */
-export interface CodeShop {
-  /** The kinds of processors that it is asked for. */
+/** Compiles modules ahead of time, and publishes the signed code. */
+export interface Precompiler {
+  /** The target CPUs. */
   readonly cpus: readonly CpuCode[];
-  /** The public half of the signing key. */
+  /** The public key of the signing key. */
   readonly key: CodeKey;
   /**
-   * Compiles a module for processors of some kinds, unless that was done here before.
-   * @param directory an empty one
+   * Compiles a module for each of `cpus`, or takes the code from the cache.
+   * @param directory an empty directory for the output
    * @throws EngineError
    */
-  make(
+  compile(
     module: ModuleFile,
     cpus: readonly CpuCode[],
     directory: string,
     maySnapshot: boolean,
   ): Promise<readonly CodeForOthers[]>;
-  /** Those kinds for which nothing was published with this key. */
+  /** The target CPUs for which no code signed with this key is published. */
   missing(
     ref: OciReference,
     subject: CodeSubject,
@@ -95,49 +94,44 @@ export interface CodeShop {
 }
 
 /**
- * Makes what the options ask for; null = no machine code.
+ * Creates a precompiler that signs with the private key in `file`.
+ * @param cpuNames the values of `--cpu`
  * @throws ConfigError flag-invalid; LoaderError signature-trust-invalid
  */
-export async function openCodeShop(
-  { compiledCodeKey: file, cpu }: CodeOptions,
-  { config, host, publisher, say }: CodeParts,
-): Promise<CodeShop | null> {
-  if (file === undefined) {
-    if (cpu === undefined) return null;
-    throw new ConfigError(
-      "flag-invalid",
-      "--cpu is about machine code, which is published with --compiled-code-key",
-    );
-  }
+export async function openPrecompiler(
+  file: string,
+  cpuNames: readonly string[] | undefined,
+  { config, host, publisher, print }: CodeParts,
+): Promise<Precompiler> {
   const signingKey = await readSigningKey({
     ...{ flag: "--compiled-code-key", file },
   });
   const maker = createCodeMaker(
     { ...engineOptions(config), maxConcurrentCompiles: 1 },
-    ...([host.clock, compileLogger(say), noMetrics] as const),
+    ...([host.clock, compileLogger(print), noMetrics] as const),
   );
-  const cpus = chooseCpus(cpu, config);
+  const cpus = chooseCpus(cpuNames, config);
   const cache = await openUserCache(host.env, host.clock);
-  const keptCode = openKeptCode(cache, host.clock);
+  const codeCache = openPrecompiledCache(cache, host.clock);
   const key = codeKeyOf(signingKey);
   return {
     cpus,
     key,
-    async make(module, wanted, directory, maySnapshot) {
-      const made: CodeForOthers[] = [];
+    async compile(module, wanted, directory, maySnapshot) {
+      const compiled: CodeForOthers[] = [];
       for (const cpu of wanted) {
         const code = { module: module.digest, cpu, maySnapshot };
-        const kept = await keptCode.find(code);
-        if (kept !== null) {
-          made.push(...kept);
+        const cached = await codeCache.find(code);
+        if (cached !== null) {
+          compiled.push(...cached);
           continue;
         }
-        say(`compiling ${module.description} for ${cpu.cpu}`);
-        const now = await maker.make(module, cpu, directory, maySnapshot);
-        await keptCode.keep(code, now);
-        made.push(...now);
+        print(`compiling ${module.description} for ${cpu.cpu}`);
+        const fresh = await maker.make(module, cpu, directory, maySnapshot);
+        await codeCache.store(code, fresh);
+        compiled.push(...fresh);
       }
-      return made;
+      return compiled;
     },
     missing: (ref, subject, scope) =>
       publisher.missingCode(ref, subject, cpus, [key], scope),
@@ -146,38 +140,40 @@ export async function openCodeShop(
         {
           ...{ ref, subject, files, signingKey },
           onProgress: (event) => {
-            say(progressText(event));
+            print(progressText(event));
           },
         },
         scope,
       ),
     async close() {
       maker.close();
-      await cache.close(NOTHING_ELSE);
+      await cache.close(NO_CACHE_USE);
     },
   };
 }
 
-/** Of the user's cache. What was published counts as used already. */
-const NOTHING_ELSE: CacheUse = {
+/**
+ * Protects no further files from the user cache's sweep. Published code is already marked as used.
+ */
+const NO_CACHE_USE: CacheUse = {
   compiledDir: null,
   directories: () => [],
   usedSince: () => [],
 };
 
 /**
- * Publishes code beside what a reference leads to, as far as it is not there.
- * @param ref with its digest
- * @param module the digest of the module's own bytes
+ * Publishes precompiled code as a referrer of a module, for the CPUs that have none yet.
+ * @param ref a reference with a digest
+ * @param module the digest of the module's bytes
  */
 export async function publishCode(
   ref: OciReference,
   module: Digest,
-  made: readonly CodeForOthers[],
-  code: CodeShop,
+  compiled: readonly CodeForOthers[],
+  precompiler: Precompiler,
   publisher: Publisher,
   maxModuleBytes: number,
-  say: Say,
+  print: Say,
   scope: RequestScope,
 ): Promise<void> {
   const subject = await subjectAt(
@@ -187,18 +183,18 @@ export async function publishCode(
     maxModuleBytes,
     scope,
   );
-  const missing = await code.missing(ref, subject, scope);
-  const files = made.filter(({ cpu }) =>
+  const missing = await precompiler.missing(ref, subject, scope);
+  const files = compiled.filter(({ cpu }) =>
     missing.some((wanted) => wanted.cpu === cpu),
   );
   if (files.length === 0) {
-    say("its compiled code is there already");
+    print("precompiled code already exists");
     return;
   }
-  await code.publish(ref, subject, files, scope);
+  await precompiler.publish(ref, subject, files, scope);
 }
 
-/** What code refers to that belongs to a module. */
+/** The OCI subject that a module's precompiled code refers to. */
 export async function subjectAt(
   ref: OciReference,
   module: Digest,
@@ -217,7 +213,7 @@ export function chooseCpus(
   config: Settings,
 ): readonly CpuCode[] {
   const known = codeKinds(config.moduleStackBytes);
-  // The last one runs on most machines.
+  // Default to the last CPU, which is the most widely compatible.
   if (names === undefined) return known.slice(-1);
   return [...new Set(names)].map((name) => {
     const found = known.find(({ cpu }) => cpu === name);
@@ -230,22 +226,25 @@ export function chooseCpus(
   });
 }
 
-/** What was made here, as an engine finds it that is to try it. */
-export function searchAmong(
-  made: readonly CodeForOthers[],
+/** Offers locally compiled code to an engine, which validates the module by loading it. */
+export function localCodeSearch(
+  compiled: readonly CodeForOthers[],
 ): (compatibilityHashes: readonly string[]) => Promise<CodeSearch> {
   return (hashes) => {
-    const plain = made.find(
+    const plain = compiled.find(
       ({ compatibilityHash, variant }) =>
         variant === "plain" && hashes.includes(compatibilityHash),
     );
     if (plain === undefined)
-      return Promise.resolve({ kind: "none", reason: "it is for others" });
+      return Promise.resolve({
+        kind: "none",
+        reason: "it was compiled for another CPU",
+      });
     const { digest, kind, packedPath, sizeBytes } = plain;
     return Promise.resolve({
       kind: "found",
       plain: {
-        ...{ digest, kind, sizeBytes, signedBy: MADE_HERE },
+        ...{ digest, kind, sizeBytes, signedBy: LOCAL_CODE_KEY },
         writeTo: (filePath) => copyFile(packedPath, filePath),
       },
       snapshot: null,
@@ -253,5 +252,5 @@ export function searchAmong(
   };
 }
 
-/** The key by which an engine knows code that was made in this process. */
-export const MADE_HERE = `sha256:${"0".repeat(64)}`;
+/** The placeholder signing key ID of code that this process compiled. */
+export const LOCAL_CODE_KEY = `sha256:${"0".repeat(64)}`;

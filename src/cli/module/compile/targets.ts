@@ -16,38 +16,40 @@ type Parsers = Pick<SourceParsers, "parseReference">;
 /** A module to precompile. */
 export interface Target {
   readonly ref: OciReference;
-  /** The first step that uses it; null for a reference on the command line. */
-  readonly place: string | null;
+  /** The location of the first step that uses it; null for a reference on the command line. */
+  readonly usedAt: string | null;
 }
 
 /**
- * The modules that the arguments name, each once. An argument is a reference, a file or directory with
- * Compositions, or `-`. Steps without a static OCI module are reported to `say`.
+ * Lists the modules that the arguments name, without duplicates. An argument is a reference, a file
+ * or directory with Compositions, or `-`. Steps without a static OCI module are reported to
+ * `print`.
  * @throws ConfigError flag-invalid; FileError, also if there is no module
  */
 export async function readTargets(
   args: readonly string[],
   config: Settings,
   stdin: (() => AsyncIterable<Uint8Array>) | undefined,
-  say: Say,
+  print: Say,
 ): Promise<readonly Target[]> {
   const scheme = schemeOptions(config);
   const parsers = createSourceParsers(scheme, "registry/repository:tag");
   const locations = args.filter((arg) => isLocation(arg, parsers));
   const targets: Target[] = args
     .filter((arg) => !locations.includes(arg))
-    .map((arg) => ({ ref: readFullReference(arg, scheme), place: null }));
+    .map((arg) => ({ ref: readFullReference(arg, scheme), usedAt: null }));
   refuseSecondStdin(locations);
   const found = await readCompositions(locations, parsers, stdin);
-  for (const problem of found.problems.slice(0, -1)) say(failureText(problem));
+  for (const problem of found.problems.slice(0, -1))
+    print(failureText(problem));
   const lastProblem = found.problems.at(-1);
   if (lastProblem !== undefined) throw lastProblem;
   for (const { place, reason } of found.others)
-    say(`${placeText(place)}: skipped: ${reason}`);
+    print(`${placeText(place)}: skipped: ${reason}`);
   for (const module of found.modules)
     targets.push({
       ref: pinnedReference(module, parsers),
-      place: placeText(module.place),
+      usedAt: placeText(module.place),
     });
   // A check that checked nothing must not pass.
   if (targets.length === 0)
@@ -75,7 +77,7 @@ function isLocation(arg: string, parsers: Parsers): boolean {
   return existsSync(arg) || /^-$|^\.{0,2}\/|\/$|\.(?:ya?ml|json)$/u.test(arg);
 }
 
-/** The module that the runtime would run: a step's digest wins over wherever its tag points now. */
+/** The module that the runtime would run: a step's digest takes precedence over its tag. */
 function pinnedReference(
   { digests, place, ref }: NamedModule,
   parsers: Parsers,

@@ -6,12 +6,12 @@ import { pathsText } from "../../files/recorded-requests.js";
 import { limitsText } from "../../validate/report.js";
 import { shown } from "../../common/guest-log.js";
 
-/** The way of a request on this machine. */
+/** The trace of a request that was replayed locally. */
 export interface Explained extends Explanation {
   readonly xr: string | null;
-  /** The hosts that its module wanted to ask. */
+  /** The hosts that the module tried to call. */
   readonly calls: readonly string[];
-  /** What the server noted; null = somebody wrote the request. */
+  /** The server's recording metadata; null = a hand-written request. */
   readonly recorded:
     | (Pick<RecordedRequest, "leftOut" | "outcome" | "time"> & {
         readonly digest: Digest;
@@ -20,10 +20,10 @@ export interface Explained extends Explanation {
 }
 
 const CACHE = {
-  memory: "its machine code was in memory",
-  disk: "its machine code was on disk",
-  published: "not there: its published machine code was fetched",
-  compiled: "not there: it was compiled",
+  memory: "hit: compiled code was in memory",
+  disk: "hit: compiled code was on disk",
+  published: "miss: precompiled code was downloaded",
+  compiled: "miss: the module was compiled",
 } as const satisfies Record<CacheTier, string>;
 
 const LAYERS = {
@@ -31,7 +31,9 @@ const LAYERS = {
   operator: "operator policy",
 } as const;
 
-/** For people: a few lines for each stage that the request came to. */
+/**
+ * Formats a trace as human-readable text, with a few lines for each stage that the request reached.
+ */
 export function explainedText(explained: Explained): string {
   const { answer, cache, calls, code, limits, omitted, outcome, reason } =
     explained;
@@ -41,13 +43,14 @@ export function explainedText(explained: Explained): string {
   const sections = {
     request: requestLines(explained),
     source: sourceLines(explained),
-    fence: fenceLines(explained),
+    fence: sourcePolicyLines(explained),
     manifest: manifestLines(explained),
     cache: cache === null ? [] : [CACHE[cache]],
     limits: limits === null ? [] : [limitsText(limits)],
     profile: profileLines(explained),
-    calls: calls.length === 0 ? [] : [`${listed(calls)}: not asked from here`],
-    answer: answer.map(questionText),
+    calls:
+      calls.length === 0 ? [] : [`${listed(calls)}: not sent during a replay`],
+    answer: answer.map(authorizationText),
     omitted: omitted === 0 ? [] : [`${omitted} more, none of them refused`],
     time: [times.join(", ")],
     outcome: [
@@ -68,7 +71,7 @@ function requestLines({ recorded, xr }: Explained): string[] {
   const { leftOut, outcome, time } = recorded;
   return [
     `${xr ?? ""}, recorded at ${time} as ${outcome}`,
-    ...(leftOut.length === 0 ? [] : [`left out: ${pathsText(leftOut)}`]),
+    ...(leftOut.length === 0 ? [] : [`redacted: ${pathsText(leftOut)}`]),
   ];
 }
 
@@ -81,21 +84,21 @@ function profileLines({ hidden, profile }: Explained): string[] {
 }
 
 function sourceLines({ digest, from, recorded, source }: Explained): string[] {
-  const namer =
+  const chosenBy =
     from === null ? "the Input" : `${from} of the composite resource`;
-  if (source === null) return from === null ? [] : [`none from ${namer}`];
+  if (source === null) return from === null ? [] : [`none from ${chosenBy}`];
   const other =
     recorded === null || recorded.digest === digest
       ? ""
       : `; the server ran ${recorded.digest}`;
   return [
-    `${source}, named by ${namer}`,
+    `${source}, named by ${chosenBy}`,
     ...(digest === null ? [] : [`module ${digest}${other}`]),
   ];
 }
 
-function fenceLines({ fence, from, source }: Explained): string[] {
-  if (source === null || fence.length > 0) return fence.map(questionText);
+function sourcePolicyLines({ fence, from, source }: Explained): string[] {
+  if (source === null || fence.length > 0) return fence.map(authorizationText);
   return [
     from === null
       ? "none: the Composition's author chose the module"
@@ -110,31 +113,31 @@ function manifestLines({
   stagesMs,
 }: Explained): string[] {
   if (stagesMs.grant === undefined) return [];
-  if (manifest === null) return ["none: the module asks for nothing"];
+  if (manifest === null) return ["none: the module requires nothing"];
   const name = [manifest.name ?? "the module", manifest.version ?? []]
     .flat()
     .join(" ");
-  const unasked =
+  const notEvaluated =
     code === "operator-policy-missing"
       ? "refused: there is no --sandbox-policy-file"
-      : "not asked: the request had ended";
+      : "not evaluated: the request had already ended";
   return [
-    `${name} asks for${asks.length === 0 ? " nothing" : ""}`,
+    `${name} requires${asks.length === 0 ? " nothing" : ""}`,
     ...asks.flatMap(({ rulings, what }) => [
       what,
-      ...rulings.map((one) => `  ${rulingText(one)}`),
+      ...rulings.map((one) => `  ${decisionText(one)}`),
       ...(rulings.some(({ layer }) => layer === "operator")
         ? []
-        : [`  ${LAYERS.operator}: ${unasked}`]),
+        : [`  ${LAYERS.operator}: ${notEvaluated}`]),
     ]),
   ];
 }
 
-function questionText(ruling: Ruling): string {
-  return `${ruling.action} ${ruling.about}: ${rulingText(ruling)}`;
+function authorizationText(decision: Ruling): string {
+  return `${decision.action} ${decision.about}: ${decisionText(decision)}`;
 }
 
-function rulingText({ action, allowed, layer, rules }: Ruling): string {
+function decisionText({ action, allowed, layer, rules }: Ruling): string {
   const [yes, no] =
     action === "requireSignature"
       ? ["required", "not required"]

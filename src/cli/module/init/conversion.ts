@@ -1,6 +1,6 @@
 import type { NewFile } from "./template.js";
 
-/** What turns an existing function into a module. */
+/** The files that turn an existing function into a module. */
 export interface Additions {
   /** The build writes `out/<name>.wasm`. */
   readonly name: string;

@@ -68,7 +68,7 @@ async function entryForMain(
   );
 }
 
-/** A path of the project that the conversion needs for a file of its own. */
+/** Finds an existing project file that conflicts with one that the conversion generates. */
 async function findConflict(
   folder: string,
   sources: ReadonlyMap<string, string>,
@@ -101,7 +101,7 @@ function entryForType(
     (field) =>
       `warning: ${MODULE_FILE} does not set ${field}; it does not run main, so set it there`,
   );
-  // Setup in main is not limited to fields.
+  // Warn even if no field is missing, because main may do other setup.
   if (!sources.has(MODULE_FILE))
     notes.unshift(
       `warning: found no call of the SDK's Serve in this project, so the module does not run main: repeat its setup, such as flag defaults and feature gates, in ${MODULE_FILE}`,
@@ -117,7 +117,10 @@ function entryForType(
   };
 }
 
-/** Unlike a new project's, it has no warm-up request and does not opt in to a snapshot with grants. */
+/**
+ * Generates `module.go`. Unlike a new project's, it has no warm-up request and does not opt in to a
+ * snapshot with grants.
+ */
 function moduleFile(
   path: string,
   modulePath: string,

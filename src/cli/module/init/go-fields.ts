@@ -1,13 +1,16 @@
 /** Finds the fields that Go source sets on a struct. It reads text, so that `module init` needs no Go. */
 
-/** A field, and the first place that sets it. */
+/** A field, and the first source location that sets it. */
 export interface SetField {
   readonly name: string;
   readonly file: string;
   readonly line: number;
 }
 
-/** An unterminated one ends with its line or the file, so that nothing is scanned twice. */
+/**
+ * An unterminated comment or string matches to the end of its line or file, so that nothing is
+ * scanned twice.
+ */
 const COMMENT_OR_STRING =
   /\/\/.*|\/\*[^]*?(?:\*\/|$)|`[^`]*`?|"(?:[^"\\\n]|\\.)*"?|'(?:[^'\\\n]|\\.)*'?/gu;
 const NAME = String.raw`[\p{L}_][\p{L}\p{N}_]*`;
@@ -59,7 +62,7 @@ export function missingFields(
   return missing;
 }
 
-/** In order. An embedded field is named after its type. */
+/** The struct's field names, in order. An embedded field is named after its type. */
 function declaredFields(declaration: string): string[] {
   const embedded = new RegExp(
     String.raw`^\*?(?:${NAME}\.)?(${NAME})\s*"*$`,
@@ -73,14 +76,17 @@ function declaredFields(declaration: string): string[] {
   });
 }
 
-/** By a composite literal, or by an assignment in a file that creates the function or has `main`. */
+/**
+ * Finds the fields set by a composite literal, or by an assignment in a file that creates the
+ * function or has `main`.
+ */
 function fieldsSetIn(
   code: string,
   type: string,
   declared: readonly string[],
 ): { name: string; at: number }[] {
   const found: { name: string; at: number }[] = [];
-  // After `*` or `)` the type is a result, and the brace opens a function body.
+  // After `*` or `)` the name is a return type, and the brace opens a function body.
   const literals = new RegExp(String.raw`(?<![\w.*]|\) )${type}\{`, "gu");
   let createsFunction = /^func main\(/mu.test(code);
   while (literals.test(code)) {

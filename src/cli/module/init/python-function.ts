@@ -91,7 +91,7 @@ async function additions(folder: string): Promise<Additions> {
   return { name, files, notes };
 }
 
-/** @throws FileError file-invalid when a file of the project has a name that the module needs */
+/** @throws FileError file-invalid if a project file has a name that the module needs */
 async function refuseConflicts(folder: string): Promise<void> {
   if (await exists(join(folder, "wasmfn.py")))
     throw new FileError(
@@ -136,7 +136,7 @@ function moduleSource(template: string, { file, name }: Runner): string {
     .replace("fn.FunctionRunner()", `${name}()`);
 }
 
-/** @throws FileError file-unreadable, file-invalid when there is none */
+/** @throws FileError file-unreadable; file-invalid if no class has a RunFunction method */
 async function findRunner(folder: string, notes: string[]): Promise<Runner> {
   const runners: Runner[] = [];
   for (const file of await sourceFiles(folder, "", MAX_DEPTH)) {

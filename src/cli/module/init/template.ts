@@ -6,16 +6,16 @@ import { packageRoot } from "../../../util/package-root.js";
 
 /** A file that `module init` writes. */
 export interface NewFile {
-  /** Below the module's folder. */
+  /** Relative to the module's folder. */
   readonly path: string;
   readonly text: string;
   readonly mode: number;
 }
 
-/** What the module is called in the templates, in texts and in file names. */
+/** The module name that the templates use in file contents and paths. */
 const TEMPLATE_NAME = "greeter";
 
-/** The files of `examples/<language>`, for a module of another name. */
+/** Reads the files of `examples/<language>`, with the module renamed to `name`. */
 export async function readTemplate(
   language: string,
   name: string,
@@ -30,7 +30,7 @@ export async function readTemplate(
         const path = relative(root, file).replaceAll(TEMPLATE_NAME, name);
         const text = await readFile(file, "utf8");
         return {
-          // Packages of npm have none with a dot.
+          // npm omits .gitignore and .npmrc from packages, so they are stored without the dot.
           path: path.replace(/(^|\/)(?=(?:gitignore|npmrc)$)/u, "$1."),
           text: text.replaceAll(TEMPLATE_NAME, name),
           mode: (await stat(file)).mode & 0o777,

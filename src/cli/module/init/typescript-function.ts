@@ -19,7 +19,7 @@ const HANDLER_METHOD = /^\s*(?:(?:public|async)\s+)*RunFunction\s*[(=]/mu;
 const CONSTRUCTOR_ARGUMENT = /^\s*(?:public\s+)?constructor\s*\(\s*[^\s)]/mu;
 const TYPED_VALUE =
   /^export\s+const\s+(?<name>\w+)\s*:\s*(?:\w+\.)?(?:ComposeFunction|FunctionHandler)\b/gmu;
-/** Its second parameter, the response, sets it apart from most helpers. */
+/** Matches a ComposeFunction by its second parameter, the response, which most helpers lack. */
 const COMPOSE_FUNCTION =
   /^export\s+(?:async\s+)?function\s+(?<name>\w+)\s*\([^,)]*RunFunctionRequest\s*,[^,)]*ComposeResponse\b/gmu;
 

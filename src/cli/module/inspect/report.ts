@@ -16,7 +16,7 @@ type Format = "text" | "json";
 const MAX_TEXT_CHARS = 300;
 const MAX_ANNOTATIONS = 50;
 
-/** What is told of a module in a file. */
+/** Formats the report for a module file. */
 export function fileReport(
   { abi, file, manifest }: LocalModule,
   format: Format,
@@ -42,7 +42,7 @@ export function schemaReport(schema: JsonValue, format: Format): string {
   return format === "json" ? jsonLine(schema) : jsonLines(schema);
 }
 
-/** What is told of an artifact; all text in it is somebody else's. */
+/** Formats the report for an OCI artifact. Its strings are untrusted, and must be escaped. */
 export function artifactReport(
   ref: OciReference,
   artifact: InspectedArtifact,
@@ -83,21 +83,21 @@ export function artifactReport(
     ...manifestLines(manifest),
     ...code.map(
       ({ cpu, hasSnapshot, isTaken, wasmtime }) =>
-        `compiled code: wasmtime ${escaped(wasmtime)}, ${escaped(cpu)}${hasSnapshot ? ", with a snapshot" : ""}${isTaken ? "; a server like this takes it, if it has the key" : ""}`,
+        `compiled code: wasmtime ${escaped(wasmtime)}, ${escaped(cpu)}${hasSnapshot ? ", with a snapshot" : ""}${isTaken ? "; usable by this version on this CPU, given the public key" : ""}`,
     ),
   ]);
 }
 
-/** Machine code that lies beside a module; its texts are the publisher's. */
+/** Precompiled code that is attached to a module. Its strings come from the publisher. */
 export interface PublishedCode {
   readonly wasmtime: string;
   readonly cpu: string;
   readonly hasSnapshot: boolean;
-  /** Whether a server of this version on this processor would take it, if it had the key. */
+  /** Whether a server of this version on this CPU would use it, given the public key. */
   readonly isTaken: boolean;
 }
 
-/** What is told of published code. */
+/** Summarizes the precompiled code that a registry lists. */
 export function publishedCode(
   listed: readonly ListedCode[],
   kinds: readonly CpuCode[],

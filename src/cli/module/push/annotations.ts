@@ -6,12 +6,12 @@ import type { Parsed } from "../../../common/ports.js";
 
 const PREFIX = "org.opencontainers.image.";
 const CREATED = `${PREFIX}created`;
-/** Of all keys and values together: registries take manifests of 4 MiB. */
+/** Limit for all keys and values together. Registries limit OCI manifests to 4 MiB. */
 const MAX_CHARS = 64 * 1024;
-/** What no reader of annotations expects in a key. */
+/** Whitespace and control characters, which are refused in keys. */
 const NOT_IN_KEYS = /[\s\p{C}]/u;
 
-/** Reads what --annotation was given, in any order. */
+/** Parses the values of `--annotation`. */
 export function parseAnnotations(
   texts: readonly string[],
 ): Parsed<ReadonlyMap<string, string>> {
@@ -36,8 +36,8 @@ export function parseAnnotations(
 }
 
 /**
- * The annotations of an artifact: when it was made, and what its manifest says of name, description,
- * version and source, which registries show; those that were given win.
+ * Builds an artifact's annotations: the creation time, and the manifest's name, description,
+ * version and source, which registries display. Values from `--annotation` take precedence.
  */
 export function annotationsOf(options: {
   readonly given: ReadonlyMap<string, string>;

@@ -2,13 +2,13 @@ import { quoted } from "../../../common/errors.js";
 import type { Parsed } from "../../../common/ports.js";
 
 const VARIABLE = "SOURCE_DATE_EPOCH";
-/** The last second of the year 9999: RFC 3339 has four digits for it. */
+/** The last second of the year 9999, because RFC 3339 years have four digits. */
 const MAX_SECONDS = 253_402_300_799;
 
 /**
- * When something that is published was made, by its own account: at SOURCE_DATE_EPOCH
- * (https://reproducible-builds.org/specs/source-date-epoch/), else in 1970, as ko and Bazel have it, so
- * that the same input makes the same bytes. An empty variable counts as unset.
+ * An artifact's creation time: SOURCE_DATE_EPOCH
+ * (https://reproducible-builds.org/specs/source-date-epoch/), or else the Unix epoch as in ko and
+ * Bazel, so that builds are reproducible. An empty variable is treated as unset.
  */
 export function createdDate(
   env: Readonly<Record<string, string | undefined>>,

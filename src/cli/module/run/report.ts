@@ -16,13 +16,13 @@ import { severityName } from "../../pipeline/pipeline.js";
 import { writeYaml } from "../../files/write-yaml.js";
 import type { LoggedLine } from "../../common/guest-log.js";
 
-/** The message of the result that ends the pipeline; null = it goes on. */
+/** The message of the fatal result, or null if there is none. */
 export function fatalMessage({ results }: RunFunctionResponse): string | null {
   const fatal = results.find(({ severity }) => severity === Severity.FATAL);
   return fatal?.message ?? null;
 }
 
-/** What a module did, as a YAML stream: what it said, desires, and asks Crossplane for. */
+/** Formats a response as a YAML stream: results, desired state, requirements and context. */
 export function textReport(response: RunFunctionResponse): string {
   const { results, resources, composite, requirements, context } =
     partsOf(response);
@@ -35,7 +35,7 @@ export function textReport(response: RunFunctionResponse): string {
       ? []
       : [composite]),
     ...Object.entries(resources).map(([name, resource]) =>
-      named(name, resource),
+      withResourceName(name, resource),
     ),
     ...(details === null
       ? []
@@ -50,7 +50,7 @@ export function textReport(response: RunFunctionResponse): string {
   return documents.map((one) => `---\n${writeYaml(one)}`).join("");
 }
 
-/** The same, and its log, as one object. */
+/** Formats a response and the module's log as one JSON object. */
 export function jsonReport(
   response: RunFunctionResponse,
   log: readonly LoggedLine[],
@@ -99,8 +99,8 @@ function connectionDetailKeys({
   return { composite, resources: Object.fromEntries(resources) };
 }
 
-/** With its name in the pipeline, as `render` shows it. */
-function named(name: string, resource: JsonObject): JsonObject {
+/** Annotates a resource with its name in the pipeline, as `render` does. */
+function withResourceName(name: string, resource: JsonObject): JsonObject {
   const metadata = objectOrEmpty(resource["metadata"]);
   const annotations = objectOrEmpty(metadata["annotations"]);
   return {

@@ -35,15 +35,15 @@ import { idleXr } from "../../pipeline/xr/stored-xr.js";
 import type { Say } from "../../common/exit-code.js";
 import { isJsonObject } from "../../../util/json.js";
 
-/** The options that say what a module is asked. */
+/** The options that describe the module's request. */
 export interface RunRequestOptions extends RequestOptions {
   readonly xr?: string;
   readonly config?: string;
-  /** Of a whole request, recorded or not. */
+  /** The file of a complete request, recorded or hand-written. */
   readonly request?: string;
   readonly profile?: ProfileName;
   readonly namePrefix?: string;
-  /** A file. */
+  /** The path of a Cedar file. */
   readonly compositionPolicy?: string;
 }
 
@@ -52,16 +52,17 @@ const ADD_ONLY_POLICY =
   'permit (principal, action == Action::"composeResource", resource) when { context.change == "add" };';
 
 /**
- * The request that the options describe, and what the module may require in addition.
+ * Builds the request that the options describe, and the pool of resources that the module can
+ * require.
  * @param module the Input's `module` field
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readRequest(
   module: JsonObject,
   options: RunRequestOptions,
-  say: Say,
+  print: Say,
 ): Promise<{ request: RunFunctionRequest; pool: Pool }> {
-  const files = await readRequestFiles(options, say);
+  const files = await readRequestFiles(options, print);
   const { compositionPolicy: policyFile, namePrefix, profile } = options;
   const input = {
     apiVersion: "wasm.fn.crossplane.io/v1",
@@ -76,12 +77,12 @@ export async function readRequest(
     }),
   };
   const request = await (options.request === undefined
-    ? made(input, options, files)
-    : recorded(options.request, say));
+    ? buildRequest(input, options, files)
+    : readRequestFile(options.request, print));
   request.input = { ...request.input, ...input };
   if (profile !== undefined && !("compositionPolicy" in request.input)) {
     request.input["compositionPolicy"] = ADD_ONLY_POLICY;
-    say(
+    print(
       "--profile: assuming a policy that permits only adding resources; pass the step's with --composition-policy",
     );
   }
@@ -89,8 +90,8 @@ export async function readRequest(
   return { request, pool: { ...files.pool, keepsGiven: true } };
 }
 
-/** As `render` builds it for a pipeline of one step. */
-async function made(
+/** Builds the request as `render` does for a one-step pipeline. */
+async function buildRequest(
   input: JsonObject,
   { config: configText, profile, xr: file, xrName }: RunRequestOptions,
   files: RequestFiles,
@@ -100,7 +101,7 @@ async function made(
     throw new FileError("file-invalid", "--xr-name and --xrd need --xr");
   const xr =
     file === undefined
-      ? withDefinition(someXr(profile !== undefined), files)
+      ? withDefinition(placeholderXr(profile !== undefined), files)
       : await namingFlag("--xr", () => readXr(file, xrName, files));
   const config = await readConfig(configText);
   const step: Step = {
@@ -116,7 +117,7 @@ async function made(
   return firstRequest(inputs, step);
 }
 
-/** There is no step to name the credentials, so each has the name of its Secret. */
+/** Adds each Secret as a credential of the same name, because there is no step to name them. */
 function addCredentials(
   request: RunFunctionRequest,
   secrets: readonly KubernetesObject[],
@@ -135,8 +136,11 @@ function addCredentials(
   }
 }
 
-/** @param isNamespaced a restricted module can add resources only in a namespace */
-function someXr(isNamespaced: boolean): KubernetesObject {
+/**
+ * A placeholder XR.
+ * @param isNamespaced needed by a restricted module, which can add resources only in a namespace
+ */
+function placeholderXr(isNamespaced: boolean): KubernetesObject {
   return parseManifest({
     where: "the composite resource",
     value: {
@@ -160,13 +164,16 @@ async function readConfig(
   return onlyObject(yaml, isInline(text) ? "--config" : text);
 }
 
-/** Whether `--config` is a config itself, and no file of one. */
+/** Whether `--config` is inline YAML instead of a file path. */
 export function isInline(text: string): boolean {
   return text.trimStart().startsWith("{");
 }
 
-/** One that a server recorded, or a bare one: as `protojson` has it, and people write it. */
-async function recorded(file: string, say: Say): Promise<RunFunctionRequest> {
+/** Reads a recorded request, or a plain RunFunctionRequest in protojson. */
+async function readRequestFile(
+  file: string,
+  print: Say,
+): Promise<RunFunctionRequest> {
   const text = await namingFlag("--request", () => readFileText(file));
   const value = requestIn(text, file);
   const where = escaped(file, 1_000);
@@ -181,7 +188,7 @@ async function recorded(file: string, say: Say): Promise<RunFunctionRequest> {
   if (leftOut.length > 0) {
     const some = leftOut.slice(0, MAX_NAMES).map((path) => escaped(path));
     const more = leftOut.length > MAX_NAMES ? ", …" : "";
-    say(
+    print(
       `the recording has ${LEFT_OUT} in place of the redacted secrets in ${some.join(", ")}${more}`,
     );
   }
@@ -191,14 +198,17 @@ async function recorded(file: string, say: Say): Promise<RunFunctionRequest> {
 const MAX_NAMES = 10;
 
 /**
- * The one object in the file of a request.
+ * Parses a request file, which must hold exactly one object.
  * @throws FileError file-invalid
  */
 export function requestIn(text: string, file: string): JsonObject {
   return asJson(text) ?? onlyObject(text, file);
 }
 
-/** A recorded request may have megabytes, for which YAML takes seconds; null = it is no JSON object. */
+/**
+ * Fast path for JSON: a recorded request can have megabytes, which takes seconds to parse as YAML.
+ * Returns null if the text is not a JSON object.
+ */
 function asJson(text: string): JsonObject | null {
   try {
     const value = JSON.parse(text) as JsonValue;

@@ -5,7 +5,7 @@ import { shown } from "../../common/guest-log.js";
 /** An engine that reports, once per module, why a server would run it without a snapshot. */
 export function withSnapshotNote(
   engine: Engine,
-  say: Say,
+  print: Say,
 ): Pick<Engine, "load" | "run"> {
   const checked = new Set<string>();
   return {
@@ -16,7 +16,7 @@ export function withSnapshotNote(
       checked.add(lease.digest);
       const reason = await engine.whyNoSnapshot(lease, request);
       if (reason !== null)
-        say(
+        print(
           `no snapshot, so a server would start the Go runtime on every call: ${shown(reason)}`,
         );
       return response;

@@ -2,7 +2,7 @@ import type { FileHandle } from "node:fs/promises";
 
 import { readVarint } from "../../../util/varint.js";
 
-/** The names at the top of a component, each list in the component's order. */
+/** A component's top-level import and export names, in declaration order. */
 export interface ComponentNames {
   readonly imports: readonly string[];
   readonly exports: readonly string[];
@@ -14,18 +14,18 @@ const EXPORT_SECTION = 11;
 const MAX_U32_BYTES = 5;
 /** The section id and length. */
 const SECTION_HEAD_BYTES = 1 + MAX_U32_BYTES;
-/** What a component may define at most, nested ones included, and then some. */
+/** Well above the number of definitions that a valid component can have, including nested ones. */
 const MAX_SECTIONS = 200_000;
-/** They go into a manifest that registries take up to 4 MiB of. */
+/** The names go into an OCI manifest, which registries limit to 4 MiB. */
 const MAX_NAMES_BYTES = 1024 * 1024;
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
- * Reads the names that a component imports and exports out of its own sections, as wasmparser 0.254
- * does; those of nested components are left out. The engine must have accepted the bytes: whatever
- * it would not is an error without many words.
- * @param sizeBytes of the file
+ * Reads a component's import and export names from its sections, as wasmparser 0.254 does. Nested
+ * components are skipped. The engine must have validated the bytes already, so errors for malformed
+ * input are terse.
+ * @param sizeBytes the file's size
  * @throws Error, also for more than 1 MiB of names
  */
 export async function readComponentNames(
@@ -34,23 +34,23 @@ export async function readComponentNames(
 ): Promise<ComponentNames> {
   const names = { imports: [] as string[], exports: [] as string[] };
   const preamble = await readAt(file, 0, PREAMBLE.length);
-  if (!preamble.equals(PREAMBLE)) throw broken("its preamble");
+  if (!preamble.equals(PREAMBLE)) throw parseError("invalid preamble");
   let sections = 0;
   let namesBytes = 0;
   for (let offset = PREAMBLE.length; offset < sizeBytes;) {
     sections += 1;
-    if (sections > MAX_SECTIONS) throw broken("its number of sections");
+    if (sections > MAX_SECTIONS) throw parseError("too many sections");
     const length = Math.min(SECTION_HEAD_BYTES, sizeBytes - offset);
     const head = cursor(await readAt(file, offset, length));
     const id = head.byte();
     const contentBytes = head.u32();
     const start = offset + head.position();
     offset = start + contentBytes;
-    if (offset > sizeBytes) throw broken("the length of a section");
+    if (offset > sizeBytes) throw parseError("invalid section length");
     if (id !== IMPORT_SECTION && id !== EXPORT_SECTION) continue;
 
     namesBytes += contentBytes;
-    if (namesBytes > MAX_NAMES_BYTES) throw broken("the length of its names");
+    if (namesBytes > MAX_NAMES_BYTES) throw parseError("names are too long");
     const content = cursor(await readAt(file, start, contentBytes));
     const isImport = id === IMPORT_SECTION;
     const list = isImport ? names.imports : names.exports;
@@ -59,19 +59,19 @@ export async function readComponentNames(
       if (isImport) skipType(content);
       else skipExported(content);
     }
-    if (!content.isAtEnd()) throw broken("what follows its names");
+    if (!content.isAtEnd()) throw parseError("trailing bytes in a section");
   }
   return names;
 }
 
 type Cursor = ReturnType<typeof cursor>;
 
-/** Reads bytes one after the other, and no further than they go. */
+/** A bounds-checked sequential reader. */
 function cursor(bytes: Buffer) {
   const position = { bytes, at: 0 };
   const take = (count: number): Buffer => {
     if (count > bytes.length - position.at)
-      throw broken("unexpected end of file");
+      throw parseError("unexpected end of file");
     position.at += count;
     return bytes.subarray(position.at - count, position.at);
   };
@@ -83,7 +83,9 @@ function cursor(bytes: Buffer) {
       const end = position.at + MAX_U32_BYTES;
       const value = readVarint(position, end);
       if (value >= 0 && value < 2 ** 32) return value;
-      throw broken(position.at < end ? "unexpected end of file" : "a number");
+      throw parseError(
+        position.at < end ? "unexpected end of file" : "invalid integer",
+      );
     },
     position: () => position.at,
     isAtEnd: () => position.at === bytes.length,
@@ -92,22 +94,23 @@ function cursor(bytes: Buffer) {
 
 function readName(content: Cursor): string {
   // Older tools write 1 for the name of an interface.
-  if (content.byte() > 1) throw broken("the kind of a name");
+  if (content.byte() > 1) throw parseError("unknown name kind");
   return strictUtf8.decode(content.take(content.u32()));
 }
 
-/** The sort and index of what is exported, and the type it may be given. */
+/** Skips an export's sort, index and optional type. */
 function skipExported(content: Cursor): void {
   skipSort(content);
   content.u32();
   const hasType = content.byte();
-  if (hasType > 1) throw broken("the type of an export");
+  if (hasType > 1) throw parseError("invalid export type");
   if (hasType === 1) skipType(content);
 }
 
 function skipType(content: Cursor): void {
   const sort = skipSort(content);
-  // A type is bound by another one, or is a resource by itself.
+  // A type bound is either equality with a type index, or a fresh resource type, which has no
+  // index.
   if (sort === TYPE && content.byte() === 1) return;
   content.u32();
 }
@@ -122,8 +125,9 @@ function skipSort(content: Cursor): number {
   const sort = content.byte();
   const isKnown =
     sort === CORE ? content.byte() === CORE_MODULE : sort <= INSTANCE;
-  // Values are part of no runtime yet.
-  if (!isKnown || sort === VALUE) throw broken("the kind of a definition");
+  // No runtime supports component values yet.
+  if (!isKnown || sort === VALUE)
+    throw parseError("unsupported definition kind");
   return sort;
 }
 
@@ -141,12 +145,12 @@ async function readAt(
       length - filled,
       offset + filled,
     );
-    if (bytesRead === 0) throw broken("unexpected end of file");
+    if (bytesRead === 0) throw parseError("unexpected end of file");
     filled += bytesRead;
   }
   return buffer;
 }
 
-function broken(what: string): Error {
+function parseError(what: string): Error {
   return new Error(`cannot read the names of a component: ${what}`);
 }

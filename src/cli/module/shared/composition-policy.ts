@@ -23,7 +23,8 @@ const EMPTY_MANIFEST: Manifest = {
  */
 export function compositionPolicyFor(manifest: Manifest | null): string {
   const known = manifest ?? EMPTY_MANIFEST;
-  // The author of this step chooses both the module and its credentials. A hook's author does not.
+  // The author of this step chooses both the module and its credentials, so "*" is safe to permit.
+  // A hook's author does not.
   const takesAny = known.requires.credentials.includes(ANY_CREDENTIAL);
   return [
     ...grantRules(known),
@@ -37,9 +38,9 @@ export function compositionPolicyFor(manifest: Manifest | null): string {
 }
 
 /**
- * The compositionPolicy of a tenant hook. The restricted profile denies every other change, and a
- * manifest that declares no kind gets the cookbook's ConfigMaps.
- * @param repository from which tenants may choose modules
+ * The compositionPolicy for a tenant hook. The restricted profile denies every other change. If the
+ * manifest declares no kind, ConfigMaps are permitted, as in the cookbook.
+ * @param repository the repository from which tenants may choose modules
  */
 export function hookPolicyFor(
   manifest: Manifest | null,
@@ -61,7 +62,7 @@ export function hookPolicyFor(
         kind,
         `${changeCondition(changes)} && context.apiVersion == "${apiVersion}"`,
       );
-      // A manifest declares no version.
+      // A manifest declares no API version, so v1 is a guess outside the core group.
       return group === "core"
         ? rule
         : `// Set the version that your cluster serves.\n${rule}`;
@@ -103,7 +104,7 @@ function matchCondition(by: readonly string[]): string {
   return by.map((way) => `context has ${way}`).join(" || ");
 }
 
-/** A manifest's kinds have no character that ends a string. */
+/** `kind` needs no escaping, because manifest validation allows no quote or backslash in it. */
 function kindRule(action: string, kind: string, condition: string): string {
   return permitRule(action, `Kind::"${kind}"`, `when { ${condition} }`);
 }

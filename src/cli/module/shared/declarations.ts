@@ -3,7 +3,9 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import type { ModuleManifest } from "../../../admission/index.js";
 import { compositionPolicyFor } from "./composition-policy.js";
 
-/** What a manifest declares that the module writes and asks for, with a policy that permits it. */
+/**
+ * The resources that a manifest declares as composed or required, with a policy that permits them.
+ */
 export function declaredFields(manifest: ModuleManifest): JsonObject {
   const { declares } = manifest;
   return {
@@ -19,7 +21,10 @@ export function declaredFields(manifest: ModuleManifest): JsonObject {
   };
 }
 
-/** The same as lines, and as a block to paste into an Input; none where nothing is declared. */
+/**
+ * Formats the declared resources as text, with a policy to paste into an Input. Empty if there are
+ * none.
+ */
 export function declaredLines(manifest: ModuleManifest): readonly string[] {
   const policy = policySkeleton(manifest);
   if (policy === null) return [];
@@ -29,7 +34,7 @@ export function declaredLines(manifest: ModuleManifest): readonly string[] {
       ({ kind, changes }) => `composes: ${kind} (${changes.join(", ")})`,
     ),
     ...resources.map(
-      ({ kind, by }) => `asks for: ${kind} (by ${by.join(" or ")})`,
+      ({ kind, by }) => `required resource: ${kind} (by ${by.join(" or ")})`,
     ),
     `compositionPolicy: |\n${policy.replace(/^(?=.)/gmu, "  ").trimEnd()}`,
   ];

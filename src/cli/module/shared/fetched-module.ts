@@ -19,11 +19,11 @@ import type { Say } from "../../common/exit-code.js";
 import { pinnedText } from "../../common/references.js";
 import { warningLogger } from "../../common/loggers.js";
 
-/** A module on this machine, and its manifest. */
+/** A downloaded module and its manifest. */
 export interface FetchedModule {
   readonly file: ModuleFile;
   readonly manifest: FetchedManifest | null;
-  /** With the digest that a tag led to. */
+  /** The reference, including the digest that its tag resolved to. */
   readonly ref: string;
   readonly imageDigest: Digest | null;
 }
@@ -33,22 +33,27 @@ interface FetchedManifest {
   readonly manifest: ModuleManifest;
 }
 
-/** Pulls a module. Its file exists until `use` ends, unless `--cache-dir` is given. */
+/**
+ * Pulls a module and passes it to `use`. The file is deleted afterwards, unless `--cache-dir` is
+ * set.
+ */
 export async function withFetchedModule<T>(
   ref: OciReference,
   config: Settings,
   host: ModuleHost,
-  say: Say,
+  print: Say,
   use: (module: FetchedModule) => Promise<T>,
 ): Promise<T> {
   const runtime = await openRuntime(config, host, {
     cache: "temporary",
-    logger: warningLogger(say),
+    logger: warningLogger(print),
     // Never use a stale digest for the tag.
     loader: { tags: { resolveIntervalMs: 0, maxStalenessMs: null } },
   });
   try {
-    return await use(await namingPlaceOnce(ref, () => pull(ref, runtime, say)));
+    return await use(
+      await namingPlaceOnce(ref, () => pull(ref, runtime, print)),
+    );
   } finally {
     await runtime.close();
   }
@@ -57,7 +62,7 @@ export async function withFetchedModule<T>(
 async function pull(
   ref: OciReference,
   { loader }: Runtime,
-  say: Say,
+  print: Say,
 ): Promise<FetchedModule> {
   const scope = createRequestScope({ deadlineAtMs: Infinity });
   const found = await loader().resolve(
@@ -68,7 +73,7 @@ async function pull(
   const { imageDigest, module } = found;
   const delivered = await found.readModuleManifest(scope);
   const manifest = delivered && readFetched(delivered, module.description);
-  say(`pulling ${module.description}`);
+  print(`pulling ${module.description}`);
   return {
     file: await module.locate(),
     manifest,

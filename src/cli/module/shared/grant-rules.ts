@@ -7,8 +7,8 @@ import { permitRule } from "./permit-rule.js";
 type Requires = ModuleManifest["requires"];
 
 /**
- * Cedar rules that permit what a manifest requires and no more. Both policies can have them; no rule
- * can say for which module it is, because Cedar is asked on behalf of the composite resource.
+ * Cedar rules that permit exactly what a manifest requires. They suit both the operator policy and
+ * a compositionPolicy. A rule cannot name the module, because the Cedar principal is the XR.
  */
 export function grantRules({
   requires,
@@ -32,7 +32,7 @@ export function forbidRules(
     .map((field) => FORBID_RULES[field]);
 }
 
-/** The step credentials that a module's request has to carry, each once. */
+/** The distinct step credentials that a module's request must carry. */
 export function requiredCredentials({
   requires,
 }: Pick<ModuleManifest, "requires">): readonly string[] {
@@ -42,7 +42,10 @@ export function requiredCredentials({
   return [...new Set([...ofEnv, ...named])];
 }
 
-/** Which of them come from where does not matter to a rule: env and credentials share theirs. */
+/**
+ * The permit rules for each capability. Credentials that are used through `env` share the
+ * `credentials` rules.
+ */
 const rulesFor = {
   privateTmp: ({ privateTmp }: Requires) =>
     privateTmp ? [permitRule("usePrivateTmp", 'Capability::"privateTmp"')] : [],
@@ -68,7 +71,7 @@ const rulesFor = {
           ),
         ],
 
-  // To pull with it is another matter, which has a repository.
+  // Exclude use as a pull credential, which is the case that has a `repository`.
   credentials: (requires: Requires) =>
     requiredCredentials({ requires }).map((name) =>
       permitRule(
@@ -98,7 +101,10 @@ function setOf(texts: readonly string[]): string {
   return `[${texts.map(literal).join(", ")}]`;
 }
 
-/** A manifest's texts have no character that Cedar and JSON escape in two ways. */
+/**
+ * A Cedar string literal. Manifest strings contain no character that Cedar and JSON escape
+ * differently.
+ */
 function literal(text: string): string {
   return JSON.stringify(text);
 }

@@ -14,38 +14,41 @@ import { FileError } from "../../files/error.js";
 import { engineOptions, type Settings } from "../../../runtime/settings.js";
 import { noMetrics, silentLogger } from "../../../runtime/noop.js";
 import { compileLogger } from "../../common/loggers.js";
-import { MADE_HERE, searchAmong } from "../compile/precompile.js";
+import { LOCAL_CODE_KEY, localCodeSearch } from "../compile/precompile.js";
 import { readComponentNames } from "./component-names.js";
 import type { ModuleHost } from "../../common/host.js";
 import { type ManifestOption, readManifestFile } from "./manifest-file.js";
 import type { Say } from "../../common/exit-code.js";
 import { openRuntime } from "../../common/open-runtime.js";
 
-/** A module in a file that a runtime with these flags would take. */
+/** A module file that a runtime with the same flags would accept. */
 export interface LocalModule {
   readonly file: ModuleFile;
   readonly abi: 1 | 2;
-  /** null = it has none. */
+  /** null = the module has no manifest. */
   readonly manifest: LayerOfFile | null;
 }
 
-/** Compiles a module for other machines; an engine then tries what was made, instead of compiling again. */
+/**
+ * Precompiles a module for publishing. The engine then validates that code instead of compiling
+ * again.
+ */
 export type CompileForOthers = (
   file: ModuleFile,
   maySnapshot: boolean,
 ) => Promise<readonly CodeForOthers[]>;
 
 /**
- * Checks a module by its structure, in milliseconds, and its manifest as the runtime would. What only
- * the compiler would refuse passes.
- * @throws what the runtime would refuse it with, and FileError
+ * Validates a module's structure, in milliseconds, and its manifest. Errors that only the compiler
+ * detects are not found.
+ * @throws the error with which the runtime would refuse it; FileError
  */
 export async function checkModule(
   wasmFile: string,
   manifestOption: ManifestOption,
   config: Settings,
   host: ModuleHost,
-  say: Say,
+  print: Say,
   scope: RequestScope,
 ): Promise<LocalModule> {
   const checker = host.createModuleChecker(
@@ -54,7 +57,7 @@ export async function checkModule(
   );
   try {
     return await readModule(
-      ...[wasmFile, manifestOption, config, say, scope],
+      ...[wasmFile, manifestOption, config, print, scope],
       (file) => checker.check(file),
     );
   } finally {
@@ -62,60 +65,60 @@ export async function checkModule(
   }
 }
 
-/** How a module is compiled that is judged. */
-export interface JudgedBy {
-  /** `null` = for this one only. */
+/** How {@link compileModule} compiles. */
+export interface CompileModuleOptions {
+  /** `null` = compile only for this machine. */
   readonly compileForOthers: CompileForOthers | null;
-  /** Whether it will do that it was compiled quickly once, as `module run` does. */
-  readonly isQuickEnough: boolean;
+  /** Whether cached baseline code, such as from `module run`, is enough to accept the module. */
+  readonly acceptsBaselineCode: boolean;
 }
 
 /**
- * Judges a module and its manifest as the runtime would. It is compiled, unless it is cached,
- * and nothing of it runs.
- * @throws what the runtime would refuse it with, and FileError
+ * Validates a module and its manifest as the runtime would. It compiles the module unless it is
+ * cached, and runs none of its code.
+ * @throws the error with which the runtime would refuse it; FileError
  */
-export async function judgeModule(
+export async function compileModule(
   wasmFile: string,
   manifestOption: ManifestOption,
   config: Settings,
   host: ModuleHost,
-  say: Say,
+  print: Say,
   scope: RequestScope,
-  { compileForOthers, isQuickEnough }: JudgedBy,
+  { compileForOthers, acceptsBaselineCode }: CompileModuleOptions,
 ): Promise<LocalModule> {
   return await readModule(
-    ...[wasmFile, manifestOption, config, say, scope],
+    ...[wasmFile, manifestOption, config, print, scope],
     async (file, maySnapshot) => {
-      say(
+      print(
         `compiling ${file.description} (${file.sizeBytes} bytes), unless it is cached`,
       );
-      const made =
+      const precompiled =
         compileForOthers && (await compileForOthers(file, maySnapshot));
       return await compiledAbi(
-        ...[file, made, isQuickEnough, config, host, say, scope],
+        ...[file, precompiled, acceptsBaselineCode, config, host, print, scope],
       );
     },
   );
 }
 
-/** @param abiOf tells the ABI of a module that is not refused */
+/** @param abiOf validates the module and returns its ABI */
 async function readModule(
   wasmFile: string,
   manifestOption: ManifestOption,
   config: Settings,
-  say: Say,
+  print: Say,
   scope: RequestScope,
   abiOf: (file: ModuleFile, maySnapshot: boolean) => Promise<1 | 2>,
 ): Promise<LocalModule> {
-  await refuseNoFile(wasmFile);
+  await requireFilePath(wasmFile);
   const file = await findModuleFile(wasmFile, config.maxModuleBytes, scope);
   const { description } = file;
   const manifest = await readManifestFile(
     manifestOption,
     wasmFile,
     description,
-    say,
+    print,
   );
   const abi = await abiOf(file, manifest?.manifest.snapshot ?? true);
   if (manifest !== null) checkAbi(manifest.manifest, description, abi);
@@ -123,19 +126,22 @@ async function readModule(
 }
 
 /**
- * Refuses what cannot be a module's file, before any of it is read.
+ * Refuses a path that cannot be a module file, without reading it.
  * @throws LoaderError, FileError
  */
 export async function requireModuleFile(
   wasmFile: string,
   maxBytes: number,
 ): Promise<void> {
-  await refuseNoFile(wasmFile);
+  await requireFilePath(wasmFile);
   await lookAtModuleFile(wasmFile, maxBytes);
 }
 
-/** What the loader has no words for: it is not given such names by accident. */
-async function refuseNoFile(wasmFile: string): Promise<void> {
+/**
+ * Gives clear errors for an empty path or a directory, two command-line mistakes that the loader
+ * does not explain.
+ */
+async function requireFilePath(wasmFile: string): Promise<void> {
   if (wasmFile === "")
     throw new FileError(
       "file-invalid",
@@ -153,8 +159,8 @@ async function refuseNoFile(wasmFile: string): Promise<void> {
 }
 
 /**
- * What an artifact says of a module that was judged.
- * @throws Error when the file is no longer what it was
+ * Describes a validated module for its OCI config.
+ * @throws Error if the file has changed since it was validated
  */
 export async function describeForPublication({
   file: { digest, filePath, sizeBytes, description },
@@ -177,20 +183,20 @@ export async function describeForPublication({
 
 async function compiledAbi(
   file: ModuleFile,
-  made: readonly CodeForOthers[] | null,
-  isQuickEnough: boolean,
+  precompiled: readonly CodeForOthers[] | null,
+  acceptsBaselineCode: boolean,
   config: Settings,
   host: ModuleHost,
-  say: Say,
+  print: Say,
   scope: RequestScope,
 ): Promise<1 | 2> {
   const runtime = await openRuntime(config, host, {
-    // What was made for others is tried, and of no use here afterwards.
-    cache: made === null ? "user" : "temporary",
-    logger: compileLogger(say),
+    // Precompiled code is only validated here, so it is not added to the user's cache.
+    cache: precompiled === null ? "user" : "temporary",
+    logger: compileLogger(print),
     engine: {
-      ...(isQuickEnough && { quickCodeOnDisk: "enough" }),
-      trustedCodeKeys: made && (() => new Set([MADE_HERE])),
+      ...(acceptsBaselineCode && { quickCodeOnDisk: "enough" }),
+      trustedCodeKeys: precompiled && (() => new Set([LOCAL_CODE_KEY])),
     },
   });
   try {
@@ -198,7 +204,7 @@ async function compiledAbi(
     const found = {
       ...file,
       locate: () => Promise.resolve(file),
-      ...(made !== null && { findCode: searchAmong(made) }),
+      ...(precompiled !== null && { findCode: localCodeSearch(precompiled) }),
     };
     const lease = await engine.load(found, scope).catch((thrown: unknown) => {
       throw namingModule(thrown, file.description);

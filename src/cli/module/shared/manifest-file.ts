@@ -14,31 +14,31 @@ import { namingFlag } from "../../files/naming-flag.js";
 import { readFileText } from "../../files/text.js";
 import type { Say } from "../../common/exit-code.js";
 
-/** What a module's manifest is called beside the module. */
+/** The default name of the manifest file next to a module. */
 export const MANIFEST_NAME = "wasmfn.yaml";
 
-/** As the command line has it: the file of --manifest, false for --no-manifest. */
+/** The file of `--manifest`, false for `--no-manifest`, or undefined for the default. */
 export type ManifestOption = string | false | undefined;
 
 /**
- * The manifest that a module in a file is published with, and says which; null = none. Without a
- * word on the command line it is the `wasmfn.yaml` beside the module, if there is one.
- * @param module what messages call it
+ * Reads the manifest of a module file, and prints which file it used. The default is `wasmfn.yaml`
+ * next to the module. Returns null if there is none.
+ * @param module the module's name in error messages
  * @throws AdmissionError manifest-invalid, runtime-too-old; FileError
  */
 export async function readManifestFile(
   option: ManifestOption,
   wasmFile: string,
   module: string,
-  say: Say,
+  print: Say,
 ): Promise<LayerOfFile | null> {
   if (option === false) return null;
   const file = option ?? join(dirname(wasmFile), MANIFEST_NAME);
   if (option === undefined && !(await exists(file))) {
-    say(`no manifest: there is no ${escaped(file, MAX_SHOWN_CHARS)}`);
+    print(`no manifest: there is no ${escaped(file, MAX_SHOWN_CHARS)}`);
     return null;
   }
-  say(`manifest ${escaped(file, MAX_SHOWN_CHARS)}`);
+  print(`manifest ${escaped(file, MAX_SHOWN_CHARS)}`);
   const text = await (option === undefined
     ? readFileText(file)
     : namingFlag("--manifest", () => readFileText(file)));
@@ -56,16 +56,19 @@ export async function readManifestFile(
 const MAX_SHOWN_CHARS = 1_000;
 
 /**
- * Holds this runtime to what a manifest needs.
+ * Checks that this runtime satisfies the manifest's `minRuntime`.
  * @throws AdmissionError runtime-too-old
  */
 export function requireRuntime(manifest: ModuleManifest, module: string): void {
-  // Which config a step will have is not known here.
+  // Skip the config schema, because the step's config is unknown here.
   const anyConfig = { ...manifest, configSchema: null };
   checkSuitability(anyConfig, module, () => undefined);
 }
 
-/** What cannot be looked at is there: a module must not lose its manifest by accident. */
+/**
+ * Only ENOENT means that a file is absent. Other errors are thrown, so that a module never silently
+ * loses its manifest.
+ */
 export async function exists(file: string): Promise<boolean> {
   try {
     await lstat(file);

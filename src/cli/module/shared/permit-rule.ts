@@ -1,7 +1,7 @@
 /**
  * A Cedar rule that permits an action on one entity.
  * @param resource such as `Kind::"core/ConfigMap"`
- * @param condition what follows the head, such as `when { … }`; without one it always applies
+ * @param condition an optional clause such as `when { … }`
  */
 export function permitRule(
   action: string,

@@ -1,6 +1,6 @@
 import type { PushProgress } from "../../../loader/index.js";
 
-/** What is said of a step of publishing. */
+/** Formats a push progress event as one line. */
 export function progressText({
   kind,
   digest,

@@ -9,17 +9,17 @@ import type { InspectedArtifact, Publisher } from "../../../loader/index.js";
 import type { OciReference, RequestScope } from "../../../common/ports.js";
 import { namingPlaceOnce } from "../../common/registry-errors.js";
 
-/** A module in a registry, which was not pulled. */
-export interface ArtifactOfModule {
+/** The metadata of a module in a registry. */
+export interface ModuleArtifact {
   readonly artifact: InspectedArtifact;
-  /** null = it has none. */
+  /** null = the module has no manifest. */
   readonly manifest: ModuleManifest | null;
-  /** `config.schema` of the manifest; null = it has none. */
+  /** The manifest's `config.schema`; null = none. */
   readonly configSchema: JsonValue | null;
 }
 
 /**
- * Asks a registry what a reference leads to, and reads the manifest of the module there.
+ * Resolves a reference and reads the module's manifest, without pulling the module.
  * @throws LoaderError; AdmissionError manifest-invalid
  */
 export async function readArtifact(
@@ -27,7 +27,7 @@ export async function readArtifact(
   publisher: Publisher,
   maxModuleBytes: number,
   scope: RequestScope,
-): Promise<ArtifactOfModule> {
+): Promise<ModuleArtifact> {
   const artifact = await namingPlaceOnce(ref, () =>
     publisher.inspect(ref, maxModuleBytes, scope),
   );

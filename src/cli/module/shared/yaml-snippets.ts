@@ -3,14 +3,17 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import type { ModuleManifest } from "../../../admission/index.js";
 import { writeYaml } from "../../files/write-yaml.js";
 
-/** What a module cannot run without, as in its manifest: what the operator has to grant. */
+/** A manifest's `requires` field: the capabilities that the operator must grant. */
 export type RequiresObject = JsonObject;
 
-/** `requires` as a manifest has it, hosts and defaults written out; null = nothing. */
+/**
+ * The manifest's `requires`, with normalized hosts and explicit defaults; null = it requires
+ * nothing.
+ */
 export function requiresObject({
   requires,
 }: ModuleManifest): RequiresObject | null {
-  const fields = Object.values(written).flatMap((write) =>
+  const fields = Object.values(serializers).flatMap((write) =>
     Object.entries(write(requires)),
   );
   return fields.length === 0 ? null : Object.fromEntries(fields);
@@ -18,8 +21,8 @@ export function requiresObject({
 
 type Requires = ModuleManifest["requires"];
 
-/** Each part of `requires` in the manifest's own words; `{}` = it requires nothing of that kind. */
-const written = {
+/** Serializes each capability in manifest format; `{}` = not required. */
+const serializers = {
   egress: ({ egress }) =>
     egress.length === 0 ? {} : { egress: { http: egress.map(egressObject) } },
   privateTmp: ({ privateTmp }) =>
@@ -29,21 +32,21 @@ const written = {
     credentials.length === 0 ? {} : { credentials: [...credentials] },
 } satisfies Record<keyof Requires, (requires: Requires) => JsonObject>;
 
-/** The block `requires:`, or a line that there is none. */
+/** The YAML block `requires:`, or a line stating that nothing is required. */
 export function requiresBlock(requires: RequiresObject | null): string {
   return requires === null
     ? "requires nothing: the operator has nothing to grant\n"
     : writeYaml({ requires });
 }
 
-/** The `module` of an Input that runs what a reference with a digest names. */
+/** The Input's `module` field for a pinned reference. */
 export function moduleObject(ref: string) {
   return { type: "OCI", oci: { ref } };
 }
 
-/** The block `module:` to paste into an Input. */
+/** The YAML block `module:` to paste into an Input. */
 export function moduleBlock(ref: string): string {
-  // The type first, as people write it.
+  // Written by hand, so that `type` comes first instead of in sorted order.
   return `module:\n  type: OCI\n  oci:\n    ${writeYaml({ ref })}`;
 }
 

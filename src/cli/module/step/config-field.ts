@@ -8,20 +8,20 @@ import {
 import { noteOn } from "./schema-note.js";
 import { sampleOf } from "./schema-sample.js";
 
-/** What a line has room for; longer names are no keys in YAML. */
+/** Fields with longer names are omitted, because they would not fit on a line as YAML keys. */
 const MAX_NAME_CHARS = 256;
-/** Deeper ones are seen in the schema itself. */
+/** Fields nested deeper than this are omitted. */
 const MAX_LEVELS = 5;
 
 /** A field of a module's config, as its schema describes it. */
 export interface ConfigField {
   readonly name: string;
   readonly isRequired: boolean;
-  /** Its default, else an example, else something of its type. */
+  /** The field's default, or else an example, or else a placeholder of its type. */
   readonly value: JsonValue;
-  /** What the schema says of it, on one line; the words are the publisher's. */
+  /** A one-line summary of the field's schema. It contains untrusted text from the publisher. */
   readonly note: string;
-  /** Its own fields, when it is an object whose schema names them. */
+  /** The nested fields, if this is an object with declared properties. */
   readonly fields: readonly ConfigField[];
 }
 
@@ -48,7 +48,10 @@ export function configFields(schema: JsonValue): readonly ConfigField[] {
   }
 }
 
-/** The least config that a module takes, as far as its schema can be followed. */
+/**
+ * A minimal config that has only the required fields. It is best effort, and may not satisfy the
+ * schema.
+ */
 export function requiredValues(fields: readonly ConfigField[]): JsonObject {
   return Object.fromEntries(
     fields

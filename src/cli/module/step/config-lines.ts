@@ -4,10 +4,7 @@ import { jsonLine } from "../../common/json-line.js";
 import type { ConfigField } from "./config-field.js";
 import { commented, indented, linesOf } from "./text-lines.js";
 
-/**
- * The block `config:` with a line for each field: those that are required have a value, the others are
- * comments to choose from.
- */
+/** The YAML block `config:`, with one line per field. Optional fields are commented out. */
 export function configLines(fields: readonly ConfigField[]): readonly string[] {
   if (fields.length === 0) return commented(["config: {}"]);
   const isNeeded = fields.some(({ isRequired }) => isRequired);
@@ -15,7 +12,10 @@ export function configLines(fields: readonly ConfigField[]): readonly string[] {
   return isNeeded ? lines : commented(lines);
 }
 
-/** @param isInComment whether the block is one: then none of its lines needs to be one in it */
+/**
+ * @param isInComment true if the enclosing block is commented out, so its lines need no `#` of
+ * their own
+ */
 function fieldLines(
   fields: readonly ConfigField[],
   isInComment: boolean,
@@ -34,7 +34,7 @@ function fieldLines(
   });
 }
 
-/** On one line, whatever the value is. */
+/** Formats a key and any value on a single line. */
 function entryText(name: string, value: JsonValue): string {
   const [line = "", ...more] = linesOf(writeYaml({ [name]: value }));
   return more.length === 0 ? line : `${keyText(name)}: ${inline(value)}`;
@@ -45,7 +45,7 @@ function keyText(name: string): string {
   return more.length === 0 ? line.replace(/: 0$/u, "") : inline(name);
 }
 
-/** JSON is YAML, too. */
+/** Single-line JSON, which is also valid YAML. */
 function inline(value: JsonValue): string {
   return jsonLine(value).trimEnd();
 }

@@ -4,34 +4,39 @@ import {
   type JsonValue,
 } from "../../../admission/index.js";
 
-/** Each is a schema, or one that it refers to or is made of. */
+/**
+ * Bounds the work per document. Every visit to a subschema counts, including through `$ref` and
+ * `allOf`.
+ */
 const MAX_SCHEMAS = 2_000;
 
-/** A schema with what `$ref` and `allOf` add to it written out. */
+/** A schema with its `$ref` and `allOf` merged in. */
 export type FlatSchema = JsonObject;
 
 /** Flattens one schema of a document. */
 export type Flatten = (schema: JsonValue | undefined) => FlatSchema;
 
 /**
- * Flattens schemas of one document. It describes for people and judges nothing; whatever it cannot
- * follow adds nothing, and so does all that comes after very many schemas.
+ * Returns a function that flattens the subschemas of one document, for display only. Unresolvable
+ * references are ignored, and so is everything after {@link MAX_SCHEMAS} visits.
  */
 export function createFlattener(root: JsonValue): Flatten {
-  let left = MAX_SCHEMAS;
+  let remaining = MAX_SCHEMAS;
   return function flatten(schema): FlatSchema {
-    left -= 1;
-    if (left < 0 || !isJsonObject(schema)) return {};
+    remaining -= 1;
+    if (remaining < 0 || !isJsonObject(schema)) return {};
     const { $ref: reference, allOf, ...own } = schema;
     const parts = [
-      ...(typeof reference === "string" ? [placeIn(root, reference)] : []),
+      ...(typeof reference === "string"
+        ? [resolveReference(root, reference)]
+        : []),
       ...(listIn(allOf) ?? []),
     ];
     return parts.map(flatten).reduceRight(merge, own);
   };
 }
 
-/** What stands beside a reference wins, as its description does. */
+/** A schema's own keywords, such as its description, override the referenced ones. */
 function merge(own: FlatSchema, part: FlatSchema): FlatSchema {
   return {
     ...part,
@@ -46,25 +51,28 @@ export function propertiesOf({ properties }: FlatSchema): JsonObject {
   return isJsonObject(properties) ? properties : {};
 }
 
-/** Whether it is one of an object, as far as its fields tell. */
+/** Whether the schema declares any properties. */
 export function hasFields(schema: FlatSchema): boolean {
   return Object.keys(propertiesOf(schema)).length > 0;
 }
 
-/** The names of the fields that an object must have. */
+/** The names of an object's required fields. */
 export function requiredOf({ required }: FlatSchema): readonly JsonValue[] {
   return listIn(required) ?? [];
 }
 
-/** A value that is a list; undefined = it is none. */
+/** Returns the value if it is an array, otherwise undefined. */
 export function listIn(
   value: JsonValue | undefined,
 ): readonly JsonValue[] | undefined {
   return Array.isArray(value) ? (value as readonly JsonValue[]) : undefined;
 }
 
-/** What a reference such as `#/$defs/name` leads to. */
-function placeIn(root: JsonValue, reference: string): JsonValue | undefined {
+/** Resolves a local reference such as `#/$defs/name`. */
+function resolveReference(
+  root: JsonValue,
+  reference: string,
+): JsonValue | undefined {
   const [hash, ...names] = reference.split("/");
   if (hash !== "#") return undefined;
   return names.reduce<JsonValue | undefined>((value, name) => {

@@ -6,7 +6,7 @@ import {
   hookPolicyFor,
 } from "../shared/composition-policy.js";
 import { grantRules, requiredCredentials } from "../shared/grant-rules.js";
-import type { ArtifactOfModule } from "../shared/read-artifact.js";
+import type { ModuleArtifact } from "../shared/read-artifact.js";
 import { pinnedText } from "../../common/references.js";
 import {
   type ConfigField,
@@ -14,7 +14,10 @@ import {
   requiredValues,
 } from "./config-field.js";
 
-/** A step of a Composition that runs a published module, and what goes with it. */
+/**
+ * A generated Composition step for a published module, with the policies and credentials that it
+ * needs.
+ */
 export interface ModuleStep {
   readonly name: string;
   readonly functionName: string;
@@ -22,42 +25,42 @@ export interface ModuleStep {
   readonly ref: string;
   /** The XR field that chooses the module, for a tenant hook; null = the step pins `ref`. */
   readonly from: string | null;
-  /** What the module may have and do in this step. */
+  /** The Cedar rules for the step's `compositionPolicy`. */
   readonly compositionPolicy: string;
-  /** What it requires of the operator's policy; null = nothing. */
+  /** The rules that the operator policy needs; null = none. */
   readonly operatorPolicy: string | null;
-  /** Those that the module's request carries. */
+  /** The credentials that the module receives. */
   readonly credentials: readonly StepCredential[];
-  /** What the module can be pulled with, under a name that no other has: it never sees that one. */
+  /** The pull credential. It has a distinct name, because the module never receives it. */
   readonly pullCredential: StepCredential;
-  /** null = it has no schema for them. */
+  /** null = the module has no config schema. */
   readonly configFields: readonly ConfigField[] | null;
-  /** The values that the schema asks for; null = none. */
+  /** Values for the required config fields; null = none. */
   readonly config: JsonObject | null;
-  /** Why the schema does not take that; null = it does. */
+  /** Why `config` does not satisfy the schema; null = it does. */
   readonly configProblem: string | null;
   /** `responseCache.maxAge`; null = the step has no response cache. */
   readonly cacheMaxAge: string | null;
 }
 
-/** A credential of a step, from a Secret that is called like it. */
+/** A step credential, backed by a Secret that is named after it. */
 export interface StepCredential {
   readonly name: string;
   readonly secretName: string;
-  /** What the Secret must have for the module's variables. */
+  /** The Secret keys that the module's environment variables need. */
   readonly keys: readonly string[];
 }
 
-/** Makes the step for a module. */
+/** Generates the step for a module. */
 export function stepFor(
   ref: OciReference,
-  { artifact, configSchema, manifest }: ArtifactOfModule,
+  { artifact, configSchema, manifest }: ModuleArtifact,
   functionName: string,
   cacheMaxAge: string | null = null,
   from: string | null = null,
 ): ModuleStep {
   const granted = manifest === null ? [] : [...grantRules(manifest)];
-  // A rule for every credential would apply to every module.
+  // Emit only a hint: an operator rule for every credential would apply to every module.
   if (manifest?.requires.credentials.includes(ANY_CREDENTIAL))
     granted.push(
       "// Permit spendCredential for each step credential that the module should receive.\n",
@@ -78,7 +81,8 @@ export function stepFor(
       from === null
         ? compositionPolicyFor(manifest)
         : hookPolicyFor(manifest, ref.location),
-    // A rule about what modules write would hold all others to it, too.
+    // Omit resource rules, because in the operator policy they would restrict all other modules
+    // too.
     operatorPolicy: granted.length === 0 ? null : granted.join("\n"),
     credentials: names.map((name) => credentialOf(name, keysOf(name))),
     pullCredential: credentialOf(freeName("registry", names), []),
@@ -89,7 +93,7 @@ export function stepFor(
   };
 }
 
-/** The step as a Composition has it. */
+/** The step as an entry of a Composition's `pipeline`. */
 export function stepObject(step: ModuleStep) {
   const {
     cacheMaxAge,
@@ -122,7 +126,7 @@ export function stepObject(step: ModuleStep) {
   };
 }
 
-/** One of a step's `credentials`. */
+/** An entry of a step's `credentials`. */
 export function credentialObject({
   name,
   secretName,
@@ -134,7 +138,7 @@ export function credentialObject({
 const SECRET_NAMESPACE = "crossplane-system";
 
 function credentialOf(name: string, keys: readonly string[]): StepCredential {
-  // A module may call its credential what Kubernetes calls no Secret.
+  // A credential name may not be a valid Secret name.
   const secretName = name
     .toLowerCase()
     .replace(/[^a-z0-9.-]+/gu, "-")

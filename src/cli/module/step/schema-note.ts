@@ -10,7 +10,7 @@ import {
 const MAX_CHARS = 300;
 const MAX_CHOICES = 8;
 
-/** What a schema says of a field, such as `string, required: whom it greets`. On one line. */
+/** Summarizes a field's schema on one line, such as `string, required: whom it greets`. */
 export function noteOn(
   schema: FlatSchema,
   isRequired: boolean,
@@ -22,10 +22,13 @@ export function noteOn(
     ...(isRequired ? ["required"] : []),
     ...(preset === undefined ? [] : [`default ${JSON.stringify(preset)}`]),
   ];
-  const words = [description, title].find((text) => typeof text === "string");
-  const said = words === undefined ? "" : `: ${words}`;
-  // A description may have lines of its own, and what ends a line ends a comment.
-  return printable((facts.join(", ") + said).replace(/\s+/gu, " "), MAX_CHARS);
+  const summary = [description, title].find((text) => typeof text === "string");
+  const suffix = summary === undefined ? "" : `: ${summary}`;
+  // Collapse whitespace, because a line break in a description would end the YAML comment.
+  return printable(
+    (facts.join(", ") + suffix).replace(/\s+/gu, " "),
+    MAX_CHARS,
+  );
 }
 
 function typeText(schema: FlatSchema, flatten: Flatten): string {

@@ -7,12 +7,15 @@ import {
 } from "./flat-schema.js";
 
 const PLACEHOLDER = "CHANGE-ME";
-/** Whoever asks for more has to write it; what is shorter is refused by the schema. */
+/** Size limits for samples. If the schema requires more, the user must fill in the value. */
 const MAX_TEXT_CHARS = 64;
 const MAX_ITEMS = 4;
 const MAX_LISTS_IN_LISTS = 3;
 
-/** A value that a schema may well take: its default, an example, else something of its type. */
+/**
+ * A value that probably satisfies the schema: its default, an example, or a placeholder of its
+ * type.
+ */
 export function sampleOf(
   schema: FlatSchema,
   flatten: Flatten,
@@ -60,7 +63,7 @@ function textOf({ maxLength, minLength }: FlatSchema): string {
   return PLACEHOLDER.padEnd(shortest, "-").slice(0, longest);
 }
 
-/** The one that is nearest to 0. */
+/** The allowed number that is closest to 0. */
 function numberOf(schema: FlatSchema): number {
   const bound = (name: string, beyond: number) => {
     const value = schema[name];

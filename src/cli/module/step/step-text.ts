@@ -11,7 +11,10 @@ import { commented, indented, linesOf } from "./text-lines.js";
 
 const MAX_TEXT_CHARS = 1_000;
 
-/** The step as YAML for a Composition's `pipeline`; whatever is for somebody else is in comments. */
+/**
+ * Formats the step as YAML for a Composition's `pipeline`. Operator rules and optional fields are
+ * comments.
+ */
 export function stepText(step: ModuleStep): string {
   const { functionRef, input, step: name } = stepObject(step);
   const { apiVersion, kind, module, responseCache } = input;
@@ -21,7 +24,7 @@ export function stepText(step: ModuleStep): string {
     input: { apiVersion, kind, module },
   };
   const [first = "", ...more] = [
-    // It ends with the module.
+    // This ends with `module`, so the next lines can extend it.
     ...linesOf(writeYaml(start, "given")),
     ...(step.from === null
       ? indented(6, pullLines(step.pullCredential))
@@ -37,7 +40,7 @@ export function stepText(step: ModuleStep): string {
 
 function pullLines({ name }: StepCredential): readonly string[] {
   return commented([
-    `credentials: ${name} # where the registry wants a login, with the credential below`,
+    `credentials: ${name} # for a private registry, with the credential below`,
   ]);
 }
 
@@ -86,7 +89,7 @@ function credentialLines({
     from !== null
       ? []
       : [
-          "# To pull the module with; it never sees this one.",
+          "# Pull credential; the module never receives it.",
           ...commented(itemLines(pullCredential)),
         ];
   if (credentials.length === 0)

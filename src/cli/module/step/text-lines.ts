@@ -1,9 +1,9 @@
-/** The lines of a text that ends with one. */
+/** Splits text into lines, ignoring the trailing newline. */
 export function linesOf(text: string): readonly string[] {
   return text.trimEnd().split("\n");
 }
 
-/** Lines further to the right; empty ones stay empty. */
+/** Indents all non-empty lines. */
 export function indented(
   spaces: number,
   lines: readonly string[],
@@ -11,7 +11,7 @@ export function indented(
   return lines.map((line) => (line === "" ? "" : " ".repeat(spaces) + line));
 }
 
-/** Lines that YAML passes over. */
+/** Turns lines into YAML comments. */
 export function commented(lines: readonly string[]): readonly string[] {
   return lines.map((line) => (line === "" ? "#" : `# ${line}`));
 }

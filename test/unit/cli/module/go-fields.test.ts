@@ -20,7 +20,7 @@ const missing = (source: string, module = MODULE) =>
     ({ name, line }) => `${name}:${line}`,
   );
 
-describe("the fields that module.go lacks", () => {
+describe("cli/module/init/go-fields missingFields", () => {
   it.each([
     [
       "a keyed literal",
@@ -54,18 +54,21 @@ describe("the fields that module.go lacks", () => {
     ],
     ["other types", "other.Function{ttl: 1}; MyFunction{ttl: 1}", []],
     ["a method's assignment", "func (f *Function) Reset() { f.ttl = 0 }", []],
-  ])("handles %s", (_, source, expected) => {
-    expect(missing(source)).toEqual(expected);
-  });
+  ])(
+    "finds the fields that module.go lacks, given %s",
+    (_, source, expected) => {
+      expect(missing(source)).toEqual(expected);
+    },
+  );
 
-  it("omits what an edited module.go sets, but not what it only mentions", () => {
+  it("omits fields that an edited module.go sets, but not those it only mentions", () => {
     const module =
       "// TODO: grace\nfn := &Function{log: nil}\nfn.ttl = time.Minute";
 
     expect(missing("&Function{ttl: 1, grace: 2}", module)).toEqual(["grace:1"]);
   });
 
-  it("keeps offsets and lines, and never throws", () => {
+  it("preserves offsets and lines in arbitrary source, and never throws", () => {
     const token = fc.constantFrom(
       "Function{",
       "}",

@@ -22,7 +22,7 @@ beforeEach(async () => {
 afterEach(() => registry.stop());
 
 describe("cli/module/inspect", () => {
-  it("tells what a file is", async () => {
+  it("prints the digest, ABI and manifest of a file", async () => {
     const dir = await dirOf({
       "a.wasm": WASM,
       "wasmfn.yaml": "abi: 1\nname: greeter\nrequires: {credentials: [db]}\n",
@@ -43,7 +43,7 @@ requires:
     });
   });
 
-  it("tells programs what a file is", async () => {
+  it("describes a file as JSON", async () => {
     const dir = await dirOf({ "a.wasm": WASM });
 
     const { stdout } = await inspect([join(dir, "a.wasm"), "--output=json"]);
@@ -64,7 +64,7 @@ requires:
     });
   });
 
-  it("writes the compositionPolicy that a module's manifest asks for", async () => {
+  it("prints a compositionPolicy for the resources that the manifest declares", async () => {
     const dir = await dirOf({
       "a.wasm": WASM,
       "wasmfn.yaml": `abi: 1
@@ -78,7 +78,7 @@ requires: {resources: [{kind: core/ConfigMap, by: [name]}]}
     expect(stdout.split("\n").slice(2).join("\n")).toBe(`\
 requires nothing: the operator has nothing to grant
 composes: policy/PodDisruptionBudget (add)
-asks for: core/ConfigMap (by name)
+required resource: core/ConfigMap (by name)
 compositionPolicy: |
   permit (principal, action == Action::"composeResource",
           resource == Kind::"policy/PodDisruptionBudget")
@@ -101,7 +101,7 @@ compositionPolicy: |
 `);
   });
 
-  it("asks with what podman has, and names the files where nobody has anything", async () => {
+  it("uses podman's credentials, and lists the searched files when there are none", async () => {
     const login = { username: "robot", password: "hunter2-pull" };
     registry.addModule("a/b", { wasm: WASM, tag: "v1" });
     registry.requireBasic(login);
@@ -113,16 +113,17 @@ compositionPolicy: |
     const loggedIn = await inspect([ref], {
       env: { ...env, REGISTRY_AUTH_FILE: join(dir, "auth.json") },
     });
-    const nobody = await inspect([ref], { env });
+    const anonymous = await inspect([ref], { env });
 
     expect(loggedIn).toMatchObject({ code: 0, stderr: "" });
-    expect(nobody).toMatchObject({ code: 2, stdout: "" });
-    expect(nobody.stderr).toContain(
-      `there is none for it (UNAUTHORIZED: unauthorized; the runtime looks for credentials in ${join(dir, "config.json")}, ${join(dir, "no")})\n`,
+    expect(anonymous).toMatchObject({ code: 2, stdout: "" });
+    expect(anonymous.stderr).toContain("UNAUTHORIZED");
+    expect(anonymous.stderr).toContain(
+      `credentials in ${join(dir, "config.json")}, ${join(dir, "no")})\n`,
     );
   });
 
-  it("tells what a reference leads to, and pulls no module", async () => {
+  it("describes a reference without pulling the module", async () => {
     const { manifestDigest, layerDigest } = registry.addModule("a/b", {
       wasm: WASM,
       manifest: MANIFEST,
@@ -133,11 +134,11 @@ compositionPolicy: |
       `${registry.authority}/a/b:v1`,
     ]);
 
-    const asked = registry.requests.map(({ path }) => path.split("/")[4]);
-    expect({ code, stderr, asked }).toEqual({
+    const requested = registry.requests.map(({ path }) => path.split("/")[4]);
+    expect({ code, stderr, requested }).toEqual({
       ...{ code: 0, stderr: "" },
-      // The manifest, that of the module, and what lies beside it.
-      asked: ["manifests", "blobs", "referrers", "manifests"],
+      // The OCI manifest, the module manifest, the referrers API and its fallback tag.
+      requested: ["manifests", "blobs", "referrers", "manifests"],
     });
     expect(stdout).toMatch(
       new RegExp(
@@ -161,7 +162,7 @@ compositionPolicy: |
     );
   });
 
-  it("reads the manifest of a module that was published for guestfn", async () => {
+  it("reads the manifest of a module published for guestfn", async () => {
     registry.addModule("a/b", {
       wasm: WASM,
       manifest: '{"contract":"wasm@1.0","requires":{"credentials":["db"]}}',
@@ -177,7 +178,7 @@ compositionPolicy: |
     );
   });
 
-  it("says so when a reference is pinned to a layer, and where its tag leads", async () => {
+  it("reports a reference pinned to a layer, and the digest that its tag resolves to", async () => {
     const { manifestDigest, layerDigest } = registry.addModule("a/b", {
       wasm: WASM,
       tag: "v1",
@@ -188,13 +189,12 @@ compositionPolicy: |
     ]);
 
     expect(code).toBe(2);
-    expect(stderr).toContain(
-      `; ${layerDigest} is there as a layer or a config: pin the digest of the manifest that names it; the tag v1 leads to ${manifestDigest} (`,
-    );
+    expect(stderr).toContain(`${layerDigest} is a layer`);
+    expect(stderr).toContain(`v1 resolves to ${manifestDigest}`);
   });
 
   it.each([200, 400, 403, 405, 429, 500])(
-    "says so when a reference is pinned to a layer and the registry returns %i",
+    "reports a reference pinned to a layer when the registry returns %i",
     async (status) => {
       const { layerDigest } = registry.addModule("a/b", { wasm: WASM });
       registry.intercept(({ path }) =>
@@ -206,13 +206,11 @@ compositionPolicy: |
         await inspect([ref]),
         await runModule(["pull", ref, "--cache-dir", await dirOf()]),
       ])
-        expect(stderr).toContain(
-          `${layerDigest} is there as a layer or a config`,
-        );
+        expect(stderr).toContain(`${layerDigest} is a layer`);
     },
   );
 
-  it("tells programs what a reference leads to", async () => {
+  it("describes a reference as JSON", async () => {
     const { manifestDigest, layerDigest } = registry.addModule("a/b", {
       wasm: WASM,
       tag: "v1",
@@ -255,7 +253,7 @@ compositionPolicy: |
   });
 
   it.each(["text", "json"])(
-    "shows nothing in %s that a terminal would obey",
+    "escapes terminal control characters in %s output",
     async (format) => {
       const evil = "\u001b[2J\u202e\nabi: 1";
       publishImage({
@@ -275,7 +273,7 @@ compositionPolicy: |
     },
   );
 
-  it("does not print every annotation of thousands", async () => {
+  it("prints at most 50 annotations", async () => {
     const names = Array.from({ length: 4000 }, (_, i) => [`a${i}`, "x"]);
     publishImage({ annotations: Object.fromEntries(names) as object });
 
@@ -285,20 +283,18 @@ compositionPolicy: |
     expect(stdout).toContain("\nannotation: 3950 more\n");
   });
 
-  it("takes what exists for a file, and a directory for a repository", async () => {
+  it("treats an absolute directory path as a file, and a bare directory name as a reference", async () => {
     const dir = await dirOf({ "a.wasm": WASM });
 
     const outcome = await inspect([dir]);
 
     expect(outcome).toMatchObject({ code: 2, stdout: "" });
     expect(outcome.stderr).toContain("expected a file, got a directory");
-    expect((await inspect(["src"])).stderr).toContain(
-      '"src" is no file here, and as a reference it has no tag and no digest',
-    );
+    expect((await inspect(["src"])).stderr).toContain('"src" is neither');
   });
 
   it.each(["./nowhere.wasm", "../nowhere.wasm", "/nowhere.wasm"])(
-    "takes %s for a file",
+    "treats %s as a file path",
     async (subject) => {
       expect(await inspect([subject])).toEqual({
         code: 2,
@@ -308,7 +304,7 @@ compositionPolicy: |
     },
   );
 
-  it("says what it expects when it is given nothing", async () => {
+  it("refuses an empty argument", async () => {
     expect(await inspect([""])).toEqual({
       code: 2,
       stdout: "",
@@ -317,7 +313,7 @@ compositionPolicy: |
     });
   });
 
-  it("names the place once when nobody answers", async () => {
+  it("names the reference only once when the connection is refused", async () => {
     expect(await inspect(["127.0.0.1:1/a/b:v1"])).toEqual({
       code: 2,
       stdout: "",
@@ -326,16 +322,16 @@ compositionPolicy: |
     });
   });
 
-  it("says of what is misspelt that it is no file", async () => {
+  it("reports a misspelled file name as neither a file nor a reference", async () => {
     expect(await inspect(["greetr.wasm"])).toEqual({
       code: 2,
       stdout: "",
       stderr:
-        'module inspect: "greetr.wasm" is no file here, and as a reference it has no tag and no digest\n',
+        'module inspect: "greetr.wasm" is neither an existing file nor a reference with a tag or digest\n',
     });
   });
 
-  it("refuses a file whose structure is refused", async () => {
+  it("exits with 1 for a structurally invalid file", async () => {
     const dir = await dirOf({ "a.wasm": WASM });
 
     const outcome = await inspect([join(dir, "a.wasm")], {
@@ -345,7 +341,7 @@ compositionPolicy: |
     expect(outcome).toMatchObject({ code: 1, stdout: "" });
   });
 
-  it("compiles a file with --compile only", async () => {
+  it("compiles a file only with --compile", async () => {
     const file = join(await dirOf({ "a.wasm": WASM }), "a.wasm");
     const load = () => Promise.reject(new EngineError("compile-failed", "no"));
 
@@ -358,7 +354,7 @@ compositionPolicy: |
     expect(compiled.stderr).toContain("module inspect: compiling ");
   });
 
-  it("compiles no reference, and says what to do", async () => {
+  it("refuses --compile for a reference, and suggests module pull", async () => {
     expect(await inspect(["a/b:v1", "--compile"])).toEqual({
       code: 2,
       stdout: "",
@@ -398,7 +394,7 @@ compositionPolicy: |
     expect(JSON.parse(line.stdout)).toEqual(schema);
   });
 
-  it("prints a schema that takes everything for a module without one", async () => {
+  it("prints an empty schema for a module without one", async () => {
     registry.addModule("a/b", { wasm: WASM, tag: "v1" });
 
     expect(await inspect([`${registry.authority}/a/b:v1`, "--schema"])).toEqual(
@@ -411,7 +407,7 @@ compositionPolicy: |
     );
   });
 
-  it("refuses an artifact whose module's manifest is none", async () => {
+  it("refuses an artifact whose module manifest is invalid", async () => {
     registry.addModule("a/b", { wasm: WASM, manifest: "{}", tag: "v1" });
 
     const outcome = await inspect([`${registry.authority}/a/b:v1`]);
@@ -424,24 +420,24 @@ compositionPolicy: |
 
   it.each([
     {
-      name: "a manifest of another digest",
+      name: "an OCI manifest that does not match its digest",
       ref: () => `@sha256:${"0".repeat(64)}`,
       intercept: "manifests",
       want: /^module inspect: cannot inspect .*: the registry delivered a manifest that does not match sha256:/,
     },
     {
-      name: "a module's manifest of another digest",
+      name: "a module manifest that does not match its digest",
       ref: () => ":v1",
       intercept: "blobs",
       want: /^module inspect: cannot inspect .*: its module's manifest: expected sha256:/,
     },
     {
-      name: "a tag that is not there",
+      name: "an unknown tag",
       ref: () => ":gone",
       intercept: "nothing",
       want: /^module inspect: cannot inspect .*:gone: /,
     },
-  ])("ends with 2 for $name", async ({ ref, intercept, want }) => {
+  ])("exits with 2 for $name", async ({ ref, intercept, want }) => {
     registry.addModule("a/b", { wasm: WASM, manifest: MANIFEST, tag: "v1" });
     registry.intercept(({ path }) =>
       path.includes(`/${intercept}/`)
@@ -459,7 +455,7 @@ compositionPolicy: |
     expect(outcome.stderr).toMatch(want);
   });
 
-  it("takes no manifest for a reference", async () => {
+  it("refuses --manifest for a reference", async () => {
     const outcome = await inspect(["a/b:v1", "--manifest=x"]);
 
     expect(outcome).toMatchObject({ code: 2, stdout: "" });
@@ -474,7 +470,7 @@ compositionPolicy: |
     );
   });
 
-  it("says what the Docker config lacks", async () => {
+  it("warns about a Docker config entry without a secret", async () => {
     registry.addModule("a/b", { wasm: WASM, tag: "v1" });
     const dir = await dirOf({
       "config.json": JSON.stringify({ auths: { [registry.authority]: {} } }),

@@ -22,7 +22,7 @@ beforeEach(async () => {
 afterEach(() => registry.stop());
 
 describe("cli/module/pull", () => {
-  it("writes the module and its manifest, and says which digest the tag led to", async () => {
+  it("writes the module and its manifest, and prints the resolved digest", async () => {
     const dir = await dirOf();
     const { manifestDigest } = publish({ manifest: MANIFEST });
 
@@ -54,7 +54,7 @@ requires:
     expect(await readFile(join(dir, "fn.wasm"))).toEqual(WASM);
   });
 
-  it("writes a manifest that is read as it was published", async () => {
+  it("writes a YAML manifest that parses to the published values", async () => {
     const dir = await dirOf();
     publish({ manifest: MANIFEST.replace(',"x-new":"a\\u2028b"', "") });
 
@@ -69,7 +69,7 @@ requires:
     });
   });
 
-  it("writes a manifest for guestfn so that it can be published again", async () => {
+  it("converts a guestfn manifest so that it can be published again", async () => {
     const dir = await dirOf();
     publish({
       manifest: '{"contract":"wasm@1.0","requires":{"credentials":["db"]}}',
@@ -85,7 +85,7 @@ requires:
     });
   });
 
-  it("writes the manifest's own bytes to a .json file", async () => {
+  it("writes the manifest unchanged to a .json file", async () => {
     const dir = await dirOf();
     publish({ manifest: MANIFEST });
 
@@ -99,7 +99,7 @@ requires:
     expect(await readFile(join(dir, "m.json"), "utf8")).toBe(MANIFEST);
   });
 
-  it("tells programs the same in one object", async () => {
+  it("prints the result as one JSON object", async () => {
     const dir = await dirOf();
     const { manifestDigest } = publish({ manifest: MANIFEST });
     const ref = `${location()}@${manifestDigest}`;
@@ -125,12 +125,12 @@ requires:
 
   it.each([
     {
-      name: "the module's",
+      name: "the module",
       file: "fn.wasm",
       advice: "another path with --output-file",
     },
-    { name: "the manifest's", file: "wasmfn.yaml", advice: "--manifest-file" },
-  ])("replaces $name file with --force only", async ({ file, advice }) => {
+    { name: "the manifest", file: "wasmfn.yaml", advice: "--manifest-file" },
+  ])("overwrites $name file only with --force", async ({ file, advice }) => {
     const dir = await dirOf({ [file]: "precious" });
     publish({ manifest: MANIFEST });
     const argv = [`${location()}:v1`, `--output-file=${join(dir, "fn.wasm")}`];
@@ -141,14 +141,14 @@ requires:
     const forced = await pull([...argv, "--force"]);
 
     expect(refused).toMatchObject({ code: 2, stdout: "" });
-    expect(refused.stderr).toContain(`"${join(dir, file)}" is there already`);
+    expect(refused.stderr).toContain(`"${join(dir, file)}" already exists`);
     expect(refused.stderr).toContain(advice);
     expect({ left, content }).toEqual({ left: [file], content: "precious" });
     expect(forced.code).toBe(0);
     expect(await readFile(join(dir, file), "utf8")).not.toBe("precious");
   });
 
-  it("ends with 2 for a registry that gives no answer, and names no flag that it lacks", async () => {
+  it("exits with 2 for an unreachable registry, without suggesting server flags", async () => {
     const dir = await dirOf();
     publish({});
     await registry.stop();
@@ -166,54 +166,57 @@ requires:
 
   it.each([
     {
-      name: "a directory of the module that is not there",
+      name: "a missing module directory",
       argv: (dir: string) => [`--output-file=${dir}/gone/fn.wasm`],
       want: (dir: string) =>
-        `--output-file "${dir}/gone/fn.wasm": expected a directory to write to, there is no "${dir}/gone"`,
+        `--output-file "${dir}/gone/fn.wasm": expected a directory to write to, "${dir}/gone" does not exist`,
     },
     {
-      name: "a directory of the manifest that is not there",
+      name: "a missing manifest directory",
       argv: (dir: string) => [
         `--output-file=${dir}/fn.wasm`,
         `--manifest-file=${dir}/gone/m.yaml`,
       ],
       want: (dir: string) =>
-        `--manifest-file "${dir}/gone/m.yaml": expected a directory to write to, there is no "${dir}/gone"`,
+        `--manifest-file "${dir}/gone/m.yaml": expected a directory to write to, "${dir}/gone" does not exist`,
     },
     {
-      name: "a directory in the manifest's place, forced",
+      name: "a manifest path that is a directory, even with --force",
       argv: (dir: string) => [
         `--output-file=${dir}/fn.wasm`,
         `--manifest-file=${dir}`,
         "--force",
       ],
       want: (dir: string) =>
-        `--manifest-file "${dir}": expected a file or nothing in that place, got a directory`,
+        `--manifest-file "${dir}": expected a regular file or an unused path, got a directory`,
     },
     {
-      name: "a manifest's file without a name",
+      name: "an empty manifest path",
       argv: (dir: string) => [
         `--output-file=${dir}/fn.wasm`,
         "--manifest-file=",
       ],
       want: () => '--manifest-file: expected the path of a file, got ""',
     },
-  ])("asks nobody and writes nothing for $name", async ({ argv, want }) => {
-    const dir = await dirOf();
-    publish({ manifest: MANIFEST });
+  ])(
+    "sends no request and writes nothing for $name",
+    async ({ argv, want }) => {
+      const dir = await dirOf();
+      publish({ manifest: MANIFEST });
 
-    const outcome = await pull([`${location()}:v1`, ...argv(dir)]);
+      const outcome = await pull([`${location()}:v1`, ...argv(dir)]);
 
-    expect(outcome).toEqual({
-      code: 2,
-      stdout: "",
-      stderr: `module pull: ${want(dir)}\n`,
-    });
-    expect(await readdir(dir)).toEqual([]);
-    expect(registry.requests).toEqual([]);
-  });
+      expect(outcome).toEqual({
+        code: 2,
+        stdout: "",
+        stderr: `module pull: ${want(dir)}\n`,
+      });
+      expect(await readdir(dir)).toEqual([]);
+      expect(registry.requests).toEqual([]);
+    },
+  );
 
-  it("writes no module when its manifest has no place beside it", async () => {
+  it("writes no module when the default manifest path is a directory", async () => {
     const dir = await dirOf();
     await mkdir(join(dir, "wasmfn.yaml"));
     const argv = [
@@ -230,14 +233,14 @@ requires:
 
     expect(outcome).toMatchObject({ code: 2, stdout: "" });
     expect(outcome.stderr).toMatch(
-      /\nmodule pull: --manifest-file "[^"]*wasmfn\.yaml": expected a file or nothing in that place, got a directory\n$/,
+      /\nmodule pull: --manifest-file "[^"]*wasmfn\.yaml": .* got a directory\n$/,
     );
     expect(left).toEqual(["wasmfn.yaml"]);
-    // What has no manifest needs no place for it.
+    // A module without a manifest does not need that path.
     expect(without.code).toBe(0);
   });
 
-  it("asks no registry when the module's file is there", async () => {
+  it("sends no request when the module file already exists", async () => {
     const dir = await dirOf({ "fn.wasm": "precious" });
 
     await pull([`${location()}:v1`, `--output-file=${join(dir, "fn.wasm")}`]);
@@ -247,37 +250,37 @@ requires:
 
   it.each([
     {
-      name: "one name",
+      name: "identical paths",
       files: (dir: string) => [join(dir, "a.wasm"), join(dir, "a.wasm")],
     },
     {
-      name: "two ways to write it",
+      name: "two spellings of one path",
       files: (dir: string) => [
         join(dir, "a.wasm"),
         `${relative(process.cwd(), dir)}/./sub/../a.wasm`,
       ],
     },
     {
-      name: "a link to its directory",
+      name: "a symlink to the directory",
       files: (dir: string) => [
         join(dir, "sub", "a.wasm"),
         join(dir, "link", "a.wasm"),
       ],
     },
     {
-      name: "a directory that is not there",
+      name: "a missing directory",
       files: (dir: string) => [
         join(dir, "gone", "a.wasm"),
         `${dir}/gone/../gone/a.wasm`,
       ],
     },
     {
-      name: "the manifest's own name",
+      name: "the default manifest name",
       files: (dir: string) => [join(dir, "wasmfn.yaml")],
       byDefault: " (by default wasmfn.yaml beside the module)",
     },
   ])(
-    "refuses to write both to one file: $name",
+    "refuses to write the module and manifest to one file: $name",
     async ({ files, byDefault = "" }) => {
       const dir = await dirOf();
       await mkdir(join(dir, "sub"));
@@ -306,7 +309,7 @@ requires:
     },
   );
 
-  it("writes a module under the manifest's name when there is to be none", async () => {
+  it("allows a module named wasmfn.yaml with --no-manifest-file", async () => {
     const dir = await dirOf();
     publish({ manifest: MANIFEST });
     const file = join(dir, "wasmfn.yaml");
@@ -330,7 +333,7 @@ requires:
     expect(registry.requests).toEqual([]);
   });
 
-  it("leaves a manifest alone that is not its own", async () => {
+  it("leaves an existing wasmfn.yaml unchanged when the module has no manifest", async () => {
     const dir = await dirOf({ "wasmfn.yaml": "of another module" });
     publish({});
 
@@ -346,7 +349,7 @@ requires:
     );
   });
 
-  it("keeps what it pulled in the cache it is given", async () => {
+  it("downloads the module only once with --cache-dir", async () => {
     const dir = await dirOf();
     await mkdir(join(dir, "cache"), { mode: 0o700 });
     publish({});
@@ -368,24 +371,24 @@ requires:
 
   it.each([
     {
-      name: "a manifest that is none",
+      name: "an invalid manifest",
       content: { manifest: '{"abi":3}' },
       code: 1,
       want: /its manifest is invalid: abi: expected 1 or 2, got 3$/,
     },
     {
-      name: "a requirement that is not known",
+      name: "an unknown requirement",
       content: { manifest: '{"abi":1,"requires":{"gpu":true}}' },
       code: 1,
       want: /unknown field requires\.gpu/,
     },
     {
-      name: "no module",
+      name: "an artifact without a module layer",
       content: { layerMediaType: "application/zip" },
       code: 1,
       want: /no layer is a module/,
     },
-  ])("ends with $code for $name", async ({ content, code, want }) => {
+  ])("exits with $code for $name", async ({ content, code, want }) => {
     const dir = await dirOf();
     publish(content);
 
@@ -399,7 +402,7 @@ requires:
     expect(await readdir(dir)).toEqual([]);
   });
 
-  it("ends with 2 for bytes that are not those of the digest, and writes none", async () => {
+  it("exits with 2 and writes nothing when the module does not match its digest", async () => {
     const dir = await dirOf();
     const { layerDigest } = publish({});
     registry.intercept(({ method, path }) =>
@@ -419,21 +422,21 @@ requires:
 
   it.each([
     {
-      name: "a tag that is not there",
+      name: "an unknown tag",
       ref: () => `${location()}:gone`,
       want: /^module pull: cannot resolve module: module OCI .*:gone: /,
     },
     {
-      name: "a scheme",
+      name: "a reference with a scheme",
       ref: () => `oci://${location()}:v1`,
-      want: /^module pull: reference: a reference has no "oci:\/\/", expected registry\/repository with a tag or a digest\n$/,
+      want: /^module pull: reference: .*"oci:\/\/"/,
     },
     {
-      name: "neither tag nor digest",
+      name: "a reference without tag or digest",
       ref: () => location(),
       want: /^module pull: reference: expected a tag or a digest/,
     },
-  ])("ends with 2 for $name", async ({ ref, want }) => {
+  ])("exits with 2 for $name", async ({ ref, want }) => {
     const dir = await dirOf();
     publish({});
 

@@ -22,7 +22,7 @@ beforeEach(async () => {
 afterEach(() => registry.close());
 
 describe("cli/module/push --pin", () => {
-  it("writes the digest into the steps that name the reference, and no others", async () => {
+  it("pins only the steps that use the reference", async () => {
     const others = `---\n${input("v2")}---\n${input(`v0@${OLD}`)}`;
     const dir = await dirOf({
       "greeter.wasm": "\0asm\x01\0\0\0",
@@ -48,7 +48,7 @@ describe("cli/module/push --pin", () => {
     );
   });
 
-  it("publishes nothing when no step names the reference", async () => {
+  it("publishes nothing when no step uses the reference", async () => {
     const dir = await dirOf({
       "greeter.wasm": "\0asm\x01\0\0\0",
       "a.yaml": input("v0"),
@@ -56,10 +56,10 @@ describe("cli/module/push --pin", () => {
 
     const { code, stdout, stderr } = await push(dir, "a.yaml");
 
-    const place = `${registry.host}/${REPOSITORY}`;
+    const repository = `${registry.host}/${REPOSITORY}`;
     expect({ code, stdout, stderr }).toEqual({
       ...{ code: 2, stdout: "" },
-      stderr: `module push: --pin: no step names ${place}:v1, and nothing was published; ${dir}/a.yaml:5: Input/greeter has "${place}:v0": write the tag v1 there first\n`,
+      stderr: `module push: --pin: no step names ${repository}:v1, and nothing was published; ${dir}/a.yaml:5: Input/greeter has "${repository}:v0": write the tag v1 there first\n`,
     });
     expect(store.manifests.size).toBe(0);
   });

@@ -18,26 +18,26 @@ import { captureWrites } from "../../../support/captured-writes.js";
 import { fakeEngine, realClock } from "../../function/fixtures.js";
 import { createTestPolicyEngine } from "../../../support/policy-engine.js";
 
-/** What a command did. */
+/** A command's exit code and output. */
 export interface Outcome {
   readonly code: unknown;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** The world that a command is run in. */
+/** The environment and fakes that a command runs with. */
 export interface World {
   readonly env?: Environment;
-  /** Parts of the sandbox; without them everything loads, as ABI 1. */
+  /** Engine overrides. By default every module loads, as ABI 1. */
   readonly engine?: Partial<Engine>;
-  /** The structural check; without it everything passes, as ABI 1. */
+  /** The structural check. By default every module passes, as ABI 1. */
   readonly check?: (module: ModuleFile) => Promise<1 | 2>;
   readonly onEngine?: (options: EngineOptions) => void;
-  /** By default the real one. */
+  /** Defaults to the real clock. */
   readonly clock?: Clock;
 }
 
-/** Runs `module` and its arguments as a shell would, with a sandbox that takes everything. */
+/** Runs `module` with these arguments in-process, with a fake engine. */
 export async function runModule(
   argv: readonly string[],
   world: World = {},
@@ -70,7 +70,7 @@ export async function runModule(
   return { code, ...written };
 }
 
-/** A directory with these files, which goes with the test. */
+/** Creates a temporary directory with these files, which is removed after the test. */
 export async function dirOf(
   contents: Readonly<Record<string, string | Uint8Array>> = {},
 ): Promise<string> {

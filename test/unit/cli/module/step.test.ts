@@ -36,14 +36,14 @@ async function step(manifest: object | null, ...flags: string[]) {
 const schemaStep = async (schema: unknown, ...flags: string[]) =>
   await step({ config: { schema } }, ...flags);
 
-/** The rules that the text has for the operator. */
+/** Extracts the operator policy from the step's comments. */
 function operatorPolicyIn(text: string): string {
   const [, rules = ""] = text.split("\n# The operator's policy ");
   return rules.split("\n").slice(2).join("\n").replace(/^# ?/gm, "");
 }
 
-/** What `validate` says of a printed step, with the rules that came with it and no others. */
-async function judge(text: string, policy = operatorPolicyIn(text)) {
+/** Runs `validate` on a printed step, by default with only the operator policy printed with it. */
+async function validateStep(text: string, policy = operatorPolicyIn(text)) {
   const pipeline = text.replace(/^(?=.)/gm, "    ");
   const dir = await dirOf({
     "policy.cedar": policy,
@@ -66,7 +66,7 @@ ${pipeline}`,
 }
 
 describe("cli/module/step --function-name", () => {
-  it("names the Function in the step", async () => {
+  it("sets functionRef.name", async () => {
     const { stdout } = await step(null, "--function-name=acme-function-wasm");
 
     expect(parse(stdout)[0].functionRef).toEqual({
@@ -76,7 +76,7 @@ describe("cli/module/step --function-name", () => {
 });
 
 describe("cli/module/step --from", () => {
-  it("prints the cookbook's tenant hook, which validate admits without a warning about its policy", async () => {
+  it("prints the cookbook's tenant hook, which passes validate without a policy warning", async () => {
     const text = await step(null, "--from=spec.hook");
     const json = await step(null, "--from=spec.hook", "--output=json");
 
@@ -91,13 +91,13 @@ describe("cli/module/step --from", () => {
     );
     expect(input.compositionPolicy.match(/^permit/gmu)).toHaveLength(2);
     expect(text.stdout).toContain(`spec.hook: { ref: "${text.ref}" }`);
-    expect(await judge(text.stdout)).toMatchObject({
+    expect(await validateStep(text.stdout)).toMatchObject({
       code: 0,
       verdict: { warnings: [{ code: "not-resolved" }] },
     });
   });
 
-  it("permits what the manifest declares, with a pinned version and in the tenant's namespace", async () => {
+  it("permits only the declared kinds, at a pinned version and in the tenant's namespace", async () => {
     const manifest = {
       composes: [{ kind: "apps/Deployment", changes: ["add"] }],
       requires: { resources: [{ kind: "core/ConfigMap", by: ["labels"] }] },
@@ -144,7 +144,7 @@ describe("cli/module/step --response-cache", () => {
     const responseCache = { maxAge: "1h" };
     expect(parse(text.stdout)[0].input).toMatchObject({ responseCache });
     expect(JSON.parse(json.stdout).step.input).toMatchObject({ responseCache });
-    expect(await judge(text.stdout)).toMatchObject({ code: 0 });
+    expect(await validateStep(text.stdout)).toMatchObject({ code: 0 });
   });
 
   it.each(["0", "0s", "1d", "60"])("refuses the duration %s", async (text) => {
@@ -197,7 +197,7 @@ describe("cli/module/step", () => {
   };
 
   it.each([
-    { name: "without manifest", manifest: null },
+    { name: "without a manifest", manifest: null },
     { name: "that requires nothing", manifest: {} },
     {
       name: "with credentials and env",
@@ -210,7 +210,7 @@ describe("cli/module/step", () => {
       warnings: [{ code: "egress-unsigned" }],
     },
     {
-      name: "that takes any credential",
+      name: "that accepts any credential",
       manifest: { requires: { credentials: ["*", "db"] } },
     },
     {
@@ -226,7 +226,7 @@ describe("cli/module/step", () => {
     },
     { name: "with a schema", manifest: { config: { schema } } },
     {
-      name: "with all of it",
+      name: "with credentials, egress, resources and a schema",
       manifest: {
         composes: [{ kind: "apps/Deployment" }],
         requires: { ...credentials, egress },
@@ -236,24 +236,26 @@ describe("cli/module/step", () => {
       warnings: [{ code: "egress-unsigned" }],
     },
   ])(
-    "prints a step that is admitted as it stands, for a module $name",
+    "prints a step that passes validate unchanged, for a module $name",
     async ({ manifest, granted = {}, warnings = [] }) => {
       const text = await step(manifest);
       const json = await step(manifest, "--output=json");
 
-      const made = JSON.parse(json.stdout);
+      const printedStep = JSON.parse(json.stdout);
       const want = { verdict: "admitted", message: null, warnings, ...granted };
       expect(text).toMatchObject({ code: 0, stderr: "" });
-      expect(parse(text.stdout)).toEqual([made.step]);
-      expect(made.step.input.module.oci).toEqual({ ref: text.ref });
-      expect(await judge(text.stdout)).toMatchObject({
+      expect(parse(text.stdout)).toEqual([printedStep.step]);
+      expect(printedStep.step.input.module.oci).toEqual({ ref: text.ref });
+      expect(await validateStep(text.stdout)).toMatchObject({
         ...{ code: 0, stderr: "", verdict: want },
       });
-      expect(operatorPolicyIn(text.stdout)).toBe(made.operatorPolicy ?? "");
+      expect(operatorPolicyIn(text.stdout)).toBe(
+        printedStep.operatorPolicy ?? "",
+      );
     },
   );
 
-  describe("when the step is moved to a later version", () => {
+  describe("when the step is upgraded to a later module version", () => {
     const rule = {
       host: "api.example.com",
       methods: ["GET"],
@@ -274,38 +276,45 @@ describe("cli/module/step", () => {
     });
     const tmp = { filesystem: { privateTmp: true } };
 
-    /** Validates the first version's step with the second's reference, under an operator who grants all of it. */
+    /**
+     * Validates the first version's step with the second version's reference, under an operator
+     * policy that grants everything the second requires.
+     */
     async function upgrade(first: object | null, second: object) {
       const old = await step(first && { requires: first });
       const next = await step({ requires: second });
       const text = old.stdout.replace(old.ref, next.ref);
-      return (await judge(text, operatorPolicyIn(next.stdout))).verdict;
+      return (await validateStep(text, operatorPolicyIn(next.stdout))).verdict;
     }
 
     it.each<[string, object | null, object]>([
-      ["egress, without a manifest before", null, { egress: { http: [rule] } }],
-      ["/tmp, without a manifest before", null, tmp],
-      ["a credential", {}, { credentials: ["db"] }],
-      ["a variable", {}, { env: [variable("URL")] }],
       [
-        "egress beside a credential",
+        "egress when the first version had no manifest",
+        null,
+        { egress: { http: [rule] } },
+      ],
+      ["/tmp when the first version had no manifest", null, tmp],
+      ["a new credential", {}, { credentials: ["db"] }],
+      ["a new environment variable", {}, { env: [variable("URL")] }],
+      [
+        "egress added to a credential",
         { credentials: ["db"] },
         { egress: { http: [rule] } },
       ],
       [
-        "a variable from a granted credential",
+        "an environment variable from a granted credential",
         { credentials: ["db"] },
         { env: [variable("URL")] },
       ],
-      ["/tmp beside other capabilities", base, { ...base, ...tmp }],
+      ["/tmp added to other capabilities", base, { ...base, ...tmp }],
       ["another credential", base, { ...base, credentials: ["other"] }],
       [
-        "another variable",
+        "another environment variable",
         base,
         { ...base, env: [variable("URL"), variable("TOKEN")] },
       ],
       [
-        "a variable from another credential",
+        "an environment variable from another credential",
         base,
         { ...base, env: [variable("URL", "other")] },
       ],
@@ -317,7 +326,7 @@ describe("cli/module/step", () => {
         http({ host: undefined, hostPattern: "*.api.example.com" }),
       ],
       [
-        "a wildcard's own domain",
+        "the parent domain of a wildcard",
         http({ host: undefined, hostPattern: "*.example.com" }),
         http({ host: "example.com" }),
       ],
@@ -347,7 +356,7 @@ describe("cli/module/step", () => {
       });
     });
 
-    it("admits one that requires less", async () => {
+    it("admits a version that requires less", async () => {
       expect(
         await upgrade({ ...base, ...tmp }, { credentials: ["cmdb"] }),
       ).toMatchObject({ verdict: "admitted" });
@@ -363,7 +372,9 @@ describe("cli/module/step", () => {
         requires: { resources: [{ kind: "core/Pod" }] },
       });
 
-      const { verdict } = await judge(old.stdout.replace(old.ref, next.ref));
+      const { verdict } = await validateStep(
+        old.stdout.replace(old.ref, next.ref),
+      );
 
       expect(old.stdout).toContain("// - required resources (requireResource)");
       expect(old.stdout).not.toContain("// - composed resources");
@@ -375,7 +386,7 @@ describe("cli/module/step", () => {
     });
   });
 
-  it("says where everything goes", async () => {
+  it("prints the complete step with explanatory comments", async () => {
     const { ref, stdout } = await step({
       requires: {
         env: [
@@ -397,7 +408,7 @@ describe("cli/module/step", () => {
       type: OCI
       oci:
         ref: ${ref}
-        # credentials: registry-pull # where the registry wants a login, with the credential below
+        # credentials: registry-pull # for a private registry, with the credential below
     # Permits what the module's manifest declares and forbids other capabilities.
     compositionPolicy: |
       permit (principal, action == Action::"setEnv",
@@ -434,7 +445,7 @@ describe("cli/module/step", () => {
       secretRef:
         namespace: crossplane-system
         name: registry
-    # To pull the module with; it never sees this one.
+    # Pull credential; the module never receives it.
     # - name: registry-pull
     #   source: Secret
     #   secretRef:
@@ -452,15 +463,18 @@ describe("cli/module/step", () => {
 `);
   });
 
-  it("is a step that pulls with a credential when its comments are taken away", async () => {
+  it("pulls with a credential once those lines are uncommented", async () => {
     const { ref, stdout } = await step({});
 
-    const [made] = parse(
+    const [printedStep] = parse(
       stdout.replace(/^( +)# (?=credentials:|- name| )/gm, "$1"),
     );
 
-    expect(made.input.module.oci).toEqual({ ref, credentials: "registry" });
-    expect(made.credentials).toEqual([
+    expect(printedStep.input.module.oci).toEqual({
+      ref,
+      credentials: "registry",
+    });
+    expect(printedStep.credentials).toEqual([
       {
         name: "registry",
         source: "Secret",
@@ -469,7 +483,7 @@ describe("cli/module/step", () => {
     ]);
   });
 
-  it("has a config that is all comments when the module needs none", async () => {
+  it("comments out the whole config when no field is required", async () => {
     const { stdout } = await schemaStep({
       properties: {
         size: { type: ["integer", "null"], minimum: 3 },
@@ -492,7 +506,7 @@ describe("cli/module/step", () => {
     expect(parse(stdout)[0].input).not.toHaveProperty("config");
   });
 
-  it("says so when it finds no config that the schema takes", async () => {
+  it("warns when the sample config does not satisfy the schema", async () => {
     const schema = {
       properties: { id: { type: "string", pattern: "^[0-9]+$" } },
       required: ["id"],
@@ -526,21 +540,25 @@ describe("cli/module/step", () => {
     " ",
     "",
     "x".repeat(300),
-  ])("keeps the publisher's text %j in its place", async (text) => {
+  ])("does not let the schema text %j inject YAML", async (text) => {
     const property = { description: text, default: text, title: text };
     const properties = { [text]: property, b: property, c: { enum: [text] } };
 
     for (const required of [[], ["b", "c"]]) {
       const printed = await schemaStep({ properties, required });
 
-      const [made, ...others] = parse(printed.stdout);
+      const [printedStep, ...others] = parse(printed.stdout);
       expect(others).toEqual([]);
-      expect(Object.keys(made)).toEqual(["step", "functionRef", "input"]);
-      expect(made.input.config).toEqual(
+      expect(Object.keys(printedStep)).toEqual([
+        "step",
+        "functionRef",
+        "input",
+      ]);
+      expect(printedStep.input.config).toEqual(
         required.length === 0 ? undefined : { b: text, c: text },
       );
       expect(printed.stdout).not.toMatch(/(?!\n)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u);
-      expect(await judge(printed.stdout)).toMatchObject({ code: 0 });
+      expect(await validateStep(printed.stdout)).toMatchObject({ code: 0 });
     }
   });
 
@@ -550,7 +568,7 @@ describe("cli/module/step", () => {
       schema: { properties: { a: { $ref: "#" } }, required: ["a"] },
     },
     {
-      name: "itself in lists",
+      name: "itself through arrays",
       schema: {
         properties: { a: { $ref: "#/$defs/l" } },
         required: ["a"],
@@ -567,7 +585,7 @@ describe("cli/module/step", () => {
         ),
       },
     },
-  ])("ends for a schema that refers to $name", async ({ schema }) => {
+  ])("terminates for a schema that refers to $name", async ({ schema }) => {
     const { code, stdout } = await schemaStep(schema);
 
     expect(code).toBe(0);
@@ -575,7 +593,7 @@ describe("cli/module/step", () => {
     expect(parse(stdout)).toHaveLength(1);
   });
 
-  it("reads what other tools write: references with a description beside them, and allOf", async () => {
+  it("merges allOf and $ref with sibling keywords", async () => {
     const { stdout } = await schemaStep({
       properties: {
         size: {
@@ -595,7 +613,7 @@ describe("cli/module/step", () => {
     expect(stdout).toContain("a/b: 0 # number\n");
   });
 
-  it("refuses what no runtime of this version runs", async () => {
+  it("exits with 1 for a module that this runtime cannot run", async () => {
     const newer = await step({ minRuntime: "99.0.0" });
     const broken = await step({ abi: 7 });
 
@@ -608,7 +626,7 @@ describe("cli/module/step", () => {
     { ref: "a/b", want: "expected a tag or a digest" },
     { ref: "", want: 'got ""' },
     { ref: "127.0.0.1:1/a/b:v1", want: "connection refused" },
-  ])("ends with 2 for $ref", async ({ ref, want }) => {
+  ])("exits with 2 for the reference $ref", async ({ ref, want }) => {
     const outcome = await runModule(["step", ref]);
 
     expect(outcome).toMatchObject({ code: 2, stdout: "" });

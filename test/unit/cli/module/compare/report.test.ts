@@ -11,14 +11,14 @@ import {
   RunFunctionResponseSchema,
 } from "../../../../../src/gen/run_function_pb.js";
 
-const answer = (resource: JsonObject, more = {}) =>
+const response = (resource: JsonObject, more = {}) =>
   create(RunFunctionResponseSchema, {
     desired: { resources: { a: { resource, ...more } } },
   });
 
 function report(
   format: keyof typeof REPORTS,
-  answers: Parameters<typeof differencesOf>,
+  responses: Parameters<typeof differencesOf>,
   { count = 1, isInFull = false } = {},
 ) {
   const version = { name: "a.wasm", found: { module: {} } } as never;
@@ -28,7 +28,7 @@ function report(
     reason: null,
     resources: 1,
     remarks: [],
-    differences: differencesOf(...answers),
+    differences: differencesOf(...responses),
   } as const;
   return REPORTS[format]({
     versions: { old: version, new: version },
@@ -39,7 +39,7 @@ function report(
 }
 
 describe("cli/module/compare/report", () => {
-  it("has a difference exactly where two values are not equal", () => {
+  it("finds a difference if and only if two values are unequal", () => {
     const { value } = fc.letrec((tie) => ({
       value: fc.oneof(
         { maxDepth: 3 },
@@ -65,12 +65,17 @@ describe("cli/module/compare/report", () => {
 
   it.each([
     {
-      name: "an item that is put in",
+      name: "an inserted item",
       a: ["x", "y"],
       b: ["w", "x", "y"],
       want: "v[0]: (none) → w",
     },
-    { name: "a number that becomes text", a: 3, b: "3", want: 'v: 3 → "3"' },
+    {
+      name: "a number that becomes a string",
+      a: 3,
+      b: "3",
+      want: 'v: 3 → "3"',
+    },
     {
       name: "a key with dots",
       a: {},
@@ -78,28 +83,28 @@ describe("cli/module/compare/report", () => {
       want: 'v["a.b"]: (none) → null',
     },
     {
-      name: "the end of a long text",
+      name: "a change at the end of a long string",
       a: `${"x".repeat(500)}a`,
       b: `${"x".repeat(500)}b`,
       want: `v: …${"x".repeat(20)}a → …${"x".repeat(20)}b`,
     },
-  ])("shows $name in one line", ({ a, b, want }) => {
+  ])("shows $name on one line", ({ a, b, want }) => {
     expect(
-      report("text", [answer({ v: a }), answer({ v: b })])
+      report("text", [response({ v: a }), response({ v: b })])
         .split("\n")
         .slice(1, -2),
     ).toEqual([`  a    ${want}`]);
   });
 
   it.each(["text", "json", "markdown"] as const)(
-    "shows no secret in %s",
+    "masks secrets in %s output",
     (format) => {
       const manifests = [{ kind: "Secret", data: { key: "hunter2" } }];
       const connectionDetails = { key: Buffer.from("hunter2") };
 
       const text = report(format, [
-        answer({ manifests: "none" }),
-        answer({ manifests }, { connectionDetails, ready: Ready.TRUE }),
+        response({ manifests: "none" }),
+        response({ manifests }, { connectionDetails, ready: Ready.TRUE }),
       ]);
 
       expect(text.match(/\(secret\)/gu)).toHaveLength(2);
@@ -108,10 +113,10 @@ describe("cli/module/compare/report", () => {
     },
   );
 
-  it("keeps what tenants wrote text in Markdown", () => {
+  it("escapes tenant text in Markdown", () => {
     const text = report("markdown", [
-      answer({}),
-      answer({ v: "`` @all\n# <img>\u202e" }),
+      response({}),
+      response({ v: "`` @all\n# <img>\u202e" }),
     ]);
 
     expect(text).toContain(
@@ -119,14 +124,14 @@ describe("cli/module/compare/report", () => {
     );
   });
 
-  it("says what it cuts", () => {
-    const many = answer({ v: Array.from({ length: 30 }, (_, at) => at) });
+  it("reports how much it truncates", () => {
+    const many = response({ v: Array.from({ length: 30 }, (_, at) => at) });
 
-    const comment = report("markdown", [answer({}), many], { count: 500 });
+    const comment = report("markdown", [response({}), many], { count: 500 });
 
     expect(comment.length).toBeLessThan(65_536);
     expect(comment).toMatch(/10 more: --only shows all.*- and \d+ more/su);
-    expect(report("text", [answer({}), many], { isInFull: true })).toContain(
+    expect(report("text", [response({}), many], { isInFull: true })).toContain(
       "v[29]",
     );
   });
@@ -140,7 +145,7 @@ describe("cli/module/compare/report Secret spellings", () => {
     { kind: "SecretList", field: "data" },
   ])("redacts $field of a $kind", ({ kind, field }) => {
     const version = (password: string) =>
-      answer({ apiVersion: "/v1", kind, [field]: { password } });
+      response({ apiVersion: "/v1", kind, [field]: { password } });
 
     const text = report("text", [version("hunter2-a"), version("hunter2-b")]);
 

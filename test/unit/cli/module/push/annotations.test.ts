@@ -10,7 +10,7 @@ const PREFIX = "org.opencontainers.image.";
 const created = new Date(Date.UTC(2026, 0, 2, 3, 4, 5));
 
 describe("cli/module/push/annotations", () => {
-  it("reads keys up to the first =, and anything after it", () => {
+  it("splits each annotation at the first =", () => {
     expect(parseAnnotations(["a.b/c=d=e f", "empty=", "x=\n"])).toEqual({
       kind: "ok",
       value: new Map([
@@ -22,17 +22,29 @@ describe("cli/module/push/annotations", () => {
   });
 
   it.each([
-    { name: "no =", texts: ["key"], want: 'expected key=value, got "key"' },
-    { name: "no key", texts: ["=v"], want: 'expected key=value, got "=v"' },
-    { name: "a blank in a key", texts: ["a b=c"], want: 'got "a b=c"' },
+    {
+      name: "a value without =",
+      texts: ["key"],
+      want: 'expected key=value, got "key"',
+    },
+    {
+      name: "an empty key",
+      texts: ["=v"],
+      want: 'expected key=value, got "=v"',
+    },
+    { name: "a space in a key", texts: ["a b=c"], want: 'got "a b=c"' },
     {
       name: "a control character in a key",
       texts: ["a\u202e=c"],
       want: 'got "a\\u202e=c"',
     },
-    { name: "a key twice", texts: ["a=1", "a=2"], want: 'duplicate key "a"' },
     {
-      name: "the time of publication",
+      name: "a duplicate key",
+      texts: ["a=1", "a=2"],
+      want: 'duplicate key "a"',
+    },
+    {
+      name: "the creation time annotation",
       texts: [`${PREFIX}created=1970-01-01T00:00:00Z`],
       want: "SOURCE_DATE_EPOCH",
     },
@@ -50,13 +62,13 @@ describe("cli/module/push/annotations", () => {
     });
   });
 
-  it("takes 64 Ki characters", () => {
+  it("accepts exactly 64 Ki characters", () => {
     const texts = [`a=${"x".repeat(65_535)}`];
 
     expect(parseAnnotations(texts).kind).toBe("ok");
   });
 
-  it("says when, and what the manifest says", () => {
+  it("sets the creation time and the manifest's metadata", () => {
     const annotations = annotationsOf({
       given: new Map([["mine", "1"]]),
       created,
@@ -76,7 +88,7 @@ describe("cli/module/push/annotations", () => {
     });
   });
 
-  it("lets what was given win", () => {
+  it("lets --annotation override the manifest", () => {
     const annotations = annotationsOf({
       given: new Map([
         [`${PREFIX}title`, "mine"],
@@ -95,8 +107,8 @@ describe("cli/module/push/annotations", () => {
 
   it.each([
     { name: "no manifest", of: null },
-    { name: "a manifest that says none of it", of: manifest("") },
-  ])("has the file's name, and no more, with $name", ({ of }) => {
+    { name: "a manifest without metadata", of: manifest("") },
+  ])("sets only the creation time and file name with $name", ({ of }) => {
     const annotations = annotationsOf({
       given: new Map(),
       created,

@@ -3,14 +3,14 @@ import { createdDate } from "../../../../../src/cli/module/push/reproducible-dat
 
 describe("cli/module/push/reproducible-date", () => {
   it.each([
-    { name: "nothing", env: {}, want: "1970-01-01T00:00:00.000Z" },
+    { name: "an unset variable", env: {}, want: "1970-01-01T00:00:00.000Z" },
     {
       name: "an empty variable",
       env: { SOURCE_DATE_EPOCH: "" },
       want: "1970-01-01T00:00:00.000Z",
     },
     {
-      name: "the first second",
+      name: "zero",
       env: { SOURCE_DATE_EPOCH: "0" },
       want: "1970-01-01T00:00:00.000Z",
     },
@@ -20,12 +20,12 @@ describe("cli/module/push/reproducible-date", () => {
       want: "2023-11-14T22:13:20.000Z",
     },
     {
-      name: "leading zeros, which are no octal",
+      name: "leading zeros as decimal",
       env: { SOURCE_DATE_EPOCH: "0000000010" },
       want: "1970-01-01T00:00:10.000Z",
     },
     {
-      name: "the last second with a year of four digits",
+      name: "the last second of the year 9999",
       env: { SOURCE_DATE_EPOCH: "253402300799" },
       want: "9999-12-31T23:59:59.000Z",
     },

@@ -36,7 +36,7 @@ describe("cli/module/shared/component-names", () => {
     expect(await namesOf(await guest(name))).toEqual(want);
   });
 
-  it("reads every kind of import and export, in their order", async () => {
+  it("reads every kind of import and export, in order", async () => {
     const component = await assembleText(`(component
       (import "f" (func $f (param "x" u8)))
       (import "a:b/i@1.2.3" (instance $i (export "g" (func))))
@@ -59,7 +59,7 @@ describe("cli/module/shared/component-names", () => {
     });
   });
 
-  it("leaves the names of what is nested out", async () => {
+  it("skips the names of nested components and modules", async () => {
     const component = await assembleText(`(component
       (component (import "inner" (func)) (export "innermost" (func 0)))
       (core module (import "core" "inner" (func)) (export "core" (func 0)))
@@ -72,7 +72,7 @@ describe("cli/module/shared/component-names", () => {
     });
   });
 
-  it("reads lengths of several bytes, and names that are no ASCII", async () => {
+  it("reads multi-byte lengths and non-ASCII names", async () => {
     const content = [0x81, 0, ...name("é".repeat(100)), 1, 0x80, 1];
 
     expect(await namesOf(component(section(10, content)))).toEqual({
@@ -83,72 +83,72 @@ describe("cli/module/shared/component-names", () => {
 
   it.each([
     {
-      name: "nothing",
+      name: "an empty file",
       bytes: Buffer.alloc(0),
       want: /unexpected end of file$/,
     },
     {
       name: "a core module",
       bytes: Buffer.from("\0asm\x01\0\0\0"),
-      want: /its preamble$/,
+      want: /invalid preamble$/,
     },
     {
       name: "a section that is longer than the file",
       bytes: component([3, 100, 0]),
-      want: /the length of a section$/,
+      want: /invalid section length$/,
     },
     {
-      name: "a length that is no 32-bit number",
+      name: "a length over 32 bits",
       bytes: component([3, 0xff, 0xff, 0xff, 0xff, 0x1f]),
-      want: /a number$/,
+      want: /invalid integer$/,
     },
     {
-      name: "a length without end",
+      name: "an overlong length encoding",
       bytes: component([3, 0xff, 0xff, 0xff, 0xff, 0xff, 0]),
-      want: /a number$/,
+      want: /invalid integer$/,
     },
     {
-      name: "more imports than there are",
+      name: "an import count that is too high",
       bytes: component(section(10, [2, ...name("a"), 1, 0])),
       want: /unexpected end of file$/,
     },
     {
-      name: "fewer imports than there are",
+      name: "an import count that is too low",
       bytes: component(section(10, [0, 0])),
-      want: /what follows its names$/,
+      want: /trailing bytes in a section$/,
     },
     {
-      name: "a name that goes beyond its section",
+      name: "a name that extends past its section",
       bytes: component(section(10, [1, 0, 5, 0x61])),
       want: /unexpected end of file$/,
     },
     {
-      name: "a name that is no UTF-8",
+      name: "a name that is not valid UTF-8",
       bytes: component(section(10, [1, 0, 1, 0xff, 1, 0])),
       want: /not valid/,
     },
     {
-      name: "a name of a kind to come",
+      name: "an unknown name kind",
       bytes: component(section(10, [1, 2, 1, 0x61, 0, 1, 0])),
-      want: /the kind of a name$/,
+      want: /unknown name kind$/,
     },
     {
-      name: "a value",
+      name: "a value import",
       bytes: component(section(10, [1, ...name("a"), 2, 1, 0x7f])),
-      want: /the kind of a definition$/,
+      want: /unsupported definition kind$/,
     },
     {
-      name: "a core function",
+      name: "a core function export",
       bytes: component(section(11, [1, ...name("a"), 0, 0, 0, 0])),
-      want: /the kind of a definition$/,
+      want: /unsupported definition kind$/,
     },
     {
-      name: "more than a mebibyte of names",
+      name: "more than 1 MiB of names",
       bytes: component(
         section(10, [1, ...name("a".repeat(700_000)), 1, 0]),
         section(11, [1, ...name("b".repeat(700_000)), 1, 0, 0]),
       ),
-      want: /the length of its names$/,
+      want: /names are too long$/,
     },
   ])("refuses $name", async ({ bytes, want }) => {
     await expect(namesOf(bytes)).rejects.toThrow(want);

@@ -4,37 +4,37 @@ import { FileError } from "../../files/error.js";
 import { leftOutOfSettings, pathsText } from "../../files/recorded-requests.js";
 import { RenderError } from "../../pipeline/error.js";
 import { TOOL_FAILURES } from "../../validate/mistakes.js";
-import { type Difference, except, holderOf } from "./differences.js";
+import { type Difference, except, subjectLabel } from "./differences.js";
 import {
-  type Bench,
+  type CompareContext,
   driftOf,
-  type Play,
-  playerOf,
+  type RunRound,
+  createRoundRunner,
   type Round,
 } from "./rounds.js";
 import type { Sample } from "./samples.js";
 import {
-  isStandIn,
-  lackedCredentials,
-  OTHER_STAND_IN,
-  withStandIn,
-} from "./stand-ins.js";
+  isPlaceholder,
+  missingCredentials,
+  ALTERNATE_PLACEHOLDER,
+  withPlaceholder,
+} from "./placeholders.js";
 import { SIDES } from "./versions.js";
 
-/** What the new module means for one composite resource. */
+/** The result of comparing both modules for one XR. */
 export interface Finding extends Pick<Sample, "name" | "step"> {
-  /** `fails`: the new one ends the pipeline, and the old one did not; `recovers`: the other way round. */
+  /** `fails`: only the new module has a fatal result. `recovers`: only the old one has. */
   readonly verdict: "same" | "changed" | "fails" | "recovers" | "unknown";
-  /** The fatal result of the one that fails, or why it could not be told. */
+  /** The failing module's fatal message, or why the comparison was inconclusive. */
   readonly reason: string | null;
-  /** How many resources the two compose. */
+  /** The number of distinct resources that the two modules compose. */
   readonly resources: number;
-  /** Where it could not be told: those that were the same in every round. */
+  /** For an `unknown` verdict, only the differences that occurred in every round. */
   readonly differences: readonly Difference[];
   readonly remarks: readonly string[];
 }
 
-/** The finding about a request of which nothing can be said. */
+/** The finding for a request that could not be compared. */
 export function notCompared(name: string, reason: string): Finding {
   return {
     name,
@@ -46,7 +46,7 @@ export function notCompared(name: string, reason: string): Finding {
   };
 }
 
-/** "The same" proves nothing about a request that lacks what the modules may read. */
+/** Turns a `same` verdict into `unknown` if the request lacks data that the modules may read. */
 export function unlessInconclusive(
   finding: Finding,
   { leftOut, missing }: Sample,
@@ -63,105 +63,126 @@ export function unlessInconclusive(
     : notCompared(finding.name, `no change was found, but ${reason}`);
 }
 
-/** The random numbers of the rounds that a new difference has to last through: Go has few orders for a small map. */
-const FURTHER_DRAWS = [2, 3, 4, 5, 6, 7];
-/** Of so many values that were left out each is tried by itself. */
+/**
+ * Extra random seeds under which a new difference must persist. Several are needed, because a small
+ * Go map has few iteration orders.
+ */
+const EXTRA_SEEDS = [2, 3, 4, 5, 6, 7];
+/** The maximum number of redacted values that are probed individually. */
 const MAX_PROBES = 16;
 
 /**
- * Tells differences between the modules from those that chance or the gaps of a recording make. Each request
- * has two rounds, the second with other random numbers and stand-ins, and more where there is a doubt.
+ * Returns a function that compares the modules on one request, and separates real differences from
+ * those caused by randomness or redaction. Each request runs two rounds, the second with other
+ * random numbers and placeholders. More rounds run if the result is in doubt.
  */
-export function createJudge(
-  bench: Bench,
+export function createComparer(
+  bench: CompareContext,
 ): (sample: Sample) => Promise<Finding> {
-  /** Fields whose difference has lasted through all rounds of some request. */
+  /** Fields whose difference has persisted through all rounds of some request. */
   const confirmed = new Set<string>();
   const fieldOf = ({ field, kind, part }: Difference) =>
     JSON.stringify([part, kind, field]);
 
-  async function judge(sample: Sample, startsAnew: boolean): Promise<Finding> {
+  async function compareSample(
+    sample: Sample,
+    skipSnapshot: boolean,
+  ): Promise<Finding> {
     const { leftOut, name, request } = sample;
-    const play = playerOf(sample, bench, startsAnew);
-    const first = await play(0);
-    const obstacle = obstacleIn(first, sample);
-    if (obstacle !== null) return notCompared(name, obstacle);
-    // Each further round would take as long.
+    const runRound = createRoundRunner(sample, bench, skipSnapshot);
+    const first = await runRound(0);
+    const blocker = inconclusiveReason(first, sample);
+    if (blocker !== null) return notCompared(name, blocker);
+    // Every further round would time out too.
     if (SIDES.some((side) => first[side].explanation.code === "run-timeout"))
       return findingOf(first, sample);
 
-    const isNews = first.differences.some(
+    const hasNewDifference = first.differences.some(
       (one) => !confirmed.has(fieldOf(one)),
     );
-    // Another request takes as long to encode as to run: not for the annotation alone, where nothing is in doubt.
-    const doubted = isNews ? leftOut : secretsIn(leftOut);
-    const varied = await play(
+    // Encoding a variant takes as long as a run, so vary the last-applied annotation only when
+    // there is a new difference.
+    const variedPaths = hasNewDifference ? leftOut : secretsIn(leftOut);
+    const varied = await runRound(
       1,
-      doubted.length === 0
+      variedPaths.length === 0
         ? request
-        : withStandIn(request, doubted, OTHER_STAND_IN),
+        : withPlaceholder(request, variedPaths, ALTERNATE_PLACEHOLDER),
     );
     const calls = [...varied.old.calls, ...varied.new.calls];
     if (calls.length > 0) return notCompared(name, `calls ${listed(calls)}`);
-    const isSteady = driftIn(first, varied).length === 0;
-    const rounds = isSteady
+    const isStable = driftIn(first, varied).length === 0;
+    const rounds = isStable
       ? []
-      : [doubted.length === 0 ? varied : await play(1)];
+      : [variedPaths.length === 0 ? varied : await runRound(1)];
     const needed = [
       ...(isRefused(first, sample)
         ? []
         : SIDES.flatMap((side) =>
-            lackedCredentials(bench.versions[side], sample),
+            missingCredentials(bench.versions[side], sample),
           )),
-      ...(isSteady
+      ...(isStable
         ? []
-        : await findNeeded(sample, first, OTHER_STAND_IN, play)),
+        : await findNeeded(sample, first, ALTERNATE_PLACEHOLDER, runRound)),
     ];
-    // To a module that reads a key or a number, one stand-in is as bad as the other; none at all may not be.
+    // A module that parses a key or number fails on both placeholders alike, but an empty value may
+    // change its response.
     if (
       needed.length === 0 &&
       first.differences.length > 0 &&
       hasFailure(first)
     )
-      needed.push(...(await findNeeded(sample, first, "", play)));
-    const doubt = (reason: string, others: readonly Round[]): Finding => ({
+      needed.push(...(await findNeeded(sample, first, "", runRound)));
+    const inconclusive = (
+      reason: string,
+      others: readonly Round[],
+    ): Finding => ({
       ...notCompared(name, reason),
       differences: hasFailure(first)
         ? []
-        : lasting(first, others).filter((one) => !isAboutStandIn(one)),
+        : persistentDifferences(first, others).filter(
+            (one) => !involvesPlaceholder(one),
+          ),
     });
     if (needed.length > 0)
-      return doubt(`needs ${pathsText(needed)}, which was left out`, [varied]);
-    const overwritten = first.differences.filter(isAboutStandIn);
+      return inconclusive(
+        `needs ${pathsText(needed)}, which is redacted or missing`,
+        [varied],
+      );
+    const overwritten = first.differences.filter(involvesPlaceholder);
     if (overwritten.length > 0)
-      return doubt(`the value of ${placesText(overwritten)} was left out`, [
-        varied,
-      ]);
+      return inconclusive(
+        `the value of ${fieldsText(overwritten)} was redacted`,
+        [varied],
+      );
 
-    for (const draw of isNews ? FURTHER_DRAWS : [])
-      if (agree(first, rounds)) rounds.push(await play(draw));
-    const chance = chanceIn(first, rounds);
-    if (!agree(first, rounds)) return doubt(chance.join("; "), rounds);
-    if (isNews && !startsAnew) {
-      // Two snapshots were taken at different times, and with different random numbers.
-      const anew = await playerOf(sample, bench, true)(0);
-      if (!agree(first, [anew])) return await judge(sample, true);
+    for (const seedIndex of hasNewDifference ? EXTRA_SEEDS : [])
+      if (agree(first, rounds)) rounds.push(await runRound(seedIndex));
+    const nondeterminism = nondeterminismNotes(first, rounds);
+    if (!agree(first, rounds))
+      return inconclusive(nondeterminism.join("; "), rounds);
+    if (hasNewDifference && !skipSnapshot) {
+      // Confirm without snapshots, because the two snapshots captured different clocks and random
+      // numbers.
+      const withoutSnapshot = await createRoundRunner(sample, bench, true)(0);
+      if (!agree(first, [withoutSnapshot]))
+        return await compareSample(sample, true);
       for (const one of first.differences) confirmed.add(fieldOf(one));
     }
     const finding = findingOf(first, sample);
-    return { ...finding, remarks: [...finding.remarks, ...chance] };
+    return { ...finding, remarks: [...finding.remarks, ...nondeterminism] };
   }
 
   return (sample) =>
-    judge(sample, false).catch((thrown: unknown) => {
+    compareSample(sample, false).catch((thrown: unknown) => {
       if (thrown instanceof FileError || thrown instanceof RenderError)
         return notCompared(sample.name, thrown.message);
       throw thrown;
     });
 }
 
-/** Why the answers say nothing about the cluster; null = they do. */
-function obstacleIn(
+/** Why the responses do not predict what happens in the cluster, or null if they do. */
+function inconclusiveReason(
   { old, new: next }: Round,
   { leftOut, outcome }: Sample,
 ): string | null {
@@ -173,7 +194,8 @@ function obstacleIn(
   if (broken !== undefined) return broken.failure;
   if (old.failure === null) return null;
   const secrets = secretsIn(leftOut);
-  const lack = secrets.length === 0 ? "" : ` (left out: ${pathsText(secrets)})`;
+  const lack =
+    secrets.length === 0 ? "" : ` (redacted or missing: ${pathsText(secrets)})`;
   if (
     [old, next].every(
       ({ explanation }) => explanation.stagesMs.run === undefined,
@@ -183,25 +205,28 @@ function obstacleIn(
   if (
     [old, next].every(({ explanation }) => explanation.code === "run-timeout")
   )
-    return `neither module answers: ${old.failure}`;
+    return `both modules time out: ${old.failure}`;
   if (outcome === "ok")
     return `the old module ran in the cluster, and fails here: ${old.failure}${lack}`;
   return null;
 }
 
-/** Without the annotation that nearly every request has, and hardly any module reads. */
+/**
+ * The redacted paths except the last-applied annotation, which nearly every request has and few
+ * modules read.
+ */
 function secretsIn(leftOut: readonly string[]): string[] {
   return leftOut.filter((path) => !path.includes(LAST_APPLIED));
 }
 
-/** Whether the new module does not come to run, whatever the values of its credentials are. */
+/** Whether the new module is refused before it runs, regardless of its credentials' values. */
 function isRefused(
   { new: { explanation } }: Round,
   { outcome }: Sample,
 ): boolean {
   return (
     explanation.stagesMs.run === undefined &&
-    // A recording has their keys.
+    // A recording keeps the credential keys, so a missing one is a real refusal.
     (outcome !== null || explanation.code !== "credential-missing")
   );
 }
@@ -210,26 +235,31 @@ function hasFailure(round: Round): boolean {
   return SIDES.some((side) => round[side].failure !== null);
 }
 
-/** Whether the two may be equal in the cluster. */
-function isAboutStandIn(one: Difference): boolean {
-  return one.change === "changed" && (isStandIn(one.old) || isStandIn(one.new));
+/** Whether one side is a placeholder, so the real values may be equal in the cluster. */
+function involvesPlaceholder(one: Difference): boolean {
+  return (
+    one.change === "changed" &&
+    (isPlaceholder(one.old) || isPlaceholder(one.new))
+  );
 }
 
 function driftIn(a: Round, b: Round): Difference[] {
   return SIDES.flatMap((side) => driftOf(side, a, b));
 }
 
-/** The paths that were left out and that an answer depends on. */
+/** Finds the redacted paths that a response depends on. */
 async function findNeeded(
   { leftOut, request }: Sample,
   first: Round,
-  standIn: string,
-  play: Play,
+  placeholder: string,
+  runRound: RunRound,
 ): Promise<readonly string[]> {
   const matters = async (paths: readonly string[]) =>
-    driftIn(first, await play(0, withStandIn(request, paths, standIn))).length >
-    0;
-  // An answer that differs all by itself says nothing about them.
+    driftIn(
+      first,
+      await runRound(0, withPlaceholder(request, paths, placeholder)),
+    ).length > 0;
+  // If responses differ even without a change, they reveal nothing about these paths.
   if (leftOut.length === 0 || !(await matters(leftOut)) || (await matters([])))
     return [];
   const needed: string[] = [];
@@ -239,8 +269,11 @@ async function findNeeded(
   return needed.length > 0 ? needed : leftOut;
 }
 
-/** The differences of the first round that all others have, too. */
-function lasting(first: Round, others: readonly Round[]): Difference[] {
+/** The first round's differences that also occur in all other rounds. */
+function persistentDifferences(
+  first: Round,
+  others: readonly Round[],
+): Difference[] {
   return except(
     first.differences,
     others.flatMap((one) => except(first.differences, one.differences)),
@@ -248,27 +281,29 @@ function lasting(first: Round, others: readonly Round[]): Difference[] {
 }
 
 function agree(first: Round, others: readonly Round[]): boolean {
-  const { length } = lasting(first, others);
+  const { length } = persistentDifferences(first, others);
   return [first, ...others].every((one) => one.differences.length === length);
 }
 
-/** Says who is not a function of the request, and where that shows; nothing when both are. */
-function chanceIn(first: Round, others: readonly Round[]): string[] {
+/**
+ * Reports which module is nondeterministic, and in which fields. Empty if both are deterministic.
+ */
+function nondeterminismNotes(first: Round, others: readonly Round[]): string[] {
   const sides = SIDES.filter((side) =>
     others.some((one) => driftOf(side, first, one).length > 0),
   );
   if (sides.length === 0) return [];
   const who = sides.length === 2 ? "each" : `the ${sides.join("")}`;
-  const places = placesText(others.flatMap((one) => driftIn(first, one)));
+  const fields = fieldsText(others.flatMap((one) => driftIn(first, one)));
   return [
-    `${who} module answers the same request differently twice, in ${places}`,
+    `${who} module is nondeterministic: its responses to the same request differ in ${fields}`,
   ];
 }
 
-function placesText(differences: readonly Difference[]): string {
+function fieldsText(differences: readonly Difference[]): string {
   return listed(
     differences.map((one) =>
-      printable(`${holderOf(one)} ${one.field}`.trim(), 200),
+      printable(`${subjectLabel(one)} ${one.field}`.trim(), 200),
     ),
     3,
   );
@@ -276,16 +311,18 @@ function placesText(differences: readonly Difference[]): string {
 
 function findingOf(round: Round, { leftOut, name }: Sample): Finding {
   const { old, new: next } = round;
-  const lacked = hasFailure(round)
+  const redactedPaths = hasFailure(round)
     ? secretsIn(leftOut)
     : leftOutOfSettings(leftOut);
   const remarks =
-    lacked.length === 0
+    redactedPaths.length === 0
       ? []
-      : [`compared without ${pathsText(lacked)}, which was left out`];
+      : [
+          `compared without ${pathsText(redactedPaths)}, which is redacted or missing`,
+        ];
   const resources = Object.keys({
-    ...old.answer.desired?.resources,
-    ...next.answer.desired?.resources,
+    ...old.response.desired?.resources,
+    ...next.response.desired?.resources,
   }).length;
   const finding = {
     name,
@@ -304,10 +341,11 @@ function findingOf(round: Round, { leftOut, name }: Sample): Finding {
   const required = differences.filter(({ part }) => part === "requirements");
   const unmet = [...old.unmet, ...next.unmet].map((one) => quoted(one));
   if (unmet.length > 0) {
-    const lack = `asks Crossplane for ${listed(unmet)}, which the request does not have: give it with --required-resources`;
+    const lack = `requires ${listed(unmet)}, which the request does not include: pass it with --required-resources`;
     if (differences.length === 0) return notCompared(name, lack);
     remarks.push(lack);
-    // A module that waits for something composes nothing yet, and Crossplane deletes nothing for that.
+    // A module that is waiting for required resources composes nothing yet, and Crossplane deletes
+    // nothing until it has them.
     const certain = differences.filter(
       ({ change, part }) => change !== "removed" || part === "requirements",
     );

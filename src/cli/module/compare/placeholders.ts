@@ -1,6 +1,6 @@
 /**
- * What stands in a recording for the values that were left out. Whether a module needs one shows when
- * something else stands there, and it answers differently.
+ * Placeholders for the values that a recording redacts. A module depends on such a value if its
+ * response changes when the placeholder does.
  */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
@@ -15,11 +15,11 @@ import { pathsText } from "../../files/recorded-requests.js";
 import type { Sample } from "./samples.js";
 import { type Both, SIDES, type Version } from "./versions.js";
 
-/** Unlike the first one in length, and in the kinds of its characters. */
-export const OTHER_STAND_IN = "0therValueThatWasLeft0utOfTheRecording7";
+/** Differs from the recording's placeholder in length and character classes. */
+export const ALTERNATE_PLACEHOLDER = "0therValueThatWasLeft0utOfTheRecording7";
 
-/** A request in protojson with another text for what was left out at some of its paths. */
-export function withStandIn(
+/** Copies a protojson request, replacing the placeholders at `paths` with `text`. */
+export function withPlaceholder(
   request: JsonObject,
   paths: readonly string[],
   text: string,
@@ -51,16 +51,19 @@ export function withStandIn(
   return objectOrEmpty(copy(request, "", false));
 }
 
-/** Whether a value is, or has in it, what stands for another. */
-export function isStandIn(value: JsonValue | undefined): boolean {
+/** Whether a value is a string that contains the redaction placeholder. */
+export function isPlaceholder(value: JsonValue | undefined): boolean {
   return (
     typeof value === "string" &&
     (value.includes(LEFT_OUT) || value.includes(LEFT_OUT_BASE64))
   );
 }
 
-/** The paths of the credentials that a module's manifest requires, and whose values are not there. */
-export function lackedCredentials(
+/**
+ * The paths of credentials that a module's manifest requires and whose values are redacted or
+ * missing.
+ */
+export function missingCredentials(
   { manifest }: Version,
   { leftOut }: Sample,
 ): string[] {
@@ -75,7 +78,10 @@ function credentialPaths(leftOut: readonly string[]): string[] {
   return leftOut.filter((path) => path.startsWith("credentials"));
 }
 
-/** Says of a file without a manifest that it gets none of the step's credentials: in the cluster it may. */
+/**
+ * Notes that a module file without a manifest ran without the step's credentials, although it may
+ * get them in the cluster.
+ */
 export function withheldCredentials(
   versions: Both<Version>,
   samples: readonly Sample[],
