@@ -365,6 +365,11 @@ describe("function/server/server connections", () => {
   describe("maximum connection age", () => {
     const goaway = (session: ClientHttp2Session) =>
       new Promise<number>((resolve) => session.once("goaway", resolve));
+    /** Puts the server's age and grace timers under the test's control. */
+    function useFakeTimeouts(): void {
+      vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+    }
+    afterEach(() => vi.useRealTimers());
 
     it("sends GOAWAY on an old connection and lets its calls finish", async () => {
       let release: () => void = () => undefined;
@@ -386,6 +391,7 @@ describe("function/server/server connections", () => {
     });
 
     it("serves a call sent before the client received GOAWAY", async () => {
+      useFakeTimeouts();
       const port = await serve(emptyResponse, {
         maxConnectionAgeMs: 2_000,
         maxConnectionAgeGraceMs: 20_000,
@@ -394,7 +400,8 @@ describe("function/server/server connections", () => {
       const session = open(port, via);
       await call(session);
       holdResponses();
-      await delay(2_300);
+      vi.advanceTimersByTime(2_200);
+      await delay(50);
 
       const ended = call(session);
       await delay(100);
@@ -404,6 +411,7 @@ describe("function/server/server connections", () => {
     });
 
     it("delivers both GOAWAY and the responses to a client that reads slowly", async () => {
+      useFakeTimeouts();
       const tag = "a".repeat(3 * 1024 * 1024);
       const port = await serve(
         () => Promise.resolve(responseBytes({ meta: { tag } })),
@@ -419,7 +427,9 @@ describe("function/server/server connections", () => {
       holdResponses();
       // These responses exceed the kernel's socket buffers.
       const calls = Array.from({ length: 8 }, () => call(session));
-      await delay(2_500);
+      await delay(300);
+      vi.advanceTimersByTime(2_200);
+      await delay(50);
       resumeResponses();
 
       expect(await goawayReceived).toBe(0);
@@ -444,14 +454,17 @@ describe("function/server/server connections", () => {
     });
 
     it("cancels a run that outlasts the grace period", async () => {
+      useFakeTimeouts();
       const { respond, scopes, whenEnded } = hangingModule();
       const port = await serve(respond, {
         maxConnectionAgeMs: 50,
         maxConnectionAgeGraceMs: 2_000,
       });
-      const session = open(port);
+      const ended = call(open(port));
+      while (scopes.length === 0) await delay(5);
 
-      const { code } = await call(session);
+      vi.advanceTimersByTime(2_100);
+      const { code } = await ended;
 
       await whenEnded;
       expect(code).toBeNaN();

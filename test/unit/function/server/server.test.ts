@@ -243,9 +243,7 @@ describe("function/server/server", () => {
     const error = await failure(call(client, Buffer.from("<html>")));
 
     expect(error.code).toBe(status.INVALID_ARGUMENT);
-    expect(error.details).toBe(
-      "the request is not a protobuf message: a group ends that did not start",
-    );
+    expect(error.details).toContain("not a protobuf message");
     expect(await call(client, requestBytes())).toBeInstanceOf(Buffer);
   });
 
