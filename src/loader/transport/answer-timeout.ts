@@ -4,44 +4,44 @@ import { LoaderError, timedOut } from "../error.js";
 import type { Send } from "./transport.js";
 
 /**
- * Gives up on a server that takes a request and does not begin to answer within `answerMs`. The
- * body of an answer that has begun may take as long as the scope says.
+ * Fails a request whose response headers do not arrive within `timeoutMs`. Only the scope's
+ * deadline limits the response body.
  */
 export function answeringWithin(
   send: Send,
-  answerMs: number,
+  timeoutMs: number,
   clock: Clock,
 ): Send {
   return async (request, scope) => {
-    const answering = createRequestScope({ deadlineAtMs: scope.deadlineAtMs });
-    const stopFollowing = follow(scope, () => {
-      answering.cancel();
+    const innerScope = createRequestScope({ deadlineAtMs: scope.deadlineAtMs });
+    const unsubscribe = onCancelled(scope, () => {
+      innerScope.cancel();
     });
-    const timer = { isLate: false };
-    // A deadline that comes before is the scope's own, and told by whoever watches that.
-    const isSooner = answerMs < scope.deadlineAtMs - clock.monotonicMs();
-    const stopTimer = startTimer(isSooner ? answerMs : Infinity, () => {
-      timer.isLate = true;
-      answering.cancel();
+    const timer = { hasFired: false };
+    // If the scope's deadline comes first, the inner transport reports that timeout itself.
+    const isSooner = timeoutMs < scope.deadlineAtMs - clock.monotonicMs();
+    const stopTimer = startTimer(isSooner ? timeoutMs : Infinity, () => {
+      timer.hasFired = true;
+      innerScope.cancel();
     });
     try {
-      return await send(request, answering);
+      return await send(request, innerScope);
     } catch (thrown) {
-      stopFollowing();
-      const isOurs =
-        timer.isLate &&
+      unsubscribe();
+      const isTimeout =
+        timer.hasFired &&
         thrown instanceof LoaderError &&
         thrown.code === "resolve-cancelled";
-      if (!isOurs) throw thrown;
-      throw timedOut(request.url.host, `waited ${answerMs / 1000} s`, thrown);
+      if (!isTimeout) throw thrown;
+      throw timedOut(request.url.host, `waited ${timeoutMs / 1000} s`, thrown);
     } finally {
       stopTimer();
     }
   };
 }
 
-/** Calls `listener` once when the scope is cancelled, even when it is already. */
-function follow(scope: RequestScope, listener: () => void): () => void {
+/** Calls `listener` once when the scope is cancelled, or immediately if it already is. */
+function onCancelled(scope: RequestScope, listener: () => void): () => void {
   if (scope.cancelled) {
     listener();
     return () => undefined;

@@ -1,24 +1,25 @@
 import { refuse, withDetail } from "../error.js";
 import type { HttpResponse } from "./transport.js";
 
-const FIRST_BYTES = 64 * 1024;
+const INITIAL_BUFFER_BYTES = 64 * 1024;
 const MAX_SMALL_CHUNKS = 10_000;
 const MIN_CHUNK_BYTES = 256;
 
 /**
- * The whole body, if it is no longer than `maxBytes`; else the connection is broken off.
- * @param what what messages call it, with the server's name: `ghcr.io: the manifest`
- * @throws LoaderError answer-too-large, and what the body throws
+ * Reads the whole body. Closes the connection if the body exceeds `maxBytes`.
+ * @param subject how error messages name the body, including the server: `ghcr.io: the manifest`
+ * @throws LoaderError answer-too-large, and any error from reading the body
  */
 export async function readBounded(
   response: HttpResponse,
   maxBytes: number,
-  what: string,
+  subject: string,
 ): Promise<Uint8Array> {
-  // Copied, not kept: a chunk of one byte would hold a hundred bytes and the buffer it came in.
-  let bytes = new Uint8Array(Math.min(FIRST_BYTES, maxBytes));
+  // Copy each chunk: retaining a one-byte chunk would keep about 100 bytes and its backing buffer
+  // alive.
+  let bytes = new Uint8Array(Math.min(INITIAL_BUFFER_BYTES, maxBytes));
   let length = 0;
-  for await (const chunk of streamBounded(response, maxBytes, what)) {
+  for await (const chunk of streamBounded(response, maxBytes, subject)) {
     const end = length + chunk.length;
     if (end > bytes.length) {
       const grown = new Uint8Array(
@@ -34,8 +35,8 @@ export async function readBounded(
 }
 
 /**
- * The first bytes of the body, at most `maxBytes`; the connection is broken off if there are more.
- * @throws what the body throws
+ * Reads at most `maxBytes` from the start of the body. Closes the connection if more remain.
+ * @throws any error from reading the body
  */
 export async function readStart(
   response: HttpResponse,
@@ -53,37 +54,40 @@ export async function readStart(
 }
 
 /**
- * The body, piece by piece, as long as it is no longer than `maxBytes`; else the connection is
- * broken off. `what` is as for {@link readBounded}.
- * @throws LoaderError answer-too-large, and what the body throws
+ * Streams the body. Closes the connection if the body exceeds `maxBytes`. See {@link readBounded}
+ * for `subject`.
+ * @throws LoaderError answer-too-large, and any error from reading the body
  */
 export async function* streamBounded(
   response: HttpResponse,
   maxBytes: number,
-  what: string,
+  subject: string,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const announcedBytes = contentLengthOf(response);
-  if (announcedBytes > maxBytes) {
+  const declaredBytes = contentLengthOf(response);
+  if (declaredBytes > maxBytes) {
     await response.discard();
-    throw tooLarge(what, `${announcedBytes} bytes`, maxBytes);
+    throw tooLarge(subject, `${declaredBytes} bytes`, maxBytes);
   }
-  let leftBytes = maxBytes;
+  let remainingBytes = maxBytes;
   let chunks = 0;
   for await (const chunk of response.body) {
-    leftBytes -= chunk.length;
-    if (leftBytes < 0) throw tooLarge(what, "more", maxBytes);
+    remainingBytes -= chunk.length;
+    if (remainingBytes < 0) throw tooLarge(subject, "more", maxBytes);
     chunks += 1;
-    // Each costs a turn of the loop that everybody shares, however small it is.
-    if (chunks > MAX_SMALL_CHUNKS + (maxBytes - leftBytes) / MIN_CHUNK_BYTES)
+    // Every chunk, however small, costs one turn of the shared event loop.
+    if (
+      chunks >
+      MAX_SMALL_CHUNKS + (maxBytes - remainingBytes) / MIN_CHUNK_BYTES
+    )
       throw refuse(
         "answer-invalid",
-        `${what} arrives in chunks that are too small`,
+        `${subject} arrives in chunks that are too small`,
       );
     yield chunk;
   }
 }
 
-/** 0 when it is not said: what comes is counted all the same. */
+/** Returns 0 if there is no Content-Length header. Callers count the received bytes in any case. */
 export function contentLengthOf(
   response: Pick<HttpResponse, "headers">,
 ): number {
@@ -91,7 +95,7 @@ export function contentLengthOf(
   return Math.max(0, ...lengths.filter((length) => length >= 0));
 }
 
-function tooLarge(what: string, got: string, maxBytes: number) {
-  const reason = `${what} is too large, expected at most ${maxBytes} bytes`;
+function tooLarge(subject: string, got: string, maxBytes: number) {
+  const reason = `${subject} is too large, expected at most ${maxBytes} bytes`;
   return withDetail(refuse("answer-too-large", reason), `got ${got}`);
 }

@@ -1,34 +1,37 @@
-/** Bytes on their way, and what can be said of them once they turn out to be others than expected. */
-export interface Watched {
+/** A byte stream that records its size and first bytes, to explain a digest mismatch afterwards. */
+export interface SniffedStream {
   readonly chunks: AsyncIterable<Uint8Array>;
   /** Describes the bytes received so far. */
-  readonly whatCame: () => Received;
+  readonly describe: () => Received;
 }
 
-/** Unexpected content. */
+/** Describes unexpected content for an error message. */
 export interface Received {
-  /** Such as `a page of HTML or XML`; null = not recognised. */
+  /** For example `a page of HTML or XML`; null if not recognised. */
   readonly kind: string | null;
-  /** Such as `received 512 bytes`. For an error's detail: the size of a generated page varies. */
+  /**
+   * For example `received 512 bytes`. Belongs in the error's detail, because the size of a
+   * generated page varies.
+   */
   readonly size: string;
 }
 
 const HEAD_BYTES = 64;
 
-/** What an answer is whose first bytes tell; null = nothing that is known. */
-export function whatIs(bytes: Uint8Array): string | null {
+/** Detects the kind of content from its first bytes; null if not recognised. */
+export function sniffContent(bytes: Uint8Array): string | null {
   return kindOf(Buffer.from(bytes.subarray(0, HEAD_BYTES)));
 }
 
-/** @param wantedBytes how many there should be; null = nobody knows */
+/** @param expectedBytes the expected size; null if unknown */
 export function watched(
   chunks: AsyncIterable<Uint8Array>,
-  wantedBytes: number | null = null,
-): Watched {
+  expectedBytes: number | null = null,
+): SniffedStream {
   const head = Buffer.alloc(HEAD_BYTES);
   let sizeBytes = 0;
 
-  async function* pass(): AsyncGenerator<Uint8Array, void, undefined> {
+  async function* passThrough(): AsyncGenerator<Uint8Array, void, undefined> {
     for await (const chunk of chunks) {
       if (sizeBytes < HEAD_BYTES)
         head.set(chunk.subarray(0, HEAD_BYTES - sizeBytes), sizeBytes);
@@ -38,15 +41,15 @@ export function watched(
   }
 
   return {
-    chunks: pass(),
-    whatCame() {
+    chunks: passThrough(),
+    describe() {
       const expected =
-        wantedBytes === null || wantedBytes === sizeBytes
+        expectedBytes === null || expectedBytes === sizeBytes
           ? ""
-          : ` of ${wantedBytes}`;
+          : ` of ${expectedBytes}`;
       return {
         kind:
-          sizeBytes === wantedBytes
+          sizeBytes === expectedBytes
             ? null
             : kindOf(head.subarray(0, sizeBytes)),
         size: `received ${sizeBytes}${expected} bytes`,

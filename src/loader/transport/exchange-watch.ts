@@ -3,30 +3,31 @@ import { whenOver } from "../../common/request-scope.js";
 import { type LoaderError, refuse, timedOut } from "../error.js";
 import type { Phase } from "./failure.js";
 
-/** Ends an exchange when its scope does. */
+/** Aborts an HTTP exchange when its scope is cancelled or its deadline passes. */
 export interface ExchangeWatch {
-  /** Aborted with the LoaderError that the exchange fails with. */
+  /** The abort reason is the LoaderError that the exchange fails with. */
   readonly signal: AbortSignal;
-  /** How far the exchange got, for the message. */
+  /** The current phase, used in the timeout message. */
   phase: Phase;
-  /** Ends the exchange for another reason. */
+  /** Aborts the exchange for a reason other than the scope. */
   abort(error: LoaderError): void;
-  /** To be called when the exchange is over. */
+  /** Stops watching the scope. Call it when the exchange ends. */
   stop(): void;
 }
 
 /**
- * Watches a scope for an exchange with `host`.
- * @throws LoaderError resolve-cancelled, registry-unreachable when the scope is over already
+ * Starts watching a scope for an exchange with `host`.
+ * @throws LoaderError resolve-cancelled if the scope is already cancelled, registry-unreachable if
+ * its deadline has passed
  */
 export function watchScope(
   scope: RequestScope,
   clock: Clock,
   host: string,
 ): ExchangeWatch {
-  if (scope.cancelled) throw cancelled(host);
-  const leftMs = scope.deadlineAtMs - clock.monotonicMs();
-  if (leftMs <= 0)
+  if (scope.cancelled) throw cancelledError(host);
+  const remainingMs = scope.deadlineAtMs - clock.monotonicMs();
+  if (remainingMs <= 0)
     throw timedOut(host, "the deadline passed before the request was sent");
   const controller = new AbortController();
   const watch: ExchangeWatch = {
@@ -35,18 +36,24 @@ export function watchScope(
     abort: (error) => controller.abort(error),
     stop: whenOver(scope, clock, (why) => {
       controller.abort(
-        why === "cancelled" ? cancelled(host) : late(host, watch.phase, leftMs),
+        why === "cancelled"
+          ? cancelledError(host)
+          : deadlineError(host, watch.phase, remainingMs),
       );
     }),
   };
   return watch;
 }
 
-function cancelled(host: string): LoaderError {
-  return refuse("resolve-cancelled", `${host}: the request ended meanwhile`);
+function cancelledError(host: string): LoaderError {
+  return refuse("resolve-cancelled", `${host}: the request was cancelled`);
 }
 
-function late(host: string, phase: Phase, afterMs: number): LoaderError {
+function deadlineError(
+  host: string,
+  phase: Phase,
+  afterMs: number,
+): LoaderError {
   const seconds = Math.round(afterMs / 100) / 10;
   return timedOut(
     host,

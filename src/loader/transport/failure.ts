@@ -5,7 +5,7 @@ import {
   withDetail,
 } from "../error.js";
 
-/** How far an exchange got: the answer's headers had come, or had not. */
+/** The part of the response that an exchange is waiting for. */
 export type Phase = "headers" | "body";
 
 interface Explanation {
@@ -15,8 +15,8 @@ interface Explanation {
   readonly nameVaries?: boolean;
 }
 
-const NAME_ERRORS = /^(?:ENOTFOUND|EAI_[A-Z]+)$/u;
-/** The operating system's names have no underscore, unlike OpenSSL's and Node's. */
+const DNS_ERRORS = /^(?:ENOTFOUND|EAI_[A-Z]+)$/u;
+/** Matches errno names. Unlike OpenSSL and Node error codes, they contain no underscore. */
 const SYSTEM_ERROR = /^E[A-Z0-9]+$/u;
 const LOCAL_ERRORS = ["EMFILE", "ENFILE", "EADDRNOTAVAIL", "ENOBUFS", "ENOMEM"];
 const UNTRUSTED_ERRORS =
@@ -24,26 +24,27 @@ const UNTRUSTED_ERRORS =
 const VALIDITY_ERRORS = /^CERT_(?:HAS_EXPIRED|NOT_YET_VALID)$/u;
 const CERTIFICATE_ERRORS =
   /^(?:CERT_|CRL_|ERROR_IN_|INVALID_CA$|INVALID_PURPOSE$|PATH_LENGTH_EXCEEDED$|UNSPECIFIED$)/u;
-/** The answer was to end with the connection's end, and was not complete then. */
+/** The server closed the connection before a `Connection: close` response was complete. */
 const INVALID_EOF = "invalid end";
 const HOST_ERRORS = /^(?:ERR_TLS_CERT_ALTNAME_|HOSTNAME_MISMATCH$)/u;
-/** EPROTO is what a system call says when OpenSSL gave up. */
+/** A system call reports an OpenSSL failure as EPROTO. */
 const TLS_ERRORS = /^(?:ERR_TLS_|ERR_SSL_|ERR_OSSL_|EPROTO$)/u;
-/** What OpenSSL makes of an answer in plain HTTP. */
+/** The errors that OpenSSL reports when the server responds in plain HTTP. */
 const PLAIN_HTTP_ERRORS =
   /^ERR_SSL_(?:WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|HTTP_REQUEST)$/u;
 const PLAIN_HTTP_HINT =
   ": if it serves plain HTTP, add it to --insecure-registry";
 
 /**
- * The LoaderError that a failed exchange is; a LoaderError stays what it is. Shows codes only: the
- * texts of errors repeat what the server, or whoever answered in its place, has sent.
+ * Converts a network error to a LoaderError; a LoaderError is returned unchanged. The message
+ * contains only the error's code, because error texts can quote data from the server or a man in
+ * the middle.
  *
- * Whatever is not known to be the network's fault is not taken for it: registry-unreachable is what
- * caches make up for.
+ * Only known network failures become registry-unreachable, because that code allows the use of
+ * stale cached data.
  * @param hasCustomCa whether `--registry-ca` is set for the host
  */
-export function failureOf(
+export function toLoaderError(
   error: unknown,
   host: string,
   phase: Phase,
@@ -58,12 +59,12 @@ export function failureOf(
   } = explain(name, phase, hasCustomCa);
   if (nameVaries)
     return withDetail(refuse(code, `${host}: ${reason}`, error), name);
-  const hint = isAnsweredPlainly(error, name) ? PLAIN_HTTP_HINT : "";
+  const hint = isPlainHttpResponse(error, name) ? PLAIN_HTTP_HINT : "";
   return refuse(code, `${host}: ${reason} (${name})${hint}`, error);
 }
 
-/** Some versions of Node have OpenSSL's reason in the text alone. */
-function isAnsweredPlainly(error: unknown, name: string): boolean {
+/** Some Node versions report OpenSSL's reason only in the message. */
+function isPlainHttpResponse(error: unknown, name: string): boolean {
   return (
     PLAIN_HTTP_ERRORS.test(name) ||
     (name === "EPROTO" &&
@@ -72,7 +73,6 @@ function isAnsweredPlainly(error: unknown, name: string): boolean {
   );
 }
 
-/** @param code the error's */
 function explain(
   code: string,
   phase: Phase,
@@ -94,13 +94,13 @@ function explain(
   if (CERTIFICATE_ERRORS.test(code))
     return tlsFailed("the TLS certificate chain is invalid");
   if (TLS_ERRORS.test(code)) return tlsFailed("TLS failed");
-  // Says nothing about the server.
+  // A local resource limit is not a server outage.
   if (LOCAL_ERRORS.includes(code))
     return {
       code: "cache-unwritable",
       reason: "out of file descriptors",
     };
-  if (NAME_ERRORS.test(code)) {
+  if (DNS_ERRORS.test(code)) {
     return unreachable(
       code === "ENOTFOUND" ? "no such host" : "the name does not resolve",
     );
@@ -113,7 +113,7 @@ function explain(
     case "UND_ERR_HEADERS_TIMEOUT":
       return unreachable("connected, but no response in time");
     case "UND_ERR_BODY_TIMEOUT":
-      return unreachable("the answer stalled");
+      return unreachable("the response stalled");
     case "UND_ERR_SOCKET":
     case "UND_ERR_PRX_CONN":
     case "ECONNRESET":
@@ -124,7 +124,7 @@ function explain(
       return { code: "resolve-cancelled", reason: "the client was closed" };
     case "UND_ERR_RES_CONTENT_LENGTH_MISMATCH":
     case INVALID_EOF:
-      // Before the headers have all come, lengths can only contradict each other.
+      // In the header phase, this error can only mean contradictory length headers.
       if (phase === "body") return closedEarly(phase);
       break;
     default:
@@ -137,7 +137,7 @@ function unreachable(reason: string): Explanation {
   return { code: "registry-unreachable", reason };
 }
 
-/** A closed connection is a reset, a broken pipe or an early end, whichever is noticed first. */
+/** A closed connection surfaces as a reset, a broken pipe or an early EOF, depending on timing. */
 function closedEarly(phase: Phase): Explanation {
   const reason =
     phase === "headers"
@@ -150,10 +150,10 @@ function tlsFailed(reason: string): Explanation {
   return { code: "tls-failed", reason };
 }
 
-/** The code of an error, or what stands in for one. */
+/** Returns the error's code, or a substitute if it has none. */
 function nameOf(error: unknown): string {
   if (!(error instanceof Error)) return "unknown error";
-  // Undici's parser has no codes, and of these two its texts alone tell.
+  // Undici sets no specific code for these parser errors, so match their messages.
   if (error.message.endsWith("(Invalid EOF state)")) return INVALID_EOF;
   if (/^bad (?:upgrade|response)$/u.test(error.message)) return error.message;
   return "code" in error && typeof error.code === "string"

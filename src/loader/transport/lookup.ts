@@ -13,25 +13,25 @@ import {
   type Lookup,
 } from "../../util/dns.js";
 
-/** Finds addresses, and says what those that were not found in time wait for. */
-export interface Names {
+/** Resolves hostnames, and reports what a pending lookup is waiting for. */
+export interface CachingResolver {
   readonly lookup: LookupFunction;
-  /** `null` = the name was found, or nobody asked for it. */
-  waitingFor(host: string): "thread" | "answer" | null;
+  /** Returns null if no lookup of `host` is pending. */
+  waitingFor(host: string): "thread" | "dns" | null;
 }
 
-interface Known {
+interface CacheEntry {
   readonly addresses: readonly LookupAddress[];
   readonly atMs: number;
 }
 
 const MAX_HOSTS = 1_000;
-/** When what is known of a host is used, since its name's server has not answered. */
-const LATE_MS = 500;
-/** How long addresses may be used in the stead of an answer. */
-const USABLE_MS = 10 * 60_000;
-/** Whoever waited longer to begin has gone: that is how long a connection may take. */
-const WAIT_MS = 4_000;
+/** Cached addresses are used when DNS has not responded after this long. */
+const FALLBACK_DELAY_MS = 500;
+/** Maximum age of cached addresses that may replace a DNS response. */
+const MAX_STALE_MS = 10 * 60_000;
+/** A lookup that was queued for longer is dropped, because its connection has already timed out. */
+const MAX_QUEUE_WAIT_MS = 4_000;
 
 /**
  * Resolves hostnames for registries and module servers. If DNS fails temporarily or takes more than half
@@ -41,25 +41,26 @@ export function createNames(
   clock: Clock,
   find: Lookup = systemLookup,
   queue: DnsQueue = dnsQueues.registry,
-): Names {
-  const known = new LRUCache<string, Known>({ max: MAX_HOSTS });
-  const resolver = createDnsResolver(clock, queue, WAIT_MS, ask);
-  /** Asked for while all threads that could do it hang in a file system. */
-  const threadless = new Set<string>();
+): CachingResolver {
+  const cache = new LRUCache<string, CacheEntry>({ max: MAX_HOSTS });
+  const resolver = createDnsResolver(clock, queue, MAX_QUEUE_WAIT_MS, query);
+  /** Hosts whose lookup is waiting for a libuv thread because file I/O blocks the pool. */
+  const waitingForThread = new Set<string>();
 
-  async function ask(
+  async function query(
     host: string,
     options: LookupOptions,
   ): Promise<readonly LookupAddress[]> {
-    threadless.add(host);
-    // Any work for these threads: names have half of them at most, so it waits for files alone.
-    stat("/", () => threadless.delete(host));
+    waitingForThread.add(host);
+    // Probe the thread pool. DNS lookups use at most half of it, so only file I/O can delay this
+    // call.
+    stat("/", () => waitingForThread.delete(host));
     try {
       const addresses = await find(host, options);
-      known.set(host, { addresses, atMs: clock.monotonicMs() });
+      cache.set(host, { addresses, atMs: clock.monotonicMs() });
       return addresses;
     } catch (thrown) {
-      if (errnoOf(thrown) === "ENOTFOUND") known.delete(host);
+      if (errnoOf(thrown) === "ENOTFOUND") cache.delete(host);
       throw thrown;
     }
   }
@@ -68,19 +69,24 @@ export function createNames(
     host: string,
     options: LookupOptions,
   ): Promise<readonly LookupAddress[]> {
-    const before = known.get(host);
-    const answer = resolver.resolve(host, options);
-    if (before === undefined || clock.monotonicMs() - before.atMs >= USABLE_MS)
-      return await answer;
+    const cached = cache.get(host);
+    const fresh = resolver.resolve(host, options);
+    if (
+      cached === undefined ||
+      clock.monotonicMs() - cached.atMs >= MAX_STALE_MS
+    )
+      return await fresh;
     let stopTimer = (): void => undefined;
-    const late = new Promise<readonly LookupAddress[]>((resolve) => {
-      stopTimer = startTimer(LATE_MS, () => resolve(before.addresses));
+    const fallback = new Promise<readonly LookupAddress[]>((resolve) => {
+      stopTimer = startTimer(FALLBACK_DELAY_MS, () =>
+        resolve(cached.addresses),
+      );
     });
     try {
-      return await Promise.race([answer, late]);
+      return await Promise.race([fresh, fallback]);
     } catch (thrown) {
-      // That there is no such host is an answer.
-      if (errnoOf(thrown) === "EAI_AGAIN") return before.addresses;
+      // Fall back only on a temporary failure. ENOTFOUND is authoritative.
+      if (errnoOf(thrown) === "EAI_AGAIN") return cached.addresses;
       throw thrown;
     } finally {
       stopTimer();
@@ -100,7 +106,7 @@ export function createNames(
     },
     waitingFor(host) {
       if (!resolver.isPending(host)) return null;
-      return threadless.has(host) ? "thread" : "answer";
+      return waitingForThread.has(host) ? "thread" : "dns";
     },
   };
 }

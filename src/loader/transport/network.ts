@@ -1,6 +1,6 @@
 import type { Clock } from "../../common/ports.js";
 import { answeringWithin } from "./answer-timeout.js";
-import { breaking } from "./breaker.js";
+import { withCircuitBreaker } from "./circuit-breaker.js";
 import type { Proxies } from "../../util/proxies.js";
 import { following } from "./redirects.js";
 import { retrying, sleep } from "./retries.js";
@@ -13,21 +13,21 @@ import {
   type SchemeOptions,
 } from "../reference/registry-scheme.js";
 
-/** The way out to registries and web servers. */
+/** The HTTP clients for registries and module servers. */
 export interface Network {
-  /** Tries again what may pass, and leaves a server alone that gives no answer; follows no redirect. */
+  /** Sends with retries and a circuit breaker. Does not follow redirects. */
   readonly send: Send;
-  /** Signs in to registries; follows redirects of GET, which lead to their storage. */
+  /** Authenticates to registries. Follows GET redirects, which registries use for blob storage. */
   readonly authorizer: Authorizer;
   readonly isPlainHttp: IsPlainHttp;
   close(): Promise<void>;
 }
 
 /**
- * Makes the way out; nothing is sent.
- * @param options.credentialFiles where the runtime looks for credentials, for messages
- * @param options.proxies what is asked through a proxy
- * @param options.resolveBudgetMs how long a server has to begin its answer
+ * Creates the HTTP clients without sending a request.
+ * @param options.credentialFiles the runtime's credential files, named in error messages
+ * @param options.proxies the proxy configuration
+ * @param options.resolveBudgetMs how long a server may take to send response headers
  */
 export function createNetwork(
   options: SchemeOptions & {
@@ -39,7 +39,7 @@ export function createNetwork(
   clock: Clock,
 ): Network {
   const transport = createTransport(options, clock);
-  const send = breaking(
+  const send = withCircuitBreaker(
     retrying(answeringWithin(transport.send, options.resolveBudgetMs, clock), {
       clock,
       sleep,
@@ -48,13 +48,13 @@ export function createNetwork(
     clock,
   );
   const isPlainHttp = createIsPlainHttp(options);
-  const followed = following(send, () => undefined);
+  const sendWithRedirects = following(send, () => undefined);
   const authorizer = createAuthorizer(
-    // A HEAD that is sent on has its answer: storage may refuse a HEAD that its link was not made for.
+    // Do not follow redirects for HEAD: storage may reject HEAD on a URL that was signed for GET.
     (request, scope) =>
       request.method === "HEAD"
         ? send(request, scope)
-        : followed(request, scope),
+        : sendWithRedirects(request, scope),
     {
       clock,
       allowsPlainHttp: isPlainHttp,

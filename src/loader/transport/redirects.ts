@@ -11,9 +11,12 @@ import { hostOf, parseHost } from "../reference/host.js";
 import type { HttpRequest, HttpResponse, Send } from "./transport.js";
 
 const MAX_HOPS = 5;
-const REDIRECTS = [301, 302, 303, 307, 308];
-/** What may go to another origin. A credential is in none of these, nor in a header not thought of. */
-const HARMLESS = [
+const REDIRECT_STATUSES = [301, 302, 303, 307, 308];
+/**
+ * Headers that may be sent to another origin. An allowlist, so that an unknown header cannot leak a
+ * credential.
+ */
+const CROSS_ORIGIN_HEADERS = [
   "accept",
   "accept-encoding",
   "if-none-match",
@@ -22,12 +25,12 @@ const HARMLESS = [
 ];
 
 /**
- * Follows the redirects of GET and HEAD requests, at most 5, never from https to http; those of
- * other methods are given back as they came. Only harmless headers go to another origin, and what
- * was dropped once stays dropped, even on the way back.
- * @param admit is asked about each URL a redirect leads to before anything is sent there; throws to
- *   refuse it, and may give another spelling of it, which is then what is asked
- * @throws LoaderError redirect-refused, answer-invalid, and what `send` and `admit` throw
+ * Follows up to 5 redirects of a GET or HEAD request, never from https to http. Redirects of other
+ * methods are returned to the caller. Only allowlisted headers go to another origin, and dropped
+ * headers stay dropped even if a later redirect returns to the first origin.
+ * @param admit called with each redirect target before the request is sent; throws to refuse the
+ * target, and may return a normalized URL to request instead
+ * @throws LoaderError redirect-refused, answer-invalid, and any error from `send` or `admit`
  */
 export function following(
   send: Send,
@@ -37,14 +40,18 @@ export function following(
     let request = first;
     for (let hops = 0; ; hops++) {
       const response = await sendHop(send, request, first, scope);
-      if (!isToBeFollowed(request, response))
+      if (!shouldFollow(request, response))
         return request.url.origin === first.url.origin
           ? response
           : { ...response, body: redirectedBody(response, first) };
       await response.discard();
       const target = targetOf(request.url, response, first.url);
       if (hops === MAX_HOPS)
-        throw refused(first.url, `more than ${MAX_HOPS} redirects`, target);
+        throw redirectRefusal(
+          first.url,
+          `more than ${MAX_HOPS} redirects`,
+          target,
+        );
       const url = (await admit(target)) ?? target;
       request = { ...request, url, headers: headersFor(url, request) };
     }
@@ -52,8 +59,9 @@ export function following(
 }
 
 /**
- * Why another server gave no answer would tell of it: its ports and its certificate, to who sent us
- * there. The operator alone is told.
+ * Sends one request of a redirect chain. The cause of a cross-origin failure goes only to the
+ * operator, because it would let the redirecting server's owner probe the target's ports and
+ * certificate.
  */
 async function sendHop(
   send: Send,
@@ -66,11 +74,11 @@ async function sendHop(
   } catch (thrown) {
     throw request.url.origin === first.url.origin
       ? thrown
-      : failedElsewhere(thrown, first);
+      : maskCrossOriginError(thrown, first);
   }
 }
 
-/** The body of a response from another origin, whose failures name that server in the detail only. */
+/** Streams a cross-origin response body. Errors name that server only in their detail. */
 async function* redirectedBody(
   response: HttpResponse,
   first: HttpRequest,
@@ -78,11 +86,11 @@ async function* redirectedBody(
   try {
     yield* response.body;
   } catch (thrown) {
-    throw failedElsewhere(thrown, first);
+    throw maskCrossOriginError(thrown, first);
   }
 }
 
-function failedElsewhere(thrown: unknown, first: HttpRequest): unknown {
+function maskCrossOriginError(thrown: unknown, first: HttpRequest): unknown {
   if (!(thrown instanceof LoaderError) || thrown.code === "resolve-cancelled")
     return thrown;
   const outcome =
@@ -99,14 +107,16 @@ function failedElsewhere(thrown: unknown, first: HttpRequest): unknown {
   );
 }
 
-function isToBeFollowed(request: HttpRequest, response: HttpResponse): boolean {
+function shouldFollow(request: HttpRequest, response: HttpResponse): boolean {
   return (
-    REDIRECTS.includes(response.status) &&
+    REDIRECT_STATUSES.includes(response.status) &&
     (request.method === "GET" || request.method === "HEAD")
   );
 }
 
-/** Where a redirect leads, written in the one way that fences see and that is dialled. */
+/**
+ * Returns the redirect target, normalized so that policy checks see the same URL that is requested.
+ */
 function targetOf(from: URL, response: HttpResponse, first: URL): URL {
   const [text, ...others] = response.headers("location");
   if (
@@ -117,7 +127,7 @@ function targetOf(from: URL, response: HttpResponse, first: URL): URL {
     throw withRedirect(
       refuse(
         "answer-invalid",
-        `${hostOf(first)}: HTTP ${response.status} without a location that can be read`,
+        `${hostOf(first)}: HTTP ${response.status} without a valid Location header`,
       ),
       from.origin === first.origin ? null : hostOf(from),
     );
@@ -129,9 +139,13 @@ function targetOf(from: URL, response: HttpResponse, first: URL): URL {
       `${hostOf(first)}: redirect to ${escaped(target.protocol)}`,
     );
   if (target.username !== "" || target.password !== "")
-    throw refused(first, "redirect with a user name or password", target);
+    throw redirectRefusal(
+      first,
+      "redirect with a user name or password",
+      target,
+    );
   if (from.protocol === "https:" && target.protocol === "http:")
-    throw refused(
+    throw redirectRefusal(
       first,
       `redirect from https to http${target.host === from.host ? ": a proxy in front of the server has to set X-Forwarded-Proto" : ""}`,
       target,
@@ -139,7 +153,7 @@ function targetOf(from: URL, response: HttpResponse, first: URL): URL {
   const host = parseHost(target.hostname);
   if (host.kind === "error")
     throw withDetail(
-      refused(first, "redirect to an invalid host", target),
+      redirectRefusal(first, "redirect to an invalid host", target),
       host.message,
     );
   target.hostname = host.value;
@@ -150,16 +164,18 @@ function targetOf(from: URL, response: HttpResponse, first: URL): URL {
 function headersFor(target: URL, request: HttpRequest): HttpRequest["headers"] {
   if (target.origin === request.url.origin) return request.headers;
   return Object.fromEntries(
-    Object.entries(request.headers).filter(([name]) => HARMLESS.includes(name)),
+    Object.entries(request.headers).filter(([name]) =>
+      CROSS_ORIGIN_HEADERS.includes(name),
+    ),
   );
 }
 
-/** Without user info and query, which may be secrets. */
+/** Omits user info and query, which may contain secrets. */
 function locationOf(url: URL): string {
   return escaped(`${url.origin}${url.pathname}`);
 }
 
-function refused(first: URL, reason: string, target: URL): LoaderError {
+function redirectRefusal(first: URL, reason: string, target: URL): LoaderError {
   return withRedirect(
     refuse("redirect-refused", `${hostOf(first)}: ${reason}`),
     locationOf(target),

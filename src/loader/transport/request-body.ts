@@ -9,8 +9,8 @@ const CHUNK_BYTES = 256 * 1024;
 type FileBody = Extract<HttpBody, { kind: "file" }>;
 
 /**
- * A body as undici takes it. A file is opened when it is asked for, and read no further than it is
- * said to be long; the stream fails with LoaderError module-unreadable or module-changed.
+ * Converts a request body for undici. A file is opened lazily and read up to its declared size. Its
+ * stream fails with LoaderError module-unreadable or module-changed.
  */
 export function bodyToSend(
   body: HttpBody | null,
@@ -21,13 +21,13 @@ export function bodyToSend(
 }
 
 async function* chunksOf({ filePath, sizeBytes }: FileBody) {
-  const file = await reading(open(filePath));
+  const file = await mapReadError(open(filePath));
   try {
     for (let offset = 0; offset < sizeBytes;) {
       const buffer = Buffer.allocUnsafe(
         Math.min(CHUNK_BYTES, sizeBytes - offset),
       );
-      const { bytesRead } = await reading(
+      const { bytesRead } = await mapReadError(
         file.read(buffer, 0, buffer.length, offset),
       );
       if (bytesRead === 0) {
@@ -44,7 +44,7 @@ async function* chunksOf({ filePath, sizeBytes }: FileBody) {
   }
 }
 
-async function reading<T>(call: Promise<T>): Promise<T> {
+async function mapReadError<T>(call: Promise<T>): Promise<T> {
   try {
     return await call;
   } catch (cause) {

@@ -3,38 +3,43 @@ import { LoaderError, refuse } from "../error.js";
 import { retryAfterOf } from "./retry-after.js";
 import type { HttpRequest, HttpResponse, Send } from "./transport.js";
 
-/** What repeating needs of the outside world. */
 export interface RetryOptions {
   readonly clock: Clock;
-  /** Waits; throws LoaderError resolve-cancelled when the scope is cancelled. */
+  /** Throws LoaderError resolve-cancelled when the scope is cancelled. */
   readonly sleep: (ms: number, scope: RequestScope) => Promise<void>;
-  /** From 0 to 1, as Math.random. */
+  /** Returns a number from 0 to 1, like Math.random. */
   readonly random: () => number;
-  /** Whether a failure that took long is worth another attempt, too; false by default. */
-  readonly isPatient?: boolean;
+  /** Whether to also retry failures that took 2 s or more. Defaults to false. */
+  readonly retrySlowFailures?: boolean;
 }
 
 const MAX_ATTEMPTS = 3;
-const FIRST_PAUSE_MS = 200;
-/** Whatever the deadline: nobody waits longer for one answer. */
-const MAX_PAUSE_MS = 60_000;
-/** What must be left of the time for an attempt to make sense. */
-const ATTEMPT_MS = 100;
-/** A failure that took this long is no hiccup: who waits should hear of it. */
-const SLOW_MS = 2_000;
-const PASSING_STATUSES = [408, 500, 502, 503, 504];
+const INITIAL_BACKOFF_MS = 200;
+/** Longest delay before a retry, regardless of the deadline. */
+const MAX_BACKOFF_MS = 60_000;
+/** Minimum time that must remain before the deadline for another attempt. */
+const MIN_ATTEMPT_MS = 100;
+/**
+ * A failure that took this long is unlikely to be transient, so it is reported instead of retried.
+ */
+const SLOW_FAILURE_MS = 2_000;
+const RETRYABLE_STATUSES = [408, 500, 502, 503, 504];
 
 type Outcome =
-  | { readonly kind: "answer"; readonly response: HttpResponse }
+  | { readonly kind: "response"; readonly response: HttpResponse }
   | { readonly kind: "failure"; readonly error: unknown };
 
 /**
- * Sends a request again when it failed in a way that may pass: no connection, or a status 408, 429,
- * 500, 502, 503 or 504. Not when it took two seconds to get no answer at all, and not a 429 that does
- * not say how long to wait: a limit that lasts for hours counts each attempt. At most three attempts, never for POST, PATCH and parts of something larger, and never when the pause,
- * or the one that `Retry-After` asks for, does not fit before the scope's deadline. Then the last
- * answer is given back, whatever its status, or the last error thrown.
- * @throws what `send` and `sleep` throw
+ * Retries transient failures: connection errors and HTTP 408, 429, 500, 502, 503 and 504. Makes at
+ * most three attempts, then returns the last response or throws the last error.
+ *
+ * Does not retry:
+ * - POST, PATCH, and requests with `skipRetry`
+ * - a connection error that took 2 s or more
+ * - a 429 without `Retry-After`, because each attempt counts against a rate limit that may last
+ *   hours
+ * - when the backoff or `Retry-After` delay would pass the scope's deadline
+ * @throws any error from `send` or `sleep`
  */
 export function retrying(send: Send, options: RetryOptions): Send {
   return async (request, scope) => {
@@ -42,20 +47,24 @@ export function retrying(send: Send, options: RetryOptions): Send {
       const startedAtMs = options.clock.monotonicMs();
       const outcome = await attemptOnce(send, request, scope);
       const isSlow =
-        options.isPatient !== true &&
+        options.retrySlowFailures !== true &&
         outcome.kind === "failure" &&
-        options.clock.monotonicMs() - startedAtMs >= SLOW_MS;
-      const mayRepeat =
+        options.clock.monotonicMs() - startedAtMs >= SLOW_FAILURE_MS;
+      const mayRetry =
         attempt < MAX_ATTEMPTS &&
-        isRepeatable(request) &&
-        mayPass(outcome) &&
+        isRetryable(request) &&
+        isTransient(outcome) &&
         !isSlow;
-      const pauseMs = pauseAfter(outcome, attempt, options);
-      const leftMs = scope.deadlineAtMs - options.clock.monotonicMs();
-      if (!mayRepeat || pauseMs > MAX_PAUSE_MS || pauseMs + ATTEMPT_MS > leftMs)
+      const delayMs = retryDelayMs(outcome, attempt, options);
+      const remainingMs = scope.deadlineAtMs - options.clock.monotonicMs();
+      if (
+        !mayRetry ||
+        delayMs > MAX_BACKOFF_MS ||
+        delayMs + MIN_ATTEMPT_MS > remainingMs
+      )
         return unwrap(outcome);
-      if (outcome.kind === "answer") await outcome.response.discard();
-      await options.sleep(pauseMs, scope);
+      if (outcome.kind === "response") await outcome.response.discard();
+      await options.sleep(delayMs, scope);
     }
   };
 }
@@ -66,21 +75,21 @@ async function attemptOnce(
   scope: RequestScope,
 ): Promise<Outcome> {
   try {
-    return { kind: "answer", response: await send(request, scope) };
+    return { kind: "response", response: await send(request, scope) };
   } catch (error) {
     return { kind: "failure", error };
   }
 }
 
-function isRepeatable({ isPart, method }: HttpRequest): boolean {
-  return isPart !== true && method !== "POST" && method !== "PATCH";
+function isRetryable({ skipRetry, method }: HttpRequest): boolean {
+  return skipRetry !== true && method !== "POST" && method !== "PATCH";
 }
 
-function mayPass(outcome: Outcome): boolean {
-  if (outcome.kind === "answer") {
+function isTransient(outcome: Outcome): boolean {
+  if (outcome.kind === "response") {
     const { response } = outcome;
     if (response.status === 429) return retryAfterOf(response) !== null;
-    return PASSING_STATUSES.includes(response.status);
+    return RETRYABLE_STATUSES.includes(response.status);
   }
   return (
     outcome.error instanceof LoaderError &&
@@ -88,19 +97,24 @@ function mayPass(outcome: Outcome): boolean {
   );
 }
 
-/** Half of it is chance, so that those who failed together do not come back together. */
-function pauseAfter(
+/**
+ * Exponential backoff with 50% jitter, so that clients that failed together do not retry together.
+ */
+function retryDelayMs(
   outcome: Outcome,
   attempt: number,
   { clock, random }: RetryOptions,
 ): number {
-  const backoffMs = FIRST_PAUSE_MS * 2 ** (attempt - 1) * (0.5 + random() / 2);
-  const asked =
-    outcome.kind === "answer" ? retryAfterOf(outcome.response) : null;
-  if (asked === null) return backoffMs;
-  const askedMs =
-    asked.kind === "delay" ? asked.delayMs : asked.atMs - clock.nowMs();
-  return Math.max(backoffMs, askedMs);
+  const backoffMs =
+    INITIAL_BACKOFF_MS * 2 ** (attempt - 1) * (0.5 + random() / 2);
+  const retryAfter =
+    outcome.kind === "response" ? retryAfterOf(outcome.response) : null;
+  if (retryAfter === null) return backoffMs;
+  const retryAfterMs =
+    retryAfter.kind === "delay"
+      ? retryAfter.delayMs
+      : retryAfter.atMs - clock.nowMs();
+  return Math.max(backoffMs, retryAfterMs);
 }
 
 function unwrap(outcome: Outcome): HttpResponse {
@@ -114,17 +128,20 @@ function unwrap(outcome: Outcome): HttpResponse {
  */
 export function sleep(ms: number, scope: RequestScope): Promise<void> {
   return new Promise((resolve, reject) => {
-    const leave = (): void => {
+    const onCancel = (): void => {
       clearTimeout(timer);
       reject(
-        refuse("resolve-cancelled", "the request ended while it was waiting"),
+        refuse(
+          "resolve-cancelled",
+          "the request was cancelled while waiting to retry",
+        ),
       );
     };
     const timer = setTimeout(() => {
       unsubscribe();
       resolve();
     }, ms);
-    const unsubscribe = scope.onCancel(leave);
-    if (scope.cancelled) leave();
+    const unsubscribe = scope.onCancel(onCancel);
+    if (scope.cancelled) onCancel();
   });
 }

@@ -1,17 +1,17 @@
 import type { HttpResponse } from "./transport.js";
 
-/** How long a server asks to wait. */
+/** A parsed `Retry-After` header. */
 export type RetryAfter =
   | { readonly kind: "delay"; readonly delayMs: number }
-  /** On `Clock.nowMs`. */
+  /** `atMs` is wall-clock time, comparable to `Clock.nowMs`. */
   | { readonly kind: "date"; readonly atMs: number };
 
 const SECONDS = /^[0-9]{1,10}$/u;
-/** RFC 9110's IMF-fixdate; the forms it calls obsolete are not read. */
+/** RFC 9110's IMF-fixdate. The obsolete date formats are not supported. */
 const HTTP_DATE =
   /^[A-Z][a-z]{2}, [0-9]{2} [A-Z][a-z]{2} [0-9]{4} [0-9]{2}:[0-9]{2}:[0-9]{2} GMT$/u;
 
-/** What a response's `Retry-After` says; `null` when there is none, several, or nonsense. */
+/** Parses `Retry-After`. Returns null if the header is missing, repeated or malformed. */
 export function retryAfterOf(response: HttpResponse): RetryAfter | null {
   const [text, ...others] = response.headers("retry-after");
   if (text === undefined || others.length > 0) return null;

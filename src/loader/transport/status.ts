@@ -12,7 +12,7 @@ import type { HttpResponse } from "./transport.js";
 
 const MAX_QUOTED_BYTES = 4 * 1024;
 
-const NAMES: ReadonlyMap<number, string> = new Map([
+const REASON_PHRASES: ReadonlyMap<number, string> = new Map([
   [204, "No Content"],
   [400, "Bad Request"],
   [401, "Unauthorized"],
@@ -30,45 +30,51 @@ const NAMES: ReadonlyMap<number, string> = new Map([
 ]);
 
 /**
- * The error that an answer with an unwanted status is: registry-auth-failed for 401 and 403,
- * module-not-found for 404, registry-unreachable for 408, 429 and 5xx, else registry-refused. Takes
- * at most 4 KiB of the body and throws away the rest; a body that fails is not quoted.
- * @param who what the message begins with, such as the host
- * @param quoteBody what to quote of the body's start in the error's detail, made safe to show; "" = nothing
+ * Converts an unexpected HTTP status to an error: registry-auth-failed for 401 and 403,
+ * module-not-found for 404, registry-unreachable for 408, 429 and 5xx, and registry-refused
+ * otherwise. Reads at most 4 KiB of the body and discards the rest. An unreadable body is not
+ * quoted.
+ * @param prefix the start of the message, such as the host
+ * @param quoteBody returns a sanitized excerpt of the body for the error's detail, or "" for none
  */
-export async function refusalOf(
+export async function statusError(
   response: HttpResponse,
-  who: string,
+  prefix: string,
   quoteBody: (start: Uint8Array) => string,
 ): Promise<LoaderError> {
   const { status } = response;
-  const quote = quoteBody(await startOf(response));
+  const quote = quoteBody(await readBodyStart(response));
   const code = codeOf(status);
-  const name = NAMES.get(status);
-  const reason = `${who}: HTTP ${status}${name === undefined ? "" : ` ${name}`}`;
-  const wait = code === "registry-unreachable" ? waitAskedBy(response) : "";
+  const name = REASON_PHRASES.get(status);
+  const reason = `${prefix}: HTTP ${status}${name === undefined ? "" : ` ${name}`}`;
+  const wait =
+    code === "registry-unreachable" ? describeRetryAfter(response) : "";
   return withDetail(refuse(code, reason), quote, wait);
 }
 
 /**
- * As {@link refusalOf}, for a request to `asked` that may have been redirected. The body of another
- * origin is never quoted: it may be a server that only this machine can reach.
+ * Like {@link statusError}, for a request that may have been redirected. Never quotes a
+ * cross-origin body, because that server may be reachable only from this machine.
  */
 export async function refusalAfterRedirects(
   response: HttpResponse,
-  asked: URL,
+  requestUrl: URL,
   quoteBody: (start: Uint8Array) => string,
 ): Promise<LoaderError> {
-  const who = escaped(asked.host);
-  if (response.url.origin === asked.origin)
-    return await refusalOf(response, who, quoteBody);
+  const prefix = escaped(requestUrl.host);
+  if (response.url.origin === requestUrl.origin)
+    return await statusError(response, prefix, quoteBody);
   return withRedirect(
-    await refusalOf(response, `${who} redirected to another server`, () => ""),
+    await statusError(
+      response,
+      `${prefix} redirected to another server`,
+      () => "",
+    ),
     escaped(response.url.host),
   );
 }
 
-async function startOf(response: HttpResponse): Promise<Uint8Array> {
+async function readBodyStart(response: HttpResponse): Promise<Uint8Array> {
   try {
     return await readStart(response, MAX_QUOTED_BYTES);
   } catch {
@@ -86,10 +92,10 @@ function codeOf(status: number): LoaderErrorCode {
   return "registry-refused";
 }
 
-function waitAskedBy(response: HttpResponse): string {
-  const asked = retryAfterOf(response);
-  if (asked === null) return "";
-  return asked.kind === "delay"
-    ? `Retry-After: ${asked.delayMs / 1_000} s`
-    : `Retry-After: ${new Date(asked.atMs).toISOString()}`;
+function describeRetryAfter(response: HttpResponse): string {
+  const retryAfter = retryAfterOf(response);
+  if (retryAfter === null) return "";
+  return retryAfter.kind === "delay"
+    ? `Retry-After: ${retryAfter.delayMs / 1_000} s`
+    : `Retry-After: ${new Date(retryAfter.atMs).toISOString()}`;
 }

@@ -1,21 +1,20 @@
 import type { RequestScope } from "../../common/ports.js";
 
-/** A request on its way to a server. */
 export interface HttpRequest {
   readonly method: "GET" | "HEAD" | "PATCH" | "POST" | "PUT";
-  /** http or https, without user info and fragment. */
+  /** An http or https URL without user info or fragment. */
   readonly url: URL;
-  /** By lower-case name. */
+  /** Keyed by lower-case name. */
   readonly headers: Readonly<Record<string, string>>;
-  /** `null` = none. Anything here can be sent more than once. */
+  /** A body can be sent more than once. Null if there is none. */
   readonly body: HttpBody | null;
-  /** Whether the answer may take long to read: such ones have connections of their own. */
+  /** Marks a potentially long transfer. Bulk requests use a separate connection pool. */
   readonly isBulk?: boolean;
-  /** Whether it is not repeated by itself, because it is part of something that is repeated as a whole. */
-  readonly isPart?: boolean;
+  /** Disables retries, for a request that belongs to an operation that is retried as a whole. */
+  readonly skipRetry?: boolean;
 }
 
-/** What a request carries; its length is known. */
+/** A request body of known length. */
 export type HttpBody =
   | { readonly kind: "bytes"; readonly bytes: Uint8Array }
   | {
@@ -24,41 +23,44 @@ export type HttpBody =
       readonly sizeBytes: number;
     };
 
-/** An answer whose headers have come. Its body must be read to its end, broken off, or discarded. */
+/**
+ * A response whose headers have arrived. The caller must read the body to its end, stop iterating,
+ * or call `discard`.
+ */
 export interface HttpResponse {
-  /** What was asked in the end, after redirects. */
+  /** The final URL, after redirects. */
   readonly url: URL;
   readonly status: number;
-  /** The values of a header as they came, in order; none = []. */
+  /** Returns a header's values in the order received, or [] if it is absent. */
   headers(lowerCaseName: string): readonly string[];
   /**
-   * Can be read once; breaking off closes the connection. Throws LoaderError registry-unreachable
-   * when the connection fails, stays silent for too long, or the scope's deadline comes, and
-   * resolve-cancelled when the scope is cancelled.
+   * Can be read once; stopping early closes the connection. Throws LoaderError registry-unreachable
+   * on a connection failure, an idle timeout or the scope's deadline, and resolve-cancelled when
+   * the scope is cancelled.
    */
   readonly body: AsyncIterable<Uint8Array>;
-  /** Throws away what was not read. Never rejects. */
+  /** Discards the unread part of the body. Never rejects. */
   discard(): Promise<void>;
 }
 
 /**
- * Sends a request and waits for the headers of its answer, whatever its status, no longer than the
- * scope says; the scope holds for the body, too.
+ * Sends a request and resolves when the response headers arrive, with any status. The scope's
+ * deadline and cancellation apply to both the headers and the body.
  *
- * What it throws is a LoaderError whose message is the reason alone, such as `ghcr.io: no such
- * host (ENOTFOUND)`: it names the server, and whoever asked puts the module's name before it.
+ * An error message names only the server and the reason, such as `ghcr.io: no such host
+ * (ENOTFOUND)`. The caller prepends the module's name.
  * @throws LoaderError registry-unreachable, tls-failed, plain-http-refused, resolve-cancelled,
- *   answer-invalid; module-unreadable, module-changed for the file of a body
+ * answer-invalid; module-unreadable or module-changed for a file body
  */
 export type Send = (
   request: HttpRequest,
   scope: RequestScope,
 ) => Promise<HttpResponse>;
 
-/** The one way out to registries and other servers. */
+/** The HTTP client that all requests to registries and module servers go through. */
 export interface Transport {
-  /** Follows no redirect, repeats nothing, adds no credential. */
+  /** Does not follow redirects, retry or add credentials. */
   readonly send: Send;
-  /** Closes idle connections; requests under way fail. */
+  /** Closes all connections. In-flight requests fail. */
   close(): Promise<void>;
 }

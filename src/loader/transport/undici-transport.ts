@@ -14,9 +14,9 @@ import {
 import { allowsPlainHttp, hostOf, settingFor } from "../reference/host.js";
 import { contentLengthOf } from "./bounded-body.js";
 import { type ExchangeWatch, watchScope } from "./exchange-watch.js";
-import { failureOf } from "./failure.js";
-import { createNames, type Names } from "./lookup.js";
-import { type Proxies, type Proxy, unusableText } from "../../util/proxies.js";
+import { toLoaderError } from "./failure.js";
+import { createNames, type CachingResolver } from "./lookup.js";
+import type { Proxies, Proxy } from "../../util/proxies.js";
 import { bodyToSend } from "./request-body.js";
 import type { HttpRequest, HttpResponse, Transport } from "./transport.js";
 import {
@@ -24,25 +24,33 @@ import {
   proxyConnector,
   proxyRefusal,
   refusalStatus,
+  type Route,
+  withProxyRouting,
 } from "./tunnel.js";
 
-/** Whom the client trusts, and for how long it waits. */
+/** TLS trust, proxy and timeout settings. */
 export interface TransportOptions {
-  /** Hosts that http may be spoken to, each `host` or `host:port` as parseHost writes the host. */
+  /**
+   * Hosts that may be reached over plain HTTP, as `host` or `host:port`, normalized by parseHost.
+   */
   readonly insecureHosts: readonly string[];
-  /** PEM text by `host` or `host:port`: CAs trusted for that host besides Node's and the system's. */
+  /**
+   * PEM text by `host` or `host:port`: CAs trusted for that host in addition to Node's and the
+   * system's.
+   */
   readonly registryCas: ReadonlyMap<string, string>;
   /** For SSL_CERT_FILE, SSL_CERT_DIR and NODE_EXTRA_CA_CERTS. */
   readonly env?: Readonly<Record<string, string | undefined>>;
-  /** What is asked through a proxy; nothing by default. */
+  /** By default, no proxy is used. */
   readonly proxies?: Proxies;
-  /** How long a connected server may say nothing, 30 s by default; exact to a second. */
+  /** How long a connected server may send no data. Defaults to 30 s; the resolution is 1 s. */
   readonly idleTimeoutMs?: number;
-  /** How long a connection may take, with DNS and TLS, 4 s by default; exact to a second. */
+  /** Timeout for connecting, including DNS and TLS. Defaults to 4 s; the resolution is 1 s. */
   readonly connectTimeoutMs?: number;
   /**
-   * How long a connection is kept that nobody uses, even when the server wants it to be longer, 10 s
-   * by default: each costs memory and a handle, and a server may have any number of names.
+   * How long an idle connection stays open, even if the server's Keep-Alive header allows more.
+   * Defaults to 10 s. Each connection costs memory and a file descriptor, and one server can have
+   * any number of hostnames.
    */
   readonly maxUnusedConnectionMs?: number;
 }
@@ -50,37 +58,34 @@ export interface TransportOptions {
 const IDLE_TIMEOUT_MS = 30_000;
 const CONNECT_TIMEOUT_MS = 4_000;
 /**
- * How long one address of a host is tried before the next. With the 250 ms that are Node's default, a
- * server on another continent is not reached, unless its last address happens to be one that works.
+ * How long to try one address of a host before the next. Node's default of 250 ms is too short for
+ * a server on another continent, which is then reached only if its last address works.
  */
 const ADDRESS_TIMEOUT_MS = 1_000;
 const MAX_UNUSED_CONNECTION_MS = 10_000;
 const MAX_HEADER_BYTES = 64 * 1024;
 const MAX_CONNECTIONS_PER_ORIGIN = 16;
-/** A server may send status 1xx as often as it likes, and each starts the wait for headers anew. */
-const MAX_INTERIM_ANSWERS = 8;
-/** What is read of an unwanted body to keep its connection, and how long that may take. */
+/** Limits 1xx responses, because each one restarts the headers timeout. */
+const MAX_INTERIM_RESPONSES = 8;
+/** Limits for draining an unwanted body so that its connection can be reused. */
 const MAX_DISCARDED_BYTES = 64 * 1024;
 const DISCARD_TIMEOUT_MS = 500;
-/** Statuses with which proxies refuse CONNECT itself, or its port. */
-const CONNECT_NOT_ALLOWED = [400, 403, 405, 501];
 
 /**
- * A client of its own over undici: it follows no redirect, reads no proxy variable, keeps no
- * cookie, and asks for, and undoes, no compression. A CA of one host is trusted for that host only.
+ * Creates an isolated undici client. It does not follow redirects, read proxy environment
+ * variables, store cookies, or request or decode compression. A CA configured for a host is trusted
+ * only for that host.
  */
 export function createTransport(
   options: TransportOptions,
   clock: Clock,
 ): Transport {
-  const names = createNames(clock);
+  const resolver = createNames(clock);
   const { env = {}, registryCas } = options;
   // Contexts and agents are created on first use, because loading the CAs is slow.
   const contexts = new Map<string, SecureContext>();
   const agents = new Map<string, Dispatcher>();
   const caIds = new Map([...registryCas.keys()].map((host, id) => [host, id]));
-  /** HTTP origins to which the proxy refuses CONNECT, but forwards requests. */
-  const forwardedOrigins = new Set<string>();
   let isClosed = false;
 
   function trustFor(url: URL): Trust {
@@ -98,12 +103,12 @@ export function createTransport(
   ): Promise<HttpResponse> {
     const { url, isBulk = false } = request;
     if (isClosed)
-      throw failureOf(
+      throw toLoaderError(
         new errors.ClientDestroyedError(),
         hostOf(url),
         "headers",
       );
-    // Each scheme has one proxy. Bulk transfers have their own connections, so that they delay no tag lookup.
+    // Each scheme has one proxy. Bulk transfers have their own connections, so that they cannot delay tag lookups.
     const key = [
       route.kind,
       url.protocol,
@@ -112,7 +117,7 @@ export function createTransport(
     ].join();
     const agent =
       agents.get(key) ??
-      createAgent(options, names.lookup, route, url, trustFor);
+      createAgent(options, resolver.lookup, route, url, trustFor);
     agents.set(key, agent);
     const { hasCustomCa } = trustFor(url);
     return await exchange(
@@ -120,42 +125,11 @@ export function createTransport(
       request,
       scope,
       clock,
-      names,
+      resolver,
     );
   }
 
-  /**
-   * Prefers CONNECT, whose refusal cannot be mistaken for the server's response. Many proxies allow it
-   * only to port 443, and then get the request itself, as from Go and curl.
-   */
-  async function sendHttpByProxy(
-    proxy: Proxy,
-    request: HttpRequest,
-    scope: RequestScope,
-  ): Promise<HttpResponse> {
-    const { origin } = request.url;
-    const forward = () => sendBy({ kind: "forward", proxy }, request, scope);
-    if (forwardedOrigins.has(origin)) return await forward();
-    try {
-      return await sendBy({ kind: "tunnel", proxy }, request, scope);
-    } catch (error) {
-      const cause = error instanceof Error ? error.cause : null;
-      const status = refusalStatus(cause);
-      const mayForward =
-        status === null
-          ? errnoOf(cause) === "UND_ERR_PRX_CONN"
-          : CONNECT_NOT_ALLOWED.includes(status);
-      if (!mayForward) throw error;
-      const response = await forward();
-      if ([status, 405, 501].includes(response.status)) {
-        // The proxy refuses this server altogether, or does not forward requests.
-        await response.discard();
-        throw error;
-      }
-      forwardedOrigins.add(origin);
-      return response;
-    }
-  }
+  const sendRouted = withProxyRouting(sendBy, options.proxies);
 
   return {
     async send(request, scope) {
@@ -170,12 +144,7 @@ export function createTransport(
           `${host}: http is for localhost, 127.0.0.0/8, [::1] and the hosts in --insecure-registry only`,
         );
       }
-      const proxy = proxyFor(url, options.proxies);
-      if (proxy === null)
-        return await sendBy({ kind: "direct", proxy }, request, scope);
-      return url.protocol === "http:"
-        ? await sendHttpByProxy(proxy, request, scope)
-        : await sendBy({ kind: "tunnel", proxy }, request, scope);
+      return await sendRouted(request, scope);
     },
     async close() {
       isClosed = true;
@@ -183,11 +152,6 @@ export function createTransport(
     },
   };
 }
-
-/** A proxy either opens a tunnel with CONNECT, or forwards a plain HTTP request. */
-type Route =
-  | { readonly kind: "direct"; readonly proxy: null }
-  | { readonly kind: "tunnel" | "forward"; readonly proxy: Proxy };
 
 interface Trust {
   /** Absent for plain HTTP. */
@@ -199,21 +163,6 @@ interface Client {
   readonly agent: Dispatcher;
   readonly route: Route;
   readonly hasCustomCa: boolean;
-}
-
-function proxyFor(url: URL, proxies: Proxies | undefined): Proxy | null {
-  const way = proxies?.wayTo(url) ?? { kind: "direct" };
-  switch (way.kind) {
-    case "direct":
-      return null;
-    case "proxy":
-      return way.proxy;
-    case "unusable":
-      throw refuse(
-        "registry-unreachable",
-        `${hostOf(url)}: ${unusableText(way.variable)}`,
-      );
-  }
 }
 
 function createAgent(
@@ -238,7 +187,7 @@ function createAgent(
     lookup,
     timeout: connectTimeoutMs,
     autoSelectFamilyAttemptTimeout: ADDRESS_TIMEOUT_MS,
-    // Else NODE_TLS_REJECT_UNAUTHORIZED=0 would turn verification off.
+    // Explicit, so that NODE_TLS_REJECT_UNAUTHORIZED=0 cannot turn verification off.
     rejectUnauthorized: true,
     ...(secureContext !== undefined && { secureContext }),
   });
@@ -256,49 +205,48 @@ async function exchange(
   request: HttpRequest,
   scope: RequestScope,
   clock: Clock,
-  names: Names,
+  resolver: CachingResolver,
 ): Promise<HttpResponse> {
   const host = hostOf(request.url);
   const { kind, proxy } = route;
-  const who = proxy === null ? host : `${host} through the proxy ${proxy.name}`;
-  const dialled = proxy?.url ?? request.url;
-  const watch = watchScope(scope, clock, who);
+  const label =
+    proxy === null ? host : `${host} through the proxy ${proxy.name}`;
+  const dialUrl = proxy?.url ?? request.url;
+  const watch = watchScope(scope, clock, label);
   try {
     const options = undiciRequest(request, host, watch);
-    const answer = await unlessAborted(
+    const responseData = await unlessAborted(
       agent.request(
-        kind === "forward" ? forwardedBy(proxy, request.url, options) : options,
+        kind === "forward"
+          ? toProxyRequest(proxy, request.url, options)
+          : options,
       ),
       watch.signal,
     );
     watch.phase = "body";
-    const response = toResponse(request.url, answer, watch);
+    const response = toResponse(request.url, responseData, watch);
     if (kind !== "forward" || response.status !== 407) return response;
     await response.discard();
     throw proxyRefusal(response.status, host, proxy);
   } catch (error) {
     watch.stop();
-    const waitsFor = names.waitingFor(dialled.hostname);
+    const waitsFor = resolver.waitingFor(dialUrl.hostname);
     if (waitsFor !== null && errnoOf(error) === "UND_ERR_CONNECT_TIMEOUT")
-      throw unresolved(who, waitsFor, error);
+      throw dnsTimeoutError(label, waitsFor, error);
     const status = refusalStatus(error);
     if (proxy !== null && status !== null)
       throw proxyRefusal(status, host, proxy, error);
-    throw failureOf(error, who, "headers", hasCustomCa);
+    throw toLoaderError(error, label, "headers", hasCustomCa);
   }
 }
 
-function unresolved(
+function dnsTimeoutError(
   host: string,
-  waitsFor: "thread" | "answer",
+  waitsFor: "thread" | "dns",
   cause: unknown,
 ): LoaderError {
-  return waitsFor === "answer"
-    ? refuse(
-        "registry-unreachable",
-        `${host}: the name was not resolved in time`,
-        cause,
-      )
+  return waitsFor === "dns"
+    ? refuse("registry-unreachable", `${host}: the DNS lookup timed out`, cause)
     : refuse(
         "still-resolving",
         `${host}: the DNS lookup is blocked by pending file I/O: check that the --cache-dir volume is responding`,
@@ -311,7 +259,7 @@ type UndiciRequest = Omit<Dispatcher.RequestOptions, "headers"> & {
 };
 
 /** Addresses a request to a proxy, with the target in absolute form. */
-function forwardedBy(
+function toProxyRequest(
   { authorization, url }: Proxy,
   target: URL,
   request: UndiciRequest,
@@ -333,7 +281,7 @@ function undiciRequest(
   host: string,
   watch: ExchangeWatch,
 ): UndiciRequest {
-  let interimAnswers = 0;
+  let interimResponses = 0;
   return {
     method,
     origin: url.origin,
@@ -347,8 +295,8 @@ function undiciRequest(
     body: bodyToSend(body),
     signal: watch.signal,
     onInfo: () => {
-      interimAnswers += 1;
-      if (interimAnswers > MAX_INTERIM_ANSWERS) {
+      interimResponses += 1;
+      if (interimResponses > MAX_INTERIM_RESPONSES) {
         watch.abort(
           refuse(
             "answer-invalid",
@@ -364,20 +312,20 @@ function sizeOf(body: NonNullable<HttpRequest["body"]>): number {
   return body.kind === "file" ? body.sizeBytes : body.bytes.length;
 }
 
-/** Undici looks at the signal when there is a connection only. */
+/** Rejects as soon as the signal aborts. Undici checks the signal only once it has a connection. */
 async function unlessAborted<T>(
   result: Promise<T>,
   signal: AbortSignal,
 ): Promise<T> {
-  let leave = (): void => undefined;
+  let onAbort = (): void => undefined;
   const aborted = new Promise<never>((_, reject) => {
-    leave = () => reject(signal.reason as Error);
-    signal.addEventListener("abort", leave);
+    onAbort = () => reject(signal.reason as Error);
+    signal.addEventListener("abort", onAbort);
   });
   try {
     return await Promise.race([result, aborted]);
   } finally {
-    signal.removeEventListener("abort", leave);
+    signal.removeEventListener("abort", onAbort);
   }
 }
 
@@ -387,7 +335,7 @@ function toResponse(
   watch: ExchangeWatch,
 ): HttpResponse {
   body.once("close", () => watch.stop());
-  // The one who reads the body is told; nobody may be reading it.
+  // Prevent an unhandled error event when the body is unread. A reader still receives the error.
   body.on("error", () => undefined);
   const response = {
     url,
@@ -409,7 +357,7 @@ function toResponse(
           signal: AbortSignal.timeout(DISCARD_TIMEOUT_MS),
         });
       } catch {
-        // It is gone, which is what was wanted.
+        // The body is destroyed either way.
       }
       await untilReusable();
     },
@@ -419,7 +367,7 @@ function toResponse(
 async function* chunksOf(
   body: Readable,
   host: string,
-  announcedBytes: number,
+  declaredBytes: number,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   let readBytes = 0;
   try {
@@ -429,20 +377,20 @@ async function* chunksOf(
     }
     await untilReusable();
   } catch (error) {
-    const failure = failureOf(error, host, "body");
-    if (!isUnreachable(failure) || announcedBytes === 0) throw failure;
-    // A stream that fails keeps to itself what nobody has read yet.
-    const cameBytes = readBytes + body.readableLength;
+    const failure = toLoaderError(error, host, "body");
+    if (!isUnreachable(failure) || declaredBytes === 0) throw failure;
+    // A failed stream never delivers its buffered bytes, so count them here.
+    const receivedBytes = readBytes + body.readableLength;
     throw withDetail(
       failure,
-      `received ${cameBytes} of ${announcedBytes} bytes`,
+      `received ${receivedBytes} of ${declaredBytes} bytes`,
     );
   }
 }
 
 /**
- * Undici takes a connection for free one turn after its answer has ended; whoever asks the next thing
- * before would pay for another connection.
+ * Undici frees a connection one event loop turn after the response ends. A request sent earlier
+ * would open a new connection.
  */
 function untilReusable(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));

@@ -4,28 +4,33 @@ import {
   readStart,
   streamBounded,
 } from "../../../../src/loader/transport/bounded-body.js";
-import { answer } from "./doubles.js";
+import { fakeResponse } from "./doubles.js";
 
 describe("loader/transport/bounded-body", () => {
   it.each([
-    { name: "nothing", chunks: [], maxBytes: 0, want: "" },
+    { name: "an empty body", chunks: [], maxBytes: 0, want: "" },
     {
-      name: "as much as allowed",
+      name: "a body exactly at the limit",
       chunks: ["ab", "cd"],
       maxBytes: 4,
       want: "abcd",
     },
-    { name: "empty pieces", chunks: ["", "ab", ""], maxBytes: 4, want: "ab" },
+    {
+      name: "a body with empty chunks",
+      chunks: ["", "ab", ""],
+      maxBytes: 4,
+      want: "ab",
+    },
   ])("reads $name", async ({ chunks, maxBytes, want }) => {
-    const response = answer({ chunks: chunks.map(bytes) });
+    const response = fakeResponse({ chunks: chunks.map(bytes) });
 
     expect(text(await readBounded(response, maxBytes, "x"))).toBe(want);
   });
 
-  it("reads more than it first has room for", async () => {
+  it("reads a body larger than the initial buffer", async () => {
     const sizes = [1, 65_535, 1, 200_000, 7];
     const chunks = sizes.map((size, at) => new Uint8Array(size).fill(at + 1));
-    const response = answer({ chunks });
+    const response = fakeResponse({ chunks });
 
     const got = await readBounded(response, 1_000_000, "x");
 
@@ -33,8 +38,8 @@ describe("loader/transport/bounded-body", () => {
     expect(got.buffer.byteLength).toBe(got.length);
   });
 
-  it("breaks off a body that is too long, and takes no more of it", async () => {
-    const response = answer({ chunks: ["ab", "cde", "f"].map(bytes) });
+  it("stops reading a body that exceeds the limit", async () => {
+    const response = fakeResponse({ chunks: ["ab", "cde", "f"].map(bytes) });
 
     await expect(
       readBounded(response, 4, "h.test: the token"),
@@ -43,16 +48,16 @@ describe("loader/transport/bounded-body", () => {
       message: "h.test: the token is too large, expected at most 4 bytes",
       detail: "got more",
     });
-    expect(response).toMatchObject({ isBrokenOff: true, taken: 2 });
+    expect(response).toMatchObject({ isAborted: true, chunksRead: 2 });
   });
 
   it.each([
     { lengths: ["5"], want: "got 5 bytes" },
     { lengths: ["1", "5"], want: "got 5 bytes" },
   ])(
-    "does not begin a body announced with $lengths",
+    "rejects without reading when Content-Length is $lengths",
     async ({ lengths, want }) => {
-      const response = answer({
+      const response = fakeResponse({
         headers: { "content-length": lengths },
         chunks: [bytes("a")],
       });
@@ -61,16 +66,16 @@ describe("loader/transport/bounded-body", () => {
         code: "answer-too-large",
         detail: want,
       });
-      expect(response).toMatchObject({ discards: 1, taken: 0 });
+      expect(response).toMatchObject({ discards: 1, chunksRead: 0 });
     },
   );
 
   it.each(["4", "0", "-1", "junk"])(
-    "counts all the same when announced with %s",
+    "enforces the limit on the received bytes when Content-Length is %s",
     async (length) => {
       const headers = { "content-length": [length] };
-      const fitting = answer({ headers, chunks: [bytes("abcd")] });
-      const tooLong = answer({ headers, chunks: [bytes("abcde")] });
+      const fitting = fakeResponse({ headers, chunks: [bytes("abcd")] });
+      const tooLong = fakeResponse({ headers, chunks: [bytes("abcde")] });
 
       expect(text(await readBounded(fitting, 4, "x"))).toBe("abcd");
       await expect(readBounded(tooLong, 4, "x")).rejects.toMatchObject({
@@ -79,8 +84,8 @@ describe("loader/transport/bounded-body", () => {
     },
   );
 
-  it("passes pieces on as they come, and breaks off with its reader", async () => {
-    const response = answer({ chunks: ["ab", "cd", "ef"].map(bytes) });
+  it("streams chunks, and closes the body when the reader stops", async () => {
+    const response = fakeResponse({ chunks: ["ab", "cd", "ef"].map(bytes) });
     const got: string[] = [];
 
     for await (const chunk of streamBounded(response, 6, "x")) {
@@ -89,13 +94,13 @@ describe("loader/transport/bounded-body", () => {
     }
 
     expect(got).toEqual(["ab", "cd"]);
-    expect(response).toMatchObject({ isBrokenOff: true, taken: 2 });
+    expect(response).toMatchObject({ isAborted: true, chunksRead: 2 });
   });
 
-  it("passes on no piece that goes past the bound", async () => {
+  it("does not yield a chunk that exceeds the limit", async () => {
     const got: string[] = [];
     const read = async () => {
-      const response = answer({ chunks: ["ab", "cd"].map(bytes) });
+      const response = fakeResponse({ chunks: ["ab", "cd"].map(bytes) });
       for await (const chunk of streamBounded(response, 3, "x"))
         got.push(text(chunk));
     };
@@ -110,53 +115,56 @@ describe("loader/transport/bounded-body", () => {
       chunks: ["ab", "c"],
       maxBytes: 4,
       want: "abc",
-      isBrokenOff: false,
+      isAborted: false,
     },
     {
-      name: "all of one that just fits",
+      name: "all of a body exactly at the limit",
       chunks: ["ab", "cd"],
       maxBytes: 4,
       want: "abcd",
-      isBrokenOff: false,
+      isAborted: false,
     },
     {
-      name: "the start of a longer one",
+      name: "the start of a body over the limit",
       chunks: ["ab", "cdef", "g"],
       maxBytes: 4,
       want: "abcd",
-      isBrokenOff: true,
+      isAborted: true,
     },
-  ])("starts with $name", async ({ chunks, maxBytes, want, isBrokenOff }) => {
-    const response = answer({
-      headers: { "content-length": ["1000"] },
-      chunks: chunks.map(bytes),
-    });
+  ])(
+    "readStart returns $name",
+    async ({ chunks, maxBytes, want, isAborted }) => {
+      const response = fakeResponse({
+        headers: { "content-length": ["1000"] },
+        chunks: chunks.map(bytes),
+      });
 
-    expect(text(await readStart(response, maxBytes))).toBe(want);
-    expect(response.isBrokenOff).toBe(isBrokenOff);
-  });
+      expect(text(await readStart(response, maxBytes))).toBe(want);
+      expect(response.isAborted).toBe(isAborted);
+    },
+  );
 
-  describe("of small pieces", () => {
+  describe("limit on small chunks", () => {
     const ones = (count: number) =>
       Array.from({ length: count }, () => bytes("a"));
 
     it.each([
-      { name: "one byte each", chunks: ones(10_100), wantTaken: 10_040 },
-      // The first piece allows for 100 more.
+      { name: "one byte each", chunks: ones(10_100), wantChunksRead: 10_040 },
+      // The large chunk raises the limit by 100 chunks.
       {
         name: "one byte each after a large one",
         chunks: [new Uint8Array(25_600), ...ones(10_200)],
-        wantTaken: 10_140,
+        wantChunksRead: 10_140,
       },
       {
-        name: "nothing",
+        name: "empty chunks",
         chunks: Array.from({ length: 10_100 }, () => bytes("")),
-        wantTaken: 10_001,
+        wantChunksRead: 10_001,
       },
     ])(
-      "breaks off a body of too many: $name",
-      async ({ chunks, wantTaken }) => {
-        const response = answer({ chunks });
+      "rejects a body with too many chunks: $name",
+      async ({ chunks, wantChunksRead }) => {
+        const response = fakeResponse({ chunks });
 
         await expect(
           readBounded(response, 1_000_000, "h.test: the manifest"),
@@ -165,8 +173,8 @@ describe("loader/transport/bounded-body", () => {
           message: "h.test: the manifest arrives in chunks that are too small",
         });
         expect(response).toMatchObject({
-          isBrokenOff: true,
-          taken: wantTaken,
+          isAborted: true,
+          chunksRead: wantChunksRead,
         });
       },
     );
@@ -177,11 +185,11 @@ describe("loader/transport/bounded-body", () => {
         name: "13 bytes each",
         chunks: Array.from({ length: 10_082 }, () => bytes("a".repeat(13))),
       },
-      { name: "as many as are allowed", chunks: ones(10_039) },
-    ])("reads 128 KiB of few enough: $name", async ({ chunks }) => {
+      { name: "exactly at the chunk limit", chunks: ones(10_039) },
+    ])("reads 128 KiB within the chunk limit: $name", async ({ chunks }) => {
       const length = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
       const rest = new Uint8Array(128 * 1024 - length).fill(97);
-      const response = answer({ chunks: [...chunks, rest] });
+      const response = fakeResponse({ chunks: [...chunks, rest] });
 
       const got = await readBounded(response, 128 * 1024, "x");
 
@@ -189,9 +197,9 @@ describe("loader/transport/bounded-body", () => {
     });
   });
 
-  it("throws what the body throws", async () => {
+  it("propagates an error from reading the body", async () => {
     const failure = new Error("reset");
-    const broken = () => answer({ chunks: [bytes("a")], failure });
+    const broken = () => fakeResponse({ chunks: [bytes("a")], failure });
 
     await expect(readBounded(broken(), 4, "x")).rejects.toBe(failure);
     await expect(readStart(broken(), 4)).rejects.toBe(failure);

@@ -3,19 +3,22 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 
-/** PEM texts. */
+/** A PEM-encoded certificate and key. */
 export interface KeyPair {
   readonly cert: string;
   readonly key: string;
 }
 
-/** Makes certificate authorities, and certificates of theirs. */
+/** Creates CAs and the certificates that they issue. */
 export interface CertificateAuthorities {
-  /** The certificate of a new authority. */
+  /** Creates a CA and returns its certificate. */
   authority(name: string, issuer?: string): string;
-  /** An expired certificate with the name and key of an authority, or with the key of the latest leaf. */
+  /**
+   * Returns an expired certificate with the name and key of a CA, or of the latest leaf if `name`
+   * is null.
+   */
   expired(name: string | null, issuer: string): string;
-  /** @param altNames as OpenSSL writes them: `DNS:localhost,IP:127.0.0.1` */
+  /** @param altNames in OpenSSL syntax: `DNS:localhost,IP:127.0.0.1` */
   leaf(options: { authority: string; altNames: string }): KeyPair;
   remove(): void;
 }

@@ -6,16 +6,16 @@ import type {
 import type { RequestScope } from "../../../../src/common/ports.js";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
 
-/** An answer that says what was done with it. */
+/** A response that records how its body was consumed. */
 export interface FakeResponse extends HttpResponse {
   readonly discards: number;
-  /** Chunks that were taken from the body. */
-  readonly taken: number;
-  /** The body was left before its end. */
-  readonly isBrokenOff: boolean;
+  /** Number of chunks read from the body. */
+  readonly chunksRead: number;
+  /** Whether the reader stopped before the end of the body. */
+  readonly isAborted: boolean;
 }
 
-export function answer(
+export function fakeResponse(
   options: {
     status?: number;
     headers?: Readonly<Record<string, readonly string[]>>;
@@ -25,19 +25,19 @@ export function answer(
   } = {},
 ): FakeResponse {
   const { status = 200, headers = {}, chunks = [], failure } = options;
-  const state = { discards: 0, taken: 0, isBrokenOff: false };
+  const state = { discards: 0, chunksRead: 0, isAborted: false };
 
   async function* body() {
     let isAtEnd = false;
     try {
       for (const chunk of chunks) {
-        state.taken += 1;
+        state.chunksRead += 1;
         yield chunk;
       }
       isAtEnd = true;
       if (failure !== undefined) throw failure;
     } finally {
-      state.isBrokenOff = !isAtEnd;
+      state.isAborted = !isAtEnd;
     }
   }
 
@@ -53,16 +53,17 @@ export function answer(
   });
 }
 
-/** Answers with what it was given, one after the other, and remembers what it was asked. */
-export function scripted(
+/** A fake `Send` that returns or throws the script's entries in order, and records the requests. */
+export function scriptedSend(
   ...script: readonly (HttpResponse | Error)[]
 ): Send & { readonly requests: HttpRequest[] } {
-  const left = [...script];
+  const remaining = [...script];
   const requests: HttpRequest[] = [];
   const send: Send = (request) => {
     requests.push(request);
-    const next = left.shift();
-    if (next === undefined) throw new Error("there was one request too many");
+    const next = remaining.shift();
+    if (next === undefined)
+      throw new Error("unexpected request: the script is exhausted");
     return next instanceof Error ? Promise.reject(next) : Promise.resolve(next);
   };
   return Object.assign(send, { requests });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { LoaderError, textWithDetail } from "../../../../src/loader/error.js";
-import { failureOf } from "../../../../src/loader/transport/failure.js";
+import { toLoaderError } from "../../../../src/loader/transport/failure.js";
 
 const UNTRUSTED =
   "the TLS certificate does not verify, --registry-ca names a CA to trust for this host";
@@ -76,7 +76,7 @@ describe("loader/transport/failure", () => {
       want: "TLS failed",
     },
     { name: "EPROTO", code: "tls-failed", want: "TLS failed" },
-    // These say nothing about the server, so no cache makes up for them.
+    // Local failures are not outages, so they must not allow stale cached data.
     ...["EMFILE", "ENFILE", "EADDRNOTAVAIL", "ENOBUFS", "ENOMEM"].map(
       (name) => ({
         name,
@@ -84,7 +84,7 @@ describe("loader/transport/failure", () => {
         want: "out of file descriptors",
       }),
     ),
-    // Nothing that is not known makes caches step in.
+    // Unknown errors must not allow stale cached data either.
     {
       name: "ERR_NEW_THING",
       code: "answer-invalid",
@@ -95,10 +95,10 @@ describe("loader/transport/failure", () => {
       code: "answer-invalid",
       want: "the response is not valid HTTP",
     },
-  ])("$name is $code", ({ name, code, want }) => {
+  ])("maps $name to $code", ({ name, code, want }) => {
     const error = Object.assign(new Error("hunter2"), { code: name });
 
-    const failure = failureOf(error, "h.test", "headers");
+    const failure = toLoaderError(error, "h.test", "headers");
 
     expect(failure).toMatchObject({ code, cause: error });
     expect(textWithDetail(failure)).toBe(`h.test: ${want} (${name})`);
@@ -108,10 +108,10 @@ describe("loader/transport/failure", () => {
     "ERR_SSL_WRONG_VERSION_NUMBER",
     "ERR_SSL_PACKET_LENGTH_TOO_LONG",
     "ERR_SSL_HTTP_REQUEST",
-  ])("names the flag for plain HTTP with %s", (name) => {
+  ])("suggests --insecure-registry for %s", (name) => {
     const error = Object.assign(new Error("hunter2"), { code: name });
 
-    expect(failureOf(error, "h.test", "headers")).toMatchObject({
+    expect(toLoaderError(error, "h.test", "headers")).toMatchObject({
       code: "tls-failed",
       message: `h.test: TLS failed (${name}): if it serves plain HTTP, add it to --insecure-registry`,
     });
@@ -121,16 +121,16 @@ describe("loader/transport/failure", () => {
     { thrown: new TypeError("hunter2"), want: "TypeError" },
     { thrown: Object.assign(new Error("hunter2"), { code: 7 }), want: "Error" },
     { thrown: "hunter2", want: "unknown error" },
-  ])("shows nothing of $thrown", ({ thrown, want }) => {
-    expect(failureOf(thrown, "h.test", "body")).toMatchObject({
+  ])("does not reveal the message of $thrown", ({ thrown, want }) => {
+    expect(toLoaderError(thrown, "h.test", "body")).toMatchObject({
       code: "answer-invalid",
       message: `h.test: the response is not valid HTTP (${want})`,
     });
   });
 
-  it("leaves a LoaderError as it is", () => {
+  it("returns a LoaderError unchanged", () => {
     const error = new LoaderError("module-changed", "x");
 
-    expect(failureOf(error, "h.test", "headers")).toBe(error);
+    expect(toLoaderError(error, "h.test", "headers")).toBe(error);
   });
 });

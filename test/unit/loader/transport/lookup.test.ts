@@ -8,20 +8,24 @@ const ONE = [{ address: "192.0.2.1", family: 4 }];
 const TWO = [...ONE, { address: "2001:db8::2", family: 6 }];
 
 describe("loader/transport/lookup", () => {
-  it("gives all addresses, or the first one, as it is asked", async () => {
-    const { ask } = lookups(() => Promise.resolve(TWO));
+  it("returns all addresses or only the first, depending on `all`", async () => {
+    const { resolveHost } = scriptedLookups(() => Promise.resolve(TWO));
 
-    expect(await ask("h.test")).toEqual(TWO);
-    expect(await ask("h.test", false)).toEqual(ONE);
+    expect(await resolveHost("h.test")).toEqual(TWO);
+    expect(await resolveHost("h.test", false)).toEqual(ONE);
   });
 
-  it("gives why there are none", async () => {
-    const { ask } = lookups(() => Promise.reject(failure("ENOTFOUND")));
+  it("propagates a lookup error", async () => {
+    const { resolveHost } = scriptedLookups(() =>
+      Promise.reject(failure("ENOTFOUND")),
+    );
 
-    await expect(ask("h.test")).rejects.toMatchObject({ code: "ENOTFOUND" });
+    await expect(resolveHost("h.test")).rejects.toMatchObject({
+      code: "ENOTFOUND",
+    });
   });
 
-  it("really asks the system", async () => {
+  it("uses the system resolver by default", async () => {
     const { lookup } = createNames(handClock());
 
     const address = await new Promise((resolve) => {
@@ -31,73 +35,80 @@ describe("loader/transport/lookup", () => {
     expect(address).toBe("127.0.0.1");
   });
 
-  it("looks a name up once for all who ask at once", async () => {
-    const { ask, asked, answer } = held();
+  it("shares one lookup between concurrent callers", async () => {
+    const { resolveHost, queried, complete } = manualLookups();
 
-    const both = Promise.all([ask("h.test"), ask("h.test")]);
-    await answer("h.test", ONE);
+    const both = Promise.all([resolveHost("h.test"), resolveHost("h.test")]);
+    await complete("h.test", ONE);
 
     expect(await both).toEqual([ONE, ONE]);
-    expect(asked).toEqual(["h.test"]);
+    expect(queried).toEqual(["h.test"]);
   });
 
-  it("leaves a name that was found quickly to wait for no other one", async () => {
-    const { ask, asked, answer } = held();
-    const first = ask("good.test");
-    await answer("good.test", ONE);
+  it("does not queue a host that resolved quickly behind slow lookups", async () => {
+    const { resolveHost, queried, complete } = manualLookups();
+    const first = resolveHost("good.test");
+    await complete("good.test", ONE);
     await first;
-    const slow = ["a", "b", "c"].map((name) => ask(`${name}.evil.test`));
+    const slow = ["a", "b", "c"].map((name) =>
+      resolveHost(`${name}.evil.test`),
+    );
 
-    const again = ask("good.test");
-    await answer("good.test", TWO);
+    const again = resolveHost("good.test");
+    await complete("good.test", TWO);
 
     expect(await again).toEqual(TWO);
-    expect(asked.toSorted()).toEqual(["a.evil.test", "good.test", "good.test"]);
-    for (const name of ["a", "b", "c"]) await answer(`${name}.evil.test`, ONE);
+    expect(queried.toSorted()).toEqual([
+      "a.evil.test",
+      "good.test",
+      "good.test",
+    ]);
+    for (const name of ["a", "b", "c"])
+      await complete(`${name}.evil.test`, ONE);
     await Promise.all(slow);
   });
 
-  it("lets a name that took long wait again", async () => {
-    const { ask, asked, answer, clock } = held();
-    const first = ask("h.test");
-    await vi.waitFor(() => expect(asked).toHaveLength(1));
+  it("queues a host whose last lookup was slow", async () => {
+    const { resolveHost, queried, complete, clock } = manualLookups();
+    const first = resolveHost("h.test");
+    await vi.waitFor(() => expect(queried).toHaveLength(1));
     clock.advance(1_000);
-    await answer("h.test", ONE);
+    await complete("h.test", ONE);
     await first;
-    const slow = ask("a.evil.test");
+    const slow = resolveHost("a.evil.test");
 
-    const again = ask("h.test");
+    const again = resolveHost("h.test");
 
-    await vi.waitFor(() => expect(asked).toHaveLength(2));
+    await vi.waitFor(() => expect(queried).toHaveLength(2));
     await new Promise((resolve) => setImmediate(resolve));
-    expect(asked).toEqual(["h.test", "a.evil.test"]);
-    await answer("a.evil.test", ONE);
+    expect(queried).toEqual(["h.test", "a.evil.test"]);
+    await complete("a.evil.test", ONE);
     await slow;
-    await answer("h.test", ONE);
+    await complete("h.test", ONE);
     await again;
   });
 
-  it("looks up nothing for somebody who has gone", async () => {
-    const { ask, asked, answer, clock } = held();
-    const slow = ask("a.evil.test");
-    const late = expect(ask("h.test")).rejects.toMatchObject({
+  it("drops a lookup that was queued for more than 4 s", async () => {
+    const { resolveHost, queried, complete, clock } = manualLookups();
+    const slow = resolveHost("a.evil.test");
+    const late = expect(resolveHost("h.test")).rejects.toMatchObject({
       code: "EAI_AGAIN",
     });
-    await vi.waitFor(() => expect(asked).toHaveLength(1));
+    await vi.waitFor(() => expect(queried).toHaveLength(1));
     clock.advance(4_001);
 
-    await answer("a.evil.test", ONE);
+    await complete("a.evil.test", ONE);
 
     await slow;
     await late;
-    expect(asked).toEqual(["a.evil.test"]);
+    expect(queried).toEqual(["a.evil.test"]);
   });
 
-  describe("of a host that was found in the last ten minutes", () => {
-    it("gives what it was when there is no answer in half a second", async () => {
-      const { ask, answer, clock } = held();
-      const first = ask("h.test");
-      await answer("h.test", ONE);
+  describe("for a host resolved in the last ten minutes", () => {
+    it("returns the cached addresses when DNS takes more than 500 ms", async () => {
+      const { resolveHost, complete, clock } = manualLookups();
+      const first = resolveHost("h.test");
+      await complete("h.test", ONE);
       await first;
       clock.advance(599_999);
 
@@ -105,80 +116,86 @@ describe("loader/transport/lookup", () => {
       onTestFinished(() => void vi.useRealTimers());
       const resolved = vi.fn();
 
-      void ask("h.test").then(resolved);
+      void resolveHost("h.test").then(resolved);
 
       await vi.advanceTimersByTimeAsync(499);
       expect(resolved).not.toHaveBeenCalled();
       await vi.advanceTimersByTimeAsync(1);
       expect(resolved).toHaveBeenCalledWith(ONE);
-      // What comes late is no second answer to who asked, and news to the next one.
-      await answer("h.test", TWO);
+      // The late response only updates the cache for the next caller.
+      await complete("h.test", TWO);
       await new Promise((resolve) => setImmediate(resolve));
-      const next = ask("h.test");
+      const next = resolveHost("h.test");
       await vi.advanceTimersByTimeAsync(500);
       expect(await next).toEqual(TWO);
     });
 
-    it("gives what it was when nobody can tell", async () => {
-      const { ask } = lookups(
+    it("returns the cached addresses on EAI_AGAIN", async () => {
+      const { resolveHost } = scriptedLookups(
         () => Promise.resolve(ONE),
         () => Promise.reject(failure("EAI_AGAIN")),
       );
-      await ask("h.test");
+      await resolveHost("h.test");
 
-      expect(await ask("h.test")).toEqual(ONE);
+      expect(await resolveHost("h.test")).toEqual(ONE);
     });
 
-    it("believes that it is gone", async () => {
-      const { ask } = lookups(
+    it("evicts the cached addresses on ENOTFOUND", async () => {
+      const { resolveHost } = scriptedLookups(
         () => Promise.resolve(ONE),
         () => Promise.reject(failure("ENOTFOUND")),
         () => Promise.reject(failure("EAI_AGAIN")),
       );
-      await ask("h.test");
+      await resolveHost("h.test");
 
-      await expect(ask("h.test")).rejects.toMatchObject({ code: "ENOTFOUND" });
-      await expect(ask("h.test")).rejects.toMatchObject({ code: "EAI_AGAIN" });
+      await expect(resolveHost("h.test")).rejects.toMatchObject({
+        code: "ENOTFOUND",
+      });
+      await expect(resolveHost("h.test")).rejects.toMatchObject({
+        code: "EAI_AGAIN",
+      });
     });
   });
 
-  it("forgets where a host was ten minutes ago", async () => {
-    const { ask, clock } = lookups(
+  it("does not use cached addresses that are ten minutes old", async () => {
+    const { resolveHost, clock } = scriptedLookups(
       () => Promise.resolve(ONE),
       () => Promise.reject(failure("EAI_AGAIN")),
     );
-    await ask("h.test");
+    await resolveHost("h.test");
     clock.advance(600_000);
 
-    await expect(ask("h.test")).rejects.toMatchObject({ code: "EAI_AGAIN" });
+    await expect(resolveHost("h.test")).rejects.toMatchObject({
+      code: "EAI_AGAIN",
+    });
   });
 });
 
 type Find = () => Promise<readonly LookupAddress[]>;
 
-/** @param script what each look-up does, in order; the last one also what all after it do */
-function lookups(...script: readonly Find[]) {
+/** @param script the result of each lookup, in order; the last entry repeats */
+function scriptedLookups(...script: readonly Find[]) {
   let calls = 0;
-  return asking(() => {
+  return setUpResolver(() => {
     const find = script[Math.min(calls, script.length - 1)];
     calls += 1;
     return find === undefined ? Promise.resolve([]) : find();
   });
 }
 
-/** Look-ups that take as long as the test wants. */
-function held() {
-  const asked: string[] = [];
+/** Lookups that stay pending until the test completes them. */
+function manualLookups() {
+  const queried: string[] = [];
   const waiting = new Map<string, (found: readonly LookupAddress[]) => void>();
-  const lookup = asking((host) => {
-    asked.push(host);
+  const lookup = setUpResolver((host) => {
+    queried.push(host);
     return new Promise((resolve) => waiting.set(host, resolve));
   });
   return {
     ...lookup,
-    asked,
-    /** Ends the look-up of a name, which begins a moment after it was asked for. */
-    answer: async (host: string, found: readonly LookupAddress[]) => {
+    queried,
+    /** Waits until the lookup of `host` has started, then completes it. */
+    complete: async (host: string, found: readonly LookupAddress[]) => {
       await vi.waitFor(() => expect([...waiting.keys()]).toContain(host));
       waiting.get(host)?.(found);
       waiting.delete(host);
@@ -186,10 +203,12 @@ function held() {
   };
 }
 
-function asking(find: (host: string) => Promise<readonly LookupAddress[]>) {
+function setUpResolver(
+  find: (host: string) => Promise<readonly LookupAddress[]>,
+) {
   const clock = handClock();
   const { lookup } = createNames(clock, find, createDnsQueues().registry);
-  const ask = (host: string, all = true): Promise<LookupAddress[]> =>
+  const resolveHost = (host: string, all = true): Promise<LookupAddress[]> =>
     new Promise((resolve, reject) => {
       lookup(host, { all }, (error, found, family) => {
         if (error !== null) reject(error);
@@ -198,7 +217,7 @@ function asking(find: (host: string) => Promise<readonly LookupAddress[]>) {
         else resolve(found);
       });
     });
-  return { ask, clock };
+  return { resolveHost, clock };
 }
 
 function failure(code: string): Error {

@@ -17,7 +17,7 @@ import {
 } from "../../../../src/loader/error.js";
 import { following } from "../../../../src/loader/transport/redirects.js";
 import type { HttpResponse } from "../../../../src/loader/transport/transport.js";
-import { answer, endless, get, scripted } from "./doubles.js";
+import { fakeResponse, endless, get, scriptedSend } from "./doubles.js";
 import type { Reaction } from "../../../support/registry-exchange.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import { pinned } from "../loading.js";
@@ -36,7 +36,7 @@ const HEADERS = {
   "user-agent": "t",
   "x-token": "hunter2",
 };
-const HARMLESS = {
+const CROSS_ORIGIN_HEADERS = {
   accept: "a/b",
   "accept-encoding": "identity",
   "if-none-match": '"x"',
@@ -47,8 +47,8 @@ const HARMLESS = {
 describe("loader/transport/redirects", () => {
   it.each([301, 302, 303, 307, 308])("follows %d", async (status) => {
     const moved = redirect("https://other.test/b?sig=hunter2", status);
-    const last = answer();
-    const send = scripted(moved, last);
+    const last = fakeResponse();
+    const send = scriptedSend(moved, last);
 
     const got = await following(send, admitAll)(
       get("https://h.test/a"),
@@ -65,7 +65,7 @@ describe("loader/transport/redirects", () => {
     async (status) => {
       const first = redirect("https://other.test/", status);
 
-      const got = await following(scripted(first), admitAll)(
+      const got = await following(scriptedSend(first), admitAll)(
         get("https://h.test/"),
         endless(),
       );
@@ -75,8 +75,8 @@ describe("loader/transport/redirects", () => {
     },
   );
 
-  it("follows for HEAD, and asks with HEAD again", async () => {
-    const send = scripted(redirect("/b", 303), answer());
+  it("follows a HEAD redirect with HEAD", async () => {
+    const send = scriptedSend(redirect("/b", 303), fakeResponse());
 
     await following(send, admitAll)(
       get("https://h.test/a", { method: "HEAD" }),
@@ -87,11 +87,11 @@ describe("loader/transport/redirects", () => {
   });
 
   it.each(["POST", "PUT", "PATCH"] as const)(
-    "gives the redirect of a %s back",
+    "returns the redirect of a %s to the caller",
     async (method) => {
       const first = redirect("https://h.test/b");
 
-      const got = await following(scripted(first), admitAll)(
+      const got = await following(scriptedSend(first), admitAll)(
         get("https://h.test/a", { method }),
         endless(),
       );
@@ -111,7 +111,7 @@ describe("loader/transport/redirects", () => {
     },
     { location: "\\\\other.test\\b", want: "https://other.test/b" },
   ])("resolves $location", async ({ location, want }) => {
-    const send = scripted(redirect(location), answer());
+    const send = scriptedSend(redirect(location), fakeResponse());
     const admitted: string[] = [];
     const follow = following(send, (url) => {
       admitted.push(url.href);
@@ -129,11 +129,23 @@ describe("loader/transport/redirects", () => {
 
   it.each([
     { name: "the same origin", to: "https://h.test:443/b", want: HEADERS },
-    { name: "another host", to: "https://other.test/b", want: HARMLESS },
-    { name: "a host below", to: "https://a.h.test/b", want: HARMLESS },
-    { name: "another port", to: "https://h.test:444/b", want: HARMLESS },
-  ])("sends to $name what may go there", async ({ to, want }) => {
-    const send = scripted(redirect(to), answer());
+    {
+      name: "another host",
+      to: "https://other.test/b",
+      want: CROSS_ORIGIN_HEADERS,
+    },
+    {
+      name: "a subdomain",
+      to: "https://a.h.test/b",
+      want: CROSS_ORIGIN_HEADERS,
+    },
+    {
+      name: "another port",
+      to: "https://h.test:444/b",
+      want: CROSS_ORIGIN_HEADERS,
+    },
+  ])("forwards only the headers allowed for $name", async ({ to, want }) => {
+    const send = scriptedSend(redirect(to), fakeResponse());
 
     await following(send, admitAll)(
       get("https://h.test/a", { headers: HEADERS }),
@@ -143,22 +155,22 @@ describe("loader/transport/redirects", () => {
     expect(send.requests[1]?.headers).toEqual(want);
   });
 
-  it("takes another scheme for another origin", async () => {
-    const send = scripted(redirect("https://h.test/b"), answer());
+  it("treats another scheme as another origin", async () => {
+    const send = scriptedSend(redirect("https://h.test/b"), fakeResponse());
 
     await following(send, admitAll)(
       get("http://h.test/a", { headers: HEADERS }),
       endless(),
     );
 
-    expect(send.requests[1]?.headers).toEqual(HARMLESS);
+    expect(send.requests[1]?.headers).toEqual(CROSS_ORIGIN_HEADERS);
   });
 
-  it("does not take up a credential again on the way back", async () => {
-    const send = scripted(
+  it("does not restore credentials when redirected back to the first origin", async () => {
+    const send = scriptedSend(
       redirect("https://other.test/"),
       redirect("https://h.test/b"),
-      answer(),
+      fakeResponse(),
     );
 
     await following(send, admitAll)(
@@ -167,15 +179,15 @@ describe("loader/transport/redirects", () => {
     );
 
     expect(send.requests[2]).toEqual(
-      get("https://h.test/b", { headers: HARMLESS }),
+      get("https://h.test/b", { headers: CROSS_ORIGIN_HEADERS }),
     );
   });
 
-  it("follows five redirects and no sixth, of a URL to itself, too", async () => {
+  it("follows at most five redirects, even to the same URL", async () => {
     const loop = () => redirect("https://h.test/a?hunter2");
-    const last = answer();
-    const five = scripted(loop(), loop(), loop(), loop(), loop(), last);
-    const six = scripted(loop(), loop(), loop(), loop(), loop(), loop());
+    const last = fakeResponse();
+    const five = scriptedSend(loop(), loop(), loop(), loop(), loop(), last);
+    const six = scriptedSend(loop(), loop(), loop(), loop(), loop(), loop());
     const admitted: URL[] = [];
     const admit = (url: URL) => {
       admitted.push(url);
@@ -196,8 +208,11 @@ describe("loader/transport/redirects", () => {
     expect(admitted).toHaveLength(10);
   });
 
-  it("asks for the spelling that was admitted", async () => {
-    const send = scripted(redirect("https://ok.test/s%65cret"), answer());
+  it("requests the normalized URL that `admit` returns", async () => {
+    const send = scriptedSend(
+      redirect("https://ok.test/s%65cret"),
+      fakeResponse(),
+    );
     const follow = following(send, () => new URL("https://ok.test/secret"));
 
     await follow(get("https://h.test/a"), endless());
@@ -205,9 +220,9 @@ describe("loader/transport/redirects", () => {
     expect(send.requests.at(-1)?.url.href).toBe("https://ok.test/secret");
   });
 
-  it("asks about each hop before it sends anything there", async () => {
+  it("calls `admit` for each hop before sending to it", async () => {
     const moved = redirect("https://bad.test/");
-    const send = scripted(redirect("https://ok.test/"), moved);
+    const send = scriptedSend(redirect("https://ok.test/"), moved);
     const refusal = new Error("refused");
     const follow = following(send, (url) =>
       url.hostname === "bad.test"
@@ -250,7 +265,7 @@ describe("loader/transport/redirects", () => {
     const admitted: URL[] = [];
 
     const error = await failureOf(
-      following(scripted(moved), (url) => {
+      following(scriptedSend(moved), (url) => {
         admitted.push(url);
         return undefined;
       })(get("https://h.test/a"), endless()),
@@ -263,25 +278,31 @@ describe("loader/transport/redirects", () => {
   });
 
   it.each([
-    { name: "none", locations: [] },
-    { name: "two", locations: ["/a", "/a"] },
-    { name: "one that does not parse", locations: ["https://[bad/"] },
-  ])("takes a redirect with $name for no answer", async ({ locations }) => {
-    const moved = answer({ status: 302, headers: { location: locations } });
+    { name: "no Location header", locations: [] },
+    { name: "two Location headers", locations: ["/a", "/a"] },
+    { name: "a malformed Location header", locations: ["https://[bad/"] },
+  ])("rejects a redirect with $name", async ({ locations }) => {
+    const moved = fakeResponse({
+      status: 302,
+      headers: { location: locations },
+    });
 
     await expect(
-      following(scripted(moved), admitAll)(get("https://h.test/a"), endless()),
+      following(scriptedSend(moved), admitAll)(
+        get("https://h.test/a"),
+        endless(),
+      ),
     ).rejects.toMatchObject({
       code: "answer-invalid",
-      message: "h.test: HTTP 302 without a location that can be read",
+      message: "h.test: HTTP 302 without a valid Location header",
     });
     expect(moved.discards).toBe(1);
   });
 
-  it("passes the scope on", async () => {
+  it("forwards the scope", async () => {
     const scope = endless();
     const scopes: unknown[] = [];
-    const send = scripted(redirect("/b"), answer());
+    const send = scriptedSend(redirect("/b"), fakeResponse());
 
     await following((request, given) => {
       scopes.push(given);
@@ -291,7 +312,7 @@ describe("loader/transport/redirects", () => {
     expect(scopes).toEqual([scope, scope]);
   });
 
-  describe("when a server gives no answer", () => {
+  describe("when a request in the chain fails", () => {
     const failures: readonly [LoaderErrorCode, string][] = [
       ["registry-unreachable", "in.test: connection refused (ECONNREFUSED)"],
       ["tls-failed", "in.test: TLS failed (EPROTO)"],
@@ -302,7 +323,7 @@ describe("loader/transport/redirects", () => {
       "describes the failure of a redirect target in the detail only: %s",
       async (code, text) => {
         const failure = new LoaderError(code, text);
-        const send = scripted(
+        const send = scriptedSend(
           redirect("https://in.test:81/x?sig=hunter2"),
           failure,
         );
@@ -319,40 +340,43 @@ describe("loader/transport/redirects", () => {
       },
     );
 
-    it("tells of the one that was asked what there is to tell", async () => {
+    it("rethrows a failure of the original server unchanged", async () => {
       const failure = new LoaderError("registry-unreachable", "h.test: reset");
-      const ask = (...script: readonly (HttpResponse | Error)[]) =>
-        following(scripted(...script), admitAll)(
+      const follow = (...script: readonly (HttpResponse | Error)[]) =>
+        following(scriptedSend(...script), admitAll)(
           get("https://h.test/a"),
           endless(),
         );
 
-      await expect(ask(failure)).rejects.toBe(failure);
-      await expect(ask(redirect("/b"), failure)).rejects.toBe(failure);
+      await expect(follow(failure)).rejects.toBe(failure);
+      await expect(follow(redirect("/b"), failure)).rejects.toBe(failure);
     });
 
     it.each([
       new LoaderError("resolve-cancelled", "in.test: the request ended"),
-      new TypeError("a fault of ours"),
-    ])("passes on what was not learnt there: %s", async (thrown) => {
-      const send = scripted(redirect("https://in.test/x"), thrown);
+      new TypeError("a bug"),
+    ])(
+      "rethrows an error that reveals nothing about the target: %s",
+      async (thrown) => {
+        const send = scriptedSend(redirect("https://in.test/x"), thrown);
 
-      await expect(
-        following(send, admitAll)(get("https://h.test/a"), endless()),
-      ).rejects.toBe(thrown);
-    });
+        await expect(
+          following(send, admitAll)(get("https://h.test/a"), endless()),
+        ).rejects.toBe(thrown);
+      },
+    );
   });
 });
 
 function redirect(location: string, status = 307) {
-  return answer({ status, headers: { location: [location] } });
+  return fakeResponse({ status, headers: { location: [location] } });
 }
 
 function admitAll(): undefined {
   return undefined;
 }
 
-describe("loader/transport/redirects, through the loader: a server that gives no answer", () => {
+describe("loader/transport/redirects, through the loader: a failing redirect target", () => {
   let rig: Rig;
   let registry: ScriptedRegistry;
 
@@ -367,9 +391,9 @@ describe("loader/transport/redirects, through the loader: a server that gives no
 
   beforeAll(() => {
     const authorities = createCertificateAuthorities();
-    authorities.authority("nobody's");
+    authorities.authority("untrusted");
     tls = authorities.leaf({
-      authority: "nobody's",
+      authority: "untrusted",
       altNames: "DNS:localhost",
     });
     authorities.remove();
@@ -380,28 +404,28 @@ describe("loader/transport/redirects, through the loader: a server that gives no
     start: () => Promise<{ url: string; authority: string }>;
   }[] = [
     {
-      name: "nobody listens there",
+      name: "the port is closed",
       async start() {
-        const gone = await rig.registry();
-        await gone.stop();
-        return gone;
+        const stopped = await rig.registry();
+        await stopped.stop();
+        return stopped;
       },
     },
-    { name: "it hangs", start: () => reacting("hang") },
-    { name: "it hangs up", start: () => reacting("drop") },
+    { name: "it hangs", start: () => registryThat("hang") },
+    { name: "it drops the connection", start: () => registryThat("drop") },
     {
-      name: "its certificate is by nobody",
+      name: "its certificate is untrusted",
       start: () => rig.registry({ tls }),
     },
     {
-      name: "it speaks no TLS",
+      name: "it does not support TLS",
       async start() {
         const { authority } = await rig.registry();
         return { authority, url: `https://${authority}` };
       },
     },
     {
-      name: "it answers with a wrong protocol",
+      name: "it responds with another protocol",
       async start() {
         const server = createServer();
         server.on("connection", (socket) => socket.end("SSH-2.0-x\r\n\r\n"));
@@ -412,7 +436,7 @@ describe("loader/transport/redirects, through the loader: a server that gives no
   ];
 
   it.each(targets)(
-    "is told in the same words when $name",
+    "produces the same message when $name",
     async ({ start }) => {
       const target = await start();
       const loading = rig.loader();
@@ -431,14 +455,14 @@ describe("loader/transport/redirects, through the loader: a server that gives no
     },
   );
 
-  it("is told in the same words by the one who asks next", async () => {
-    const gone = await rig.registry();
-    await gone.stop();
+  it("produces the same message for the next caller", async () => {
+    const stopped = await rig.registry();
+    await stopped.stop();
     const loading = rig.loader();
     registry.intercept(({ path }) => {
       // There is time for one attempt only.
       if (path.includes("/one/")) loading.advance(4_850);
-      return sentOnTo(`${gone.url}/x`);
+      return sentOnTo(`${stopped.url}/x`);
     });
     const messages: string[] = [];
 
@@ -453,7 +477,7 @@ describe("loader/transport/redirects, through the loader: a server that gives no
       );
   });
 
-  async function reacting(reaction: Reaction) {
+  async function registryThat(reaction: Reaction) {
     const target = await rig.registry();
     target.intercept(() => reaction);
     return target;

@@ -6,34 +6,37 @@ import type {
   Send,
 } from "../../../../src/loader/transport/transport.js";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
-import { answer, get, scripted } from "./doubles.js";
+import { fakeResponse, get, scriptedSend } from "./doubles.js";
 
 const unreachable = new LoaderError("registry-unreachable", "h.test: reset");
 const YEAR_2000_MS = Date.UTC(2000, 0, 1);
 
 describe("loader/transport/retries", () => {
-  it.each([408, 500, 502, 503, 504])("asks again after %d", async (status) => {
-    const first = answer({ status });
-    const last = answer();
+  it.each([408, 500, 502, 503, 504])(
+    "retries after HTTP %d",
+    async (status) => {
+      const first = fakeResponse({ status });
+      const last = fakeResponse();
 
-    const { result, pausesMs } = await run([first, last]);
+      const { result, pausesMs } = await run([first, last]);
 
-    expect(result).toBe(last);
-    expect(first.discards).toBe(1);
-    expect(last.discards).toBe(0);
-    expect(pausesMs).toEqual([150]);
-  });
+      expect(result).toBe(last);
+      expect(first.discards).toBe(1);
+      expect(last.discards).toBe(0);
+      expect(pausesMs).toEqual([150]);
+    },
+  );
 
-  it("asks again after no connection", async () => {
-    const last = answer();
+  it("retries after a connection failure", async () => {
+    const last = fakeResponse();
 
     expect((await run([unreachable, last])).result).toBe(last);
   });
 
   it.each([200, 302, 400, 401, 404, 410, 429, 501, 505])(
-    "does not ask again after %d",
+    "does not retry after HTTP %d",
     async (status) => {
-      const first = answer({ status });
+      const first = fakeResponse({ status });
 
       expect((await run([first])).result).toBe(first);
       expect(first.discards).toBe(0);
@@ -44,45 +47,42 @@ describe("loader/transport/retries", () => {
     new LoaderError("tls-failed", "x"),
     new LoaderError("resolve-cancelled", "x"),
     new LoaderError("answer-invalid", "x"),
-    new Error("a fault of ours"),
-  ])("does not ask again after %s", async (error) => {
+    new Error("a bug"),
+  ])("does not retry after %s", async (error) => {
     await expect(run([error])).rejects.toBe(error);
   });
 
-  it.each(["POST", "PATCH"] as const)(
-    "does not repeat a %s",
-    async (method) => {
-      const first = answer({ status: 503 });
+  it.each(["POST", "PATCH"] as const)("does not retry a %s", async (method) => {
+    const first = fakeResponse({ status: 503 });
 
-      expect((await run([first], { method })).result).toBe(first);
-      await expect(run([unreachable], { method })).rejects.toBe(unreachable);
-    },
-  );
+    expect((await run([first], { method })).result).toBe(first);
+    await expect(run([unreachable], { method })).rejects.toBe(unreachable);
+  });
 
-  it("does not repeat a part of something larger", async () => {
-    const first = answer({ status: 503 });
-    const send = retrying(scripted(first), {
+  it("does not retry a request with skipRetry", async () => {
+    const first = fakeResponse({ status: 503 });
+    const send = retrying(scriptedSend(first), {
       clock: { nowMs: () => 0, monotonicMs: () => 0 },
       sleep: () => Promise.resolve(),
       random: () => 0,
     });
 
     const result = await send(
-      get("https://h.test/a", { isPart: true }),
+      get("https://h.test/a", { skipRetry: true }),
       createRequestScope({ deadlineAtMs: Infinity }),
     );
 
     expect(result).toBe(first);
   });
 
-  it.each(["HEAD", "PUT"] as const)("repeats a %s", async (method) => {
-    const last = answer();
+  it.each(["HEAD", "PUT"] as const)("retries a %s", async (method) => {
+    const last = fakeResponse();
 
     expect((await run([unreachable, last], { method })).result).toBe(last);
   });
 
-  it("gives back the third answer, and throws the third error", async () => {
-    const bad = () => answer({ status: 503 });
+  it("returns the response or throws the error of the third attempt", async () => {
+    const bad = () => fakeResponse({ status: 503 });
     const third = bad();
 
     const { result, pausesMs } = await run([bad(), unreachable, third]);
@@ -96,13 +96,19 @@ describe("loader/transport/retries", () => {
   it.each([
     { random: 0, want: [100, 200] },
     { random: 1, want: [200, 400] },
-  ])("leaves its pauses to chance: $random", async ({ random, want }) => {
-    const { pausesMs } = await run([unreachable, unreachable, answer()], {
-      random,
-    });
+  ])(
+    "applies jitter to the backoff: random() = $random",
+    async ({ random, want }) => {
+      const { pausesMs } = await run(
+        [unreachable, unreachable, fakeResponse()],
+        {
+          random,
+        },
+      );
 
-    expect(pausesMs).toEqual(want);
-  });
+      expect(pausesMs).toEqual(want);
+    },
+  );
 
   it.each([
     { retryAfter: "2", want: 2_000 },
@@ -112,19 +118,22 @@ describe("loader/transport/retries", () => {
     { retryAfter: "Fri, 31 Dec 1999 23:59:59 GMT", want: 150 },
     { retryAfter: "nonsense", want: 150 },
   ])(
-    "waits as long as the server asks: $retryAfter",
+    "waits for the longer of the backoff and Retry-After: $retryAfter",
     async ({ retryAfter, want }) => {
-      const busy = answer({
+      const busy = fakeResponse({
         status: 503,
         headers: { "retry-after": [retryAfter] },
       });
 
-      expect((await run([busy, answer()])).pausesMs).toEqual([want]);
+      expect((await run([busy, fakeResponse()])).pausesMs).toEqual([want]);
     },
   );
 
-  it("never waits longer than a minute", async () => {
-    const busy = answer({ status: 429, headers: { "retry-after": ["61"] } });
+  it("does not retry when Retry-After exceeds one minute", async () => {
+    const busy = fakeResponse({
+      status: 429,
+      headers: { "retry-after": ["61"] },
+    });
 
     const { result, pausesMs } = await run([busy]);
 
@@ -136,11 +145,16 @@ describe("loader/transport/retries", () => {
     { name: "fits", leftMs: 2_100, wantPausesMs: [2_000] },
     { name: "does not fit", leftMs: 2_099, wantPausesMs: [] },
   ])(
-    "waits only if what the server asks $name",
+    "honours Retry-After only within the deadline: the delay $name",
     async ({ leftMs, wantPausesMs }) => {
-      const busy = answer({ status: 429, headers: { "retry-after": ["2"] } });
+      const busy = fakeResponse({
+        status: 429,
+        headers: { "retry-after": ["2"] },
+      });
 
-      const { result, pausesMs } = await run([busy, answer()], { leftMs });
+      const { result, pausesMs } = await run([busy, fakeResponse()], {
+        leftMs,
+      });
 
       expect(pausesMs).toEqual(wantPausesMs);
       expect(result.status).toBe(wantPausesMs.length === 0 ? 429 : 200);
@@ -148,12 +162,12 @@ describe("loader/transport/retries", () => {
     },
   );
 
-  it("does not ask again when the time is up", async () => {
+  it("does not retry when the deadline is too close", async () => {
     await expect(run([unreachable], { leftMs: 249 })).rejects.toBe(unreachable);
   });
 
-  it("does not ask again after a failure that took two seconds, but does before", async () => {
-    const last = answer();
+  it("retries a connection failure only if it took less than 2 s", async () => {
+    const last = fakeResponse();
 
     await expect(run([unreachable, last], { attemptMs: 2_000 })).rejects.toBe(
       unreachable,
@@ -163,17 +177,17 @@ describe("loader/transport/retries", () => {
     );
   });
 
-  it("asks again after a status however long that took", async () => {
-    const last = answer();
+  it("retries a retryable status however long the response took", async () => {
+    const last = fakeResponse();
 
-    const { result } = await run([answer({ status: 503 }), last], {
+    const { result } = await run([fakeResponse({ status: 503 }), last], {
       attemptMs: 10_000,
     });
 
     expect(result).toBe(last);
   });
 
-  it("stops when waiting is cut short", async () => {
+  it("stops when cancelled during the backoff", async () => {
     const cancelled = new LoaderError("resolve-cancelled", "x");
 
     await expect(run([unreachable], { sleepFails: cancelled })).rejects.toBe(
@@ -198,13 +212,13 @@ async function run(
   let nowMs = startMs;
   const pausesMs: number[] = [];
   const scope = createRequestScope({ deadlineAtMs: startMs + leftMs });
-  const send = scripted(...script);
+  const send = scriptedSend(...script);
   const request = get("https://h.test/a", { method });
-  const slowly: Send = (...asked) => {
+  const slowSend: Send = (...args) => {
     nowMs += attemptMs;
-    return send(...asked);
+    return send(...args);
   };
-  const result = await retrying(slowly, {
+  const result = await retrying(slowSend, {
     clock: { nowMs: () => YEAR_2000_MS, monotonicMs: () => nowMs },
     sleep(ms, given) {
       expect(given).toBe(scope);
@@ -228,7 +242,7 @@ describe("loader/transport/retries sleep", () => {
     vi.useRealTimers();
   });
 
-  it("waits as long as it was told", async () => {
+  it("resolves after the given time", async () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     let isOver = false;
     const waiting = sleep(1_000, scope).then(() => {
@@ -241,7 +255,7 @@ describe("loader/transport/retries sleep", () => {
     await waiting;
   });
 
-  it("ends with its scope, and leaves no timer", async () => {
+  it("rejects on cancellation and clears its timer", async () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     const waiting = sleep(1_000, scope);
 
@@ -251,7 +265,7 @@ describe("loader/transport/retries sleep", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it("does not wait for one who has gone", async () => {
+  it("rejects immediately if the scope is already cancelled", async () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     scope.cancel();
 
@@ -261,7 +275,7 @@ describe("loader/transport/retries sleep", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it("leaves nothing behind in its scope", async () => {
+  it("unsubscribes from the scope when it resolves", async () => {
     const unsubscribe = vi.fn();
     const scope = {
       ...createRequestScope({ deadlineAtMs: Infinity }),

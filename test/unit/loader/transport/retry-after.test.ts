@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { retryAfterOf } from "../../../../src/loader/transport/retry-after.js";
-import { answer } from "./doubles.js";
+import { fakeResponse } from "./doubles.js";
 
 describe("loader/transport/retry-after", () => {
   it.each([
@@ -32,8 +32,8 @@ describe("loader/transport/retry-after", () => {
       ["Fri, 31 Foo 1999 23:59:59 GMT"],
       ["Friday, 31-Dec-99 23:59:59 GMT"],
     ].map((values) => ({ values, want: null })),
-  ])("$values", ({ values, want }) => {
-    const response = answer({ headers: { "retry-after": values } });
+  ])("parses $values as $want", ({ values, want }) => {
+    const response = fakeResponse({ headers: { "retry-after": values } });
 
     expect(retryAfterOf(response)).toEqual(want);
   });

@@ -7,17 +7,17 @@ import {
   type Socket,
 } from "node:net";
 
-/** Servers of one test on 127.0.0.1, each with a port of its own. */
+/** The servers of one test, each on its own port of 127.0.0.1. */
 export interface Servers {
-  /** An HTTP server; gives its port. */
-  http(answer: RequestListener): Promise<number>;
-  /** A server of anything; gives its port. */
+  /** Starts an HTTP server and returns its port. */
+  http(handler: RequestListener): Promise<number>;
+  /** Starts a TCP server and returns its port. */
   tcp(accept: (socket: Socket) => void): Promise<number>;
-  /** A server that is there already. */
+  /** Starts an existing server and returns its port. */
   add(server: TcpServer): Promise<number>;
-  /** Connections that were made to any of them. */
+  /** Total number of connections accepted by all servers. */
   readonly connections: number;
-  /** Those of them that are still there. */
+  /** Number of connections that are still open. */
   readonly openConnections: number;
   close(): Promise<void>;
 }
@@ -41,7 +41,7 @@ export function createServers(): Servers {
   }
 
   return {
-    http: (answer) => add(createServer(answer)),
+    http: (handler) => add(createServer(handler)),
     tcp: (accept) => add(createTcpServer(accept)),
     add,
     get connections() {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LoaderError, textWithDetail } from "../../../../src/loader/error.js";
-import { refusalOf } from "../../../../src/loader/transport/status.js";
-import { answer } from "./doubles.js";
+import { statusError } from "../../../../src/loader/transport/status.js";
+import { fakeResponse } from "./doubles.js";
 
 describe("loader/transport/status", () => {
   it.each([
@@ -44,33 +44,33 @@ describe("loader/transport/status", () => {
     { status: 499, code: "registry-refused", want: "HTTP 499" },
     { status: 204, code: "registry-refused", want: "HTTP 204 No Content" },
     { status: 307, code: "registry-refused", want: "HTTP 307" },
-  ])("$status is $code", async ({ status, code, want }) => {
-    const response = answer({ status });
+  ])("maps HTTP $status to $code", async ({ status, code, want }) => {
+    const response = fakeResponse({ status });
 
-    const error = await refusalOf(response, "h.test", () => "");
+    const error = await statusError(response, "h.test", () => "");
 
     expect(error).toBeInstanceOf(LoaderError);
     expect(error).toMatchObject({ code, message: `h.test: ${want}` });
     expect(response.discards).toBe(1);
   });
 
-  it("quotes the body, of 4 KiB and not a byte more", async () => {
+  it("quotes at most 4 KiB of the body", async () => {
     const chunks = [
       Buffer.alloc(4_095, "a"),
       Buffer.from("bc"),
       Buffer.from("d"),
     ];
-    const response = answer({ status: 403, chunks });
+    const response = fakeResponse({ status: 403, chunks });
 
-    const { detail } = await refusalOf(response, "h.test", (start) => {
+    const { detail } = await statusError(response, "h.test", (start) => {
       const text = Buffer.from(start).toString();
       return `${text.length} ${text.slice(-2)}`;
     });
 
     expect(detail).toBe("4096 ab");
     expect(response).toMatchObject({
-      isBrokenOff: true,
-      taken: 2,
+      isAborted: true,
+      chunksRead: 2,
       discards: 1,
     });
   });
@@ -93,27 +93,27 @@ describe("loader/transport/status", () => {
     },
     { status: 403, retryAfter: "30", want: "HTTP 403 Forbidden (busy)" },
   ])(
-    "says how long $status asks to wait: $retryAfter",
+    "reports a valid Retry-After only for a transient status: $status, $retryAfter",
     async ({ status, retryAfter, want }) => {
-      const response = answer({
+      const response = fakeResponse({
         status,
         headers: { "retry-after": [retryAfter] },
       });
 
-      const error = await refusalOf(response, "h.test", () => "busy");
+      const error = await statusError(response, "h.test", () => "busy");
 
       expect(textWithDetail(error)).toBe(`h.test: ${want}`);
     },
   );
 
-  it("quotes nothing of a body that fails", async () => {
-    const response = answer({
+  it("does not quote an unreadable body", async () => {
+    const response = fakeResponse({
       status: 500,
       chunks: [Buffer.from("a")],
       failure: new Error("reset"),
     });
 
-    const error = await refusalOf(response, "h.test", (start) =>
+    const error = await statusError(response, "h.test", (start) =>
       start.length.toString(),
     );
 

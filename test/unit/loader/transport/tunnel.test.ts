@@ -31,10 +31,10 @@ let authorities: CertificateAuthorities;
 let ca: string;
 let leaf: KeyPair;
 let servers: Servers;
-/** What closes with the test. */
+/** Resources to close after each test. */
 let open: { close(): Promise<void> }[];
 
-describe.skipIf(missingTool("openssl"))("loader/http/tunnel", () => {
+describe.skipIf(missingTool("openssl"))("loader/transport/tunnel", () => {
   beforeAll(() => {
     authorities = createCertificateAuthorities();
     ca = authorities.authority("one");
@@ -53,7 +53,7 @@ describe.skipIf(missingTool("openssl"))("loader/http/tunnel", () => {
     await servers.close();
   });
 
-  it("leads to servers with TLS and without, each over one connection", async () => {
+  it("tunnels to https and http servers, reusing one connection for each", async () => {
     const tls = await serveTls();
     const plain = await servers.http((_, response) => response.end("plain"));
     const proxy = await start((target) => ({
@@ -73,7 +73,7 @@ describe.skipIf(missingTool("openssl"))("loader/http/tunnel", () => {
     expect(proxy.logins).toEqual(["me:hunter2", null]);
   });
 
-  it("begins at a proxy with TLS, by a CA of its own", async () => {
+  it("connects to an https proxy only if its CA is trusted", async () => {
     const port = await serveTls();
     const proxy = await start(() => ({ port }), leaf);
     const env = { HTTPS_PROXY: `https://${proxy.authority}` };
@@ -174,7 +174,7 @@ describe.skipIf(missingTool("openssl"))("loader/http/tunnel", () => {
     },
   );
 
-  it("trusts no server that it would not trust without", async () => {
+  it("verifies the server's certificate through the tunnel", async () => {
     const port = await serveTls();
     const proxy = await start(() => ({ port }));
     const transport = create({ HTTPS_PROXY: proxy.authority });
@@ -190,7 +190,7 @@ describe.skipIf(missingTool("openssl"))("loader/http/tunnel", () => {
   });
 
   it.each([403, 407, 502])(
-    "is no answer of the server's when the proxy says %i",
+    "attributes HTTP %i in response to CONNECT to the proxy, not the server",
     async (status) => {
       const proxy = await start(() => ({ status }));
       const transport = create({
@@ -208,7 +208,7 @@ describe.skipIf(missingTool("openssl"))("loader/http/tunnel", () => {
     },
   );
 
-  it("is none when nobody is at the proxy, which is then named", async () => {
+  it("names the proxy when it refuses the connection", async () => {
     const proxy = await startConnectProxy(() => ({ status: 500 }));
     await proxy.stop();
     const transport = create({ HTTPS_PROXY: proxy.authority });
@@ -219,37 +219,38 @@ describe.skipIf(missingTool("openssl"))("loader/http/tunnel", () => {
     });
   });
 
-  it("is not made for a variable that names no proxy, nor is the server asked", async () => {
+  it("fails instead of connecting directly when HTTPS_PROXY is invalid", async () => {
     const transport = create({ HTTPS_PROXY: "socks5://me:hunter2@proxy.test" });
 
     await expect(textOf(transport, "https://reg.test/")).rejects.toMatchObject({
       code: "registry-unreachable",
-      message:
-        "reg.test: HTTPS_PROXY names no proxy that can be used, expected http://host:port or https://host:port",
+      message: expect.stringMatching(
+        /^reg\.test: HTTPS_PROXY .*http:\/\/host:port/u,
+      ) as string,
     });
   });
 
-  it("is made for each hop that is judged, and not to this machine", async () => {
-    const here = await servers.http((_, response) => response.end("here"));
+  it("selects the route for each redirect hop, and bypasses the proxy for localhost", async () => {
+    const localPort = await servers.http((_, response) => response.end("here"));
     const port = await serveTls((url) =>
-      url === "/" ? "/next" : `https://localhost:${here}/`,
+      url === "/" ? "/next" : `https://localhost:${localPort}/`,
     );
     const proxy = await start(() => ({ port }));
     const transport = create({ HTTPS_PROXY: proxy.authority });
-    const judged: string[] = [];
+    const admitted: string[] = [];
     const send = following(transport.send, (url) => {
-      judged.push(url.href);
+      admitted.push(url.href);
       return undefined;
     });
 
-    // There is no TLS, which shows that nobody stands between.
+    // The local server has no TLS, so a TLS failure proves a direct connection.
     await expect(
       send(get("https://reg.test/"), endless()),
     ).rejects.toMatchObject({ code: "tls-failed" });
 
-    expect(judged).toEqual([
+    expect(admitted).toEqual([
       "https://reg.test/next",
-      `https://localhost:${here}/`,
+      `https://localhost:${localPort}/`,
     ]);
     expect(proxy.targets).toEqual(["reg.test:443"]);
   });
@@ -263,7 +264,10 @@ async function start(
   return proxy;
 }
 
-/** @param locationOf where each path redirects to; without it the answer is the name that was asked for */
+/**
+ * @param locationOf returns the redirect target for a path; without it, the server responds with
+ * the Host header
+ */
 function serveTls(locationOf?: (path: string) => string): Promise<number> {
   return servers.add(
     createServer(leaf, ({ headers, url = "" }, response) => {

@@ -28,7 +28,7 @@ let leaf: Record<"ofOne" | "ofTwo" | "nameOnly" | "otherName", KeyPair>;
 let servers: Servers;
 
 describe.skipIf(missingTool("openssl"))(
-  "loader/http/undici-transport: TLS",
+  "loader/transport/undici-transport: TLS",
   () => {
     beforeAll(() => {
       authorities = createCertificateAuthorities();
@@ -58,17 +58,17 @@ describe.skipIf(missingTool("openssl"))(
       await servers.close();
     });
 
-    it("trusts the CA of a host, by name, by address, and by port", async () => {
+    it("trusts a CA configured by hostname, IP address or host:port", async () => {
       const port = await serve(leaf.ofOne);
 
       expect(
-        await ask(`https://localhost:${port}/`, { localhost: ca.one }),
+        await fetchText(`https://localhost:${port}/`, { localhost: ca.one }),
       ).toBe("hello");
       expect(
-        await ask(`https://127.0.0.1:${port}/`, { "127.0.0.1": ca.one }),
+        await fetchText(`https://127.0.0.1:${port}/`, { "127.0.0.1": ca.one }),
       ).toBe("hello");
       expect(
-        await ask(`https://localhost:${port}/`, {
+        await fetchText(`https://localhost:${port}/`, {
           [`localhost:${port}`]: ca.one,
         }),
       ).toBe("hello");
@@ -78,7 +78,9 @@ describe.skipIf(missingTool("openssl"))(
       const port = await serve(leaf.ofTwo);
 
       expect(
-        await ask(`https://localhost:${port}/`, { localhost: ca.one + ca.two }),
+        await fetchText(`https://localhost:${port}/`, {
+          localhost: ca.one + ca.two,
+        }),
       ).toBe("hello");
     });
 
@@ -112,14 +114,14 @@ describe.skipIf(missingTool("openssl"))(
         : "--registry-ca names a CA to trust for this host";
 
       await expect(
-        ask(`https://localhost:${port}/`, casFor(port)),
+        fetchText(`https://localhost:${port}/`, casFor(port)),
       ).rejects.toMatchObject({
         code: "tls-failed",
         message: `localhost:${port}: the TLS certificate does not verify, ${hint} (UNABLE_TO_GET_ISSUER_CERT_LOCALLY)`,
       });
     });
 
-    it("does not trust one host with the CA of another it has just trusted", async () => {
+    it("does not reuse one host's CA for another host", async () => {
       const one = await serve(leaf.ofOne);
       const two = await serve(leaf.ofOne);
       const transport = create({ [`localhost:${one}`]: ca.one });
@@ -136,60 +138,60 @@ describe.skipIf(missingTool("openssl"))(
       await transport.close();
     });
 
-    it("verifies whatever the environment says", async () => {
+    it("verifies certificates despite NODE_TLS_REJECT_UNAUTHORIZED=0", async () => {
       vi.stubEnv("NODE_TLS_REJECT_UNAUTHORIZED", "0");
       const port = await serve(leaf.ofOne);
 
-      await expect(ask(`https://localhost:${port}/`, {})).rejects.toMatchObject(
-        {
-          code: "tls-failed",
-        },
-      );
+      await expect(
+        fetchText(`https://localhost:${port}/`, {}),
+      ).rejects.toMatchObject({
+        code: "tls-failed",
+      });
     });
 
-    it("verifies a host to which http would be allowed", async () => {
+    it("verifies the certificate of a host in --insecure-registry", async () => {
       const port = await serve(leaf.ofOne);
 
       await expect(
-        ask(`https://localhost:${port}/`, {}, ["localhost"]),
+        fetchText(`https://localhost:${port}/`, {}, ["localhost"]),
       ).rejects.toMatchObject({ code: "tls-failed" });
     });
 
     it.each([
       { name: "another host", pair: () => leaf.otherName, host: "localhost" },
       {
-        name: "the name of an address",
+        name: "a hostname when connecting by IP address",
         pair: () => leaf.nameOnly,
         host: "127.0.0.1",
       },
-    ])("takes no certificate for $name", async ({ pair, host }) => {
+    ])("rejects a certificate for $name", async ({ pair, host }) => {
       const port = await serve(pair());
 
       await expect(
-        ask(`https://${host}:${port}/`, { [host]: ca.one }),
+        fetchText(`https://${host}:${port}/`, { [host]: ca.one }),
       ).rejects.toMatchObject({
         code: "tls-failed",
         message: `${host}:${port}: the TLS certificate is for another host (ERR_TLS_CERT_ALTNAME_INVALID)`,
       });
     });
 
-    it("takes no server that speaks no TLS for an unreachable one", async () => {
+    it("reports a plain HTTP server as tls-failed, not as unreachable", async () => {
       const port = await servers.http((_, response) => response.end());
 
-      await expect(ask(`https://127.0.0.1:${port}/`, {})).rejects.toMatchObject(
-        {
-          code: "tls-failed",
-          message: expect.stringMatching(
-            new RegExp(
-              `^127\\.0\\.0\\.1:${port}: TLS failed \\((?:EPROTO|ERR_SSL_[A-Z_]+)\\): if it serves plain HTTP, add it to --insecure-registry$`,
-              "u",
-            ),
-          ) as string,
-        },
-      );
+      await expect(
+        fetchText(`https://127.0.0.1:${port}/`, {}),
+      ).rejects.toMatchObject({
+        code: "tls-failed",
+        message: expect.stringMatching(
+          new RegExp(
+            `^127\\.0\\.0\\.1:${port}: TLS failed \\((?:EPROTO|ERR_SSL_[A-Z_]+)\\): if it serves plain HTTP, add it to --insecure-registry$`,
+            "u",
+          ),
+        ) as string,
+      });
     });
 
-    it("takes no server that knows other versions only for an unreachable one", async () => {
+    it("reports unsupported TLS versions as tls-failed, not as unreachable", async () => {
       const server = createServer({
         ...leaf.ofOne,
         minVersion: "TLSv1",
@@ -198,7 +200,7 @@ describe.skipIf(missingTool("openssl"))(
       const port = await servers.add(server);
 
       await expect(
-        ask(`https://localhost:${port}/`, { localhost: ca.one }),
+        fetchText(`https://localhost:${port}/`, { localhost: ca.one }),
       ).rejects.toMatchObject({
         code: "tls-failed",
         message: expect.stringMatching(
@@ -207,16 +209,16 @@ describe.skipIf(missingTool("openssl"))(
       });
     });
 
-    it("finds a server that hangs up within the handshake unreachable", async () => {
+    it("reports a connection closed during the handshake as unreachable", async () => {
       const port = await servers.tcp((socket) => {
         socket.once("data", () => socket.end());
       });
 
-      await expect(ask(`https://127.0.0.1:${port}/`, {})).rejects.toMatchObject(
-        {
-          code: "registry-unreachable",
-        },
-      );
+      await expect(
+        fetchText(`https://127.0.0.1:${port}/`, {}),
+      ).rejects.toMatchObject({
+        code: "registry-unreachable",
+      });
     });
   },
 );
@@ -237,7 +239,7 @@ function serve(pair: KeyPair): Promise<number> {
   );
 }
 
-async function ask(
+async function fetchText(
   url: string,
   registryCas: Readonly<Record<string, string>>,
   insecureHosts?: readonly string[],

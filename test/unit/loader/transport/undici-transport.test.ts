@@ -39,7 +39,10 @@ import { createRequestScope } from "../../../../src/common/request-scope.js";
 import { endless, get } from "./doubles.js";
 import { createServers, type Servers } from "./servers.js";
 
-/** Times are real, but what is left of them is what the tests say. */
+/**
+ * Timers are real, but this clock is frozen so that each test controls the time left until the
+ * deadline.
+ */
 const clock: Clock = { nowMs: () => 0, monotonicMs: () => 1_000 };
 
 let servers: Servers;
@@ -57,11 +60,11 @@ describe("loader/transport/undici-transport", () => {
     rmSync(directory, { recursive: true });
   });
 
-  describe("sends", () => {
-    it("a request, with its headers and a few of its own", async () => {
-      const { port, asked } = await recorder();
+  describe("requests", () => {
+    it("sends the caller's headers, but overrides Accept-Encoding and User-Agent", async () => {
+      const { port, received } = await recorder();
 
-      await ask(port, {
+      await sendTo(port, {
         headers: {
           accept: "a/b",
           "accept-encoding": "gzip",
@@ -70,7 +73,7 @@ describe("loader/transport/undici-transport", () => {
         at: "/a%20b?x=%2F&y",
       });
 
-      expect(await asked).toMatchObject({
+      expect(await received).toMatchObject({
         method: "GET",
         url: "/a%20b?x=%2F&y",
         headers: {
@@ -83,30 +86,30 @@ describe("loader/transport/undici-transport", () => {
       });
     });
 
-    it("bytes", async () => {
-      const { port, asked } = await recorder();
+    it("sends a byte body", async () => {
+      const { port, received } = await recorder();
 
-      await ask(port, { method: "PUT", body: bytesBody("hello") });
+      await sendTo(port, { method: "PUT", body: bytesBody("hello") });
 
-      expect(await asked).toMatchObject({
+      expect(await received).toMatchObject({
         method: "PUT",
         headers: { "content-length": "5" },
         body: Buffer.from("hello"),
       });
     });
 
-    it("no bytes", async () => {
-      const { port, asked } = await recorder();
+    it("sends an empty body", async () => {
+      const { port, received } = await recorder();
 
-      await ask(port, { method: "POST", body: bytesBody("") });
+      await sendTo(port, { method: "POST", body: bytesBody("") });
 
-      expect(await asked).toMatchObject({
+      expect(await received).toMatchObject({
         headers: { "content-length": "0" },
         body: Buffer.alloc(0),
       });
     });
 
-    it("a file, as it is each time, and no more of it than was said", async () => {
+    it("rereads a file body for each request, up to its declared size", async () => {
       const file = tempFile(Buffer.alloc(600_000, "a"));
       const body = {
         kind: "file",
@@ -116,60 +119,60 @@ describe("loader/transport/undici-transport", () => {
       const first = await recorder();
       const second = await recorder();
 
-      await ask(first.port, { method: "PATCH", body });
+      await sendTo(first.port, { method: "PATCH", body });
       writeFileSync(file, Buffer.alloc(700_000, "b"));
-      await ask(second.port, { method: "PATCH", body });
+      await sendTo(second.port, { method: "PATCH", body });
 
-      const asked = await first.asked;
-      expect(asked.headers).toMatchObject({ "content-length": "600000" });
-      expect(asked.body.equals(Buffer.alloc(600_000, "a"))).toBe(true);
-      expect((await second.asked).body.equals(Buffer.alloc(600_000, "b"))).toBe(
-        true,
-      );
+      const received = await first.received;
+      expect(received.headers).toMatchObject({ "content-length": "600000" });
+      expect(received.body.equals(Buffer.alloc(600_000, "a"))).toBe(true);
+      expect(
+        (await second.received).body.equals(Buffer.alloc(600_000, "b")),
+      ).toBe(true);
     });
 
-    it("an empty file", async () => {
-      const { port, asked } = await recorder();
+    it("sends an empty file", async () => {
+      const { port, received } = await recorder();
       const filePath = tempFile(Buffer.alloc(0));
 
-      await ask(port, {
+      await sendTo(port, {
         method: "PUT",
         body: { kind: "file", filePath, sizeBytes: 0 },
       });
 
-      expect((await asked).body).toEqual(Buffer.alloc(0));
+      expect((await received).body).toEqual(Buffer.alloc(0));
     });
 
     it.each([
       {
-        name: "is not there",
-        spoil: (file: string) => rmSync(file),
+        name: "does not exist",
+        damage: (file: string) => rmSync(file),
         code: "module-unreadable",
         want: "the file cannot be read (ENOENT)",
       },
       {
-        name: "is shorter than was said",
-        spoil: (file: string) => truncateSync(file, 99_999),
+        name: "is shorter than declared",
+        damage: (file: string) => truncateSync(file, 99_999),
         code: "module-changed",
         want: "the file became shorter while it was being sent",
       },
-    ])("no file that $name", async ({ spoil, code, want }) => {
+    ])("fails for a file body that $name", async ({ damage, code, want }) => {
       const port = await servers.http(() => undefined);
       const filePath = tempFile(Buffer.alloc(100_000));
-      spoil(filePath);
+      damage(filePath);
 
       await expect(
-        ask(port, {
+        sendTo(port, {
           method: "PUT",
           body: { kind: "file", filePath, sizeBytes: 100_000 },
         }),
       ).rejects.toMatchObject({ code, message: want });
     });
 
-    it("no header with a second line in it, nor shows it", async () => {
+    it("rejects a header value with CRLF without revealing it", async () => {
       const { port } = await recorder();
 
-      const failure: unknown = await ask(port, {
+      const failure: unknown = await sendTo(port, {
         headers: { authorization: "hunter2\r\nx: y" },
       }).catch((error: unknown) => error);
 
@@ -178,7 +181,7 @@ describe("loader/transport/undici-transport", () => {
       expect(servers.connections).toBe(0);
     });
 
-    it("one request after the other over one connection", async () => {
+    it("reuses one connection for sequential requests", async () => {
       const port = await servers.http((_, response) => response.end("hello"));
       const transport = create();
 
@@ -190,7 +193,7 @@ describe("loader/transport/undici-transport", () => {
       expect(servers.connections).toBe(1);
     });
 
-    it("nothing over a connection that a server wants to be kept for long", async () => {
+    it("closes an idle connection despite a long Keep-Alive timeout", async () => {
       const port = await servers.http((_, response) => {
         response.setHeader("keep-alive", "timeout=600");
         response.end("hello");
@@ -205,19 +208,19 @@ describe("loader/transport/undici-transport", () => {
       await vi.waitFor(() => expect(servers.openConnections).toBe(0), 20_000);
     });
 
-    it("to each address of a host for a second, which a distant one needs", async () => {
+    it("tries each address of a host for 1 s, to reach distant servers", async () => {
       const connect = vi.spyOn(net, "connect");
       onTestFinished(() => connect.mockRestore());
       const port = await servers.http((_, response) => response.end("hello"));
 
-      await text(await ask(port));
+      await text(await sendTo(port));
 
       expect(connect).toHaveBeenCalledExactlyOnceWith(
         expect.objectContaining({ autoSelectFamilyAttemptTimeout: 1_000 }),
       );
     });
 
-    it("no more than 16 at once, and the rest when those are done", async () => {
+    it("opens at most 16 connections per origin and queues other requests", async () => {
       const waiting: (() => void)[] = [];
       let isOpen = false;
       const port = await servers.http((_, response) => {
@@ -226,55 +229,66 @@ describe("loader/transport/undici-transport", () => {
       });
       const transport = create();
 
-      const answers = Array.from({ length: 20 }, async () =>
+      const responses = Array.from({ length: 20 }, async () =>
         text(await transport.send(get(`http://127.0.0.1:${port}/`), endless())),
       );
       await vi.waitFor(() => expect(waiting).toHaveLength(16), 5_000);
       isOpen = true;
-      for (const answer of waiting) answer();
+      for (const respond of waiting) respond();
 
-      expect(await Promise.all(answers)).toEqual(new Array(20).fill("x"));
+      expect(await Promise.all(responses)).toEqual(new Array(20).fill("x"));
       expect(servers.connections).toBe(16);
     });
   });
 
   it.each([
-    { name: "bulk keeps no quick one", hanging: true, next: false },
-    { name: "quick keeps no bulk one", hanging: false, next: true },
-  ])("a crowd of $name waiting", async ({ hanging, next }) => {
-    const port = await servers.http(({ url }, response) => {
-      if (url === "/next") response.end("x");
-      else response.write("begun, and without end");
-    });
-    const transport = create();
-    const leaving = createRequestScope({ deadlineAtMs: Infinity });
-    const crowd = Array.from({ length: 20 }, () =>
-      transport.send(
-        get(`http://127.0.0.1:${port}/`, { isBulk: hanging }),
-        leaving,
-      ),
-    );
-    const begun = Promise.all(crowd.slice(0, 16));
-    await begun;
+    {
+      name: "bulk requests do not block a regular request",
+      hanging: true,
+      next: false,
+    },
+    {
+      name: "regular requests do not block a bulk request",
+      hanging: false,
+      next: true,
+    },
+  ])(
+    "uses separate connection pools: hanging $name",
+    async ({ hanging, next }) => {
+      const port = await servers.http(({ url }, response) => {
+        if (url === "/next") response.end("x");
+        else response.write("partial body");
+      });
+      const transport = create();
+      const sharedScope = createRequestScope({ deadlineAtMs: Infinity });
+      const requests = Array.from({ length: 20 }, () =>
+        transport.send(
+          get(`http://127.0.0.1:${port}/`, { isBulk: hanging }),
+          sharedScope,
+        ),
+      );
+      const begun = Promise.all(requests.slice(0, 16));
+      await begun;
 
-    const response = await transport.send(
-      get(`http://127.0.0.1:${port}/next`, { isBulk: next }),
-      inMs(5_000),
-    );
+      const response = await transport.send(
+        get(`http://127.0.0.1:${port}/next`, { isBulk: next }),
+        inMs(5_000),
+      );
 
-    expect(await text(response)).toBe("x");
-    leaving.cancel();
-    for (const each of (await Promise.allSettled(crowd)).slice(16))
-      expect(each).toMatchObject({ reason: { code: "resolve-cancelled" } });
-  });
+      expect(await text(response)).toBe("x");
+      sharedScope.cancel();
+      for (const each of (await Promise.allSettled(requests)).slice(16))
+        expect(each).toMatchObject({ reason: { code: "resolve-cancelled" } });
+    },
+  );
 
-  describe("receives", () => {
-    it("whatever status there is, with headers as they came", async () => {
+  describe("responses", () => {
+    it("returns any status, with the headers as received", async () => {
       const port = await raw(
         "HTTP/1.1 418 I am hunter2\r\nX-A: 1\r\nx-a: 2\r\nx-b: 3\r\nconstructor: 4\r\n__proto__: 5\r\ncontent-length: 2\r\n\r\nhi",
       );
 
-      const response = await ask(port);
+      const response = await sendTo(port);
 
       expect(response.status).toBe(418);
       expect(response.url.href).toBe(`http://127.0.0.1:${port}/`);
@@ -289,43 +303,43 @@ describe("loader/transport/undici-transport", () => {
       expect(await text(response)).toBe("hi");
     });
 
-    it("redirects as they are", async () => {
+    it("does not follow redirects", async () => {
       const port = await servers.http((_, response) => {
         response.writeHead(302, { location: "/else" }).end();
       });
 
-      const response = await ask(port);
+      const response = await sendTo(port);
 
       expect(response.status).toBe(302);
       expect(response.headers("location")).toEqual(["/else"]);
     });
 
-    it("compressed bytes as they are", async () => {
+    it("does not decompress the body", async () => {
       const port = await servers.http((_, response) => {
         response.writeHead(200, { "content-encoding": "gzip" }).end("no gzip");
       });
 
-      expect(await text(await ask(port))).toBe("no gzip");
+      expect(await text(await sendTo(port))).toBe("no gzip");
     });
 
-    it("an answer to HEAD, which has a length and no body", async () => {
+    it("returns Content-Length and an empty body for HEAD", async () => {
       const port = await servers.http((_, response) => {
         response.writeHead(200, { "content-length": "1000" }).end();
       });
 
-      const response = await ask(port, { method: "HEAD" });
+      const response = await sendTo(port, { method: "HEAD" });
 
       expect(response.headers("content-length")).toEqual(["1000"]);
       expect(await text(response)).toBe("");
     });
 
-    it("a body that ends with the connection", async () => {
+    it("reads a body that is delimited by the connection closing", async () => {
       const port = await raw("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\nall");
 
-      expect(await text(await ask(port))).toBe("all");
+      expect(await text(await sendTo(port))).toBe("all");
     });
 
-    it("megabytes that are read slowly, from a server that closes its connection", async () => {
+    it("delivers a large body to a slow reader after the server closes the connection", async () => {
       const size = 4 << 20;
       const port = await servers.tcp((socket) => {
         socket.once("data", () => {
@@ -338,7 +352,7 @@ describe("loader/transport/undici-transport", () => {
       });
 
       for (let round = 0; round < 5; round++) {
-        const { body } = await ask(port);
+        const { body } = await sendTo(port);
         let got = 0;
         for await (const chunk of body) {
           got += chunk.length;
@@ -348,7 +362,7 @@ describe("loader/transport/undici-transport", () => {
       }
     });
 
-    it("no cookie that it would send back", async () => {
+    it("does not store cookies", async () => {
       const cookies: unknown[] = [];
       const port = await servers.http((request, response) => {
         cookies.push(request.headers.cookie);
@@ -367,14 +381,14 @@ describe("loader/transport/undici-transport", () => {
       expect(cookies).toEqual([undefined, undefined]);
     });
 
-    it("nothing through a proxy", async () => {
+    it("ignores http_proxy in the process environment", async () => {
       const saved = process.env["http_proxy"];
       const proxy = await servers.http((_, response) => response.end("proxy"));
       process.env["http_proxy"] = `http://127.0.0.1:${proxy}`;
       const port = await servers.http((_, response) => response.end("server"));
 
       try {
-        expect(await text(await ask(port))).toBe("server");
+        expect(await text(await sendTo(port))).toBe("server");
       } finally {
         if (saved === undefined) delete process.env["http_proxy"];
         else process.env["http_proxy"] = saved;
@@ -382,7 +396,7 @@ describe("loader/transport/undici-transport", () => {
     });
   });
 
-  describe("refuses http", () => {
+  describe("plain HTTP", () => {
     const refusal = {
       code: "plain-http-refused",
       message: expect.stringMatching(
@@ -393,15 +407,22 @@ describe("loader/transport/undici-transport", () => {
     it.each([
       { url: "http://h.test/", insecureHosts: [] },
       { url: "http://h.test:81/", insecureHosts: ["h.test:80", "test"] },
-    ])("to $url with $insecureHosts", async ({ url, insecureHosts }) => {
-      const transport = create({ insecureHosts });
+    ])(
+      "is refused for $url with insecure hosts $insecureHosts",
+      async ({ url, insecureHosts }) => {
+        const transport = create({ insecureHosts });
 
-      await expect(transport.send(get(url), endless())).rejects.toMatchObject(
-        refusal,
-      );
-    });
+        await expect(transport.send(get(url), endless())).rejects.toMatchObject(
+          refusal,
+        );
+      },
+    );
 
-    it("except to hosts of the operator's", async () => {
+    it("is allowed for a host in --insecure-registry", async () => {
+      const lookup = vi.spyOn(dns, "lookup").mockImplementation((...args) => {
+        args.at(-1)(Object.assign(new Error("x"), { code: "ENOTFOUND" }));
+      });
+      onTestFinished(() => lookup.mockRestore());
       const transport = create({ insecureHosts: ["h.invalid"] });
 
       await expect(
@@ -416,11 +437,11 @@ describe("loader/transport/undici-transport", () => {
   });
 
   describe("fails when", () => {
-    it("nobody listens", async () => {
+    it("the port is closed", async () => {
       const port = await servers.tcp(() => undefined);
       await servers.close();
 
-      await expect(ask(port)).rejects.toMatchObject({
+      await expect(sendTo(port)).rejects.toMatchObject({
         code: "registry-unreachable",
         message: `127.0.0.1:${port}: connection refused (ECONNREFUSED)`,
       });
@@ -430,34 +451,37 @@ describe("loader/transport/undici-transport", () => {
     it.each([
       { name: "garbage", sent: "SSH-2.0-x\r\n\r\n" },
       {
-        name: "two lengths",
+        name: "two Content-Length headers",
         sent: "HTTP/1.1 200 OK\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\nab",
       },
       {
-        name: "a length and chunks",
+        name: "both Content-Length and chunked encoding",
         sent: "HTTP/1.1 200 OK\r\ncontent-length: 1\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n",
       },
       {
-        name: "another protocol",
+        name: "a protocol upgrade",
         sent: "HTTP/1.1 101 Switching\r\nconnection: upgrade\r\nupgrade: x\r\n\r\n",
       },
-      { name: "continue, unasked", sent: "HTTP/1.1 100 Continue\r\n\r\n" },
+      {
+        name: "an unrequested 100 Continue",
+        sent: "HTTP/1.1 100 Continue\r\n\r\n",
+      },
       {
         name: "too many headers",
         sent: `HTTP/1.1 200 OK\r\n${"x: 0123456789\r\n".repeat(7_000)}\r\n`,
       },
       {
-        name: "one header too long",
+        name: "an oversized header",
         sent: `HTTP/1.1 200 OK\r\nx: ${"a".repeat(70_000)}`,
       },
       {
-        name: "early hints without end",
+        name: "too many 103 Early Hints",
         sent: "HTTP/1.1 103 Early\r\n\r\n".repeat(9),
       },
-    ])("the answer is $name", async ({ sent }) => {
-      const port = await raw(sent, "stay");
+    ])("the response is invalid: $name", async ({ sent }) => {
+      const port = await raw(sent, "keep-open");
 
-      await expect(ask(port)).rejects.toMatchObject({
+      await expect(sendTo(port)).rejects.toMatchObject({
         code: "answer-invalid",
         message: expect.stringMatching(
           new RegExp(`^127.0.0.1:${port}: [^:]+$`, "u"),
@@ -466,12 +490,12 @@ describe("loader/transport/undici-transport", () => {
     });
 
     it.each([
-      { name: "before it says anything", sent: "" },
+      { name: "before responding", sent: "" },
       { name: "within the headers", sent: "HTTP/1.1 200 OK\r\ncontent-" },
-    ])("the server leaves $name", async ({ sent }) => {
+    ])("the server closes the connection $name", async ({ sent }) => {
       const port = await raw(sent);
 
-      await expect(ask(port)).rejects.toMatchObject({
+      await expect(sendTo(port)).rejects.toMatchObject({
         code: "registry-unreachable",
         message: `127.0.0.1:${port}: the connection was closed before a response arrived`,
         detail: "UND_ERR_SOCKET",
@@ -483,7 +507,7 @@ describe("loader/transport/undici-transport", () => {
         socket.once("data", () => socket.resetAndDestroy());
       });
 
-      await expect(ask(port)).rejects.toMatchObject({
+      await expect(sendTo(port)).rejects.toMatchObject({
         code: "registry-unreachable",
         message: `127.0.0.1:${port}: the connection was closed before a response arrived`,
         detail: "ECONNRESET",
@@ -491,9 +515,9 @@ describe("loader/transport/undici-transport", () => {
     });
 
     it.each([
-      { name: "before its length is reached", head: "content-length: 9" },
+      { name: "before Content-Length is reached", head: "content-length: 9" },
       {
-        name: "and was to close anyway",
+        name: "before Content-Length is reached, with Connection: close",
         head: "connection: close\r\ncontent-length: 9",
       },
       {
@@ -502,13 +526,13 @@ describe("loader/transport/undici-transport", () => {
         body: "2\r\nab\r\n",
       },
       {
-        name: "between chunks, and was to close anyway",
+        name: "between chunks, with Connection: close",
         head: "connection: close\r\ntransfer-encoding: chunked",
         body: "2\r\nab\r\n",
       },
     ])("the body ends $name", async ({ head, body = "ab" }) => {
       const port = await raw(`HTTP/1.1 200 OK\r\n${head}\r\n\r\n${body}`);
-      const { got, failure } = await readAll(await ask(port));
+      const { got, failure } = await readAll(await sendTo(port));
 
       expect(got).toBe("ab");
       expect(failure).toMatchObject({
@@ -527,9 +551,9 @@ describe("loader/transport/undici-transport", () => {
           socket.write("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nab");
         });
       });
-      const response = await ask(port);
+      const response = await sendTo(port);
       reset();
-      // Also for one who begins to read later.
+      // A reader that starts after the reset must also get the error.
       await untilClosed();
 
       expect((await readAll(response)).failure).toMatchObject({
@@ -539,22 +563,22 @@ describe("loader/transport/undici-transport", () => {
       });
     });
 
-    it("chunks are garbage", async () => {
+    it("the chunked encoding is malformed", async () => {
       const port = await raw(
         "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n2\r\nab\r\nZZ\r\n",
-        "stay",
+        "keep-open",
       );
 
-      expect((await readAll(await ask(port))).failure).toMatchObject({
+      expect((await readAll(await sendTo(port))).failure).toMatchObject({
         code: "answer-invalid",
         message: `127.0.0.1:${port}: the response is not valid HTTP (HTTPParserError)`,
       });
     });
   });
 
-  describe("says of a name that takes too long", () => {
+  describe("when a DNS lookup hangs", () => {
     async function failureFor(host: string): Promise<unknown> {
-      // It never answers.
+      // The lookup never calls back.
       const lookup = vi.spyOn(dns, "lookup").mockReturnValue(undefined);
       onTestFinished(() => {
         // Frees the slot in the process-wide DNS queue.
@@ -567,17 +591,17 @@ describe("loader/transport/undici-transport", () => {
         .catch((thrown: unknown) => thrown);
     }
 
-    it("that it was not resolved, and nothing of a connection", async () => {
+    it("reports a DNS timeout, not a connection timeout", async () => {
       expect(await failureFor("slow.test")).toMatchObject({
         code: "registry-unreachable",
-        message: "slow.test: the name was not resolved in time",
+        message: "slow.test: the DNS lookup timed out",
       });
     });
 
-    it("that files are in its way, when they keep all of Node's threads", async () => {
+    it("reports blocked file I/O if that occupies the whole thread pool", async () => {
       const pipe = path.join(directory, "pipe");
       execFileSync("mkfifo", [pipe], { stdio: "pipe" });
-      // As a dead file system: who opens it to read waits until somebody writes.
+      // Simulates a hung file system: opening a FIFO for reading blocks until it has a writer.
       const opened = Array.from({ length: 4 }, () =>
         promisify(open)(pipe, "r"),
       );
@@ -594,14 +618,14 @@ describe("loader/transport/undici-transport", () => {
     });
   });
 
-  describe("waits no longer than it may", () => {
-    // Together, for each takes a second: undici's timers are no finer.
-    it("for a connection, for headers, and for more of a body", async () => {
-      const port = await raw("", "stay");
-      const slow = await raw("HTTP/1.1 200 OK\r\n", "stay");
+  describe("timeouts", () => {
+    // Run concurrently, because undici's timers have a resolution of 1 s.
+    it("times out while connecting, waiting for headers and reading the body", async () => {
+      const port = await raw("", "keep-open");
+      const slow = await raw("HTTP/1.1 200 OK\r\n", "keep-open");
       const stalling = await raw(
         "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nab",
-        "stay",
+        "keep-open",
       );
       const fail = async (url: string, options: Partial<TransportOptions>) => {
         try {
@@ -628,7 +652,7 @@ describe("loader/transport/undici-transport", () => {
         },
         {
           code: "registry-unreachable",
-          message: `127.0.0.1:${stalling}: the answer stalled (UND_ERR_BODY_TIMEOUT)`,
+          message: `127.0.0.1:${stalling}: the response stalled (UND_ERR_BODY_TIMEOUT)`,
           detail: "received 2 of 9 bytes",
         },
       ]);
@@ -636,30 +660,37 @@ describe("loader/transport/undici-transport", () => {
 
     it.each([
       { name: "a connection", scheme: "https", sent: "" },
-      { name: "an answer", scheme: "http", sent: "" },
-      { name: "headers", scheme: "http", sent: "HTTP/1.1 200 OK\r\nx: y\r\n" },
-    ])("for $name, by its scope's deadline", async ({ scheme, sent }) => {
-      const port = await raw(sent, "stay");
-      const send = create().send(
-        get(`${scheme}://127.0.0.1:${port}/`),
-        inMs(100),
-      );
+      { name: "a response", scheme: "http", sent: "" },
+      {
+        name: "the remaining headers",
+        scheme: "http",
+        sent: "HTTP/1.1 200 OK\r\nx: y\r\n",
+      },
+    ])(
+      "stops waiting for $name at the scope's deadline",
+      async ({ scheme, sent }) => {
+        const port = await raw(sent, "keep-open");
+        const send = create().send(
+          get(`${scheme}://127.0.0.1:${port}/`),
+          inMs(100),
+        );
 
-      await expect(send).rejects.toMatchObject({
-        code: "registry-unreachable",
-        message: `127.0.0.1:${port}: no response in time`,
-        detail: "waited 0.1 s",
-      });
-    });
+        await expect(send).rejects.toMatchObject({
+          code: "registry-unreachable",
+          message: `127.0.0.1:${port}: no response in time`,
+          detail: "waited 0.1 s",
+        });
+      },
+    );
 
-    it("for the end of a body that drips, by its scope's deadline", async () => {
+    it("stops reading a slow body at the scope's deadline", async () => {
       const port = await servers.http((_, response) => {
         const dripping = setInterval(() => response.write("a"), 5);
         response.on("close", () => clearInterval(dripping));
       });
 
       const { got, failure } = await readAll(
-        await ask(port, { scope: inMs(400) }),
+        await sendTo(port, { scope: inMs(400) }),
       );
 
       expect(got).toMatch(/^a+$/u);
@@ -671,50 +702,54 @@ describe("loader/transport/undici-transport", () => {
       await untilClosed();
     });
 
-    it("for its turn, by its scope's deadline", async () => {
+    it("stops waiting for a free connection at the scope's deadline", async () => {
       const port = await servers.http(() => undefined);
       const transport = create();
       const send = (scope: RequestScope) =>
         transport.send(get(`http://127.0.0.1:${port}/`), scope);
-      const leaving = createRequestScope({ deadlineAtMs: Infinity });
-      const others = Array.from({ length: 16 }, () => send(leaving));
+      const sharedScope = createRequestScope({ deadlineAtMs: Infinity });
+      const others = Array.from({ length: 16 }, () => send(sharedScope));
 
       await expect(send(inMs(50))).rejects.toMatchObject({
         code: "registry-unreachable",
       });
-      leaving.cancel();
+      sharedScope.cancel();
       for (const other of await Promise.allSettled(others))
         expect(other).toMatchObject({ reason: { code: "resolve-cancelled" } });
     });
 
     it.each([
       {
-        name: "has no time left",
+        name: "is past its deadline",
         scope: () => inMs(0),
         want: "registry-unreachable",
       },
-      { name: "is over", scope: () => gone(), want: "resolve-cancelled" },
-    ])("and sends nothing for a scope that $name", async ({ scope, want }) => {
+      {
+        name: "is cancelled",
+        scope: () => cancelledScope(),
+        want: "resolve-cancelled",
+      },
+    ])("sends nothing if the scope $name", async ({ scope, want }) => {
       const port = await servers.http((_, response) => response.end());
 
-      await expect(ask(port, { scope: scope() })).rejects.toMatchObject({
+      await expect(sendTo(port, { scope: scope() })).rejects.toMatchObject({
         code: want,
       });
       expect(servers.connections).toBe(0);
     });
   });
 
-  describe("leaves off when its scope is cancelled", () => {
+  describe("cancellation", () => {
     it.each([
-      { name: "while it connects", scheme: "https" },
-      { name: "while it waits for an answer", scheme: "http" },
-    ])("$name", async ({ scheme }) => {
-      const port = await raw("", "stay");
+      { name: "while connecting", scheme: "https" },
+      { name: "while waiting for a response", scheme: "http" },
+    ])("aborts $name", async ({ scheme }) => {
+      const port = await raw("", "keep-open");
       const scope = createRequestScope({ deadlineAtMs: Infinity });
       const send = create().send(get(`${scheme}://127.0.0.1:${port}/`), scope);
       const refused = expect(send).rejects.toMatchObject({
         code: "resolve-cancelled",
-        message: `127.0.0.1:${port}: the request ended meanwhile`,
+        message: `127.0.0.1:${port}: the request was cancelled`,
       });
       await untilConnected();
 
@@ -723,13 +758,13 @@ describe("loader/transport/undici-transport", () => {
       await refused;
     });
 
-    it("within a body", async () => {
+    it("aborts while reading the body", async () => {
       const port = await raw(
         "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nab",
-        "stay",
+        "keep-open",
       );
       const scope = createRequestScope({ deadlineAtMs: Infinity });
-      const response = await ask(port, { scope });
+      const response = await sendTo(port, { scope });
       const got: string[] = [];
       const read = async () => {
         for await (const chunk of response.body) {
@@ -743,7 +778,7 @@ describe("loader/transport/undici-transport", () => {
       await untilClosed();
     });
 
-    it("and no longer listens after the body's end", async () => {
+    it("unsubscribes from the scope when the body ends", async () => {
       const port = await servers.http((_, response) => response.end("x"));
       let listeners = 0;
       const scope: RequestScope = {
@@ -756,7 +791,7 @@ describe("loader/transport/undici-transport", () => {
         },
       };
 
-      const response = await ask(port, { scope });
+      const response = await sendTo(port, { scope });
       expect(listeners).toBe(1);
       await text(response);
       await new Promise((resolve) => setImmediate(resolve));
@@ -765,12 +800,12 @@ describe("loader/transport/undici-transport", () => {
     });
   });
 
-  describe("gets rid of a body", () => {
-    it("that is broken off, with its connection", async () => {
+  describe("unread bodies", () => {
+    it("closes the connection when the reader stops early", async () => {
       const port = await servers.http((_, response) => {
         response.write("a".repeat(100));
       });
-      const response = await ask(port);
+      const response = await sendTo(port);
 
       for await (const chunk of response.body) {
         expect(chunk.length).toBeGreaterThan(0);
@@ -780,7 +815,7 @@ describe("loader/transport/undici-transport", () => {
       await untilClosed();
     });
 
-    it("that is short, and keeps its connection", async () => {
+    it("drains a short discarded body and reuses the connection", async () => {
       const port = await servers.http((_, response) => response.end("short"));
       const transport = create();
       const send = () =>
@@ -795,28 +830,31 @@ describe("loader/transport/undici-transport", () => {
     it.each([
       { name: "long", sent: "content-length: 1000000\r\n\r\nab" },
       {
-        name: "without end",
+        name: "endless",
         sent: "connection: close\r\n\r\n" + "a".repeat(200_000),
       },
-      { name: "that stalls", sent: "content-length: 9\r\n\r\nab" },
-    ])("$name, with its connection", async ({ sent }) => {
-      const port = await raw(`HTTP/1.1 200 OK\r\n${sent}`, "stay");
+      { name: "stalled", sent: "content-length: 9\r\n\r\nab" },
+    ])(
+      "closes the connection when a discarded body is $name",
+      async ({ sent }) => {
+        const port = await raw(`HTTP/1.1 200 OK\r\n${sent}`, "keep-open");
 
-      await (await ask(port)).discard();
+        await (await sendTo(port)).discard();
 
-      await untilClosed();
-    });
+        await untilClosed();
+      },
+    );
 
-    it("that failed, was read or was discarded already", async () => {
+    it("allows discarding a body that has failed, been read or been discarded", async () => {
       const short = await servers.http((_, response) => response.end("x"));
       const broken = await raw(
         "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nab",
       );
-      const read = await ask(short);
+      const read = await sendTo(short);
       await text(read);
-      const failed = await ask(broken);
+      const failed = await sendTo(broken);
       await readAll(failed);
-      const discarded = await ask(short);
+      const discarded = await sendTo(short);
       await discarded.discard();
 
       await expect(
@@ -825,7 +863,7 @@ describe("loader/transport/undici-transport", () => {
     });
   });
 
-  it("fails what is under way when it is closed, and what comes later", async () => {
+  it("fails in-flight and later requests after close()", async () => {
     const port = await servers.http(() => undefined);
     const transport = create();
     const send = () =>
@@ -852,7 +890,7 @@ function create(options: Partial<TransportOptions> = {}): Transport {
   return transport;
 }
 
-async function ask(
+async function sendTo(
   port: number,
   {
     at = "/",
@@ -866,33 +904,42 @@ async function ask(
   );
 }
 
-/** A server that says what it is told once it is asked. */
-function raw(sent: string, then: "leave" | "stay" = "leave"): Promise<number> {
+/** Starts a TCP server that responds to a request with the raw text `sent`. */
+function raw(
+  sent: string,
+  then: "close" | "keep-open" = "close",
+): Promise<number> {
   return servers.tcp((socket) => {
     socket.once("data", () => {
       socket.write(sent);
-      if (then === "leave") socket.end();
+      if (then === "close") socket.end();
     });
   });
 }
 
-interface Asked extends Pick<IncomingMessage, "method" | "url" | "headers"> {
+interface RecordedRequest extends Pick<
+  IncomingMessage,
+  "method" | "url" | "headers"
+> {
   readonly body: Buffer;
 }
 
-async function recorder(): Promise<{ port: number; asked: Promise<Asked> }> {
-  let tell: (asked: Asked) => void = () => undefined;
-  const asked = new Promise<Asked>((resolve) => {
-    tell = resolve;
+async function recorder(): Promise<{
+  port: number;
+  received: Promise<RecordedRequest>;
+}> {
+  let record: (received: RecordedRequest) => void = () => undefined;
+  const received = new Promise<RecordedRequest>((resolve) => {
+    record = resolve;
   });
   const port = await servers.http((request, response) => {
     void buffer(request).then((body) => {
       const { method, url, headers } = request;
-      tell({ method, url, headers, body });
+      record({ method, url, headers, body });
       response.end();
     });
   });
-  return { port, asked };
+  return { port, received };
 }
 
 async function text(response: HttpResponse): Promise<string> {
@@ -928,7 +975,7 @@ function inMs(leftMs: number): RequestScope {
   return createRequestScope({ deadlineAtMs: clock.monotonicMs() + leftMs });
 }
 
-function gone(): RequestScope {
+function cancelledScope(): RequestScope {
   const scope = createRequestScope({ deadlineAtMs: Infinity });
   scope.cancel();
   return scope;

@@ -4,7 +4,7 @@ import { answeringWithin } from "../../../../src/loader/transport/answer-timeout
 import type { Send } from "../../../../src/loader/transport/transport.js";
 import type { RequestScope } from "../../../../src/common/ports.js";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
-import { answer, endless, get } from "./doubles.js";
+import { fakeResponse, endless, get } from "./doubles.js";
 
 const request = get("https://h.test:8443/a?hunter2");
 const clock = { nowMs: () => Date.now(), monotonicMs: () => performance.now() };
@@ -17,9 +17,9 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-describe("loader/transport/answer-timeout", () => {
-  it("gives up on a server that does not begin to answer", async () => {
-    const send = answeringWithin(silent().send, 30_000, clock);
+describe("loader/transport/response-timeout", () => {
+  it("times out when no response headers arrive", async () => {
+    const send = answeringWithin(fakeTransport().send, 30_000, clock);
 
     const outcome = outcomeOf(send(request, endless()));
     await vi.advanceTimersByTimeAsync(29_999);
@@ -35,11 +35,11 @@ describe("loader/transport/answer-timeout", () => {
     });
   });
 
-  it("leaves a deadline that comes first to whoever watches that", async () => {
+  it("leaves an earlier scope deadline to the inner transport", async () => {
     const scope = createRequestScope({
       deadlineAtMs: clock.monotonicMs() + 5_000,
     });
-    const server = silent();
+    const server = fakeTransport();
 
     const outcome = outcomeOf(
       answeringWithin(server.send, 30_000, clock)(request, scope),
@@ -51,8 +51,8 @@ describe("loader/transport/answer-timeout", () => {
     expect(server.scopes[0]?.deadlineAtMs).toBe(scope.deadlineAtMs);
   });
 
-  it("lets the body of an answer that has begun take its time", async () => {
-    const { send, scopes } = silent(answer());
+  it("does not time out the body once the headers have arrived", async () => {
+    const { send, scopes } = fakeTransport(fakeResponse());
 
     const response = await answeringWithin(
       send,
@@ -66,9 +66,9 @@ describe("loader/transport/answer-timeout", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it("cancels the body when the caller goes away", async () => {
+  it("cancels the body when the caller cancels", async () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
-    const { send, scopes } = silent(answer());
+    const { send, scopes } = fakeTransport(fakeResponse());
 
     await answeringWithin(send, 30_000, clock)(request, scope);
     scope.cancel();
@@ -76,9 +76,9 @@ describe("loader/transport/answer-timeout", () => {
     expect(scopes[0]?.cancelled).toBe(true);
   });
 
-  it("passes on that the caller has gone, which is no silence of the server's", async () => {
+  it("reports the caller's cancellation as resolve-cancelled, not as a timeout", async () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
-    const send = answeringWithin(silent().send, 30_000, clock);
+    const send = answeringWithin(fakeTransport().send, 30_000, clock);
 
     const outcome = outcomeOf(send(request, scope));
     scope.cancel();
@@ -88,10 +88,10 @@ describe("loader/transport/answer-timeout", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it("asks with a scope that is over for a caller who has gone already", async () => {
+  it("sends with a cancelled scope if the caller has already cancelled", async () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     scope.cancel();
-    const { send, scopes } = silent();
+    const { send, scopes } = fakeTransport();
 
     const outcome = outcomeOf(
       answeringWithin(send, 30_000, clock)(request, scope),
@@ -105,15 +105,15 @@ describe("loader/transport/answer-timeout", () => {
   it.each([
     new LoaderError("tls-failed", "x"),
     new LoaderError("resolve-cancelled", "the client was closed"),
-    new Error("a fault of ours"),
-  ])("passes on what sending throws: %s", async (error) => {
+    new Error("a bug"),
+  ])("rethrows a send error: %s", async (error) => {
     const send = answeringWithin(() => Promise.reject(error), 30_000, clock);
 
     await expect(send(request, endless())).rejects.toBe(error);
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it("does not take another failure for lateness, even when it is late", async () => {
+  it("rethrows an unrelated error that occurs after the timeout fires", async () => {
     const reset = new LoaderError("answer-invalid", "h.test: no HTTP");
     const send = answeringWithin(
       (_, scope) =>
@@ -132,7 +132,7 @@ describe("loader/transport/answer-timeout", () => {
     expect(outcome.error).toBe(reset);
   });
 
-  it("no longer listens to a scope whose request has failed", async () => {
+  it("unsubscribes from the scope when the request fails", async () => {
     const { scope, listeners } = countingScope();
     const send = answeringWithin(
       () => Promise.reject(new LoaderError("tls-failed", "x")),
@@ -145,11 +145,11 @@ describe("loader/transport/answer-timeout", () => {
     expect(listeners()).toBe(0);
   });
 
-  it("passes the request and the deadline on", async () => {
+  it("forwards the request and the deadline", async () => {
     const scope = createRequestScope({
       deadlineAtMs: clock.monotonicMs() + 5_000,
     });
-    const { send, scopes, requests } = silent(answer());
+    const { send, scopes, requests } = fakeTransport(fakeResponse());
 
     await answeringWithin(send, 30_000, clock)(request, scope);
 
@@ -158,26 +158,26 @@ describe("loader/transport/answer-timeout", () => {
   });
 });
 
-/** Gives the answer, or none until its scope is cancelled. */
-function silent(response?: ReturnType<typeof answer>) {
+/** A fake transport that returns `response`, or without one hangs until its scope is cancelled. */
+function fakeTransport(response?: ReturnType<typeof fakeResponse>) {
   const scopes: RequestScope[] = [];
   const requests: unknown[] = [];
-  const send: Send = (asked, scope) => {
-    requests.push(asked);
+  const send: Send = (sent, scope) => {
+    requests.push(sent);
     scopes.push(scope);
     if (response !== undefined) return Promise.resolve(response);
     return new Promise((_, reject) => {
-      const leave = (): void => {
-        reject(refuse("resolve-cancelled", "the request ended meanwhile"));
+      const onCancel = (): void => {
+        reject(refuse("resolve-cancelled", "the request was cancelled"));
       };
-      if (scope.cancelled) leave();
-      scope.onCancel(leave);
+      if (scope.cancelled) onCancel();
+      scope.onCancel(onCancel);
     });
   };
   return { send, scopes, requests };
 }
 
-/** What became of a promise, as far as it is known. */
+/** Tracks a promise's state without awaiting it. */
 function outcomeOf(work: Promise<unknown>) {
   const outcome: { isSettled: boolean; error: unknown } = {
     isSettled: false,
@@ -195,7 +195,7 @@ function outcomeOf(work: Promise<unknown>) {
   return outcome;
 }
 
-/** A scope that tells how many listen to it. */
+/** A scope that counts its cancellation listeners. */
 function countingScope() {
   let count = 0;
   const scope: RequestScope = {
