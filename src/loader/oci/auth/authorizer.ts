@@ -9,9 +9,9 @@ import type {
 } from "../../transport/transport.js";
 import { RESOLVE_BUDGET_MS } from "../../limits.js";
 import { type Challenge, parseChallenges } from "./challenge.js";
-import { createGrantMemory, type Grant } from "./grant-memory.js";
+import { createGrantCache, type Grant } from "./grant-cache.js";
 import { partsDigest } from "../images/parts-digest.js";
-import { readRegistryWords, wordsWithout } from "../registry-words.js";
+import { readErrorText, safeErrorText } from "../registry-error-text.js";
 import {
   admitAnonymousRealm,
   admitRealm,
@@ -28,44 +28,45 @@ import {
 import type { Credential } from "../credentials/credential.js";
 import { identityOf } from "../credentials/identity.js";
 
-/** An answer, and what it proves. */
+/** A response, and how its request was authenticated. */
 export interface Authorized {
-  /** Of any status but 401. */
+  /** Has any status except 401. */
   readonly response: HttpResponse;
-  /** Whether the registry was shown the credential, or a token that was got with it. */
+  /** Whether the request carried the credential, or a token obtained with it. */
   readonly usedCredential: boolean;
-  /** What the beginning of its body says, if it repeats nothing that was sent with the request. */
+  /** Extracts the registry's error text from the start of the body, unless it echoes a secret. */
   readonly wordsOf: (bodyStart: Uint8Array) => string;
 }
 
-/** Signs in to registries when they ask for it, and remembers how. */
+/** Authenticates to registries when challenged, and caches the grants. */
 export interface Authorizer {
   /**
-   * Sends a request to a registry, as anybody unless it is known that the registry will ask. On a
-   * 401 it signs in the way the registry says, and sends the request once more. A credential goes to
-   * the registry's own host and port and to its token server, nowhere else.
-   * @throws LoaderError registry-auth-failed, token-realm-refused, pull-credential-invalid, what
-   * asking for a token throws, and what `send` throws
+   * Sends a request to a registry, anonymously unless a grant is cached. On a 401, authenticates as
+   * the challenge specifies and retries once. A credential goes only to the registry's own host and
+   * port and to its token server.
+   * @throws LoaderError registry-auth-failed, token-realm-refused, pull-credential-invalid, and any
+   * error from the token request or `send`
    */
   send(
     request: HttpRequest,
-    errand: Errand,
+    context: AuthContext,
     scope: RequestScope,
   ): Promise<Authorized>;
 }
 
-/** The source of a credential that goes to the registry as it is. */
+/** The `source` of a grant that sends the credential directly to the registry. */
 const DIRECT = "credential";
 const VISIBLE_ASCII = /^[\x21-\x7e]+$/u;
 
 /**
- * An authorizer that remembers the last 1000 ways to sign in, and none at first.
- * @param send may follow redirects, without the `authorization` header when they leave the origin
- * @param options.allowsPlainHttp whether a registry may be spoken to in the clear
- * @param options.tokenServers as for {@link admitRealm}; none by default
- * @param options.credentialFiles as for {@link authFailed}; none by default
- * @param options.answerBudgetMs how long a token server has to begin its answer, which is waited for
- *   twice; by default as long as a request waits
+ * Creates an authorizer that caches the last 1000 grants.
+ * @param send may follow redirects, but must drop the `authorization` header when they leave the
+ * origin
+ * @param options.allowsPlainHttp whether a registry may be accessed over plain HTTP
+ * @param options.tokenServers see {@link admitRealm}; none by default
+ * @param options.credentialFiles see {@link authFailed}; none by default
+ * @param options.responseTimeoutMs how long a token server may take to send response headers; a
+ * whole token request may take twice as long. Defaults to `RESOLVE_BUDGET_MS`.
  */
 export function createAuthorizer(
   send: Send,
@@ -79,69 +80,72 @@ export function createAuthorizer(
 ): Authorizer {
   const {
     allowsPlainHttp,
-    answerBudgetMs = RESOLVE_BUDGET_MS,
     clock,
     credentialFiles = [],
     tokenServers,
   } = options;
-  const memory = createGrantMemory(clock);
+  const responseTimeoutMs = options.answerBudgetMs ?? RESOLVE_BUDGET_MS;
+  const grants = createGrantCache(clock);
 
   return {
-    async send(request, errand, scope) {
-      const key = keyOfErrand(errand);
-      const isOwn = isOwnUrl(request.url, errand);
-      const known = isOwn ? memory.recall(key) : undefined;
-      const first = await send(withGrant(request, known), scope);
-      if (first.status !== 401) return authorized(first, errand, known);
+    async send(request, context, scope) {
+      const key = grantKey(context);
+      const isRegistry = isOnRegistry(request.url, context);
+      const cached = isRegistry ? grants.get(key) : undefined;
+      const first = await send(withGrant(request, cached), scope);
+      if (first.status !== 401) return authorized(first, context, cached);
 
-      const refusal = await refusalBy(first, errand, known);
-      if (!isOwn || !isOwnUrl(first.url, errand)) throw refusal;
-      memory.forget(key, known);
-      const grant = await signIn(first, errand, key, scope);
+      const refusal = await unauthorizedError(first, context, cached);
+      if (!isRegistry || !isOnRegistry(first.url, context)) throw refusal;
+      grants.invalidate(key, cached);
+      const grant = await authenticate(first, context, key, scope);
       if (grant === undefined) throw refusal;
-      // What was refused just now is refused again.
-      if (grant.source === DIRECT && known?.source === DIRECT) throw refusal;
-      memory.remember(key, grant);
+      // Do not resend a credential that was just refused.
+      if (grant.source === DIRECT && cached?.source === DIRECT) throw refusal;
+      grants.set(key, grant);
 
       const second = await send(withGrant(request, grant), scope);
-      if (second.status !== 401) return authorized(second, errand, grant);
-      memory.forget(key, grant);
-      throw await refusalBy(second, errand, grant);
+      if (second.status !== 401) return authorized(second, context, grant);
+      grants.invalidate(key, grant);
+      throw await unauthorizedError(second, context, grant);
     },
   };
 
-  /** Signs in the way the registry asks for; `undefined` when there is nothing to do it with. */
-  async function signIn(
+  /**
+   * Obtains a grant for the response's challenge. Returns `undefined` if that needs a credential
+   * and there is none.
+   */
+  async function authenticate(
     response: HttpResponse,
-    errand: Errand,
+    context: AuthContext,
     key: string,
     scope: RequestScope,
   ): Promise<Grant | undefined> {
-    const { credential } = errand;
+    const { credential } = context;
     if (credential?.kind === "registry-token")
-      return directGrant(`Bearer ${headerText(credential.token, errand)}`);
+      return directGrant(`Bearer ${headerText(credential.token, context)}`);
     const challenges = parseChallenges(response.headers("www-authenticate"));
     const bearer = challenges.find(
       ({ params, scheme }) => scheme === "bearer" && params.has("realm"),
     );
     if (bearer !== undefined) {
-      const request = tokenRequestOf(bearer, errand, credential);
+      const request = tokenRequestOf(bearer, context, credential);
       return await tokenGrant(request, key, scope);
     }
     if (credential === null) return undefined;
-    const asksForBasic = challenges.some(({ scheme }) => scheme === "basic");
-    if (asksForBasic && credential.kind === "basic")
+    const offersBasic = challenges.some(({ scheme }) => scheme === "basic");
+    if (offersBasic && credential.kind === "basic")
       return directGrant(basicAuthorization(credential));
-    throw noWayToSignIn(challenges, errand, credential);
+    throw unsupportedSchemeError(challenges, context, credential);
   }
 
   /** @throws LoaderError token-realm-refused */
   function tokenRequestOf(
     challenge: Challenge,
-    errand: Errand,
+    context: AuthContext,
     credential: TokenCredential | null,
   ): TokenRequest {
-    const { registry } = errand;
+    const { registry } = context;
     const text = challenge.params.get("realm") ?? "";
     const own = admitRealm(text, registry, allowsPlainHttp, tokenServers);
     const isAnonymous = own.kind === "error" && credential === null;
@@ -154,7 +158,7 @@ export function createAuthorizer(
       registry,
       realm: realm.value,
       service: challenge.params.get("service") ?? null,
-      scope: scopeOf(errand, challenge),
+      scope: scopeOf(context, challenge),
       credential,
       mayQuote: own.kind === "ok",
       credentialFiles,
@@ -171,77 +175,77 @@ export function createAuthorizer(
       key,
       realm.href,
       request.scope,
-      ...listOf(service),
+      ...toArray(service),
     ]);
-    // Another request has got it while this one was on its way.
-    const newer = memory.recall(key);
+    // A concurrent request may have obtained this token in the meantime.
+    const newer = grants.get(key);
     if (newer?.source === source) return newer;
     const tokenServer = escaped(realm.host, 200);
-    return await memory.share(source, tokenServer, scope, async () => {
+    return await grants.share(source, tokenServer, scope, async () => {
       const startedAtMs = clock.monotonicMs();
-      const own = createRequestScope({
-        deadlineAtMs: startedAtMs + 2 * answerBudgetMs,
+      const sharedScope = createRequestScope({
+        deadlineAtMs: startedAtMs + 2 * responseTimeoutMs,
       });
-      const token = await requestToken(send, request, own);
+      const token = await requestToken(send, request, sharedScope);
       const grant: Grant = {
         authorization: `Bearer ${token.value}`,
         usedCredential: request.credential !== null,
         expiresAtMs: startedAtMs + token.usableForMs,
         source,
       };
-      memory.remember(key, grant);
+      grants.set(key, grant);
       return grant;
     });
   }
 
-  /** What to say of a 401, which is then done with. */
-  async function refusalBy(
+  /** Consumes a 401 response and returns its error. */
+  async function unauthorizedError(
     response: HttpResponse,
-    errand: Errand,
+    context: AuthContext,
     grant: Grant | undefined,
   ): Promise<LoaderError> {
-    const words = await readRegistryWords(response, secretsIn(errand, grant));
-    if (isOwnUrl(response.url, errand))
+    const serverText = await readErrorText(response, secretsIn(context, grant));
+    if (isOnRegistry(response.url, context))
       return authFailed(
-        errand.registry,
-        errand.credential,
-        words,
+        context.registry,
+        context.credential,
+        serverText,
         credentialFiles,
         grant !== undefined && grant.source !== DIRECT,
       );
-    // Its words are left out: it may be a server that only this machine can reach.
+    // Omit the body, because the server may be reachable only from this machine.
     return withDetail(
       refuse(
         "registry-auth-failed",
-        `another server requires a credential, and those for ${errand.registry} are not sent to it`,
+        `another server requires a credential, and those for ${context.registry} are not sent to it`,
       ),
       `HTTP 401 from ${escaped(response.url.origin, 200)}`,
     );
   }
 
-  function isOwnUrl(url: URL, { registry }: Errand): boolean {
+  function isOnRegistry(url: URL, { registry }: AuthContext): boolean {
     return isRegistryUrl(url, registry, allowsPlainHttp);
   }
 }
 
 function authorized(
   response: HttpResponse,
-  errand: Errand,
+  context: AuthContext,
   grant: Grant | undefined,
 ): Authorized {
   return {
     response,
     usedCredential: grant?.usedCredential ?? false,
-    wordsOf: (start) => wordsWithout(start, secretsIn(errand, grant)),
+    wordsOf: (start) => safeErrorText(start, secretsIn(context, grant)),
   };
 }
 
 function secretsIn(
-  { credential }: Errand,
+  { credential }: AuthContext,
   grant: Grant | undefined,
 ): readonly string[] {
   const sent = grant?.authorization.replace(/^\S+ /u, "");
-  return [...secretsOf(credential), ...listOf(sent)];
+  return [...secretsOf(credential), ...toArray(sent)];
 }
 
 function withGrant(request: HttpRequest, grant: Grant | undefined) {
@@ -250,7 +254,7 @@ function withGrant(request: HttpRequest, grant: Grant | undefined) {
   return { ...request, headers: { ...request.headers, authorization } };
 }
 
-/** The credential itself, which lasts until it is refused. */
+/** A grant of the credential itself, valid until the registry refuses it. */
 function directGrant(authorization: string): Grant {
   return {
     authorization,
@@ -260,7 +264,7 @@ function directGrant(authorization: string): Grant {
   };
 }
 
-function headerText(token: string, { registry }: Errand): string {
+function headerText(token: string, { registry }: AuthContext): string {
   if (VISIBLE_ASCII.test(token)) return token;
   throw refuse(
     "pull-credential-invalid",
@@ -268,47 +272,50 @@ function headerText(token: string, { registry }: Errand): string {
   );
 }
 
-function noWayToSignIn(
+function unsupportedSchemeError(
   challenges: readonly Challenge[],
-  { registry }: Errand,
+  { registry }: AuthContext,
   credential: TokenCredential,
 ): LoaderError {
   const schemes = challenges.map(({ scheme }) => scheme).join(", ");
-  const asked =
-    schemes === "" ? "a credential without saying which" : escaped(schemes);
+  const required = schemes === "" ? "an unspecified scheme" : escaped(schemes);
   return refuse(
     "registry-auth-failed",
     credential.kind === "basic"
-      ? `${registry} takes no user name and password: it asks for ${asked}`
-      : `${registry} takes no identity token: it asks for ${asked}`,
+      ? `${registry} does not accept a user name and password: it requires ${required}`
+      : `${registry} does not accept an identity token: it requires ${required}`,
   );
 }
 
-function listOf<T>(value: T | null | undefined): readonly T[] {
+function toArray<T>(value: T | null | undefined): readonly T[] {
   return value === null || value === undefined ? [] : [value];
 }
 
-/** What a request to a registry is for, and who asks. */
-export interface Errand {
-  /** As in an OciReference. */
+/** The repository and actions that a request needs, and the credential to authenticate with. */
+export interface AuthContext {
+  /** Normalized, as in an OciReference. */
   readonly registry: string;
   readonly repository: string;
   readonly actions: "pull" | "pull,push";
-  /** Belongs to this registry; `null` = anonymous. */
+  /** The credential for this registry; null for anonymous access. */
   readonly credential: Credential | null;
 }
 
-/** Text that is the same for the same errand only, and from which no secret can be read. */
-function keyOfErrand(errand: Errand): string {
-  const { actions, credential, registry, repository } = errand;
+/** A collision-resistant cache key that does not contain the secret. */
+function grantKey(context: AuthContext): string {
+  const { actions, credential, registry, repository } = context;
   return partsDigest([registry, repository, actions, identityOf(credential)]);
 }
 
-/** The scope to ask a token server for: what the registry says, and never less than the errand. */
-function scopeOf(errand: Errand, { params }: Challenge): string {
-  const { actions, repository } = errand;
+/**
+ * The OAuth scope to request: the challenge's scope, widened to the actions that the caller needs.
+ */
+function scopeOf(context: AuthContext, { params }: Challenge): string {
+  const { actions, repository } = context;
   const own = `repository:${repository}`;
-  const asked = params.get("scope") ?? "";
-  // A HEAD before a push would get a token that is good for reading only.
-  return asked === "" || asked === `${own}:pull` ? `${own}:${actions}` : asked;
+  const challenged = params.get("scope") ?? "";
+  // Otherwise the HEAD before a push would get a read-only token.
+  return challenged === "" || challenged === `${own}:pull`
+    ? `${own}:${actions}`
+    : challenged;
 }

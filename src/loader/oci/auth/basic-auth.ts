@@ -1,19 +1,19 @@
 import type { Parsed } from "../../../common/ports.js";
 import type { Credential } from "../credentials/credential.js";
 
-/** Above what servers take as a header. */
+/** More than any server accepts in a header. */
 const MAX_CHARS = 64 * 1024;
-/** Either alphabet, with or without padding. */
+/** Standard or URL-safe alphabet, with or without padding. */
 const BASE64 = /^[A-Za-z0-9+/_-]*={0,2}$/u;
 const CONTROL = /\p{Cc}/u;
-/** A file's last line break, which editors and `echo` add, and which is no part of the secret. */
+/** Matches a single line with a trailing line break, which editors and `echo` add by accident. */
 const ENDS_IN_LINE_BREAK = /^\P{Cc}*[\r\n]+$/u;
-/** Goes into a header as it is. */
+/** Visible ASCII, which is safe in a header without encoding. */
 const TOKEN = /^[\x21-\x7e]+$/u;
 
 /**
- * Reads Docker's `auth`: base64 of `user:password`, where the password may have colons. Line
- * breaks and blanks in the base64, which tools put there, are passed over. Messages repeat nothing.
+ * Parses Docker's `auth` field: base64 of `user:password`, where the password may contain colons.
+ * Ignores whitespace in the base64, which some tools insert. Error messages never quote the input.
  */
 export function parseBasicAuth(auth: string): Parsed<Credential> {
   const base64 = auth.replace(/[ \t\r\n]+/gu, "");
@@ -28,8 +28,9 @@ export function parseBasicAuth(auth: string): Parsed<Credential> {
 }
 
 /**
- * A user name and password. They go into the header as base64, so the password may have lines, as
- * Google's JSON keys do; a line break at the end of its only line is a slip. Messages repeat nothing.
+ * Validates a user name and password. The header is base64, so a password may span lines, as
+ * Google's JSON keys do. A single line with a trailing line break is refused as a likely accident.
+ * Error messages never quote the input.
  */
 export function basicCredential(
   username: string,
@@ -48,7 +49,7 @@ export function basicCredential(
   return { kind: "ok", value: { kind: "basic", username, password } };
 }
 
-/** A token that a header can carry; messages repeat nothing of it. */
+/** Validates that a token can be sent in a header. Error messages never quote it. */
 export function tokenCredential(
   kind: "identity-token" | "registry-token",
   token: string,
@@ -56,11 +57,13 @@ export function tokenCredential(
   if (token.length > MAX_CHARS)
     return error(`the token has more than ${MAX_CHARS} characters`);
   if (!TOKEN.test(token))
-    return error("the token has blanks, control or non-ASCII characters");
+    return error("the token has whitespace, control or non-ASCII characters");
   return { kind: "ok", value: { kind, token } };
 }
 
-/** `null` when the bytes are no UTF-8, of which a decoder would make another secret. */
+/**
+ * Returns null for invalid UTF-8, because replacement characters would silently change the secret.
+ */
 export function decodeUtf8(bytes: Uint8Array): string | null {
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(bytes);

@@ -1,8 +1,8 @@
-/** One of the ways of signing in that a server offers with a 401. */
+/** One authentication challenge from the `WWW-Authenticate` header of a 401. */
 export interface Challenge {
   /** Lower case. */
   readonly scheme: string;
-  /** By lower-case name; empty when the scheme came alone or with a token68. */
+  /** Keyed by lower-case name. Empty if the scheme has no parameters or a token68. */
   readonly params: ReadonlyMap<string, string>;
 }
 
@@ -11,16 +11,16 @@ const MAX_CHALLENGES = 16;
 
 const SEPARATORS = /[ \t,]*/y;
 const SCHEME = /(?<scheme>[\w!#$%&'*+.^`|~-]+)(?=[ \t,]|$)/y;
-const BLANKS = /[ \t]+(?=[^ \t,])/y;
+const WHITESPACE = /[ \t]+(?=[^ \t,])/y;
 const TOKEN_68 = /[A-Za-z0-9._~+/-]+=*(?=[ \t]*(?:,|$))/y;
 const PARAM =
   /(?<name>[\w!#$%&'*+.^`|~-]+)[ \t]*=[ \t]*(?:(?<token>[\w!#$%&'*+.^`|~-]+)|"(?<quoted>(?:[^"\\]|\\.)*)")(?=[ \t]*(?:,|$))/y;
 
 /**
- * Reads the values of `WWW-Authenticate` by RFC 9110, section 11.6.1. A value that breaks the
- * grammar, or names a parameter twice, counts for nothing, whatever is before the fault. More than
- * 8 KiB, or than 16 challenges: none.
- * @param headerValues one for each header line, in order
+ * Parses `WWW-Authenticate` values per RFC 9110, section 11.6.1. A value that is malformed or
+ * repeats a parameter is ignored entirely. Returns no challenges if there are more than 8 KiB or 16
+ * challenges.
+ * @param headerValues one per header line, in order
  */
 export function parseChallenges(
   headerValues: readonly string[],
@@ -34,28 +34,28 @@ export function parseChallenges(
 function parseValue(text: string): Challenge[] | undefined {
   const challenges: Challenge[] = [];
   let params = new Map<string, string>();
-  let at = 0;
-  while (at < text.length) {
+  let position = 0;
+  while (position < text.length) {
     take(SEPARATORS);
-    if (at === text.length) break;
-    // `name=` after a comma goes on with the challenge before it, all else begins another.
+    if (position === text.length) break;
+    // After a comma, `name=` continues the previous challenge. Anything else starts a new one.
     if (challenges.length > 0 && takeParam()) continue;
     const scheme = take(SCHEME)?.["scheme"];
     if (scheme === undefined) return undefined;
     params = new Map();
     challenges.push({ scheme: scheme.toLowerCase(), params });
-    const isAlone = take(BLANKS) === undefined;
-    if (!isAlone && take(TOKEN_68) === undefined && !takeParam())
+    const hasNoParams = take(WHITESPACE) === undefined;
+    if (!hasNoParams && take(TOKEN_68) === undefined && !takeParam())
       return undefined;
   }
   return challenges;
 
   function takeParam(): boolean {
-    const start = at;
+    const start = position;
     const groups = take(PARAM);
     const name = groups?.["name"]?.toLowerCase();
     if (name === undefined || params.has(name)) {
-      at = start;
+      position = start;
       return false;
     }
     const quoted = groups?.["quoted"]?.replace(/\\(.)/g, "$1");
@@ -63,12 +63,12 @@ function parseValue(text: string): Challenge[] | undefined {
     return true;
   }
 
-  /** The groups of a match right here, which is then behind us. */
+  /** Matches at the current position, advances past the match and returns its groups. */
   function take(pattern: RegExp): Record<string, string> | undefined {
-    pattern.lastIndex = at;
+    pattern.lastIndex = position;
     const match = pattern.exec(text);
     if (match === null) return undefined;
-    at = pattern.lastIndex;
+    position = pattern.lastIndex;
     return match.groups ?? {};
   }
 }

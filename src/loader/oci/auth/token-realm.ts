@@ -4,37 +4,37 @@ import type { Parsed } from "../../../common/ports.js";
 import { isLoopbackHost } from "../../../util/canonical-host.js";
 
 /**
- * Registries whose token server is another host, over https on the default port. The others that
- * are widely used, such as ghcr.io, quay.io, gcr.io, *.pkg.dev, *.azurecr.io, public.ecr.aws and
- * registry.redhat.io, give out their tokens themselves.
+ * Registries whose token server is on another host, reached over https on the default port. Other
+ * common registries, such as ghcr.io, quay.io, gcr.io, *.pkg.dev, *.azurecr.io, public.ecr.aws and
+ * registry.redhat.io, issue their own tokens.
  */
 const TOKEN_SERVERS: ReadonlyMap<string, string> = new Map([
   // https://distribution.github.io/distribution/spec/auth/token/
   ["index.docker.io", "auth.docker.io"],
-  // https://gitlab.com/jwt/auth, by GitLab's docs/spec/gitlab/ of its container registry
+  // https://gitlab.com/jwt/auth; see docs/spec/gitlab/ in GitLab's container registry
   ["registry.gitlab.com", "gitlab.com"],
   // https://api.digitalocean.com/v2/registry/auth
   ["registry.digitalocean.com", "api.digitalocean.com"],
-  // Of no region; the others are below.
+  // The global endpoint. The patterns below match the regional ones.
   ["registry.aliyuncs.com", "dockerauth.cn-hangzhou.aliyuncs.com"],
 ]);
 
-/** A registry of Alibaba Cloud: of a region, or an instance's own. */
+/** A regional or per-instance Alibaba Cloud registry. */
 const ALIBABA_REGISTRY =
   /^(?:registry(?:-vpc|-internal)?\.(?<region>[a-z0-9-]+)|[a-z0-9-]+\.(?<instanceRegion>[a-z0-9-]+)(?:\.personal)?\.cr)\.aliyuncs\.com$/u;
-/** Its token servers, which are Alibaba's own in every region. */
+/** Alibaba Cloud's token servers. Alibaba controls these hostnames in every region. */
 const ALIBABA_TOKEN_SERVER =
   /^dockerauth(?:-ee)?(?:-vpc)?[.-](?<region>[a-z0-9-]+)\.aliyuncs\.com$/u;
 
 type AllowsPlainHttp = (authority: string) => boolean;
 
 /**
- * The token server that a registry names, when the registry's credential may go there: the
- * registry's own host and port, or its known token server. A registry, or who speaks in its place,
- * could name any host and be sent the credential by us (CVE-2020-15157).
+ * Validates that a challenge's realm may receive the registry's credential: it must be the
+ * registry's own host and port, or its known token server. Otherwise a registry or a man in the
+ * middle could have the credential sent to any host (CVE-2020-15157).
  * @param realm the `realm` of a Bearer challenge
- * @param registry as in an OciReference
- * @param tokenServers those that the operator named, by registry; each `host` or `host:port`
+ * @param registry normalized, as in an OciReference
+ * @param tokenServers the operator's token servers by registry, each `host` or `host:port`
  */
 export function admitRealm(
   realm: string,
@@ -50,14 +50,14 @@ export function admitRealm(
     isAlibabaPair(registry, host) ||
     tokenServers.get(registry) === host;
   if (isRegistryUrl(url.value, registry, allowsPlainHttp)) return url;
-  if (!isKnownPair) return refused(registry, url.value);
-  return protocol === "https:" ? url : inTheClear(registry, url.value);
+  if (!isKnownPair) return unknownRealmError(registry, url.value);
+  return protocol === "https:" ? url : plainHttpRealmError(registry, url.value);
 }
 
 /**
- * As {@link admitRealm}, for a request without any credential: every named https server will do,
- * for nothing secret goes there. Its answers are not to be repeated: it may be one that only this
- * machine can reach.
+ * Like {@link admitRealm}, for an anonymous request. No secret is sent, so any https server with a
+ * non-loopback hostname is accepted. Callers must not quote its responses, because it may be
+ * reachable only from this machine.
  */
 export function admitAnonymousRealm(
   realm: string,
@@ -66,16 +66,18 @@ export function admitAnonymousRealm(
   const url = parseRealm(realm, registry);
   if (url.kind === "error") return url;
   const { protocol, hostname } = url.value;
-  const isNamed =
+  const isRemoteHostname =
     !isLoopbackHost(hostname) &&
     !hostname.startsWith("[") &&
     isIP(hostname) === 0;
-  return protocol === "https:" && isNamed ? url : refused(registry, url.value);
+  return protocol === "https:" && isRemoteHostname
+    ? url
+    : unknownRealmError(registry, url.value);
 }
 
 /**
- * Whether a URL is on a registry's own host and port, and so safe that the registry's credential
- * can go there.
+ * Whether a URL has the registry's own host and port and an allowed scheme, so that it may receive
+ * the credential.
  */
 export function isRegistryUrl(
   url: URL,
@@ -84,20 +86,20 @@ export function isRegistryUrl(
 ): boolean {
   const isPlain = allowsPlainHttp(registry);
   if (url.protocol !== "https:" && !isPlain) return false;
-  // What a reference leaves out is port 80 on loopback, unless that has TLS.
+  // On loopback without TLS, a reference without a port means port 80.
   const isPort80 = isPlain && isLoopbackHost(registry);
   const authority = isPort80 ? `${registry}:80` : registry;
   return url.host === new URL(`${url.protocol}//${authority}`).host;
 }
 
-/** Whether both are Alibaba Cloud's, of the same region. */
+/** Whether the registry and the token server are Alibaba Cloud hosts of the same region. */
 function isAlibabaPair(registry: string, host: string): boolean {
   const { region, instanceRegion } =
     ALIBABA_REGISTRY.exec(registry)?.groups ?? {};
-  const own = region ?? instanceRegion;
+  const registryRegion = region ?? instanceRegion;
   return (
-    own !== undefined &&
-    ALIBABA_TOKEN_SERVER.exec(host)?.groups?.["region"] === own
+    registryRegion !== undefined &&
+    ALIBABA_TOKEN_SERVER.exec(host)?.groups?.["region"] === registryRegion
   );
 }
 
@@ -117,16 +119,19 @@ function parseRealm(realm: string, registry: string): Parsed<URL> {
   return { kind: "ok", value: url };
 }
 
-function refused(registry: string, url: URL) {
+function unknownRealmError(registry: string, url: URL) {
   if (url.protocol === "http:" && url.host === registry)
-    return inTheClear(registry, url);
+    return plainHttpRealmError(registry, url);
   return error(
     `${registry} directs token requests to ${serverOf(url)}, which is not known to be its token server (--registry-token-server)`,
   );
 }
 
-/** The right server, which takes itself for one without TLS when nobody tells it of its proxy's. */
-function inTheClear(registry: string, url: URL) {
+/**
+ * The host is correct but the scheme is http, typically because the server sits behind a
+ * TLS-terminating proxy.
+ */
+function plainHttpRealmError(registry: string, url: URL) {
   return error(
     `${registry} directs token requests to ${serverOf(url)}, expected "https:": a proxy in front of that server has to set X-Forwarded-Proto`,
   );

@@ -7,53 +7,52 @@ import type {
   HttpResponse,
   Send,
 } from "../../transport/transport.js";
-import { whatIs } from "../../transport/delivered-bytes.js";
+import { sniffContent } from "../../transport/delivered-bytes.js";
 import type { Credential } from "../credentials/credential.js";
-import { readRegistryWords } from "../registry-words.js";
+import { readErrorText } from "../registry-error-text.js";
 
-/** What a token server is asked for. */
 export interface TokenRequest {
-  /** As in an OciReference; what messages are about. */
+  /** Normalized, as in an OciReference. Used in error messages. */
   readonly registry: string;
-  /** Admitted for this credential; its query is kept. */
+  /** Already validated for this credential. Its query string is preserved. */
   readonly realm: URL;
-  /** `null` when the challenge named none. */
+  /** Null if the challenge has no `service`. */
   readonly service: string | null;
   readonly scope: string;
   readonly credential: TokenCredential | null;
-  /** Whether messages may say what the token server says. */
+  /** Whether errors may quote the token server's response. */
   readonly mayQuote: boolean;
-  /** As for {@link authFailed}. */
+  /** See {@link authFailed}. */
   readonly credentialFiles?: readonly string[];
 }
 
-/** The credentials that token servers take. */
+/** The credential kinds that token servers accept. */
 export type TokenCredential = Exclude<
   Credential,
   { readonly kind: "registry-token" }
 >;
 
-/** What a token server gave. */
+/** A bearer token issued by a token server. */
 export interface Token {
-  /** A secret. Visible ASCII, at most 16 KiB. */
+  /** Secret. Visible ASCII, at most 16 KiB. */
   readonly value: string;
-  /** For how long it can be used, a tenth of its life kept in reserve. At most an hour. */
+  /** 90% of the token's lifetime, capped at one hour. */
   readonly usableForMs: number;
 }
 
 const MAX_BODY_BYTES = 64 * 1024;
 const MAX_TOKEN_CHARS = 16 * 1024;
 const CLIENT_ID = "function-wasm";
-/** The life of a token that says nothing of it, by Docker's token specification. */
-const DEFAULT_LIFE_SECONDS = 60;
+/** The lifetime of a token without `expires_in`, per Docker's token specification. */
+const DEFAULT_LIFETIME_SECONDS = 60;
 const MAX_USABLE_MS = 3_600_000;
 
 /**
- * Asks a token server for a token, once: by Docker's token specification without a credential or
- * with a user name and password, by its OAuth2 variant with an identity token.
+ * Requests a token with a single request. Anonymous and basic credentials use Docker's token
+ * protocol; an identity token uses its OAuth2 variant.
  * https://distribution.github.io/distribution/spec/auth/token/
  * @throws LoaderError registry-auth-failed, registry-refused, registry-unreachable,
- * answer-too-large, answer-invalid, and what `send` throws
+ * answer-too-large, answer-invalid, and any error from `send`
  */
 export async function requestToken(
   send: Send,
@@ -61,12 +60,12 @@ export async function requestToken(
   scope: RequestScope,
 ): Promise<Token> {
   const response = await send(httpRequestOf(request), scope);
-  if (response.status !== 200) throw await refusal(request, response);
-  const what = `${serverOf(request)}: the token response`;
-  const body = await readBounded(response, MAX_BODY_BYTES, what);
+  if (response.status !== 200) throw await tokenRequestError(request, response);
+  const subject = `${serverOf(request)}: the token response`;
+  const body = await readBounded(response, MAX_BODY_BYTES, subject);
   const token = parseToken(body);
   if (token === undefined) {
-    const got = whatIs(body);
+    const got = sniffContent(body);
     throw refuse(
       "answer-invalid",
       `${serverOf(request)}: the token response contains no token, expected JSON with "token" or "access_token"${got === null ? "" : `, got ${got}`}`,
@@ -84,8 +83,8 @@ export function basicAuthorization(
 }
 
 /**
- * What no message may repeat: a password or token, and what it is sent as. The user's name is none: it
- * is in the names of his repositories, and so in most reasons why he may not have them.
+ * The strings that no message may contain: the password or token, and its encoded form. The user
+ * name is not secret: it appears in repository names, and therefore in most denial messages.
  */
 export function secretsOf(credential: Credential | null): readonly string[] {
   if (credential === null) return [];
@@ -95,31 +94,31 @@ export function secretsOf(credential: Credential | null): readonly string[] {
 }
 
 /**
- * The registry, or its token server, says no.
- * @param credentialFiles where the runtime looks for credentials, which the operator alone is told
- * @param hadToken whether the registry was shown a token that its own server gave: several answer so
- *   where there is nothing
+ * The error for a refusal by the registry or its token server.
+ * @param credentialFiles the runtime's credential files, reported only to the operator
+ * @param hadToken whether the request carried a token from the registry's token server; several
+ * registries then respond with 401 for a repository that does not exist
  */
 export function authFailed(
   registry: string,
   credential: Credential | null,
-  words: string,
+  serverText: string,
   credentialFiles: readonly string[] = [],
   hadToken = false,
 ): LoaderError {
   const code = "registry-auth-failed";
-  const or = hadToken ? ", or there is no such repository" : "";
+  const notFoundHint = hadToken ? ", or there is no such repository" : "";
   if (credential !== null)
     return withDetail(
-      refuse(code, `${registry} refused the credential${or}`),
-      words,
+      refuse(code, `${registry} refused the credential${notFoundHint}`),
+      serverText,
     );
   return withDetail(
     refuse(
       code,
-      `${registry}: the registry wants a credential and there is none for it${or}`,
+      `${registry}: the registry requires authentication, and no credential is configured for it${notFoundHint}`,
     ),
-    words,
+    serverText,
     credentialFiles.length === 0
       ? ""
       : `the runtime looks for credentials in ${credentialFiles.join(", ")}`,
@@ -145,8 +144,8 @@ function httpRequestOf(request: TokenRequest): HttpRequest {
     };
   }
   const url = new URL(realm);
-  // Not by its searchParams, which would write the realm's own query anew. Some servers take a
-  // plus for a plus.
+  // Avoid searchParams, which would re-encode the realm's own query. Encode spaces as %20, because
+  // some servers read `+` literally.
   const query = fields.toString().replaceAll("+", "%20");
   url.search = url.search === "" ? query : `${url.search}&${query}`;
   return {
@@ -160,7 +159,7 @@ function httpRequestOf(request: TokenRequest): HttpRequest {
   };
 }
 
-async function refusal(
+async function tokenRequestError(
   request: TokenRequest,
   response: HttpResponse,
 ): Promise<LoaderError> {
@@ -168,10 +167,10 @@ async function refusal(
   const { status } = response;
   // A redirect may have led to a server that only this machine can reach.
   const mayQuote = request.mayQuote && response.url.host === realm.host;
-  const words = await readRegistryWords(response, secretsOf(credential));
-  const said = mayQuote ? words : "";
+  const serverText = await readErrorText(response, secretsOf(credential));
+  const quote = mayQuote ? serverText : "";
   if (status === 400 || status === 401 || status === 403)
-    return authFailed(registry, credential, said, request.credentialFiles);
+    return authFailed(registry, credential, quote, request.credentialFiles);
   const code =
     status === 408 || status === 429 || status >= 500
       ? "registry-unreachable"
@@ -179,9 +178,9 @@ async function refusal(
   return withDetail(
     refuse(
       code,
-      `${serverOf(request)} answers ${status} to the request for a token`,
+      `${serverOf(request)}: the token request failed with HTTP ${status}`,
     ),
-    said,
+    quote,
   );
 }
 
@@ -190,16 +189,16 @@ function serverOf({ realm }: TokenRequest): string {
 }
 
 function parseToken(bytes: Uint8Array): Token | undefined {
-  const answer = parseObject(bytes);
-  const value = [answer.get("token"), answer.get("access_token")].find(
+  const body = parseObject(bytes);
+  const value = [body.get("token"), body.get("access_token")].find(
     (text) => typeof text === "string" && text !== "",
   );
   if (typeof value !== "string" || value.length > MAX_TOKEN_CHARS)
     return undefined;
-  // Anything else would be refused, or worse, split the header that it goes into.
+  // Other characters would be rejected in a header, or allow header injection.
   if (!/^[\x21-\x7e]+$/u.test(value)) return undefined;
-  const lifeMs = lifeSecondsOf(answer.get("expires_in")) * 1000;
-  return { value, usableForMs: Math.min(lifeMs * 0.9, MAX_USABLE_MS) };
+  const lifetimeMs = lifetimeSecondsOf(body.get("expires_in")) * 1000;
+  return { value, usableForMs: Math.min(lifetimeMs * 0.9, MAX_USABLE_MS) };
 }
 
 function parseObject(bytes: Uint8Array): ReadonlyMap<string, unknown> {
@@ -212,13 +211,13 @@ function parseObject(bytes: Uint8Array): ReadonlyMap<string, unknown> {
   }
 }
 
-/** Some servers write the number as a string, or 0 for what they do not know. */
-function lifeSecondsOf(expiresIn: unknown): number {
+/** Some servers send the number as a string, or 0 if the lifetime is unknown. */
+function lifetimeSecondsOf(expiresIn: unknown): number {
   const seconds =
     typeof expiresIn === "string" && /^[0-9]{1,10}$/u.test(expiresIn)
       ? Number(expiresIn)
       : expiresIn;
   return typeof seconds === "number" && Number.isFinite(seconds) && seconds > 0
     ? seconds
-    : DEFAULT_LIFE_SECONDS;
+    : DEFAULT_LIFETIME_SECONDS;
 }

@@ -13,12 +13,15 @@ import {
 
 const TOKEN = "hunter2-token";
 
-/** How each cloud's registry signs in, on loopback, with a Secret as docs/cloud-registries.md makes it. */
+/**
+ * Each cloud registry's authentication flow, simulated on loopback with the Secret from
+ * docs/cloud-registries.md.
+ */
 const clouds = [
   {
     cloud: "Amazon ECR",
     username: "AWS",
-    // As long as theirs.
+    // As long as a real ECR password.
     password: Buffer.alloc(1800, "hunter2").toString("base64"),
     challenge: (url: string) =>
       `Basic realm="${url}/",service="ecr.amazonaws.com"`,
@@ -30,7 +33,7 @@ const clouds = [
       '{\n  "type": "service_account",\n  "private_key": "hunter2"\n}\n',
     challenge: (url: string) => `Bearer realm="${url}/v2/token",service=""`,
     tokenPath: "/v2/token",
-    answer: { token: TOKEN, expires_in: 3599, issued_at: "2026-01-01" },
+    tokenResponse: { token: TOKEN, expires_in: 3599, issued_at: "2026-01-01" },
   },
   {
     cloud: "Azure Container Registry",
@@ -39,11 +42,11 @@ const clouds = [
     challenge: (url: string) =>
       `Bearer realm="${url}/oauth2/token",service="example.azurecr.io",scope="repository:a/b:pull"`,
     tokenPath: "/oauth2/token",
-    answer: { access_token: TOKEN },
+    tokenResponse: { access_token: TOKEN },
   },
 ];
 
-describe("loader/oci/auth/authorizer: registries of the clouds", () => {
+describe("loader/oci/auth/authorizer: cloud registries", () => {
   let rig: Rig;
   let registry: ScriptedRegistry;
   beforeEach(async () => {
@@ -54,16 +57,17 @@ describe("loader/oci/auth/authorizer: registries of the clouds", () => {
 
   it.each(clouds)(
     "pulls from $cloud",
-    async ({ username, password, challenge, tokenPath, answer }) => {
+    async ({ username, password, challenge, tokenPath, tokenResponse }) => {
       const login = `Basic ${auth(username, password)}`;
-      const wanted = tokenPath === undefined ? login : `Bearer ${TOKEN}`;
+      const expectedAuthorization =
+        tokenPath === undefined ? login : `Bearer ${TOKEN}`;
       registry.addModule("a/b", { wasm: WASM, tag: "v1" });
       registry.intercept(({ path, headers: { authorization } }) => {
         if (path === tokenPath)
           return authorization === login
-            ? { status: 200, body: JSON.stringify(answer) }
+            ? { status: 200, body: JSON.stringify(tokenResponse) }
             : { status: 401 };
-        return authorization === wanted
+        return authorization === expectedAuthorization
           ? "pass"
           : {
               status: 401,

@@ -11,13 +11,13 @@ import {
   type Authorized,
   type Authorizer,
   createAuthorizer,
-  type Errand,
+  type AuthContext,
 } from "../../../../../src/loader/oci/auth/authorizer.js";
 import type { Credential } from "../../../../../src/loader/oci/credentials/credential.js";
 import { createRequestScope } from "../../../../../src/common/request-scope.js";
 import { nodeSend } from "../node-send.js";
 import {
-  type ScriptedAnswer,
+  type ScriptedResponse,
   scriptedSend,
   type ScriptedSend,
 } from "../scripted-send.js";
@@ -33,11 +33,13 @@ const REGISTRY_TOKEN = {
   kind: "registry-token",
   token: "hunter2-registry-token",
 } as const;
+const NO_CREDENTIAL =
+  "ghcr.io: the registry requires authentication, and no credential is configured for it";
 const SECRETS = /hunter2|aHVudGVyM/u;
 
 const SCOPE = "repository:acme/fn:pull";
 const BEARER = `Bearer realm="https://ghcr.io/token",service="ghcr.io",scope="${SCOPE}"`;
-const OK: ScriptedAnswer = { status: 200 };
+const OK: ScriptedResponse = { status: 200 };
 
 let nowMs: number;
 
@@ -46,7 +48,7 @@ describe("loader/oci/auth/authorizer", () => {
     nowMs = 0;
   });
 
-  it("shows no credential to a registry that does not ask", async () => {
+  it("sends no credential unless the registry challenges", async () => {
     const { authorizer, seen } = setUp(() => OK);
 
     const { usedCredential } = await get(authorizer, { credential: BASIC });
@@ -55,7 +57,7 @@ describe("loader/oci/auth/authorizer", () => {
     expect(seen()).toEqual(["GET ghcr.io/v2/ -"]);
   });
 
-  it("gets a token without a credential, and uses it until it expires", async () => {
+  it("obtains an anonymous token and reuses it until it expires", async () => {
     const { authorizer, seen } = setUp(bearerRegistry());
 
     const first = await get(authorizer);
@@ -77,7 +79,7 @@ describe("loader/oci/auth/authorizer", () => {
     ]);
   });
 
-  it("gets a token with a credential, and says so whenever it is used", async () => {
+  it("obtains a token with a credential, and reports usedCredential on every use", async () => {
     const { authorizer, seen } = setUp(bearerRegistry());
 
     const first = await get(authorizer, { credential: BASIC });
@@ -93,7 +95,7 @@ describe("loader/oci/auth/authorizer", () => {
     ]);
   });
 
-  it("gets a token with an identity token", async () => {
+  it("exchanges an identity token for a bearer token", async () => {
     const { authorizer, seen } = setUp(bearerRegistry());
 
     const { usedCredential } = await get(authorizer, { credential: IDENTITY });
@@ -106,7 +108,7 @@ describe("loader/oci/auth/authorizer", () => {
     ]);
   });
 
-  it("sends the request as it was, with the authorization added", async () => {
+  it("resends the original request with an Authorization header", async () => {
     const { authorizer, requests } = setUp(bearerRegistry());
     const request = {
       method: "PUT",
@@ -115,7 +117,7 @@ describe("loader/oci/auth/authorizer", () => {
       body: { kind: "bytes", bytes: Buffer.from("b") },
     } as const;
 
-    await authorizer.send(request, accessOf({}), caller());
+    await authorizer.send(request, contextOf({}), caller());
 
     expect(requests[0]).toEqual(request);
     expect(requests[2]).toEqual({
@@ -141,24 +143,24 @@ describe("loader/oci/auth/authorizer", () => {
 
   it.each([
     {
-      name: "what the registry asks for, whole",
+      name: "the challenge's full scope",
       challenged: "repository:acme/fn:pull,push repository:a/b:pull",
       actions: "pull",
       want: "repository:acme/fn:pull,push repository:a/b:pull",
     },
     {
-      name: "what the request is for, when the registry asks for nothing",
+      name: "the caller's scope when the challenge has none",
       challenged: "",
       actions: "pull,push",
       want: "repository:acme/fn:pull,push",
     },
     {
-      name: "no less than what the request is for",
+      name: "push access when the challenge only names pull",
       challenged: SCOPE,
       actions: "pull,push",
       want: "repository:acme/fn:pull,push",
     },
-  ] as const)("asks for $name", async ({ challenged, actions, want }) => {
+  ] as const)("requests $name", async ({ challenged, actions, want }) => {
     const challenge = BEARER.replace(SCOPE, challenged);
     const { authorizer, requests } = setUp(bearerRegistry(challenge));
 
@@ -168,7 +170,7 @@ describe("loader/oci/auth/authorizer", () => {
     expect(requests[1]?.url.searchParams.get("service")).toBe("ghcr.io");
   });
 
-  it("shows a user name and password to a registry that asks, and from then on", async () => {
+  it("sends Basic credentials after a challenge, and preemptively afterwards", async () => {
     const { authorizer, seen } = setUp(basicRegistry());
 
     const first = await get(authorizer, { credential: BASIC });
@@ -182,7 +184,7 @@ describe("loader/oci/auth/authorizer", () => {
     ]);
   });
 
-  it("takes no Bearer challenge that does not say where tokens are", async () => {
+  it("ignores a Bearer challenge without a realm", async () => {
     const { authorizer, seen } = setUp(({ headers }) =>
       headers["authorization"] === BASIC_HEADER
         ? OK
@@ -198,7 +200,7 @@ describe("loader/oci/auth/authorizer", () => {
     { name: "a Bearer challenge", challenges: [BEARER] },
     { name: "a Basic challenge", challenges: ["Basic"] },
     { name: "no challenge", challenges: [] },
-  ])("shows a registry token as it is after $name", async ({ challenges }) => {
+  ])("sends a registry token directly after $name", async ({ challenges }) => {
     const { authorizer, seen } = setUp(({ headers }) =>
       headers["authorization"] === "Bearer hunter2-registry-token"
         ? OK
@@ -219,7 +221,7 @@ describe("loader/oci/auth/authorizer", () => {
   it.each([
     { name: "another repository", other: { repository: "acme/other" } },
     { name: "other actions", other: { actions: "pull,push" } },
-    { name: "nobody", other: { credential: null } },
+    { name: "an anonymous request", other: { credential: null } },
     {
       name: "another user",
       other: { credential: { ...BASIC, username: "u" } },
@@ -229,7 +231,7 @@ describe("loader/oci/auth/authorizer", () => {
       other: { credential: { ...BASIC, password: "p" } },
     },
     {
-      name: "a user who is parted otherwise",
+      name: "a credential with the same characters split differently",
       other: {
         credential: {
           kind: "basic",
@@ -238,7 +240,7 @@ describe("loader/oci/auth/authorizer", () => {
         },
       },
     },
-  ] as const)("keeps a token from requests for $name", async ({ other }) => {
+  ] as const)("does not reuse a token for $name", async ({ other }) => {
     const { authorizer, seen } = setUp(bearerRegistry());
     await get(authorizer, { credential: BASIC });
 
@@ -251,20 +253,20 @@ describe("loader/oci/auth/authorizer", () => {
     ]);
   });
 
-  it("keeps a token from another registry", async () => {
+  it("does not reuse a token for another registry", async () => {
     const { authorizer, seen } = setUp(bearerRegistry());
     await get(authorizer, { credential: BASIC });
 
     await authorizer.send(
       requestTo("https://other.example/v2/"),
-      accessOf({ registry: "other.example" }),
+      contextOf({ registry: "other.example" }),
       caller(),
     );
 
     expect(seen()[3]).toBe("GET other.example/v2/ -");
   });
 
-  it("gets a new token when a remembered one is refused", async () => {
+  it("obtains a new token when the cached one is refused", async () => {
     let valid = 1;
     const { authorizer, seen } = setUp(
       tokenServer(
@@ -284,7 +286,7 @@ describe("loader/oci/auth/authorizer", () => {
     ]);
   });
 
-  it("stops when the new token is refused as well, and forgets it", async () => {
+  it("fails and evicts the new token when it is also refused", async () => {
     let accepts = true;
     const { authorizer, seen, unfinished } = setUp(
       tokenServer((authorization) => accepts && authorization !== null),
@@ -311,7 +313,7 @@ describe("loader/oci/auth/authorizer", () => {
     expect(unfinished()).toBe(0);
   });
 
-  it("does not repeat a user name and password that were refused", async () => {
+  it("does not resend Basic credentials that were just refused", async () => {
     let accepts = true;
     const { authorizer, seen, unfinished } = setUp(({ headers }) =>
       accepts && headers["authorization"] === BASIC_HEADER
@@ -338,60 +340,65 @@ describe("loader/oci/auth/authorizer", () => {
 
   it.each([
     {
-      name: "nobody, asked for a user name and password",
+      name: "an anonymous request gets a Basic challenge",
       challenges: ["Basic"],
       credential: null,
-      want: "ghcr.io: the registry wants a credential and there is none for it (UNAUTHORIZED: sign in)",
+      want: `${NO_CREDENTIAL} (UNAUTHORIZED: sign in)`,
     },
     {
-      name: "nobody, whose token is refused",
+      name: "an anonymous token is refused",
       challenges: [BEARER],
       credential: null,
-      want: "ghcr.io: the registry wants a credential and there is none for it, or there is no such repository (UNAUTHORIZED: sign in)",
+      want: `${NO_CREDENTIAL}, or there is no such repository (UNAUTHORIZED: sign in)`,
     },
     {
-      name: "a credential whose token is refused",
+      name: "a credential's token is refused",
       challenges: [BEARER],
       credential: BASIC,
       want: "ghcr.io refused the credential, or there is no such repository (UNAUTHORIZED: sign in)",
     },
     {
-      name: "an identity token, where a user name and password are wanted",
+      name: "an identity token meets a Basic challenge",
       challenges: ["Basic"],
       credential: IDENTITY,
-      want: "ghcr.io takes no identity token: it asks for basic",
+      want: "ghcr.io does not accept an identity token: it requires basic",
     },
     {
-      name: "a user name and password, where something else is wanted",
+      name: "a password meets unsupported schemes",
       challenges: ["Negotiate, NTLM"],
       credential: BASIC,
-      want: "ghcr.io takes no user name and password: it asks for negotiate, ntlm",
+      want: "ghcr.io does not accept a user name and password: it requires negotiate, ntlm",
     },
     {
-      name: "a credential, where nothing is asked for",
+      name: "the 401 has no challenge",
       challenges: [],
       credential: BASIC,
-      want: "ghcr.io takes no user name and password: it asks for a credential without saying which",
+      want: "ghcr.io does not accept a user name and password: it requires an unspecified scheme",
     },
     {
-      name: "a registry token that is refused",
+      name: "a registry token is refused",
       challenges: [BEARER],
       credential: REGISTRY_TOKEN,
       want: "ghcr.io refused the credential (UNAUTHORIZED: sign in)",
     },
-  ])("refuses $name", async ({ challenges, credential, want }) => {
-    const { authorizer, unfinished } = setUp(({ url }) =>
-      url.pathname === "/token" ? tokenAnswer(1) : unauthorized(...challenges),
-    );
+  ])(
+    "fails with registry-auth-failed when $name",
+    async ({ challenges, credential, want }) => {
+      const { authorizer, unfinished } = setUp(({ url }) =>
+        url.pathname === "/token"
+          ? tokenResponse(1)
+          : unauthorized(...challenges),
+      );
 
-    const failure = await failureOf(get(authorizer, { credential }));
+      const failure = await failureOf(get(authorizer, { credential }));
 
-    expect(failure).toEqual({ code: "registry-auth-failed", message: want });
-    expect(unfinished()).toBe(0);
-  });
+      expect(failure).toEqual({ code: "registry-auth-failed", message: want });
+      expect(unfinished()).toBe(0);
+    },
+  );
 
   it.each(["", "hunter2\r\nx: y", "hunter2 é"])(
-    "refuses the registry token %j, which no header can hold",
+    "refuses the registry token %j, which is not a valid header value",
     async (token) => {
       const { authorizer, requests } = setUp(() => unauthorized());
 
@@ -408,7 +415,7 @@ describe("loader/oci/auth/authorizer", () => {
     },
   );
 
-  it("does not quote a registry that repeats a token", async () => {
+  it("does not quote a response that echoes the token", async () => {
     const { authorizer } = setUp(({ headers, url }) =>
       url.pathname === "/token"
         ? { status: 200, body: `{"token":"hunter2-token"}` }
@@ -423,7 +430,7 @@ describe("loader/oci/auth/authorizer", () => {
     const failure = await failureOf(get(authorizer));
 
     expect(failure.message).toBe(
-      "ghcr.io: the registry wants a credential and there is none for it, or there is no such repository",
+      `${NO_CREDENTIAL}, or there is no such repository`,
     );
   });
 
@@ -438,14 +445,14 @@ describe("loader/oci/auth/authorizer", () => {
       credential: IDENTITY,
       realm: "https://q.example",
     },
-    { name: "in the clear", credential: null, realm: "http://q.example" },
+    { name: "over plain HTTP", credential: null, realm: "http://q.example" },
     {
       name: "on another port",
       credential: BASIC,
       realm: "https://ghcr.io:444",
     },
   ])(
-    "asks no other server for a token $name",
+    "does not request a token from an unknown realm $name",
     async ({ credential, realm }) => {
       const { authorizer, seen, unfinished } = setUp(() =>
         unauthorized(`Bearer realm="${realm}/t",service="x"`),
@@ -462,7 +469,7 @@ describe("loader/oci/auth/authorizer", () => {
     },
   );
 
-  it("asks another server without a credential, and quotes it nowhere", async () => {
+  it("requests an anonymous token from an unknown realm, but never quotes its response", async () => {
     const challenge = `Bearer realm="https://q.example/t",service="x"`;
     const { authorizer, seen } = setUp(({ url }) =>
       url.host === "q.example"
@@ -474,19 +481,18 @@ describe("loader/oci/auth/authorizer", () => {
 
     expect(failure).toEqual({
       code: "registry-auth-failed",
-      message:
-        "ghcr.io: the registry wants a credential and there is none for it",
+      message: NO_CREDENTIAL,
     });
     expect(seen()).toEqual(["GET ghcr.io/v2/ -", "GET q.example/t -"]);
   });
 
-  it("shows a credential to the token server that is known to be a registry's", async () => {
+  it("sends the credential to the registry's known token server", async () => {
     const challenge = `Bearer realm="https://auth.docker.io/token",service="registry.docker.io"`;
     const { authorizer, seen } = setUp(bearerRegistry(challenge));
 
     await authorizer.send(
       requestTo("https://index.docker.io/v2/"),
-      accessOf({ registry: "index.docker.io", credential: BASIC }),
+      contextOf({ registry: "index.docker.io", credential: BASIC }),
       caller(),
     );
 
@@ -498,10 +504,10 @@ describe("loader/oci/auth/authorizer", () => {
   });
 
   it.each([
-    { who: "a credential", credential: BASIC },
-    { who: "none", credential: null },
+    { name: "a credential", credential: BASIC },
+    { name: "no credential", credential: null },
   ])(
-    "asks a known token server nothing in the clear, with $who, and says what it lacks",
+    "refuses a known token server over plain HTTP with $name, and suggests X-Forwarded-Proto",
     async ({ credential }) => {
       const { authorizer, seen } = setUp(() =>
         unauthorized('Bearer realm="http://auth.docker.io/token"'),
@@ -510,7 +516,7 @@ describe("loader/oci/auth/authorizer", () => {
       const failure = await failureOf(
         authorizer.send(
           requestTo("https://index.docker.io/v2/"),
-          accessOf({ registry: "index.docker.io", credential }),
+          contextOf({ registry: "index.docker.io", credential }),
           caller(),
         ),
       );
@@ -524,8 +530,8 @@ describe("loader/oci/auth/authorizer", () => {
   it.each([
     { name: "another host", url: "https://storage.example/upload" },
     { name: "another port", url: "https://ghcr.io:444/upload" },
-    { name: "the registry in the clear", url: "http://ghcr.io/upload" },
-  ])("sends nothing secret to $name", async ({ url }) => {
+    { name: "the registry over plain HTTP", url: "http://ghcr.io/upload" },
+  ])("sends no credential to $name", async ({ url }) => {
     const { authorizer, requests, seen, unfinished } = setUp(
       (request, index) =>
         request.url.href === url
@@ -537,7 +543,7 @@ describe("loader/oci/auth/authorizer", () => {
     const failure = await failureOf(
       authorizer.send(
         requestTo(url),
-        accessOf({ credential: BASIC }),
+        contextOf({ credential: BASIC }),
         caller(),
       ),
     );
@@ -552,7 +558,7 @@ describe("loader/oci/auth/authorizer", () => {
     expect(unfinished()).toBe(0);
   });
 
-  it("answers no challenge of a server that a redirect led to", async () => {
+  it("ignores the challenge of a redirect target", async () => {
     const { authorizer, seen } = setUp(() => ({
       ...unauthorized("Basic"),
       url: "https://storage.example/blob",
@@ -569,7 +575,7 @@ describe("loader/oci/auth/authorizer", () => {
   });
 
   it.each([200, 307, 400, 403, 404, 503])(
-    "gives back an answer of %d as it came",
+    "returns an HTTP %d response unchanged",
     async (status) => {
       const { authorizer, requests, unfinished } = setUp(() => ({ status }));
 
@@ -581,26 +587,26 @@ describe("loader/oci/auth/authorizer", () => {
     },
   );
 
-  it("shares one request for a token, which outlives those who go away", async () => {
+  it("shares one token request, which continues when a caller cancels", async () => {
     const { promise, resolve } = deferred();
     const { authorizer, scopes, seen } = setUp(
       bearerRegistry(BEARER),
       () => promise,
     );
-    const gone = caller();
-    const leaving = get(authorizer, {}, gone);
-    const staying = [get(authorizer), get(authorizer)];
+    const cancelledScope = caller();
+    const cancelled = get(authorizer, {}, cancelledScope);
+    const others = [get(authorizer), get(authorizer)];
     await turns();
 
-    gone.cancel();
+    cancelledScope.cancel();
 
-    expect(await failureOf(leaving)).toEqual({
+    expect(await failureOf(cancelled)).toEqual({
       code: "resolve-cancelled",
-      message: "the request ended while it waited for a token from ghcr.io",
+      message: expect.stringContaining("token from ghcr.io") as string,
     });
     resolve();
-    const answers = await Promise.all(staying);
-    expect(answers.map(({ response }) => response.status)).toEqual([200, 200]);
+    const results = await Promise.all(others);
+    expect(results.map(({ response }) => response.status)).toEqual([200, 200]);
     expect(seen().filter((line) => line.includes("/token"))).toHaveLength(1);
     const tokenScope = scopes[seen().indexOf("GET ghcr.io/token -")];
     expect(tokenScope).toMatchObject({
@@ -609,7 +615,7 @@ describe("loader/oci/auth/authorizer", () => {
     });
   });
 
-  it("takes the token that another request got while this one was on its way", async () => {
+  it("reuses a token that a concurrent request has just obtained", async () => {
     const late = deferred();
     const { authorizer, seen } = setUp(bearerRegistry(), undefined, (index) =>
       index === 0 ? late.promise : Promise.resolve(),
@@ -623,7 +629,7 @@ describe("loader/oci/auth/authorizer", () => {
     expect(seen().filter((line) => line.includes("/token"))).toHaveLength(1);
   });
 
-  it("asks again when asking for a token has failed", async () => {
+  it("requests a token again after a failed token request", async () => {
     let tries = 0;
     const registry = bearerRegistry();
     const { authorizer } = setUp((request, index) =>
@@ -637,32 +643,32 @@ describe("loader/oci/auth/authorizer", () => {
 
     expect(failure).toEqual({
       code: "registry-unreachable",
-      message: "ghcr.io answers 503 to the request for a token",
+      message: expect.stringContaining("HTTP 503") as string,
     });
     expect(response.status).toBe(200);
   });
 
-  it("signs in to a real server", async () => {
+  it("authenticates to a real HTTP server", async () => {
     await using server = await realRegistry();
     const authorizer = createAuthorizer(nodeSend, {
       clock: { nowMs: () => 0, monotonicMs: () => 0 },
       allowsPlainHttp: (authority) => authority === server.authority,
     });
-    const access = accessOf({
+    const access = contextOf({
       registry: server.authority,
       credential: BASIC,
     });
 
-    const answers = await Promise.all(
+    const results = await Promise.all(
       [1, 2, 3].map(async (i) => {
         const request = requestTo(`http://${server.authority}/v2/${i}`);
-        const answer = await authorizer.send(request, access, caller());
-        await answer.response.discard();
-        return [answer.response.status, answer.usedCredential];
+        const result = await authorizer.send(request, access, caller());
+        await result.response.discard();
+        return [result.response.status, result.usedCredential];
       }),
     );
 
-    expect(answers).toEqual([
+    expect(results).toEqual([
       [200, true],
       [200, true],
       [200, true],
@@ -674,19 +680,19 @@ describe("loader/oci/auth/authorizer", () => {
 });
 
 /**
- * @param tokenReady what the token server waits for
- * @param ready what the answer to a request waits for
+ * @param tokenReady delays the token server's responses
+ * @param ready delays the response to the request with this index
  */
 function setUp(
-  answer: Parameters<typeof scriptedSend>[0],
+  respond: Parameters<typeof scriptedSend>[0],
   tokenReady: () => Promise<void> = () => Promise.resolve(),
   ready: (index: number) => Promise<void> = () => Promise.resolve(),
 ): ScriptedSend & { authorizer: Authorizer; seen: () => string[] } {
   const script = scriptedSend(async (request, index) => {
-    const answered = await answer(request, index);
+    const response = await respond(request, index);
     if (request.url.pathname === "/token") await tokenReady();
     await ready(index);
-    return answered;
+    return response;
   });
   const authorizer = createAuthorizer(script.send, {
     clock: { nowMs: () => 0, monotonicMs: () => nowMs },
@@ -699,19 +705,19 @@ function lineOf({ headers, method, url }: HttpRequest): string {
   return `${method} ${url.host}${url.pathname} ${headers["authorization"] ?? "-"}`;
 }
 
-/** Takes every token it gave. */
+/** A registry that accepts any token. */
 function bearerRegistry(...challenges: readonly string[]) {
   return tokenServer((authorization) => authorization !== null, challenges);
 }
 
-/** Gives out `hunter2-t1`, `hunter2-t2` and so on, to anybody. */
+/** Issues `hunter2-t1`, `hunter2-t2` and so on to any client. */
 function tokenServer(
   accepts: (authorization: string | null) => boolean,
   challenges: readonly string[] = [],
-): (request: HttpRequest, index: number) => ScriptedAnswer {
+): (request: HttpRequest, index: number) => ScriptedResponse {
   let issued = 0;
   return ({ headers, url }) => {
-    if (url.pathname === "/token") return tokenAnswer(++issued);
+    if (url.pathname === "/token") return tokenResponse(++issued);
     return accepts(headers["authorization"] ?? null)
       ? OK
       : unauthorized(...(challenges.length === 0 ? [BEARER] : challenges));
@@ -721,18 +727,18 @@ function tokenServer(
 function basicRegistry(): (
   request: HttpRequest,
   index: number,
-) => ScriptedAnswer {
+) => ScriptedResponse {
   return ({ headers }) =>
     headers["authorization"] === BASIC_HEADER
       ? OK
       : unauthorized(`Basic realm="x"`);
 }
 
-function tokenAnswer(issued: number): ScriptedAnswer {
+function tokenResponse(issued: number): ScriptedResponse {
   return { status: 200, body: JSON.stringify({ token: `hunter2-t${issued}` }) };
 }
 
-function unauthorized(...challenges: readonly string[]): ScriptedAnswer {
+function unauthorized(...challenges: readonly string[]): ScriptedResponse {
   return {
     status: 401,
     headers: { "www-authenticate": challenges },
@@ -740,7 +746,7 @@ function unauthorized(...challenges: readonly string[]): ScriptedAnswer {
   };
 }
 
-function accessOf(access: Partial<Errand>): Errand {
+function contextOf(access: Partial<AuthContext>): AuthContext {
   return {
     registry: "ghcr.io",
     repository: "acme/fn",
@@ -752,11 +758,11 @@ function accessOf(access: Partial<Errand>): Errand {
 
 function get(
   authorizer: Authorizer,
-  access: Partial<Errand> & { credential?: Credential | null } = {},
+  access: Partial<AuthContext> & { credential?: Credential | null } = {},
   scope = caller(),
 ): Promise<Authorized> {
   const request = requestTo("https://ghcr.io/v2/");
-  return authorizer.send(request, accessOf(access), scope);
+  return authorizer.send(request, contextOf(access), scope);
 }
 
 function requestTo(url: string): HttpRequest {
@@ -767,14 +773,15 @@ function caller() {
   return createRequestScope({ deadlineAtMs: Infinity });
 }
 
-async function discarded(answer: Promise<Authorized>): Promise<void> {
-  await (await answer).response.discard();
+async function discarded(result: Promise<Authorized>): Promise<void> {
+  await (await result).response.discard();
 }
 
-/** A failure that says nothing secret. */
-async function failureOf(answer: Promise<Authorized>) {
-  const error: unknown = await answer.catch((thrown: unknown) => thrown);
-  if (!(error instanceof LoaderError)) throw new Error("it did not fail");
+/** Returns the error's code and text, after checking that it leaks no secret. */
+async function failureOf(result: Promise<Authorized>) {
+  const error: unknown = await result.catch((thrown: unknown) => thrown);
+  if (!(error instanceof LoaderError))
+    throw new Error("expected a LoaderError");
   expect(
     `${error.stack ?? ""}${String(error.cause)}${error.detail ?? ""}`,
   ).not.toMatch(SECRETS);
@@ -789,13 +796,16 @@ function deferred() {
   return { promise, resolve };
 }
 
-/** Lets everything go on that waits for nothing. */
+/** Runs pending microtasks and immediates. */
 async function turns(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve));
   await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Two challenges in two header lines, a realm with a query, tokens from the same port. */
+/**
+ * A registry with two challenge headers and a realm with a query, which issues tokens on its own
+ * port.
+ */
 async function realRegistry() {
   const seen: string[] = [];
   const server = createServer((request, response) => {

@@ -14,7 +14,7 @@ describe("loader/oci/auth/basic-auth", () => {
     { name: "without padding", auth: "dTpwOnc", password: "p:w" },
     { name: "with a line break at the end", auth: "dTpw\n", password: "p" },
     {
-      name: "with line breaks and blanks inside",
+      name: "with embedded whitespace",
       auth: " dTp\r\n\tw Onc=\n",
       password: "p:w",
     },
@@ -29,13 +29,17 @@ describe("loader/oci/auth/basic-auth", () => {
       password: ">>>???",
     },
     { name: "with no password", auth: base64("u:"), password: "" },
-    { name: "beyond ASCII", auth: base64("u:pä€"), password: "pä€" },
     {
-      name: "with a key file of many lines",
+      name: "with non-ASCII characters",
+      auth: base64("u:pä€"),
+      password: "pä€",
+    },
+    {
+      name: "with a multi-line key file",
       auth: base64('u:{\r\n\t"a": "b:c"\r\n}\r\n'),
       password: '{\r\n\t"a": "b:c"\r\n}\r\n',
     },
-  ])("reads auth $name", ({ auth, password }) => {
+  ])("parses auth $name", ({ auth, password }) => {
     expect(parseBasicAuth(auth)).toEqual({
       kind: "ok",
       value: { kind: "basic", username: "u", password },
@@ -44,14 +48,14 @@ describe("loader/oci/auth/basic-auth", () => {
 
   it.each([
     {
-      name: "characters of neither alphabet",
+      name: "non-base64 characters",
       auth: "dTpw!Onc",
       want: "auth is not base64",
     },
     { name: "padding inside", auth: "dT=pw", want: "auth is not base64" },
     { name: "too much padding", auth: "dTpw===", want: "auth is not base64" },
     {
-      name: "a length no base64 has",
+      name: "an impossible base64 length",
       auth: "dTpwO",
       want: "auth is not base64",
     },
@@ -61,13 +65,13 @@ describe("loader/oci/auth/basic-auth", () => {
       want: "auth has no colon, expected user:password",
     },
     {
-      name: "nothing but blanks",
+      name: "only whitespace",
       auth: " \n",
       want: "auth has no colon, expected user:password",
     },
     { name: "no user", auth: base64(":p"), want: "the user name is empty" },
     {
-      name: "bytes that are no text",
+      name: "invalid UTF-8",
       auth: base64(Uint8Array.of(0x75, 0x3a, 0xff)),
       want: "auth is not base64 of UTF-8 text",
     },
@@ -76,7 +80,7 @@ describe("loader/oci/auth/basic-auth", () => {
       auth: base64("u:p\n"),
       want: "the password has a control character, maybe a line break",
     },
-  ])("refuses auth with $name, and repeats nothing", ({ auth, want }) => {
+  ])("refuses auth with $name, without quoting it", ({ auth, want }) => {
     expect(parseBasicAuth(auth)).toEqual({ kind: "error", message: want });
   });
 
@@ -94,7 +98,7 @@ describe("loader/oci/auth/basic-auth", () => {
       want: "the user name has a control character, maybe a line break",
     },
     {
-      name: "line breaks at the end of the password alone",
+      name: "a single-line password that ends in line breaks",
       username: "u",
       password: "p\r\n\n",
       want: "the password has a control character, maybe a line break",
@@ -105,21 +109,21 @@ describe("loader/oci/auth/basic-auth", () => {
       password: "p".repeat(65_536),
       want: "user name and password have more than 65536 characters",
     },
-  ])("refuses a pair with $name", ({ username, password, want }) => {
+  ])("refuses Basic credentials with $name", ({ username, password, want }) => {
     expect(basicCredential(username, password)).toEqual({
       kind: "error",
       message: want,
     });
   });
 
-  it("takes a pair of just 65536 characters", () => {
+  it("accepts Basic credentials of exactly 65536 characters", () => {
     expect(basicCredential("u", "p".repeat(65_535)).kind).toBe("ok");
   });
 
   it.each([
     { name: "a line break", token: "a\r\nx-evil: 1" },
-    { name: "a blank", token: "a b" },
-    { name: "a character beyond ASCII", token: "aä" },
+    { name: "a space", token: "a b" },
+    { name: "a non-ASCII character", token: "aä" },
     { name: "no characters", token: "" },
     { name: "more than 65536 characters", token: "a".repeat(65_537) },
   ])("refuses a token with $name", ({ token }) => {
@@ -131,7 +135,7 @@ describe("loader/oci/auth/basic-auth", () => {
     });
   });
 
-  it("takes a token of visible ASCII characters", () => {
+  it("accepts a token of visible ASCII characters", () => {
     expect(tokenCredential("identity-token", "ey.J-_~+/=!")).toEqual({
       kind: "ok",
       value: { kind: "identity-token", token: "ey.J-_~+/=!" },

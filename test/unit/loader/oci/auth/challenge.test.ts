@@ -39,7 +39,7 @@ describe("loader/oci/auth/challenge", () => {
       want: [["basic", { realm: String.raw`a "b", Bearer \ c=d` }]],
     },
     {
-      name: "blanks and tabs wherever they may be, empty list elements",
+      name: "optional whitespace and empty list elements",
       values: [` , Bearer \t realm = "${REALM}"\t,, service=\ts ,  Basic ,`],
       want: [
         ["bearer", { realm: REALM, service: "s" }],
@@ -47,7 +47,7 @@ describe("loader/oci/auth/challenge", () => {
       ],
     },
     {
-      name: "a token68, also one that ends in equals signs, among others",
+      name: "token68 values, with and without padding, among other challenges",
       values: [`Negotiate YWJj==, NTLM abc , Basic realm=x`],
       want: [
         ["negotiate", {}],
@@ -56,12 +56,12 @@ describe("loader/oci/auth/challenge", () => {
       ],
     },
     {
-      name: "an empty quoted string, and a name without its value in quotes",
+      name: "an empty quoted string and an unquoted value",
       values: [`Bearer realm="",service=gcr.io`],
       want: [["bearer", { realm: "", service: "gcr.io" }]],
     },
     {
-      name: "schemes alone",
+      name: "schemes without parameters",
       values: ["Negotiate", "NTLM,Basic"],
       want: [
         ["negotiate", {}],
@@ -70,16 +70,16 @@ describe("loader/oci/auth/challenge", () => {
       ],
     },
     { name: "no value", values: [], want: [] },
-    { name: "nothing but separators", values: ["", " , ,"], want: [] },
-  ])("reads $name", ({ values, want }) => {
+    { name: "only separators", values: ["", " , ,"], want: [] },
+  ])("parses $name", ({ values, want }) => {
     const challenges = parseChallenges(values);
 
     expect(plain(challenges)).toEqual(want);
   });
 
   it.each([
-    { name: "a quote that is not closed", value: `Bearer realm="${REALM}` },
-    { name: "a quote closed by an escape", value: `Bearer realm="x\\"` },
+    { name: "an unterminated quote", value: `Bearer realm="${REALM}` },
+    { name: "an escaped closing quote", value: `Bearer realm="x\\"` },
     { name: "text after a quote", value: `Bearer realm="x"y` },
     {
       name: "no comma between parameters",
@@ -87,13 +87,13 @@ describe("loader/oci/auth/challenge", () => {
     },
     { name: "a URL without quotes", value: `Bearer realm=${REALM}` },
     { name: "two schemes in a row", value: `Basic Bearer realm="x"` },
-    { name: "a value that is missing", value: `Bearer realm=x, service=` },
+    { name: "a missing parameter value", value: `Bearer realm=x, service=` },
     {
-      name: "a parameter twice",
+      name: "a duplicate parameter",
       value: `Bearer realm="x", REALM="https://evil.example/"`,
     },
-    { name: "a character no scheme has", value: `Bea(rer realm="x"` },
-  ])("takes nothing from a value with $name", ({ value }) => {
+    { name: "an invalid character in the scheme", value: `Bea(rer realm="x"` },
+  ])("ignores a whole header value with $name", ({ value }) => {
     const challenges = parseChallenges([
       `Basic realm="before", ${value}`,
       "Negotiate",
@@ -102,7 +102,7 @@ describe("loader/oci/auth/challenge", () => {
     expect(plain(challenges)).toEqual([["negotiate", {}]]);
   });
 
-  it("takes nothing from a parameter without a scheme", () => {
+  it("ignores a header value that starts with a parameter", () => {
     expect(parseChallenges([`realm="x", Basic`])).toEqual([]);
   });
 
@@ -123,12 +123,12 @@ describe("loader/oci/auth/challenge", () => {
       values: [...Array<string>(8).fill("a, b"), "c"],
       want: 0,
     },
-  ])("of $name takes $want", ({ values, want }) => {
+  ])("returns $want challenges for $name", ({ values, want }) => {
     expect(parseChallenges(values)).toHaveLength(want);
   });
 
   it.each([
-    { name: "blanks", value: `a${" ".repeat(8000)}(` },
+    { name: "spaces", value: `a${" ".repeat(8000)}(` },
     { name: "token characters", value: `a ${"b".repeat(8000)}(` },
     { name: "equals signs", value: `a b${"=".repeat(8000)}(` },
     { name: "escapes", value: `a b="${"\\\\".repeat(4000)}` },

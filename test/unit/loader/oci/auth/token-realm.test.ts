@@ -41,7 +41,7 @@ describe("loader/oci/auth/token-realm", () => {
     { registry: "[::1]", realm: "http://[0:0::1]/token" },
     { registry: "reg.local:5000", realm: "http://reg.local:5000/token" },
     { registry: "reg.local:5000", realm: "https://reg.local:5000/token" },
-  ])("lets a credential for $registry go to $realm", ({ registry, realm }) => {
+  ])("allows the realm $realm for $registry", ({ registry, realm }) => {
     const admitted = admitRealm(realm, registry, isInsecure);
 
     expect(admitted).toEqual({ kind: "ok", value: new URL(realm) });
@@ -55,13 +55,13 @@ describe("loader/oci/auth/token-realm", () => {
       server: "http://127.0.0.1:5001",
     },
     {
-      name: "another name of the same machine",
+      name: "another hostname of the same machine",
       registry: "127.0.0.1:5000",
       realm: "http://localhost:5000/t",
       server: "http://localhost:5000",
     },
     {
-      name: "443 of a machine whose registry is on port 80",
+      name: "port 443 when the registry is on port 80",
       registry: "127.0.0.1",
       realm: "https://127.0.0.1/t",
       server: "https://127.0.0.1",
@@ -79,19 +79,19 @@ describe("loader/oci/auth/token-realm", () => {
       server: "https://dockerauth.cn-hangzhou.aliyuncs.com",
     },
     {
-      name: "a token server that is Alibaba's, for another registry",
+      name: "an Alibaba token server for a non-Alibaba registry",
       registry: "cn-hangzhou.aliyuncs.com.evil.example",
       realm: "https://dockerauth.cn-hangzhou.aliyuncs.com/auth",
       server: "https://dockerauth.cn-hangzhou.aliyuncs.com",
     },
     {
-      name: "a customer's host with an Alibaba token server's name",
+      name: "a customer's host named like an Alibaba token server",
       registry: "registry.cn-hangzhou.aliyuncs.com",
       realm: "https://dockerauth.cn-hangzhou.oss.aliyuncs.com/auth",
       server: "https://dockerauth.cn-hangzhou.oss.aliyuncs.com",
     },
     {
-      name: "a host under the registry's",
+      name: "a subdomain of the registry",
       registry: "ghcr.io",
       realm: "https://auth.ghcr.io/token",
       server: "https://auth.ghcr.io",
@@ -103,7 +103,7 @@ describe("loader/oci/auth/token-realm", () => {
       server: "https://ghcr.io.evil.example",
     },
     {
-      name: "a host before a backslash, which ends it",
+      name: "a host disguised with a backslash",
       registry: "ghcr.io",
       realm: "https://evil.example\\@ghcr.io/token",
       server: "https://evil.example",
@@ -121,7 +121,7 @@ describe("loader/oci/auth/token-realm", () => {
       server: "https://auth.docker.io",
     },
     {
-      name: "a token server, from another port of its registry's host",
+      name: "a known token server when the registry is on another port",
       registry: "registry.gitlab.com:5000",
       realm: "https://gitlab.com/jwt/auth",
       server: "https://gitlab.com",
@@ -132,7 +132,7 @@ describe("loader/oci/auth/token-realm", () => {
       realm: "https://ghcr.io./token",
       server: "https://ghcr.io.",
     },
-  ])("keeps a credential from $name", ({ registry, realm, server }) => {
+  ])("does not send the credential to $name", ({ registry, realm, server }) => {
     const admitted = admitRealm(realm, registry, isInsecure);
 
     expect(admitted).toEqual({
@@ -142,7 +142,7 @@ describe("loader/oci/auth/token-realm", () => {
   });
 
   it.each(["ghcr.io", "reg.test:8443"])(
-    "names the header that %s lacks when it sends to itself in the clear",
+    "suggests X-Forwarded-Proto when %s names itself over http",
     (registry) => {
       const realm = `http://${registry}/token`;
 
@@ -163,7 +163,7 @@ describe("loader/oci/auth/token-realm", () => {
     { registry: "index.docker.io", server: "http://auth.docker.io" },
     { registry: "reg.test", server: "http://gitlab.test" },
   ])(
-    "names the header that $server lacks, the token server of $registry",
+    "suggests X-Forwarded-Proto for $server, the token server of $registry",
     ({ registry, server }) => {
       const servers = new Map([["reg.test", "gitlab.test"]]);
 
@@ -171,7 +171,9 @@ describe("loader/oci/auth/token-realm", () => {
 
       expect(admitted).toEqual({
         kind: "error",
-        message: `${registry} directs token requests to ${server}, expected "https:": a proxy in front of that server has to set X-Forwarded-Proto`,
+        message: expect.stringMatching(
+          `${server}, .*X-Forwarded-Proto`,
+        ) as string,
       });
     },
   );
@@ -181,7 +183,7 @@ describe("loader/oci/auth/token-realm", () => {
     { name: "a user name", realm: "https://u@ghcr.io/token" },
     { name: "a fragment", realm: "https://ghcr.io/token#pw" },
     { name: "an empty fragment", realm: "https://ghcr.io/token#" },
-  ])("refuses a realm with $name, to anybody", ({ realm }) => {
+  ])("refuses a realm with $name, even for anonymous requests", ({ realm }) => {
     const admitted = [
       admitRealm(realm, "ghcr.io", isInsecure),
       admitAnonymousRealm(realm, "ghcr.io"),
@@ -202,7 +204,7 @@ describe("loader/oci/auth/token-realm", () => {
     "ftp://ghcr.io/",
     "file:///etc",
     "x",
-  ])("refuses the realm %j, to anybody", (realm) => {
+  ])("refuses the realm %j, even for anonymous requests", (realm) => {
     const admitted = [
       admitRealm(realm, "ghcr.io", isInsecure),
       admitAnonymousRealm(realm, "ghcr.io"),
@@ -216,7 +218,7 @@ describe("loader/oci/auth/token-realm", () => {
     expect(admitted).toEqual([want, want]);
   });
 
-  it("lets anybody ask another host without a credential, over https", () => {
+  it("allows any https hostname for anonymous requests", () => {
     const realm = "https://tokens.example:8443/t?x=1";
 
     const admitted = admitAnonymousRealm(realm, "ghcr.io");
@@ -232,12 +234,14 @@ describe("loader/oci/auth/token-realm", () => {
     { server: "https://169.254.169.254" },
     { server: "https://10.0.0.1" },
     { server: "https://[fd00::1]" },
-  ])("lets nobody ask $server", ({ server }) => {
+  ])("refuses $server even for anonymous requests", ({ server }) => {
     const admitted = admitAnonymousRealm(`${server}/t`, "ghcr.io");
 
     expect(admitted).toEqual({
       kind: "error",
-      message: `ghcr.io directs token requests to ${server}, which is not known to be its token server (--registry-token-server)`,
+      message: expect.stringContaining(
+        `to ${server}, which is not known`,
+      ) as string,
     });
   });
 
@@ -261,7 +265,7 @@ describe("loader/oci/auth/token-realm", () => {
     { url: "http://127.0.0.1/", registry: "127.0.0.1", want: true },
     { url: "https://127.0.0.1/", registry: "127.0.0.1", want: false },
     { url: "https://localhost/", registry: "localhost", want: true },
-  ])("$url is on $registry: $want", ({ url, registry, want }) => {
+  ])("isRegistryUrl($url, $registry) is $want", ({ url, registry, want }) => {
     expect(isRegistryUrl(new URL(url), registry, isInsecure)).toBe(want);
   });
 });

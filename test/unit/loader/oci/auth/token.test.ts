@@ -10,7 +10,7 @@ import {
   type TokenRequest,
 } from "../../../../../src/loader/oci/auth/token.js";
 import { createRequestScope } from "../../../../../src/common/request-scope.js";
-import { type ScriptedAnswer, scriptedSend } from "../scripted-send.js";
+import { type ScriptedResponse, scriptedSend } from "../scripted-send.js";
 
 const BASIC = {
   kind: "basic",
@@ -21,12 +21,14 @@ const IDENTITY = {
   kind: "identity-token",
   token: "hunter2+identity/token",
 } as const;
+const NO_CREDENTIAL =
+  "ghcr.io: the registry requires authentication, and no credential is configured for it";
 const SECRETS = /hunter2|aHVudGVyM/u;
 const scope = createRequestScope({ deadlineAtMs: Infinity });
 
 describe("loader/oci/auth/token", () => {
-  it("asks without a credential", async () => {
-    const { requests } = await ask({});
+  it("requests an anonymous token with GET", async () => {
+    const { requests } = await fetchToken({});
 
     expect(requests).toEqual([
       {
@@ -40,8 +42,8 @@ describe("loader/oci/auth/token", () => {
     ]);
   });
 
-  it("asks with a user name and password", async () => {
-    const { requests } = await ask({ credential: BASIC });
+  it("sends a user name and password in the Authorization header", async () => {
+    const { requests } = await fetchToken({ credential: BASIC });
 
     const authorization = `Basic ${Buffer.from("hunter2-user:hunter2:pässword").toString("base64")}`;
     expect(requests).toMatchObject([
@@ -50,8 +52,8 @@ describe("loader/oci/auth/token", () => {
     expect(requests[0]?.url.href).not.toMatch(SECRETS);
   });
 
-  it("asks with an identity token", async () => {
-    const { requests } = await ask({ credential: IDENTITY });
+  it("sends an identity token in an OAuth2 POST", async () => {
+    const { requests } = await fetchToken({ credential: IDENTITY });
 
     expect(requests).toMatchObject([
       {
@@ -75,108 +77,108 @@ describe("loader/oci/auth/token", () => {
 
   it.each([
     {
-      name: "keeps the realm's query, and encodes",
+      name: "preserves the realm's query and encodes the added parameters",
       realm: "https://h/token?x=1&y=a b&z",
       service: "s&scope=*#",
       scope: "repository:a/b:pull,push x+y",
       want: "?x=1&y=a%20b&z&service=s%26scope%3D*%23&scope=repository%3Aa%2Fb%3Apull%2Cpush%20x%2By",
     },
     {
-      name: "begins a query",
+      name: "starts a query when the realm's is empty",
       realm: "https://h/token?",
       service: "s",
       scope: "x",
       want: "?service=s&scope=x",
     },
     {
-      name: "names no service when the challenge does not",
+      name: "omits service when the challenge has none",
       realm: "https://h/token",
       service: null,
       scope: "x",
       want: "?scope=x",
     },
     {
-      name: "survives what cannot be encoded",
+      name: "replaces a lone surrogate instead of throwing",
       realm: "https://h/token",
       service: "\ud800é",
       scope: "x",
       want: "?service=%EF%BF%BD%C3%A9&scope=x",
     },
-  ])("$name", async ({ realm, service, scope: asked, want }) => {
-    const { requests } = await ask({
+  ])("$name", async ({ realm, service, scope: oauthScope, want }) => {
+    const { requests } = await fetchToken({
       realm: new URL(realm),
       service,
-      scope: asked,
+      scope: oauthScope,
     });
 
     expect(requests[0]?.url.search).toBe(want);
   });
 
   it.each([
-    { name: "token", answer: { token: "hunter2" }, want: 54_000 },
+    { name: "token", fields: { token: "hunter2" }, want: 54_000 },
     {
       name: "access_token",
-      answer: { access_token: "hunter2" },
+      fields: { access_token: "hunter2" },
       want: 54_000,
     },
     {
-      name: "token before access_token",
-      answer: { token: "hunter2", access_token: "hunter2-other" },
+      name: "both token and access_token, preferring token",
+      fields: { token: "hunter2", access_token: "hunter2-other" },
       want: 54_000,
     },
     {
       name: "access_token when token is empty",
-      answer: { token: "", access_token: "hunter2" },
+      fields: { token: "", access_token: "hunter2" },
       want: 54_000,
     },
     {
-      name: "a life",
-      answer: { token: "hunter2", expires_in: 300 },
+      name: "a numeric expires_in",
+      fields: { token: "hunter2", expires_in: 300 },
       want: 270_000,
     },
     {
-      name: "a life as text",
-      answer: { token: "hunter2", expires_in: "300" },
+      name: "expires_in as a string",
+      fields: { token: "hunter2", expires_in: "300" },
       want: 270_000,
     },
     {
-      name: "a life of 0",
-      answer: { token: "hunter2", expires_in: 0 },
+      name: "an expires_in of 0",
+      fields: { token: "hunter2", expires_in: 0 },
       want: 54_000,
     },
     {
-      name: "a life below 0",
-      answer: { token: "hunter2", expires_in: -5 },
+      name: "a negative expires_in",
+      fields: { token: "hunter2", expires_in: -5 },
       want: 54_000,
     },
     {
-      name: "a life that is no number",
-      answer: { token: "hunter2", expires_in: "soon" },
+      name: "a non-numeric expires_in",
+      fields: { token: "hunter2", expires_in: "soon" },
       want: 54_000,
     },
     {
-      name: "a life of a type of its own",
-      answer: { token: "hunter2", expires_in: [300] },
+      name: "expires_in as an array",
+      fields: { token: "hunter2", expires_in: [300] },
       want: 54_000,
     },
     {
-      name: "a life of an hour and a bit",
-      answer: { token: "hunter2", expires_in: 4001 },
+      name: "an expires_in just above the one-hour cap",
+      fields: { token: "hunter2", expires_in: 4001 },
       want: 3_600_000,
     },
     {
-      name: "a life for ever",
-      answer: { token: "hunter2", expires_in: 1e300 },
+      name: "a huge expires_in",
+      fields: { token: "hunter2", expires_in: 1e300 },
       want: 3_600_000,
     },
-  ])("takes an answer with $name", async ({ answer, want }) => {
-    const { result } = await ask({}, json(answer));
+  ])("parses a token response with $name", async ({ fields, want }) => {
+    const { result } = await fetchToken({}, json(fields));
 
     expect(await result).toEqual({ value: "hunter2", usableForMs: want });
   });
 
-  it("takes a life beyond all numbers for none", async () => {
-    const { result } = await ask(
+  it("uses the default lifetime when expires_in overflows to Infinity", async () => {
+    const { result } = await fetchToken(
       {},
       { status: 200, body: `{"token":"hunter2","expires_in":1e999}` },
     );
@@ -184,8 +186,8 @@ describe("loader/oci/auth/token", () => {
     expect(await result).toMatchObject({ usableForMs: 54_000 });
   });
 
-  it("takes a token of 16 KiB", async () => {
-    const { result } = await ask(
+  it("accepts a token of 16 KiB", async () => {
+    const { result } = await fetchToken(
       {},
       json({ token: "hunter2".padEnd(16_384, "t") }),
     );
@@ -197,32 +199,32 @@ describe("loader/oci/auth/token", () => {
 
   it.each([
     {
-      name: "no JSON",
+      name: "an HTML body",
       body: "<html>",
       got: ", got a page of HTML or XML",
     },
-    { name: "JSON cut off", body: `{"token":"hunter2"` },
-    { name: "no object", body: `"token"` },
+    { name: "truncated JSON", body: `{"token":"hunter2"` },
+    { name: "a JSON string instead of an object", body: `"token"` },
     { name: "null", body: "null" },
     { name: "no token", body: `{"tokens":"hunter2"}` },
-    { name: "a number", body: `{"token":7}` },
+    { name: "a numeric token", body: `{"token":7}` },
     { name: "an empty token", body: `{"token":""}` },
     {
       name: "a line break in the token",
       body: `{"token":"hunter2\\r\\nx: y"}`,
     },
-    { name: "a blank in the token", body: `{"token":"a b"}` },
+    { name: "a space in the token", body: `{"token":"a b"}` },
     { name: "a token that is not ASCII", body: `{"token":"é"}` },
     {
       name: "a token above 16 KiB",
       body: `{"token":"${"hunter2".padEnd(16_385, "t")}"}`,
     },
     {
-      name: "a token that is inherited",
+      name: "a token under __proto__",
       body: `{"__proto__":{"token":"hunter2"}}`,
     },
-  ])("refuses an answer with $name", async ({ body, got = "" }) => {
-    const { result, unfinished } = await ask({}, { status: 200, body });
+  ])("refuses a response with $name", async ({ body, got = "" }) => {
+    const { result, unfinished } = await fetchToken({}, { status: 200, body });
 
     expect(await failureOf(result)).toEqual({
       code: "answer-invalid",
@@ -231,9 +233,9 @@ describe("loader/oci/auth/token", () => {
     expect(unfinished()).toBe(0);
   });
 
-  it("refuses an answer above 64 KiB", async () => {
+  it("refuses a response above 64 KiB", async () => {
     const body = `${" ".repeat(65_536)}{"token":"hunter2"}`;
-    const { result, unfinished } = await ask({}, { status: 200, body });
+    const { result, unfinished } = await fetchToken({}, { status: 200, body });
 
     expect(await failureOf(result)).toEqual({
       code: "answer-too-large",
@@ -249,8 +251,7 @@ describe("loader/oci/auth/token", () => {
       status: 401,
       credential: null,
       code: "registry-auth-failed",
-      message:
-        "ghcr.io: the registry wants a credential and there is none for it (DENIED: not yours)",
+      message: `${NO_CREDENTIAL} (DENIED: not yours)`,
     },
     {
       status: 401,
@@ -274,18 +275,18 @@ describe("loader/oci/auth/token", () => {
       status,
       credential: BASIC,
       code: "registry-unreachable",
-      message: `ghcr.io answers ${status} to the request for a token (DENIED: not yours)`,
+      message: `ghcr.io: the token request failed with HTTP ${status} (DENIED: not yours)`,
     })),
     ...[204, 307, 404, 405].map((status) => ({
       status,
       credential: BASIC,
       code: "registry-refused",
-      message: `ghcr.io answers ${status} to the request for a token (DENIED: not yours)`,
+      message: `ghcr.io: the token request failed with HTTP ${status} (DENIED: not yours)`,
     })),
   ])(
-    "makes $code of $status",
+    "maps HTTP $status to $code",
     async ({ status, credential, code, message }) => {
-      const { result, unfinished } = await ask(
+      const { result, unfinished } = await fetchToken(
         { credential },
         { status, body: DENIED },
       );
@@ -296,57 +297,65 @@ describe("loader/oci/auth/token", () => {
   );
 
   it.each([
-    { name: "the token server is a stranger", mayQuote: false, url: undefined },
     {
-      name: "a redirect led elsewhere",
+      name: "the realm is not the registry's known token server",
+      mayQuote: false,
+      url: undefined,
+    },
+    {
+      name: "the request was redirected to another host",
       mayQuote: true,
       url: "https://inside.example/",
     },
-  ])("quotes nothing when $name", async ({ mayQuote, url }) => {
-    const { result, unfinished } = await ask(
+  ])("does not quote the response when $name", async ({ mayQuote, url }) => {
+    const { result, unfinished } = await fetchToken(
       { mayQuote },
       { status: 403, body: DENIED, ...(url === undefined ? {} : { url }) },
     );
 
     expect(await failureOf(result)).toEqual({
       code: "registry-auth-failed",
-      message:
-        "ghcr.io: the registry wants a credential and there is none for it",
+      message: NO_CREDENTIAL,
     });
     expect(unfinished()).toBe(0);
   });
 
   it.each([
-    { name: "a password", credential: BASIC, echo: BASIC.password },
+    { name: "the password", credential: BASIC, echo: BASIC.password },
     {
-      name: "a header",
+      name: "the Authorization header",
       credential: BASIC,
       echo: Buffer.from(`${BASIC.username}:${BASIC.password}`).toString(
         "base64",
       ),
     },
-    { name: "an identity token", credential: IDENTITY, echo: IDENTITY.token },
-  ])("does not quote an answer with $name", async ({ credential, echo }) => {
-    const { result } = await ask(
-      { credential },
-      {
-        status: 400,
-        body: JSON.stringify({ errors: [{ message: `bad header: ${echo}` }] }),
-      },
-    );
+    { name: "the identity token", credential: IDENTITY, echo: IDENTITY.token },
+  ])(
+    "does not quote a response that echoes $name",
+    async ({ credential, echo }) => {
+      const { result } = await fetchToken(
+        { credential },
+        {
+          status: 400,
+          body: JSON.stringify({
+            errors: [{ message: `bad header: ${echo}` }],
+          }),
+        },
+      );
 
-    expect(await failureOf(result)).toEqual({
-      code: "registry-auth-failed",
-      message: "ghcr.io refused the credential",
-    });
-  });
+      expect(await failureOf(result)).toEqual({
+        code: "registry-auth-failed",
+        message: "ghcr.io refused the credential",
+      });
+    },
+  );
 });
 
-async function ask(
+async function fetchToken(
   request: Partial<TokenRequest>,
-  answer: ScriptedAnswer = json({ token: "hunter2" }),
+  response: ScriptedResponse = json({ token: "hunter2" }),
 ) {
-  const { send, requests, unfinished } = scriptedSend(() => answer);
+  const { send, requests, unfinished } = scriptedSend(() => response);
   const result = requestToken(
     send,
     {
@@ -364,7 +373,7 @@ async function ask(
   return { result, requests, unfinished };
 }
 
-function json(value: unknown): ScriptedAnswer {
+function json(value: unknown): ScriptedResponse {
   return { status: 200, body: JSON.stringify(value) };
 }
 
@@ -374,10 +383,11 @@ function formOf(request: HttpRequest | undefined): Record<string, string> {
   return Object.fromEntries(new URLSearchParams(text));
 }
 
-/** A failure that says nothing secret. */
+/** Returns the error's code and text, after checking that it leaks no secret. */
 async function failureOf(result: Promise<Token>) {
   const error: unknown = await result.catch((thrown: unknown) => thrown);
-  if (!(error instanceof LoaderError)) throw new Error("it did not fail");
+  if (!(error instanceof LoaderError))
+    throw new Error("expected a LoaderError");
   expect(
     `${error.stack ?? ""}${String(error.cause)}${error.detail ?? ""}`,
   ).not.toMatch(SECRETS);
