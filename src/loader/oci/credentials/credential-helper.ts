@@ -10,62 +10,62 @@ import {
 } from "../auth/basic-auth.js";
 import type { Credential } from "./credential.js";
 
-/** What a credential helper knows about a registry. */
-export type HelperAnswer =
+/** The result of running a credential helper for a registry. */
+export type HelperResult =
   | { readonly kind: "credential"; readonly credential: Credential }
-  /** It has none for this registry. */
+  /** The helper has no credential for this registry. */
   | { readonly kind: "none" }
-  /** There is no such program. */
+  /** The helper is not installed. */
   | { readonly kind: "missing"; readonly message: string }
   | {
       readonly kind: "failed";
       readonly message: string;
-      /** What the helper printed, which often has timestamps and request IDs. */
+      /** The helper's output, which often contains timestamps and request IDs. */
       readonly detail?: string;
     };
 
 export type HelperEnv = Readonly<Record<string, string | undefined>>;
 
 const PREFIX = "docker-credential-";
-/** What can be part of a file name, and is no path. */
+/** Allows only file name characters, so that the name cannot be a path. */
 const NAME = /^[A-Za-z0-9._-]+$/u;
 const TIMEOUT_MS = 10_000;
 const MAX_STDOUT_BYTES = 64 * 1024;
 const MAX_STDERR_BYTES = 4 * 1024;
-/** What every helper prints then, by docker/docker-credential-helpers. */
+/** The output of every helper that has no credential; see docker/docker-credential-helpers. */
 const NOT_FOUND = "credentials not found in native keychain";
-/** The user name of an identity token, by docker/cli. */
+/** The user name that marks an identity token; see docker/cli. */
 const TOKEN_USER = "<token>";
 
 /**
- * Asks the program `docker-credential-<name>` in `env`'s PATH for the credential of a registry, as
- * Docker does. It has 10 seconds. Never rejects; `detail` quotes why the program failed, never an
- * answer, where the secrets are.
- * @param serverUrl what the program calls the registry
+ * Runs `docker-credential-<name> get` from `env`'s PATH, as Docker does, with a timeout of 10 s.
+ * Never rejects. `detail` quotes the helper's error output, but never its JSON response, which
+ * contains the secret.
+ * @param serverUrl the registry's name as the helper knows it
  */
 export async function runHelper(
   name: string,
   serverUrl: string,
   env: HelperEnv,
-): Promise<HelperAnswer> {
+): Promise<HelperResult> {
   if (!NAME.test(name)) {
     return failed(
       `the credential helper's name ${quoted(name)} is not made of letters, digits, ".", "_" and "-"`,
     );
   }
   const program = `${PREFIX}${name}`;
-  const ending = await execute(program, serverUrl, env);
+  const outcome = await execute(program, serverUrl, env);
   const helper = `the credential helper ${program}`;
-  switch (ending.kind) {
+  switch (outcome.kind) {
     case "exited":
-      return answerOf(ending, helper);
+      return resultOf(outcome, helper);
     case "not-started":
-      return ending.errno === "ENOENT"
+      return outcome.errno === "ENOENT"
         ? { kind: "missing", message: `${helper} is not in the PATH` }
-        : failed(`${helper} cannot be started (${ending.errno})`);
+        : failed(`${helper} cannot be started (${outcome.errno})`);
     case "timed-out":
       return failed(`${helper} took longer than ${TIMEOUT_MS / 1000} s`);
-    case "too-much":
+    case "output-too-large":
       return failed(`${helper} wrote more than ${MAX_STDOUT_BYTES} bytes`);
   }
 }
@@ -79,25 +79,25 @@ interface Exited {
   readonly stderr: Buffer;
 }
 
-type Ending =
+type ProcessOutcome =
   | Exited
   | { readonly kind: "not-started"; readonly errno: string }
-  | { readonly kind: "timed-out" | "too-much" };
+  | { readonly kind: "timed-out" | "output-too-large" };
 
 async function execute(
   program: string,
   input: string,
   env: HelperEnv,
-): Promise<Ending> {
+): Promise<ProcessOutcome> {
   try {
-    return await endOf(start(program, env), input);
+    return await waitForExit(start(program, env), input);
   } catch (thrown) {
-    // Node's own words could quote the environment.
+    // Report only the errno, because Node's message could quote the environment.
     return { kind: "not-started", errno: errnoOf(thrown) };
   }
 }
 
-/** No shell. A process group of its own, so that what it starts can be ended with it. */
+/** Runs without a shell, in its own process group so that its children can be killed with it. */
 function start(
   program: string,
   env: HelperEnv,
@@ -105,24 +105,24 @@ function start(
   return spawn(program, ["get"], { env, detached: true, stdio: "pipe" });
 }
 
-/** Rejects when the program does not start. */
-function endOf(
+/** Rejects if the program cannot start. */
+function waitForExit(
   child: ChildProcessWithoutNullStreams,
   input: string,
-): Promise<Ending> {
+): Promise<ProcessOutcome> {
   return new Promise((resolve, reject) => {
-    const stop = (kind: "timed-out" | "too-much"): void => {
+    const stop = (kind: "timed-out" | "output-too-large"): void => {
       killGroup(child.pid);
-      // What has left the group may hold the other ends for ever.
+      // A descendant that left the process group may keep the pipes open forever.
       for (const stream of [child.stdin, child.stdout, child.stderr])
         stream.destroy();
       resolve({ kind });
     };
     const stopTimer = startTimer(TIMEOUT_MS, () => stop("timed-out"));
-    const stdout = keepHead(child.stdout, MAX_STDOUT_BYTES, () =>
-      stop("too-much"),
+    const stdout = captureHead(child.stdout, MAX_STDOUT_BYTES, () =>
+      stop("output-too-large"),
     );
-    const stderr = keepHead(child.stderr, MAX_STDERR_BYTES, () => undefined);
+    const stderr = captureHead(child.stderr, MAX_STDERR_BYTES, () => undefined);
     child.once("error", (thrown) => {
       stopTimer();
       reject(thrown);
@@ -137,25 +137,25 @@ function endOf(
         stderr: stderr(),
       });
     });
-    // A program need not read what it is told.
+    // Ignore EPIPE: the helper need not read its input.
     child.stdin.on("error", () => undefined);
     child.stdin.end(input);
   });
 }
 
-/** Reads a stream to its end; what it returns gives the first `maxBytes`. */
-function keepHead(
+/** Drains a stream. The returned function gives its first `maxBytes`. */
+function captureHead(
   stream: Readable,
   maxBytes: number,
-  onMore: () => void,
+  onOverflow: () => void,
 ): () => Buffer {
   const chunks: Buffer[] = [];
-  let room = maxBytes;
+  let remainingBytes = maxBytes;
   stream.on("data", (chunk: Buffer) => {
-    if (chunk.length > room) onMore();
-    if (room === 0) return;
-    chunks.push(chunk.subarray(0, room));
-    room = Math.max(0, room - chunk.length);
+    if (chunk.length > remainingBytes) onOverflow();
+    if (remainingBytes === 0) return;
+    chunks.push(chunk.subarray(0, remainingBytes));
+    remainingBytes = Math.max(0, remainingBytes - chunk.length);
   });
   return () => Buffer.concat(chunks);
 }
@@ -165,16 +165,16 @@ function killGroup(pid: number | undefined): void {
   try {
     process.kill(-pid, "SIGKILL");
   } catch {
-    // It has ended by itself.
+    // The process has already exited.
   }
 }
 
-function answerOf(
+function resultOf(
   { code, stdout, stderr }: Exited,
   helper: string,
-): HelperAnswer {
+): HelperResult {
   if (code === 0) {
-    const parsed = parseAnswer(stdout);
+    const parsed = parseOutput(stdout);
     if (parsed.kind === "error") return failed(`${helper}: ${parsed.message}`);
     return parsed.value === null
       ? { kind: "none" }
@@ -190,19 +190,22 @@ function answerOf(
     : { kind: "failed", message, detail: reasons.join(", ") };
 }
 
-/** Docker's own helpers print errors where answers go. Half an answer has a secret, and a brace. */
+/**
+ * Docker's helpers print errors to stdout. Output with a brace may be partial JSON with a secret,
+ * so it is dropped.
+ */
 function errorIn(stdout: Buffer): string {
   return stdout.includes("{") ? "" : stdout.toString().trim();
 }
 
-function parseAnswer(stdout: Buffer): Parsed<Credential | null> {
+function parseOutput(stdout: Buffer): Parsed<Credential | null> {
   const { Username: username, Secret: secret } = parseFields(stdout);
   if (typeof username !== "string" || typeof secret !== "string")
     return {
       kind: "error",
-      message: "expected JSON with Username and Secret on its standard output",
+      message: "expected JSON with Username and Secret on stdout",
     };
-  // What helpers of clouds print when nobody is logged in.
+  // Cloud providers' helpers print empty fields when the user is not logged in.
   if (username === "" && secret === "") return { kind: "ok", value: null };
   return username === TOKEN_USER
     ? tokenCredential("identity-token", secret)
@@ -214,11 +217,11 @@ function parseFields(stdout: Buffer): { Username?: unknown; Secret?: unknown } {
     const value: unknown = JSON.parse(decodeUtf8(stdout) ?? "");
     return typeof value === "object" && value !== null ? value : {};
   } catch {
-    // What it throws quotes the secret.
+    // The parser's error would quote the secret.
     return {};
   }
 }
 
-function failed(message: string): HelperAnswer {
+function failed(message: string): HelperResult {
   return { kind: "failed", message };
 }

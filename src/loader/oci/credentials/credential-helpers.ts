@@ -3,34 +3,34 @@ import pLimit from "p-limit";
 import type { Clock, RequestScope } from "../../../common/ports.js";
 import { createFlights } from "../../single-flight.js";
 import {
-  type HelperAnswer,
+  type HelperResult,
   type HelperEnv,
   runHelper,
 } from "./credential-helper.js";
 
-/** Asks credential helpers, and remembers what they said. */
+/** Runs credential helpers and caches their results. */
 export interface CredentialHelpers {
   /**
-   * As {@link runHelper}. An answer is kept for 5 minutes, a failure for 10 seconds; who asks the
-   * same at once shares one run, which goes on when they have gone.
+   * Like {@link runHelper}, but caches a result for 5 minutes and a failure for 10 s. Concurrent
+   * callers share one run, which continues if they cancel.
    * @throws LoaderError resolve-cancelled, still-resolving
    */
-  ask(
+  get(
     name: string,
     serverUrl: string,
     scope: RequestScope,
-  ): Promise<HelperAnswer>;
+  ): Promise<HelperResult>;
 }
 
-const ANSWER_HOLDS_MS = 5 * 60_000;
-const FAILURE_HOLDS_MS = 10_000;
-const MAX_ANSWERS = 500;
-/** Each is a process, and whoever names a registry starts one. */
+const RESULT_TTL_MS = 5 * 60_000;
+const FAILURE_TTL_MS = 10_000;
+const MAX_CACHE_ENTRIES = 500;
+/** Each run is a process, and any tenant who names a registry can start one. */
 const MAX_CONCURRENT_RUNS = 4;
 
-interface Kept {
-  readonly answer: HelperAnswer;
-  readonly untilMs: number;
+interface CacheEntry {
+  readonly result: HelperResult;
+  readonly expiresAtMs: number;
 }
 
 /** @param run for tests */
@@ -39,32 +39,32 @@ export function createCredentialHelpers(
   clock: Clock,
   run = runHelper,
 ): CredentialHelpers {
-  const inTurn = pLimit(MAX_CONCURRENT_RUNS);
-  const kept = new LRUCache<string, Kept>({ max: MAX_ANSWERS });
-  // A run keeps to its own time limit and does not reject.
-  const flights = createFlights<HelperAnswer>(
+  const limit = pLimit(MAX_CONCURRENT_RUNS);
+  const cache = new LRUCache<string, CacheEntry>({ max: MAX_CACHE_ENTRIES });
+  // A run enforces its own timeout and never rejects.
+  const flights = createFlights<HelperResult>(
     { budgetMs: Infinity, failureHoldsMs: 0 },
     clock,
   );
   return {
-    async ask(name, serverUrl, scope) {
+    async get(name, serverUrl, scope) {
       const key = JSON.stringify([name, serverUrl]);
-      const known = kept.get(key);
-      if (known !== undefined && clock.monotonicMs() < known.untilMs)
-        return known.answer;
-      const work = async (): Promise<HelperAnswer> => {
-        const answer = await inTurn(() => run(name, serverUrl, env));
-        const untilMs = clock.monotonicMs() + holdsForMs(answer);
-        kept.set(key, { answer, untilMs });
-        return answer;
+      const cached = cache.get(key);
+      if (cached !== undefined && clock.monotonicMs() < cached.expiresAtMs)
+        return cached.result;
+      const work = async (): Promise<HelperResult> => {
+        const result = await limit(() => run(name, serverUrl, env));
+        const expiresAtMs = clock.monotonicMs() + ttlMsOf(result);
+        cache.set(key, { result, expiresAtMs });
+        return result;
       };
       return await flights.share(key, work, scope);
     },
   };
 }
 
-function holdsForMs({ kind }: HelperAnswer): number {
+function ttlMsOf({ kind }: HelperResult): number {
   return kind === "missing" || kind === "failed"
-    ? FAILURE_HOLDS_MS
-    : ANSWER_HOLDS_MS;
+    ? FAILURE_TTL_MS
+    : RESULT_TTL_MS;
 }

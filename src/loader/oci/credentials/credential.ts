@@ -1,4 +1,7 @@
-/** What proves to a registry who asks. Passwords and tokens are secrets. `null`, where allowed, is anonymous. */
+/**
+ * A registry credential. Passwords and tokens are secret. Where allowed, `null` means anonymous
+ * access.
+ */
 export type Credential =
   | {
       readonly kind: "basic";
@@ -7,7 +10,7 @@ export type Credential =
     }
   /** An OAuth2 refresh token, Docker's `identitytoken`. */
   | { readonly kind: "identity-token"; readonly token: string }
-  /** A token that goes to the registry as it is, Docker's `registrytoken`. */
+  /** A bearer token that is sent directly to the registry, Docker's `registrytoken`. */
   | { readonly kind: "registry-token"; readonly token: string };
 
 /** A step credential as Crossplane delivers it: the keys and values of a Secret. */

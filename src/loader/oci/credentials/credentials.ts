@@ -24,11 +24,12 @@ import {
 } from "./runtime-credentials.js";
 import { readStepCredential } from "./step-credential.js";
 
-/** Finds the credentials that modules are pulled with. */
+/** Looks up pull credentials. */
 export interface Credentials {
   /**
-   * The credential for a repository, both as in a parsed reference; null = anonymous. With a step
-   * credential it is that one's and no other, without it is what the runtime's own files have.
+   * Returns the credential for a normalized registry and repository, or null for anonymous access.
+   * If `step` is given, only that credential is used; otherwise the runtime's credential files are
+   * searched.
    * @throws LoaderError pull-credential-invalid, resolve-cancelled, still-resolving
    */
   credentialFor(
@@ -39,14 +40,17 @@ export interface Credentials {
   ): Promise<Credential | null>;
 }
 
-/** Where they are looked for, and how registries are spoken to, by which default ports go. */
+/** The scheme options determine each registry's default port. */
 export interface CredentialsOptions extends Pick<
   SchemeOptions,
   "insecureHosts" | "registryCas"
 > {
-  /** As `dockerConfigFileOf` gives it; null = none. */
+  /** The result of `dockerConfigFileOf`; null if there is none. */
   readonly dockerConfigFile: string | null;
-  /** Names more files, and is what credential helpers are run with, which are looked for in its PATH. */
+  /**
+   * Locates further credential files. Also the environment of credential helpers, including their
+   * PATH.
+   */
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -54,7 +58,7 @@ export interface CredentialsOptions extends Pick<
 
 const MAX_STEP_CREDENTIALS = 500;
 
-/** Remembers what it has read; it holds nothing that needs closing. */
+/** Caches parsed credentials. Holds no resources that need closing. */
 export function createCredentials(options: CredentialsOptions): Credentials {
   const { clock, env, logger } = options;
   const isPlainHttp = createIsPlainHttp(options);
@@ -63,31 +67,31 @@ export function createCredentials(options: CredentialsOptions): Credentials {
     if (logOnce.shouldLog(JSON.stringify([message, fields])))
       logger.warn(fields, message);
   };
-  const ofRuntime = createRuntimeCredentials({
+  const runtimeCredentialFor = createRuntimeCredentials({
     files: credentialPlaces(options).map(({ kind, filePath }) => ({
       kind,
       filePath,
       file: createDockerConfigFile(filePath, isPlainHttp, clock, (reason) => {
         warnOnce(
           { file: filePath, reason },
-          "the Docker config cannot be read, what it said before still counts",
+          "cannot read the Docker config; keeping the previous version",
         );
       }),
     })),
     helpers: createCredentialHelpers(env, clock),
     warnOnce,
   });
-  const steps = new LRUCache<string, Parsed<Credential | null>>({
+  const stepCache = new LRUCache<string, Parsed<Credential | null>>({
     max: MAX_STEP_CREDENTIALS,
   });
 
-  function ofStep(
+  function stepCredentialFor(
     step: StepCredential,
     registry: string,
     repository: string,
   ): Credential | null {
     const key = keyOf(step, registry, repository);
-    const parsed = steps.get(key) ?? read(key, step, registry, repository);
+    const parsed = stepCache.get(key) ?? read(key, step, registry, repository);
     if (parsed.kind === "error")
       throw refuse("pull-credential-invalid", parsed.message);
     if (parsed.value === null) {
@@ -106,20 +110,20 @@ export function createCredentials(options: CredentialsOptions): Credentials {
     repository: string,
   ): Parsed<Credential | null> {
     const parsed = readStepCredential(step, registry, repository, isPlainHttp);
-    steps.set(key, parsed);
+    stepCache.set(key, parsed);
     return parsed;
   }
 
   return {
     async credentialFor(registry, repository, step, scope) {
       return step === null
-        ? await ofRuntime(registry, repository, scope)
-        : ofStep(step, registry, repository);
+        ? await runtimeCredentialFor(registry, repository, scope)
+        : stepCredentialFor(step, registry, repository);
     },
   };
 }
 
-/** Of everything that could make a difference, so that nobody is given what another one has. */
+/** Hashes every input, so that a step never gets another step's cached credential. */
 function keyOf(
   step: StepCredential,
   registry: string,

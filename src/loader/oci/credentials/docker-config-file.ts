@@ -20,20 +20,23 @@ import {
 
 /** The runtime's own Docker config. */
 export interface DockerConfigFile {
-  /** What it says now; null = there is no such file. Looks at the file at most once a second. */
+  /**
+   * Returns the current config, or null if the file does not exist. Checks for changes at most once
+   * a second.
+   */
   current(): Parsed<DockerConfig | null>;
 }
 
-const LOOK_EVERY_MS = 1_000;
-/** Never waits for a FIFO's writer. */
+const CHECK_INTERVAL_MS = 1_000;
+/** O_NONBLOCK prevents blocking on a FIFO without a writer. */
 const OPEN_FLAGS =
   constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY;
 
 const ABSENT = { kind: "ok", value: null } as const;
 
 /**
- * Where Docker's clients have their config: `config.json` in `$DOCKER_CONFIG`, else in
- * `$HOME/.docker`; null when neither is set.
+ * The path of Docker's `config.json`: in `$DOCKER_CONFIG`, or else in `$HOME/.docker`. Null if
+ * neither variable is set.
  */
 export function dockerConfigFileOf(
   env: Readonly<Record<string, string | undefined>>,
@@ -44,19 +47,19 @@ export function dockerConfigFileOf(
   return home === "" ? null : path.join(home, ".docker", "config.json");
 }
 
-/** Docker's own, or the one of podman, buildah and skopeo. */
+/** Docker's `config.json`, or the `auth.json` of podman, buildah and skopeo. */
 export type CredentialFileKind = "docker" | "containers";
 
-/** A file that may have the runtime's credentials, in Docker's format. */
-export interface CredentialPlace {
+/** A file in Docker's format that may contain the runtime's credentials. */
+export interface CredentialFileLocation {
   readonly kind: CredentialFileKind;
   readonly filePath: string;
 }
 
 /**
- * Where the runtime's credentials may be, in the order in which they are looked for: the Docker config,
- * and what containers-auth.json(5) names.
- * @param options.dockerConfigFile as {@link dockerConfigFileOf} gives it
+ * Lists the runtime's credential files in search order: the Docker config, then the files of
+ * containers-auth.json(5).
+ * @param options.dockerConfigFile the result of {@link dockerConfigFileOf}
  */
 export function credentialPlaces({
   dockerConfigFile,
@@ -64,7 +67,7 @@ export function credentialPlaces({
 }: {
   readonly dockerConfigFile: string | null;
   readonly env: Readonly<Record<string, string | undefined>>;
-}): readonly CredentialPlace[] {
+}): readonly CredentialFileLocation[] {
   const docker = dockerConfigFile === null ? [] : [dockerConfigFile];
   return [
     ...docker.map((filePath) => ({ kind: "docker" as const, filePath })),
@@ -75,14 +78,14 @@ export function credentialPlaces({
   ];
 }
 
-/** Of root without an XDG_RUNTIME_DIR, as with sudo and in containers. */
+/** Used by root when XDG_RUNTIME_DIR is unset, as under sudo and in containers. */
 const ROOT_AUTH_FILE = "/run/containers/0/auth.json";
 
 function authFilesOf(
   env: Readonly<Record<string, string | undefined>>,
 ): readonly string[] {
-  const named = env["REGISTRY_AUTH_FILE"] ?? "";
-  if (named !== "") return [named];
+  const explicitFile = env["REGISTRY_AUTH_FILE"] ?? "";
+  if (explicitFile !== "") return [explicitFile];
   const runtimeDir = env["XDG_RUNTIME_DIR"] ?? "";
   const home = env["HOME"] ?? "";
   const ownConfigDir = home === "" ? "" : path.join(home, ".config");
@@ -90,21 +93,21 @@ function authFilesOf(
   const files = [runtimeDir, configDir === "" ? ownConfigDir : configDir]
     .filter((dir) => dir !== "")
     .map((dir) => path.join(dir, "containers", "auth.json"));
-  const isRootAlone = runtimeDir === "" && process.getuid?.() === 0;
-  return isRootAlone ? [ROOT_AUTH_FILE, ...files] : files;
+  const usesRootDefault = runtimeDir === "" && process.getuid?.() === 0;
+  return usesRootDefault ? [ROOT_AUTH_FILE, ...files] : files;
 }
 
-/** Nothing is known of what is in the file: the next look may find out. */
-interface Unread {
-  readonly kind: "unread";
+/** An I/O error. The content is unknown, so the next check reads the file again. */
+interface ReadFailure {
+  readonly kind: "read-failed";
   readonly message: string;
 }
 
 /**
- * Reads the file when it is first asked for, and again when it has become another one. While it cannot
- * be read, what it last said counts. A message repeats nothing of it.
- * @param filePath null = as if there were none
- * @param warn hears that there is something newer that cannot be read
+ * Loads the file on first use and reloads it when it changes. While it is unreadable, the last
+ * version stays in effect. Error messages never quote the file.
+ * @param filePath null behaves like a missing file
+ * @param warn called when a newer version cannot be read
  */
 export function createDockerConfigFile(
   filePath: string | null,
@@ -113,20 +116,20 @@ export function createDockerConfigFile(
   warn: (reason: string) => void,
 ): DockerConfigFile {
   if (filePath === null) return { current: () => ABSENT };
-  let lookAgainAtMs = -Infinity;
+  let nextCheckAtMs = -Infinity;
   let state: string | null = null;
   let config: Parsed<DockerConfig | null> = ABSENT;
   return {
     current() {
-      // Synchronous on purpose: a look costs microseconds, and a read is rare.
-      if (clock.monotonicMs() < lookAgainAtMs) return config;
-      lookAgainAtMs = clock.monotonicMs() + LOOK_EVERY_MS;
-      const now = stateOf(filePath);
-      // What cannot be looked at has no state, and is tried again.
-      if (now !== null && now === state) return config;
+      // Synchronous on purpose: a stat takes microseconds, and reads are rare.
+      if (clock.monotonicMs() < nextCheckAtMs) return config;
+      nextCheckAtMs = clock.monotonicMs() + CHECK_INTERVAL_MS;
+      const currentState = stateOf(filePath);
+      // If stat failed, the state is null and the read is always attempted.
+      if (currentState !== null && currentState === state) return config;
       const found = read(filePath, isPlainHttp);
-      if (found.kind !== "unread") {
-        state = now;
+      if (found.kind !== "read-failed") {
+        state = currentState;
         config = found;
       } else if (state === null) {
         config = { kind: "error", message: found.message };
@@ -147,7 +150,7 @@ function stateOf(filePath: string): string | null {
 function read(
   filePath: string,
   isPlainHttp: IsPlainHttp,
-): Parsed<DockerConfig | null> | Unread {
+): Parsed<DockerConfig | null> | ReadFailure {
   try {
     const descriptor = openSync(filePath, OPEN_FLAGS);
     try {
@@ -159,7 +162,7 @@ function read(
     const errno = errnoOf(thrown);
     return errno === "ENOENT" || errno === "ENOTDIR"
       ? ABSENT
-      : { kind: "unread", message: `it cannot be read (${errno})` };
+      : { kind: "read-failed", message: `it cannot be read (${errno})` };
   }
 }
 
@@ -170,7 +173,7 @@ function readOpen(
   const stats: BigIntStats = fstatSync(descriptor, { bigint: true });
   if (!stats.isFile())
     return { kind: "error", message: "it is not a regular file" };
-  // One more than is allowed, so that the parser sees that there is more.
+  // Read one byte past the limit, so that the parser detects an oversized file.
   const buffer = Buffer.alloc(MAX_CONFIG_BYTES + 1);
   let length = 0;
   for (;;) {

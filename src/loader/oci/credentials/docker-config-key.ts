@@ -2,31 +2,32 @@ import { escaped } from "../../../common/errors.js";
 import { parseReference } from "../../reference/reference.js";
 import type { IsPlainHttp } from "../../reference/registry-scheme.js";
 
-/** Which pulls an entry of a Docker config is for. */
+/** The parsed key of a Docker config entry, which selects the pulls that the entry applies to. */
 export interface DockerConfigKey {
-  /** What messages call it; escaped, and without scheme and user info. */
+  /** The key for use in messages: escaped, without scheme or user info. */
   readonly text: string;
-  /** A registry as references have it, or a glob of one. */
+  /** A normalized registry, or a glob. */
   readonly host: string;
   readonly isGlob: boolean;
-  /** The repositories at and under it, by components; "" = all. */
+  /** A repository prefix, matched by path component; "" matches all repositories. */
   readonly path: string;
-  /** Whether `host` is, or is a glob of, a registry as references have it. */
-  isFor(registry: string): boolean;
+  /** Whether `host` matches a normalized registry. */
+  matches(registry: string): boolean;
 }
 
 const MAX_CHARS = 1024;
-/** User info, a query and a fragment have no place in a key. */
+/** A key must not have user info, a query or a fragment. */
 const KEY = /^(?:https?:\/\/)?(?<host>[^/?#@\s]+)(?:\/(?<path>[^?#@]*))?$/iu;
 const HOST_AND_PORT = /^(?<name>.*?)(?::(?<port>[0-9]{1,5}))?$/u;
-/** A label with one `*` at most: what needs no backtracking to match. */
+/** At most one `*` per label, so that matching needs no backtracking. */
 const GLOB_LABEL = /^[a-z0-9_-]*\*?[a-z0-9_-]*$/u;
-/** What clients put behind a host to say how they speak to it. */
+/** API version suffixes that clients append to a host. They are not repository paths. */
 const API_PATHS = new Set(["v1", "v2"]);
 
 /**
- * Reads a key of `auths` or `credHelpers`: `host[:port]`, with or without a scheme (which means
- * nothing), maybe with a path, maybe with `*` in the host. `null` when it names no registry.
+ * Parses a key of `auths` or `credHelpers`: `host[:port]` with an optional scheme (ignored), an
+ * optional path, and optional `*` wildcards in the host. Returns null if the key is not a valid
+ * registry.
  */
 export function parseDockerConfigKey(
   text: string,
@@ -47,9 +48,9 @@ export function parseDockerConfigKey(
 }
 
 /**
- * The entry for a repository: of those that match, the one with the longest path, then with the
- * host itself rather than a glob, then with the longer glob, then the first.
- * @param registry as in a parsed reference, like `repository`
+ * Returns the best matching entry. Prefers the longest path, then an exact host over a glob, then
+ * the longer glob, then the first entry.
+ * @param registry normalized as in a parsed reference, like `repository`
  */
 export function mostSpecific<T extends { readonly key: DockerConfigKey }>(
   entries: readonly T[],
@@ -59,21 +60,24 @@ export function mostSpecific<T extends { readonly key: DockerConfigKey }>(
   let best: T | null = null;
   for (const entry of entries) {
     const { key } = entry;
-    if (!key.isFor(registry) || !isUnder(key.path, repository)) continue;
+    if (!key.matches(registry) || !isUnder(key.path, repository)) continue;
     if (best === null || isMoreSpecific(key, best.key)) best = entry;
   }
   return best;
 }
 
-type Host = Pick<DockerConfigKey, "host" | "isGlob" | "isFor">;
+type Host = Pick<DockerConfigKey, "host" | "isGlob" | "matches">;
 
 function exactHost(text: string, isPlainHttp: IsPlainHttp): Host | null {
   const host = canonicalRegistry(text, isPlainHttp);
   if (host === null) return null;
-  return { host, isGlob: false, isFor: (registry) => registry === host };
+  return { host, isGlob: false, matches: (registry) => registry === host };
 }
 
-/** Label by label: a `*` never reaches over a dot, which would be another owner's name. */
+/**
+ * Matches label by label. A `*` never spans a dot, because it could then match another owner's
+ * domain.
+ */
 function globHost(text: string, isPlainHttp: IsPlainHttp): Host | null {
   const { name, port } = splitPort(text);
   const globs = (name.endsWith(".") ? name.slice(0, -1) : name).split(".");
@@ -81,13 +85,13 @@ function globHost(text: string, isPlainHttp: IsPlainHttp): Host | null {
   return {
     host: `${globs.join(".")}${port}`,
     isGlob: true,
-    isFor(registry) {
+    matches(registry) {
       const actualName = splitPort(registry).name;
       const labels = actualName.split(".");
       return (
         labels.length === globs.length &&
         globs.every((glob, i) => matchesLabel(glob, labels[i] ?? "")) &&
-        // What the key says when it names the host instead of the glob.
+        // Normalize the port exactly as for a key that names this host literally.
         canonicalRegistry(`${actualName}${port}`, isPlainHttp) === registry
       );
     },
@@ -104,20 +108,20 @@ function matchesLabel(glob: string, label: string): boolean {
   );
 }
 
-/** By the reference parser, so that a key and a reference to one place cannot differ in spelling. */
+/** Uses the reference parser, so that keys and references are normalized identically. */
 function canonicalRegistry(
   text: string,
   isPlainHttp: IsPlainHttp,
 ): string | null {
-  // A name alone would be read as a repository of Docker Hub.
-  const isNameAlone = !/[.:]/u.test(text) && text !== "localhost";
+  // A bare name without a port would parse as a Docker Hub repository.
+  const isBareName = !/[.:]/u.test(text) && text !== "localhost";
   const defaultPort = isPlainHttp(text) ? "80" : "443";
-  const named = isNameAlone ? `${text}:${defaultPort}` : text;
-  const parsed = parseReference(`${named}/x`, isPlainHttp);
+  const authority = isBareName ? `${text}:${defaultPort}` : text;
+  const parsed = parseReference(`${authority}/x`, isPlainHttp);
   return parsed.kind === "ok" ? parsed.value.registry : null;
 }
 
-/** `port` has its colon; "" = none. */
+/** `port` includes its colon, or is "" if absent. */
 function splitPort(text: string): { name: string; port: string } {
   const { name = "", port } = HOST_AND_PORT.exec(text)?.groups ?? {};
   return { name, port: port === undefined ? "" : `:${port}` };

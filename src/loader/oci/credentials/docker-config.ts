@@ -14,38 +14,42 @@ import {
   parseDockerConfigKey,
 } from "./docker-config-key.js";
 
-/** What a Docker config says about credentials. Keys that name no registry are left out. */
+/**
+ * The credential settings of a Docker config. Entries whose key is not a valid registry are
+ * dropped.
+ */
 export interface DockerConfig {
-  /** Those without a secret come last, so that another one for the same place goes before. */
+  /**
+   * Entries without a secret sort last, so that an equivalent key with a secret takes precedence.
+   */
   readonly auths: readonly AuthEntry[];
   readonly credHelpers: readonly HelperEntry[];
-  /** The helper for registries that none of `credHelpers` is for; null = none. */
+  /** The default helper for registries without a `credHelpers` entry; null if unset. */
   readonly credsStore: string | null;
 }
 
-/** An entry of `auths`: it stands for its own pulls only, whatever is wrong with it. */
+/** An entry of `auths`. An invalid entry affects only the pulls that it matches. */
 export type AuthEntry = { readonly key: DockerConfigKey } & (
   | { readonly kind: "credential"; readonly credential: Credential }
-  /** It has no secret: anonymous, or the store of credentials has it. */
+  /** No secret: access is anonymous, or the secret is in the credential store. */
   | { readonly kind: "empty" }
-  /** `problem` repeats nothing of the entry. */
+  /** `problem` never quotes the entry. */
   | { readonly kind: "problem"; readonly problem: string }
 );
 
 /** An entry of `credHelpers`. */
 export interface HelperEntry {
   readonly key: DockerConfigKey;
-  /** "" = no helper for this registry, not even the store. */
+  /** "" disables helpers for this registry, including `credsStore`. */
   readonly name: Parsed<string>;
 }
 
-/** The largest Docker config, in bytes. */
 export const MAX_CONFIG_BYTES = 1024 * 1024;
 const MAX_ENTRIES = 1024;
 
 /**
- * Reads a `config.json`, at most 1 MiB and 1024 entries; UTF-16 must have a byte order mark. An entry
- * that cannot be used breaks no other. No message repeats anything of the text.
+ * Parses a `config.json` of at most 1 MiB and 1024 entries. UTF-16 requires a byte order mark. An
+ * invalid entry does not affect the others. Error messages never quote the input.
  */
 export function parseDockerConfig(
   text: Uint8Array,
@@ -67,7 +71,10 @@ export function parseDockerConfig(
   });
 }
 
-/** Reads a `.dockercfg`, which is the `auths` of a `config.json` alone; the same bounds. */
+/**
+ * Parses a legacy `.dockercfg`, which is just the `auths` object of a `config.json`. The same
+ * limits apply.
+ */
 export function parseLegacyDockerConfig(
   text: Uint8Array,
   isPlainHttp: IsPlainHttp,
@@ -80,8 +87,8 @@ export function parseLegacyDockerConfig(
   return ok({ auths, credHelpers: [], credsStore: null });
 }
 
-/** Whether the entry says that its registry has no helper. */
-export function isNoHelper({ name }: HelperEntry): boolean {
+/** Whether the entry disables helpers for its registry. */
+export function disablesHelper({ name }: HelperEntry): boolean {
   return name.kind === "ok" && name.value === "";
 }
 
@@ -99,13 +106,13 @@ function parseObject(text: Uint8Array): Parsed<Fields> {
   try {
     value = JSON.parse(json);
   } catch {
-    // What it throws quotes the text.
+    // The parser's error would quote the input.
     return error("it is not JSON");
   }
   return isJsonObject(value) ? ok(value) : error("expected a JSON object");
 }
 
-/** Go's reader, whose format this is, takes null for a field that is not there. */
+/** Treats null as an absent field, as Docker's Go parser does. */
 function mapOf(name: string, value: unknown): Parsed<Fields> {
   const fields = value ?? {};
   if (!isJsonObject(fields)) return error(`${name}: expected a JSON object`);
@@ -135,8 +142,8 @@ function authEntry(key: DockerConfigKey, value: unknown): AuthEntry {
 }
 
 /**
- * A token wins over `auth`, whose user is then only a placeholder such as `<token>`; `auth` wins
- * over the fields it is made of.
+ * A token takes precedence over `auth`, whose user name is then a placeholder such as `<token>`.
+ * `auth` takes precedence over `username` and `password`.
  */
 function parseAuth(value: unknown): Parsed<Credential | null> {
   const fields = value ?? {};

@@ -3,19 +3,19 @@ import type { Credential } from "./credential.js";
 import { partsDigest } from "../images/parts-digest.js";
 
 /**
- * Stands for a credential as the key of a map in memory: `anonymous`, or the hex of a sha256, which
- * is the same for the same credential only. Not for storing: a weak password can be guessed from it.
+ * An in-memory map key for a credential: `anonymous`, or its SHA-256 in hex. Never persist it,
+ * because a weak password could be brute-forced from it.
  */
 export function identityOf(credential: Credential | null): string {
   if (credential === null) return ANONYMOUS;
-  const known = identities.get(credential);
-  if (known !== undefined) return known;
+  const cached = identities.get(credential);
+  if (cached !== undefined) return cached;
   const identity = partsDigest(partsOf(credential));
   identities.set(credential, identity);
   return identity;
 }
 
-/** Every request asks for that of a credential that was read before. */
+/** Memoized, because every request needs the identity of an already parsed credential. */
 const identities = new WeakMap<Credential, string>();
 
 function partsOf(credential: Credential): string[] {

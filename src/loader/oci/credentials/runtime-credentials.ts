@@ -10,51 +10,50 @@ import { mostSpecific } from "./docker-config-key.js";
 import {
   type AuthEntry,
   type DockerConfig,
-  isNoHelper,
+  disablesHelper,
 } from "./docker-config.js";
 
-/** A file with credentials, and whose it is. */
 export interface CredentialFile {
   readonly kind: CredentialFileKind;
   readonly filePath: string;
   readonly file: DockerConfigFile;
 }
 
-/** What the credentials of the runtime are found with. */
 export interface RuntimeCredentialsOptions {
-  /** The first one that has a secret for a registry counts. */
+  /** In search order. The first file with a secret for the registry wins. */
   readonly files: readonly CredentialFile[];
   readonly helpers: CredentialHelpers;
   readonly warnOnce: WarnOnce;
 }
 
-/** Logs a warning, the same one only once. */
+/** Logs each distinct warning once. */
 export type WarnOnce = (
   fields: Readonly<Record<string, string>>,
   message: string,
 ) => void;
 
-/** Finds what the runtime's own files have for a repository; null = anonymous. */
+/** Looks up a repository in the runtime's credential files. Returns null for anonymous access. */
 export type RuntimeCredentialFor = (
   registry: string,
   repository: string,
   scope: RequestScope,
 ) => Promise<Credential | null>;
 
-/** What a message calls the files, whose paths are no business of a step's author. */
-const NAMES: Readonly<Record<CredentialFileKind, string>> = {
+/** How messages name the files. Their paths must not be revealed to a step's author. */
+const FILE_LABELS: Readonly<Record<CredentialFileKind, string>> = {
   docker: "the runtime's Docker config (DOCKER_CONFIG)",
   containers: "the runtime's auth.json (REGISTRY_AUTH_FILE)",
 };
-/** What Docker's clients call Docker Hub. */
+/** The server URL under which Docker clients store Docker Hub credentials. */
 const DOCKER_HUB_URL = "https://index.docker.io/v1/";
 
 /**
- * Asks the one helper that Docker would ask: that of `credHelpers` for the registry, else
- * `credsStore`. When it has nothing, or there is none, the entry of `auths` counts, which Docker
- * reads in the second case only: a secret that is there must not be passed over in silence.
+ * Runs the helper that Docker would run: the registry's `credHelpers` entry, or else `credsStore`.
+ * Falls back to `auths` if there is no helper or it has no credential. Docker reads `auths` only in
+ * the first case, but a configured secret should not be silently ignored.
  *
- * What it returns throws LoaderError pull-credential-invalid, resolve-cancelled, still-resolving.
+ * The returned function throws LoaderError pull-credential-invalid, resolve-cancelled or
+ * still-resolving.
  */
 export function createRuntimeCredentials({
   files,
@@ -63,8 +62,13 @@ export function createRuntimeCredentials({
 }: RuntimeCredentialsOptions): RuntimeCredentialFor {
   return async (registry, repository, scope) => {
     let emptyKey: string | null = null;
-    for (const from of files) {
-      const found = await lookInto(from, registry, repository, scope);
+    for (const credentialFile of files) {
+      const found = await searchFile(
+        credentialFile,
+        registry,
+        repository,
+        scope,
+      );
       if (found?.kind === "credential") return found.credential;
       if (found !== null) emptyKey ??= found.key.text;
     }
@@ -76,58 +80,62 @@ export function createRuntimeCredentials({
     return null;
   };
 
-  async function lookInto(
+  async function searchFile(
     { kind, filePath, file }: CredentialFile,
     registry: string,
     repository: string,
     scope: RequestScope,
   ): Promise<Found | null> {
-    const unusable = (reason: string): LoaderError =>
+    const invalidConfigError = (reason: string): LoaderError =>
       refuse(
         "pull-credential-invalid",
-        `${registry}: ${NAMES[kind]}: ${reason}`,
+        `${registry}: ${FILE_LABELS[kind]}: ${reason}`,
       );
     const config = file.current();
     if (config.kind === "error") {
-      if (kind === "docker") throw unusable(config.message);
-      // It may be another user's: XDG_RUNTIME_DIR outlives a change of users.
+      if (kind === "docker") throw invalidConfigError(config.message);
+      // The file may belong to another user, because XDG_RUNTIME_DIR survives a user switch.
       warnOnce(
         { file: filePath, reason: config.message },
-        "a file with credentials cannot be read and is passed over",
+        "skipping an unreadable credential file",
       );
       return null;
     }
     if (config.value === null) return null;
     const entry = mostSpecific(config.value.auths, registry, repository);
-    const ofEntry = (): Found | null => {
+    const fromAuths = (): Found | null => {
       if (entry?.kind !== "problem") return entry;
-      throw unusable(
+      throw invalidConfigError(
         `the entry for ${entry.key.text} cannot be used: ${entry.problem}`,
       );
     };
     const helper = helperFor(config.value, registry, repository);
-    if (helper === null) return ofEntry();
+    if (helper === null) return fromAuths();
 
-    if (helper.name.kind === "error") throw unusable(helper.name.message);
+    if (helper.name.kind === "error")
+      throw invalidConfigError(helper.name.message);
     const name = helper.name.value;
-    const answer = await helpers.ask(name, serverUrlOf(registry), scope);
-    switch (answer.kind) {
+    const result = await helpers.get(name, serverUrlOf(registry), scope);
+    switch (result.kind) {
       case "credential":
-        return answer;
+        return result;
       case "none":
-        return ofEntry();
+        return fromAuths();
       case "missing":
         if (!helper.isStore || hasSecretInStore(entry))
-          throw unusable(answer.message);
+          throw invalidConfigError(result.message);
         warnOnce({ helper: name }, "the Docker config's credsStore is missing");
-        return ofEntry();
+        return fromAuths();
       case "failed":
-        throw withDetail(unusable(answer.message), answer.detail ?? "");
+        throw withDetail(
+          invalidConfigError(result.message),
+          result.detail ?? "",
+        );
     }
   }
 }
 
-/** A secret, or an entry without one. */
+/** A credential, or a matching entry without a secret. */
 type Found =
   | { readonly kind: "credential"; readonly credential: Credential }
   | Extract<AuthEntry, { readonly kind: "empty" }>;
@@ -137,17 +145,17 @@ function helperFor(
   registry: string,
   repository: string,
 ): { readonly name: Parsed<string>; readonly isStore: boolean } | null {
-  const own = mostSpecific(credHelpers, registry, repository);
-  if (own !== null)
-    return isNoHelper(own) ? null : { name: own.name, isStore: false };
+  const entry = mostSpecific(credHelpers, registry, repository);
+  if (entry !== null)
+    return disablesHelper(entry) ? null : { name: entry.name, isStore: false };
   if (credsStore === null) return null;
   return { name: { kind: "ok", value: credsStore }, isStore: true };
 }
 
 /**
- * `docker login` leaves an entry without a secret when the secret went into the store. Without any
- * entry nothing says that the store had one, and a config that came from another machine, whose
- * store it names, must not keep public modules from being pulled.
+ * `docker login` leaves an empty entry when it saves the secret in the store. Without an entry,
+ * there is no sign that the store had a secret. A config copied from another machine, whose store
+ * is not installed here, must not block pulls of public modules.
  */
 function hasSecretInStore(entry: AuthEntry | null): boolean {
   return entry?.kind === "empty";

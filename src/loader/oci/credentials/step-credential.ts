@@ -8,7 +8,7 @@ import { mostSpecific } from "./docker-config-key.js";
 import {
   type AuthEntry,
   type DockerConfig,
-  isNoHelper,
+  disablesHelper,
   parseDockerConfig,
   parseLegacyDockerConfig,
 } from "./docker-config.js";
@@ -16,13 +16,13 @@ import {
 const MAX_LISTED = 5;
 
 /**
- * What a step credential has for a repository: the entry of its `.dockerconfigjson` or `.dockercfg`
- * that is for it, or its `username` and `password`, which are for whatever its author names it for.
- * `null` when the entry has no secret, which says that the registry wants none. That nothing is for
- * the repository is an error: whoever names a credential does not mean to pull without.
+ * Extracts the credential for a repository from a step credential: the matching entry of
+ * `.dockerconfigjson` or `.dockercfg`, or else `username` and `password`, which apply to any
+ * registry. Returns null if the entry has no secret, which means anonymous access. A missing entry
+ * is an error, because an author who names a credential does not intend an anonymous pull.
  *
- * The credential helpers it names are never run: it is the tenant's, and they would run as ours.
- * Messages repeat no value.
+ * Credential helpers are never run: the tenant controls this config, and helpers would run with the
+ * runtime's privileges. Error messages never quote a value.
  */
 export function readStepCredential(
   step: StepCredential,
@@ -30,14 +30,14 @@ export function readStepCredential(
   repository: string,
   isPlainHttp: IsPlainHttp,
 ): Parsed<Credential | null> {
-  const named = `the step credential ${quoted(step.name)}`;
+  const subject = `the step credential ${quoted(step.name)}`;
   const fromConfig = (
     key: string,
     config: Parsed<DockerConfig>,
   ): Parsed<Credential | null> =>
     config.kind === "error"
-      ? error(`${named}: ${key}: ${config.message}`)
-      : fromDockerConfig(config.value, registry, repository, named);
+      ? error(`${subject}: ${key}: ${config.message}`)
+      : fromDockerConfig(config.value, registry, repository, subject);
 
   const json = step.data.get(".dockerconfigjson");
   if (json !== undefined)
@@ -51,29 +51,32 @@ export function readStepCredential(
       ".dockercfg",
       parseLegacyDockerConfig(legacy, isPlainHttp),
     );
-  return fromPair(step, named);
+  return fromUsernamePassword(step, subject);
 }
 
 function fromDockerConfig(
   { auths, credHelpers, credsStore }: DockerConfig,
   registry: string,
   repository: string,
-  named: string,
+  subject: string,
 ): Parsed<Credential | null> {
   const entry = mostSpecific(auths, registry, repository);
   const hasSecret = entry !== null && entry.kind !== "empty";
   const helper = mostSpecific(credHelpers, registry, repository);
-  // As in Docker, a helper goes before the entry. The store is where secrets are that are not here.
-  const asksHelper =
-    helper === null ? credsStore !== null && !hasSecret : !isNoHelper(helper);
-  if (asksHelper) {
+  // As in Docker, a helper takes precedence over the entry. `credsStore` applies only if the entry
+  // has no secret.
+  const needsHelper =
+    helper === null
+      ? credsStore !== null && !hasSecret
+      : !disablesHelper(helper);
+  if (needsHelper) {
     return error(
-      `${named} names a credential helper for ${registry}, which is not run for a step: expected the secret itself in auths`,
+      `${subject} names a credential helper for ${registry}, which is not run for a step: expected the secret itself in auths`,
     );
   }
   if (entry === null) {
     return error(
-      `${named} has no entry for ${registry} (it has: ${listed(auths)})`,
+      `${subject} has no entry for ${registry} (it has: ${listKeys(auths)})`,
     );
   }
   switch (entry.kind) {
@@ -83,32 +86,35 @@ function fromDockerConfig(
       return { kind: "ok", value: null };
     case "problem":
       return error(
-        `${named}: the entry for ${entry.key.text} cannot be used: ${entry.problem}`,
+        `${subject}: the entry for ${entry.key.text} cannot be used: ${entry.problem}`,
       );
   }
 }
 
-function listed(auths: readonly AuthEntry[]): string {
+function listKeys(auths: readonly AuthEntry[]): string {
   if (auths.length === 0) return "none";
   const names = auths.slice(0, MAX_LISTED).map(({ key }) => key.text);
   const more = auths.length - names.length;
   return `${names.join(", ")}${more === 0 ? "" : ` and ${more} more`}`;
 }
 
-function fromPair({ data }: StepCredential, named: string): Parsed<Credential> {
+function fromUsernamePassword(
+  { data }: StepCredential,
+  subject: string,
+): Parsed<Credential> {
   const usernameBytes = data.get("username");
   const passwordBytes = data.get("password");
   if (usernameBytes === undefined || passwordBytes === undefined) {
     return error(
-      `${named} has no supported key, expected .dockerconfigjson, .dockercfg, or username and password`,
+      `${subject} has no supported key, expected .dockerconfigjson, .dockercfg, or username and password`,
     );
   }
   const username = decodeUtf8(asUtf8(usernameBytes));
   const password = decodeUtf8(asUtf8(passwordBytes));
   if (username === null || password === null)
-    return error(`${named}: username or password is not UTF-8`);
+    return error(`${subject}: username or password is not UTF-8`);
   const parsed = basicCredential(username, password);
-  return parsed.kind === "ok" ? parsed : error(`${named}: ${parsed.message}`);
+  return parsed.kind === "ok" ? parsed : error(`${subject}: ${parsed.message}`);
 }
 
 function error(message: string): { kind: "error"; message: string } {

@@ -18,7 +18,7 @@ import {
   vi,
 } from "vitest";
 import {
-  type HelperAnswer,
+  type HelperResult,
   runHelper,
 } from "../../../../../src/loader/oci/credentials/credential-helper.js";
 
@@ -38,20 +38,20 @@ describe("loader/oci/credentials/credential-helper", () => {
     rmSync(dir, { recursive: true });
   });
 
-  it("runs docker-credential-<name> with get, and the server on its standard input", async () => {
-    helper(
-      `printf '%s|' "$#" "$@" "$(cat)" > "${dir}/asked"`,
+  it("runs `docker-credential-<name> get` with the server URL on stdin", async () => {
+    writeHelper(
+      `printf '%s|' "$#" "$@" "$(cat)" > "${dir}/input"`,
       `echo '{"ServerURL":"x","Username":"u","Secret":"hunter2:w"}'`,
     );
 
-    const answer = await run(HUB);
+    const result = await run(HUB);
 
-    expect(answer).toEqual(U_P);
-    expect(readFileSync(path.join(dir, "asked"), "utf8")).toBe(`1|get|${HUB}|`);
+    expect(result).toEqual(U_P);
+    expect(readFileSync(path.join(dir, "input"), "utf8")).toBe(`1|get|${HUB}|`);
   });
 
-  it("gives it the environment it is given, and no other", async () => {
-    helper(
+  it("passes only the given environment to the helper", async () => {
+    writeHelper(
       `env > "${dir}/env"`,
       `echo '{"Username":"u","Secret":"hunter2:w"}'`,
     );
@@ -66,73 +66,73 @@ describe("loader/oci/credentials/credential-helper", () => {
   it.each([
     {
       name: "a user name and password",
-      answer: { Username: "u", Secret: "hunter2:w" },
+      output: { Username: "u", Secret: "hunter2:w" },
       want: U_P,
     },
     {
       name: "an identity token",
-      answer: { Username: "<token>", Secret: "hunter2-t" },
+      output: { Username: "<token>", Secret: "hunter2-t" },
       want: {
         kind: "credential",
         credential: { kind: "identity-token", token: "hunter2-t" },
       },
     },
     {
-      name: "nobody",
-      answer: { ServerURL: "", Username: "", Secret: "" },
+      name: "empty fields as no credential",
+      output: { ServerURL: "", Username: "", Secret: "" },
       want: { kind: "none" },
     },
-  ])("reads $name", async ({ answer, want }) => {
-    helper(`echo '${JSON.stringify(answer)}'`);
+  ])("parses $name", async ({ output, want }) => {
+    writeHelper(`echo '${JSON.stringify(output)}'`);
 
     expect(await run()).toEqual(want);
   });
 
-  it("takes an answer from a helper that does not read what it is told", async () => {
-    helper("exec 0<&-", `echo '{"Username":"u","Secret":"hunter2:w"}'`);
+  it("accepts the output of a helper that does not read stdin", async () => {
+    writeHelper("exec 0<&-", `echo '{"Username":"u","Secret":"hunter2:w"}'`);
 
     expect(await run("x".repeat(1024 * 1024))).toEqual(U_P);
   });
 
-  it("knows the words of a helper that has none", async () => {
-    helper("echo credentials not found in native keychain", "exit 1");
+  it('recognises Docker\'s "credentials not found" output', async () => {
+    writeHelper("echo credentials not found in native keychain", "exit 1");
 
     expect(await run()).toEqual({ kind: "none" });
   });
 
   it.each([
     {
-      name: "says so and that it went well",
+      name: 'prints "credentials not found" but exits with 0',
       lines: ["echo credentials not found in native keychain"],
-      want: "expected JSON with Username and Secret on its standard output",
+      want: "expected JSON with Username and Secret on stdout",
     },
     {
-      name: "says no JSON",
+      name: "prints invalid JSON",
       lines: ["echo hunter2"],
-      want: "expected JSON with Username and Secret on its standard output",
+      want: "expected JSON with Username and Secret on stdout",
     },
     {
-      name: "says null",
+      name: "prints null",
       lines: ["echo null"],
-      want: "expected JSON with Username and Secret on its standard output",
+      want: "expected JSON with Username and Secret on stdout",
     },
     {
-      name: "says no Secret",
+      name: "omits Secret",
       lines: [`echo '{"Username":"hunter2"}'`],
-      want: "expected JSON with Username and Secret on its standard output",
+      want: "expected JSON with Username and Secret on stdout",
     },
     {
-      name: "says a Secret for no user",
+      name: "returns a Secret without a Username",
       lines: [`echo '{"Username":"","Secret":"hunter2"}'`],
       want: "the user name is empty",
     },
     {
-      name: "says a token that is none",
+      name: "returns an invalid token",
       lines: [`echo '{"Username":"<token>","Secret":"hunter2 "}'`],
-      want: "the token has blanks, control or non-ASCII characters",
+      want: "the token has whitespace, control or non-ASCII characters",
     },
   ])("fails when the helper $name", async ({ lines, want }) => {
-    helper(...lines);
+    writeHelper(...lines);
 
     expect(await run()).toEqual({
       kind: "failed",
@@ -142,7 +142,7 @@ describe("loader/oci/credentials/credential-helper", () => {
 
   it.each([
     {
-      name: "Docker's own reason, which is where answers are",
+      name: "the error on stdout, where Docker's helpers print it",
       lines: [
         "echo error getting credentials - err: exit status 2, out: locked",
         "exit 1",
@@ -151,13 +151,13 @@ describe("loader/oci/credentials/credential-helper", () => {
       detail: '"error getting credentials - err: exit status 2, out: locked"',
     },
     {
-      name: "reasons in both places",
+      name: "errors from both stdout and stderr",
       lines: ["echo locked", "echo no key ring >&2", "exit 1"],
       want: "failed (1)",
       detail: '"no key ring", "locked"',
     },
     {
-      name: "a reason on standard error, escaped",
+      name: "the escaped error from stderr",
       lines: [
         `printf '"Username":"u",{"Secret":"hunter2'`,
         `printf 'no \\033[31mkey"\\nring\\n' >&2`,
@@ -167,26 +167,27 @@ describe("loader/oci/credentials/credential-helper", () => {
       detail: '"no \\u001b[31mkey\\"\\u000aring"',
     },
     {
-      name: "no reason beside half an answer",
+      name: "no detail for partial JSON on stdout",
       lines: [`printf '{"Username":"u","Secret":"hunter2'`, "exit 1"],
       want: "failed (1)",
     },
-    { name: "a signal", lines: ["kill -TERM $$"], want: "failed (SIGTERM)" },
-  ])(
-    "fails with $name when the helper fails",
-    async ({ lines, want, detail }) => {
-      helper(...lines);
-
-      expect(await run()).toEqual({
-        kind: "failed",
-        message: `the credential helper docker-credential-x ${want}`,
-        detail,
-      });
+    {
+      name: "the terminating signal",
+      lines: ["kill -TERM $$"],
+      want: "failed (SIGTERM)",
     },
-  );
+  ])("reports $name when the helper fails", async ({ lines, want, detail }) => {
+    writeHelper(...lines);
 
-  it("quotes the first 4 KiB of standard error", async () => {
-    helper("head -c 100000 /dev/zero | tr '\\0' e >&2", "exit 1");
+    expect(await run()).toEqual({
+      kind: "failed",
+      message: `the credential helper docker-credential-x ${want}`,
+      detail,
+    });
+  });
+
+  it("quotes the first 4 KiB of stderr", async () => {
+    writeHelper("head -c 100000 /dev/zero | tr '\\0' e >&2", "exit 1");
 
     expect(await run()).toEqual({
       kind: "failed",
@@ -196,9 +197,9 @@ describe("loader/oci/credentials/credential-helper", () => {
   });
 
   it.each([
-    { name: "takes just 64 KiB", bytes: 65_536, want: U_P },
+    { name: "accepts exactly 64 KiB of output", bytes: 65_536, want: U_P },
     {
-      name: "refuses more than 64 KiB",
+      name: "refuses more than 64 KiB of output",
       bytes: 65_537,
       want: {
         kind: "failed",
@@ -208,38 +209,38 @@ describe("loader/oci/credentials/credential-helper", () => {
     },
   ])("$name", async ({ bytes, want }) => {
     writeFileSync(
-      path.join(dir, "answer"),
+      path.join(dir, "output"),
       '{"Username":"u","Secret":"hunter2:w"}'.padEnd(bytes),
     );
-    helper(`cat "${dir}/answer"`);
+    writeHelper(`cat "${dir}/output"`);
 
     expect(await run()).toEqual(want);
   });
 
-  it("ends a helper that writes for ever", async () => {
-    helper(`echo $$ > "${dir}/pid"`, "exec yes");
+  it("kills a helper with endless output", async () => {
+    writeHelper(`echo $$ > "${dir}/pid"`, "exec yes");
 
-    const answer = await run();
+    const result = await run();
 
-    expect(answer.kind).toBe("failed");
+    expect(result.kind).toBe("failed");
     await untilDead(pidIn("pid"));
   });
 
-  it("ends a helper after 10 seconds, and what it has started", async () => {
-    helper(
+  it("kills a helper and its children after 10 s", async () => {
+    writeHelper(
       `sleep 600 & echo $! > "${dir}/child"`,
       `echo $$ > "${dir}/pid.new" && mv "${dir}/pid.new" "${dir}/pid"`,
       "wait",
     );
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
     onTestFinished(() => void vi.useRealTimers());
-    let answer: HelperAnswer | undefined;
-    const running = run().then((answered) => (answer = answered));
+    let result: HelperResult | undefined;
+    const running = run().then((value) => (result = value));
     await until(() => existsSync(path.join(dir, "pid")));
 
     vi.advanceTimersByTime(9_999);
     await turn();
-    expect(answer).toBeUndefined();
+    expect(result).toBeUndefined();
     vi.advanceTimersByTime(1);
 
     expect(await running).toEqual({
@@ -251,14 +252,14 @@ describe("loader/oci/credentials/credential-helper", () => {
     await untilDead(pidIn("child"));
   });
 
-  it("says that there is no such helper", async () => {
+  it("reports a helper that is not installed as missing", async () => {
     expect(await run()).toEqual({
       kind: "missing",
       message: "the credential helper docker-credential-x is not in the PATH",
     });
   });
 
-  it("says why a helper cannot be started, and nothing of the environment", async () => {
+  it("reports a spawn error without revealing the environment", async () => {
     mkdirSync(path.join(dir, "docker-credential-x"));
 
     expect(await run()).toEqual({
@@ -274,13 +275,13 @@ describe("loader/oci/credentials/credential-helper", () => {
   });
 
   it.each(["../x", "x/y", "", "x y", "x;y", "x\n", "-\u0000"])(
-    "runs nothing by the name %j",
+    "refuses the helper name %j without running anything",
     async (name) => {
-      helper(`touch "${dir}/ran"`);
+      writeHelper(`touch "${dir}/ran"`);
 
-      const answer = await runHelper(name, HUB, env());
+      const result = await runHelper(name, HUB, env());
 
-      expect(answer).toEqual({
+      expect(result).toEqual({
         kind: "failed",
         message: expect.stringMatching(
           /^the credential helper's name ".*" is not made of letters, digits, "\.", "_" and "-"$/u,
@@ -291,7 +292,7 @@ describe("loader/oci/credentials/credential-helper", () => {
   );
 });
 
-function run(serverUrl = HUB): Promise<HelperAnswer> {
+function run(serverUrl = HUB): Promise<HelperResult> {
   return runHelper("x", serverUrl, env());
 }
 
@@ -299,7 +300,7 @@ function env(): { PATH: string } {
   return { PATH: `${dir}:/usr/bin:/bin` };
 }
 
-function helper(...lines: string[]): void {
+function writeHelper(...lines: string[]): void {
   const file = path.join(dir, "docker-credential-x");
   writeFileSync(file, `#!/bin/sh\n${lines.join("\n")}\n`, { mode: 0o755 });
 }
@@ -308,7 +309,7 @@ function pidIn(name: string): number {
   return Number(readFileSync(path.join(dir, name), "utf8"));
 }
 
-/** A zombie is dead: who reaps what was orphaned is not ours to say. */
+/** A zombie counts as dead, because the test cannot control when an orphan is reaped. */
 function untilDead(pid: number): Promise<void> {
   return until(() => {
     try {
@@ -320,8 +321,8 @@ function untilDead(pid: number): Promise<void> {
   });
 }
 
-async function until(holds: () => boolean): Promise<void> {
-  while (!holds()) await turn();
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await turn();
 }
 
 function turn(): Promise<void> {

@@ -1,46 +1,46 @@
 import { describe, expect, it } from "vitest";
 import type {
-  HelperAnswer,
+  HelperResult,
   HelperEnv,
 } from "../../../../../src/loader/oci/credentials/credential-helper.js";
 import { createCredentialHelpers } from "../../../../../src/loader/oci/credentials/credential-helpers.js";
 import { createRequestScope } from "../../../../../src/common/request-scope.js";
 
 const ENV = { PATH: "/bin" };
-const NONE: HelperAnswer = { kind: "none" };
-const FOUND: HelperAnswer = {
+const NONE: HelperResult = { kind: "none" };
+const FOUND: HelperResult = {
   kind: "credential",
   credential: { kind: "basic", username: "u", password: "hunter2" },
 };
 
 describe("loader/oci/credentials/credential-helpers", () => {
   it.each([
-    { name: "a credential", answer: FOUND, holdsForMs: 300_000 },
-    { name: "that there is none", answer: NONE, holdsForMs: 300_000 },
+    { name: "a credential", result: FOUND, ttlMs: 300_000 },
+    { name: "an empty result", result: NONE, ttlMs: 300_000 },
     {
       name: "a failure",
-      answer: { kind: "failed", message: "m" } as const,
-      holdsForMs: 10_000,
+      result: { kind: "failed", message: "m" } as const,
+      ttlMs: 10_000,
     },
     {
-      name: "that there is no such helper",
-      answer: { kind: "missing", message: "m" } as const,
-      holdsForMs: 10_000,
+      name: "a missing helper",
+      result: { kind: "missing", message: "m" } as const,
+      ttlMs: 10_000,
     },
-  ])("remembers $name for $holdsForMs ms", async ({ answer, holdsForMs }) => {
-    const { ask, runs, clock } = setUp(answer);
+  ])("caches $name for $ttlMs ms", async ({ result, ttlMs }) => {
+    const { get, runs, clock } = setUp(result);
 
-    expect(await ask("x", "a.io")).toBe(answer);
-    clock.now += holdsForMs - 1;
-    expect(await ask("x", "a.io")).toBe(answer);
+    expect(await get("x", "a.io")).toBe(result);
+    clock.now += ttlMs - 1;
+    expect(await get("x", "a.io")).toBe(result);
     expect(runs).toHaveLength(1);
     clock.now += 1;
-    expect(await ask("x", "a.io")).toBe(answer);
+    expect(await get("x", "a.io")).toBe(result);
     expect(runs).toHaveLength(2);
   });
 
-  it("asks once for each helper and server, with the environment", async () => {
-    const { ask, runs } = setUp(FOUND);
+  it("runs once per helper and server, with the configured environment", async () => {
+    const { get, runs } = setUp(FOUND);
 
     for (const [name, server] of [
       ["x", "a.io"],
@@ -48,7 +48,7 @@ describe("loader/oci/credentials/credential-helpers", () => {
       ["y", "a.io"],
       ["x", "a.io"],
     ] as const)
-      await ask(name, server);
+      await get(name, server);
 
     expect(runs).toEqual([
       ["x", "a.io", ENV],
@@ -57,27 +57,29 @@ describe("loader/oci/credentials/credential-helpers", () => {
     ]);
   });
 
-  it("shares one run among those who ask at once, and keeps it when one of them goes", async () => {
-    const { helpers, runs, finishFirst } = setUp(FOUND, "by hand");
-    const leaving = createRequestScope({ deadlineAtMs: Infinity });
-    const staying = createRequestScope({ deadlineAtMs: Infinity });
+  it("shares one run between concurrent callers, even if one cancels", async () => {
+    const { helpers, runs, finishFirst } = setUp(FOUND, "manually");
+    const cancelledScope = createRequestScope({ deadlineAtMs: Infinity });
+    const otherScope = createRequestScope({ deadlineAtMs: Infinity });
 
-    const left = helpers.ask("x", "a.io", leaving);
-    const stayed = helpers.ask("x", "a.io", staying);
-    leaving.cancel();
+    const cancelled = helpers.get("x", "a.io", cancelledScope);
+    const other = helpers.get("x", "a.io", otherScope);
+    cancelledScope.cancel();
 
-    await expect(left).rejects.toMatchObject({ code: "resolve-cancelled" });
+    await expect(cancelled).rejects.toMatchObject({
+      code: "resolve-cancelled",
+    });
     finishFirst();
-    expect(await stayed).toBe(FOUND);
-    expect(await helpers.ask("x", "a.io", staying)).toBe(FOUND);
+    expect(await other).toBe(FOUND);
+    expect(await helpers.get("x", "a.io", otherScope)).toBe(FOUND);
     expect(runs).toHaveLength(1);
   });
 
-  it("runs four at once, and the rest in their turn", async () => {
-    const { ask, finishFirst, runs } = setUp(FOUND, "by hand");
+  it("runs at most four helpers concurrently and queues the rest", async () => {
+    const { get, finishFirst, runs } = setUp(FOUND, "manually");
     const servers = Array.from({ length: 10 }, (_, at) => `h${at}.io`);
 
-    const answers = Promise.all(servers.map((server) => ask("x", server)));
+    const results = Promise.all(servers.map((server) => get("x", server)));
     await settle();
     expect(runs).toHaveLength(4);
     for (let ended = 1; ended <= 10; ended++) {
@@ -86,33 +88,35 @@ describe("loader/oci/credentials/credential-helpers", () => {
       expect(runs).toHaveLength(Math.min(10, 4 + ended));
     }
 
-    expect(await answers).toEqual(servers.map(() => FOUND));
+    expect(await results).toEqual(servers.map(() => FOUND));
     expect(runs.map(([, server]) => server)).toEqual(servers);
   });
 
-  it("has nobody wait for his turn longer than his request", async () => {
-    const { ask, helpers, runs, finishFirst } = setUp(FOUND, "by hand");
-    const others = ["a.io", "b.io", "c.io", "d.io"].map((at) => ask("x", at));
-    const leaving = createRequestScope({ deadlineAtMs: Infinity });
+  it("stops waiting in the queue when the request is cancelled", async () => {
+    const { get, helpers, runs, finishFirst } = setUp(FOUND, "manually");
+    const others = ["a.io", "b.io", "c.io", "d.io"].map((at) => get("x", at));
+    const cancelledScope = createRequestScope({ deadlineAtMs: Infinity });
 
-    const left = helpers.ask("x", "e.io", leaving);
-    leaving.cancel();
+    const cancelled = helpers.get("x", "e.io", cancelledScope);
+    cancelledScope.cancel();
 
-    await expect(left).rejects.toMatchObject({ code: "resolve-cancelled" });
+    await expect(cancelled).rejects.toMatchObject({
+      code: "resolve-cancelled",
+    });
     expect(runs).toHaveLength(4);
     for (let each = 0; each < 4; each++) finishFirst();
     expect(await Promise.all(others)).toEqual(Array(4).fill(FOUND));
   });
 });
 
-/** Until everything that can go on has done so. */
+/** Runs pending microtasks. */
 function settle(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
 function setUp(
-  answer: HelperAnswer,
-  finishes: "at once" | "by hand" = "at once",
+  result: HelperResult,
+  finishes: "immediately" | "manually" = "immediately",
 ) {
   const clock = {
     now: 0,
@@ -121,20 +125,20 @@ function setUp(
   };
   const runs: [string, string, HelperEnv][] = [];
   const running: (() => void)[] = [];
-  const helpers = createCredentialHelpers(ENV, clock, (...asked) => {
-    runs.push(asked);
+  const helpers = createCredentialHelpers(ENV, clock, (...args) => {
+    runs.push(args);
     return new Promise((resolve) => {
-      if (finishes === "at once") resolve(answer);
-      else running.push(() => resolve(answer));
+      if (finishes === "immediately") resolve(result);
+      else running.push(() => resolve(result));
     });
   });
   const scope = createRequestScope({ deadlineAtMs: Infinity });
   return {
     helpers,
-    ask: (name: string, server: string) => helpers.ask(name, server, scope),
+    get: (name: string, server: string) => helpers.get(name, server, scope),
     runs,
     clock,
-    /** Ends the run that began first. */
+    /** Completes the oldest run. */
     finishFirst: () => running.shift()?.(),
   };
 }

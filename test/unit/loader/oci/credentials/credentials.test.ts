@@ -42,13 +42,13 @@ describe("loader/oci/credentials/credentials", () => {
     rmSync(dir, { recursive: true });
   });
 
-  describe("of the runtime", () => {
-    it("is anonymous without a Docker config", async () => {
+  describe("runtime credentials", () => {
+    it("pulls anonymously without a Docker config", async () => {
       expect(await create(null)("ghcr.io/x")).toBeNull();
       expect(await create()("ghcr.io/x")).toBeNull();
     });
 
-    it("is the entry that is for the repository, and for no other", async () => {
+    it("uses only the entry that matches the repository", async () => {
       writeConfig({
         auths: {
           "ghcr.io/org-a": { auth: U_P_AUTH },
@@ -64,13 +64,13 @@ describe("loader/oci/credentials/credentials", () => {
       expect(warnings).toEqual([]);
     });
 
-    it("drops default ports by the operator's own rules", async () => {
+    it("treats port 80 as the default for a host in --insecure-registry", async () => {
       writeConfig({ auths: { "plain.io:80": { auth: U_P_AUTH } } });
 
       expect(await create()("plain.io/x")).toEqual(U_P);
     });
 
-    it("warns once of an entry without a secret, which breaks no other", async () => {
+    it("warns once about an entry without a secret, and still uses other entries", async () => {
       writeConfig({ auths: { "a.io": {}, "ghcr.io": { auth: U_P_AUTH } } });
       const credentialFor = create();
 
@@ -85,7 +85,7 @@ describe("loader/oci/credentials/credentials", () => {
       ]);
     });
 
-    it("fails with an entry that cannot be used, from its host alone", async () => {
+    it("fails only for the host of an invalid entry", async () => {
       writeConfig({
         auths: { "a.io": { auth: "hunter2!" }, "ghcr.io": { auth: U_P_AUTH } },
       });
@@ -98,7 +98,7 @@ describe("loader/oci/credentials/credentials", () => {
       expect(await credentialFor("ghcr.io/x")).toEqual(U_P);
     });
 
-    it("fails when the file is no Docker config, until it is one", async () => {
+    it("fails while the config is invalid, and recovers once it is fixed", async () => {
       writeConfig("hunter2");
       const credentialFor = create();
 
@@ -111,7 +111,7 @@ describe("loader/oci/credentials/credentials", () => {
       expect(await credentialFor("ghcr.io/x")).toEqual(U_P);
     });
 
-    it("is the helper's of the registry before the entry and the store", async () => {
+    it("prefers the registry's helper over auths and credsStore", async () => {
       writeHelper("own", "u", "hunter2");
       writeHelper("store", "store", "hunter2-s");
       writeConfig({
@@ -121,11 +121,11 @@ describe("loader/oci/credentials/credentials", () => {
       });
 
       expect(await create()("a.io/x")).toEqual(U_P);
-      expect(serversAsked("own")).toEqual(["a.io"]);
-      expect(existsSync(path.join(dir, "store.asked"))).toBe(false);
+      expect(helperInputs("own")).toEqual(["a.io"]);
+      expect(existsSync(path.join(dir, "store.input"))).toBe(false);
     });
 
-    it("is the store's before the entry, which calls Docker Hub by its old name", async () => {
+    it("prefers credsStore over auths, and passes Docker Hub's legacy URL", async () => {
       writeHelper("store", "u", "hunter2");
       writeConfig({
         auths: { "docker.io": { auth: X_Y_AUTH }, "a.io": {} },
@@ -135,7 +135,7 @@ describe("loader/oci/credentials/credentials", () => {
 
       expect(await credentialFor("index.docker.io/library/x")).toEqual(U_P);
       expect(await credentialFor("a.io/x")).toEqual(U_P);
-      expect(serversAsked("store")).toEqual([
+      expect(helperInputs("store")).toEqual([
         "https://index.docker.io/v1/",
         "a.io",
       ]);
@@ -144,26 +144,26 @@ describe("loader/oci/credentials/credentials", () => {
 
     it.each([
       {
-        name: "the helper of the registry has none",
+        name: "the registry's helper has no credential",
         config: { credHelpers: { "a.io": "none" } },
       },
-      { name: "the store has none", config: { credsStore: "none" } },
+      { name: "credsStore has no credential", config: { credsStore: "none" } },
       {
-        name: "the registry has no helper by the config's own words",
+        name: "credHelpers disables helpers for the registry",
         config: { credHelpers: { "a.io": "" }, credsStore: "broken" },
       },
       {
-        name: "there is no such store",
+        name: "credsStore is not installed",
         config: { credsStore: "desktop" },
       },
-    ])("is the entry's when $name", async ({ config }) => {
+    ])("falls back to auths when $name", async ({ config }) => {
       writeHelper("none");
       writeConfig({ auths: { "a.io": { auth: U_P_AUTH } }, ...config });
 
       expect(await create()("a.io/x")).toEqual(U_P);
     });
 
-    it("is anonymous when nobody has one", async () => {
+    it("pulls anonymously when no source has a credential", async () => {
       writeHelper("none");
       writeConfig({ credHelpers: { "a.io": "none" }, credsStore: "none" });
 
@@ -171,7 +171,7 @@ describe("loader/oci/credentials/credentials", () => {
       expect(await create()("b.io/x")).toBeNull();
     });
 
-    it("fails for the registry whose helper is missing, others go on", async () => {
+    it("fails only for the registry whose helper is missing", async () => {
       writeConfig({
         auths: { "a.io": { auth: U_P_AUTH }, "ghcr.io": { auth: U_P_AUTH } },
         credHelpers: { "a.io": "nope" },
@@ -190,7 +190,7 @@ describe("loader/oci/credentials/credentials", () => {
       ]);
     });
 
-    it("fails when the store is missing that has the registry's secret", async () => {
+    it("fails when credsStore is missing and an empty entry shows that it has the secret", async () => {
       writeConfig({ auths: { "a.io": {} }, credsStore: "desktop" });
 
       await expect(create()("a.io/x")).rejects.toMatchObject({
@@ -201,19 +201,19 @@ describe("loader/oci/credentials/credentials", () => {
 
     it.each([
       {
-        name: "the store fails",
+        name: "credsStore fails",
         config: { credsStore: "broken" },
         want: "the credential helper docker-credential-broken failed (1)",
         detail: '"locked"',
       },
       {
-        name: "the helper of the registry fails",
+        name: "the registry's helper fails",
         config: { credHelpers: { "a.io": "broken" } },
         want: "the credential helper docker-credential-broken failed (1)",
         detail: '"locked"',
       },
       {
-        name: "the helper's name is no name",
+        name: "the helper's name is a path",
         config: { credHelpers: { "a.io": "../broken" } },
         want: 'the credential helper\'s name "../broken" is not made of letters, digits, ".", "_" and "-"',
       },
@@ -223,7 +223,7 @@ describe("loader/oci/credentials/credentials", () => {
         want: "the helper for a.io is not a string",
       },
     ])(
-      "fails when $name, whatever the entry",
+      "fails despite a valid auths entry when $name",
       async ({ config, want, detail }) => {
         writeExecutable("broken", "echo '{hunter2'; echo locked >&2; exit 1");
         writeConfig({ auths: { "a.io": { auth: U_P_AUTH } }, ...config });
@@ -236,7 +236,7 @@ describe("loader/oci/credentials/credentials", () => {
       },
     );
 
-    it("asks a helper once for many pulls", async () => {
+    it("runs a helper once for many pulls", async () => {
       writeHelper("store", "u", "hunter2");
       writeConfig({ credsStore: "store" });
       const credentialFor = create();
@@ -244,11 +244,11 @@ describe("loader/oci/credentials/credentials", () => {
       await Promise.all([credentialFor("a.io/x"), credentialFor("a.io/y")]);
       await credentialFor("a.io/z");
 
-      expect(serversAsked("store")).toEqual(["a.io"]);
+      expect(helperInputs("store")).toEqual(["a.io"]);
     });
   });
 
-  describe("of podman", () => {
+  describe("podman's auth.json", () => {
     it.each([
       { name: "REGISTRY_AUTH_FILE", at: "named", of: (at: string) => at },
       {
@@ -262,7 +262,7 @@ describe("loader/oci/credentials/credentials", () => {
         of: () => dir,
       },
       { name: "HOME", at: ".config/containers/auth.json", of: () => dir },
-    ])("is in the file that $name names", async ({ name, at, of }) => {
+    ])("is located through $name", async ({ name, at, of }) => {
       const file = writeAuthFile(at, { auths: { "a.io": { auth: U_P_AUTH } } });
       const credentialFor = create(undefined, { [name]: of(file) });
 
@@ -271,7 +271,7 @@ describe("loader/oci/credentials/credentials", () => {
       expect(await create()("a.io/x")).toBeNull();
     });
 
-    it("is in the file of REGISTRY_AUTH_FILE alone, where that is set", async () => {
+    it("is read only from REGISTRY_AUTH_FILE if that is set", async () => {
       writeAuthFile("containers/auth.json", {
         auths: { "a.io": { auth: U_P_AUTH } },
       });
@@ -283,7 +283,7 @@ describe("loader/oci/credentials/credentials", () => {
       expect(await credentialFor("a.io/x")).toBeNull();
     });
 
-    it("counts where the Docker config has no secret for the registry", async () => {
+    it("is used when the Docker config has no secret for the registry", async () => {
       writeHelper("none");
       writeConfig({
         auths: { "a.io": { auth: U_P_AUTH }, "b.io": {} },
@@ -305,7 +305,7 @@ describe("loader/oci/credentials/credentials", () => {
       expect(warnings).toEqual([]);
     });
 
-    it("is passed over with a warning when the file is none", async () => {
+    it("is skipped with a warning if it is invalid", async () => {
       const file = writeAuthFile("containers/auth.json", "hunter2");
       const credentialFor = create(undefined, { XDG_RUNTIME_DIR: dir });
 
@@ -314,12 +314,12 @@ describe("loader/oci/credentials/credentials", () => {
       expect(warnings).toEqual([
         [
           { file, reason: "it is not JSON" },
-          "a file with credentials cannot be read and is passed over",
+          "skipping an unreadable credential file",
         ],
       ]);
     });
 
-    it("fails with an entry that cannot be used", async () => {
+    it("fails the pull if the matching entry is invalid", async () => {
       writeAuthFile("containers/auth.json", {
         auths: { "a.io": { auth: "hunter2!" } },
       });
@@ -334,8 +334,8 @@ describe("loader/oci/credentials/credentials", () => {
     });
   });
 
-  describe("of a step", () => {
-    it("is the step's alone, whatever the runtime has", async () => {
+  describe("step credentials", () => {
+    it("never falls back to the runtime's credentials", async () => {
       writeConfig({
         auths: { "ghcr.io": { auth: X_Y_AUTH }, "b.io": { auth: X_Y_AUTH } },
       });
@@ -350,24 +350,24 @@ describe("loader/oci/credentials/credentials", () => {
       });
     });
 
-    it("needs no readable Docker config of the runtime", async () => {
+    it("works when the runtime's Docker config is invalid", async () => {
       writeConfig("hunter2");
       const regcred = step({ auths: { "ghcr.io": { auth: U_P_AUTH } } });
 
       expect(await create()("ghcr.io/x", regcred)).toEqual(U_P);
     });
 
-    it("runs no helper for it", async () => {
+    it("never runs a credential helper", async () => {
       writeHelper("own", "u", "hunter2");
       const regcred = step({ credHelpers: { "ghcr.io": "own" } });
 
       await expect(create()("ghcr.io/x", regcred)).rejects.toMatchObject({
         code: "pull-credential-invalid",
       });
-      expect(existsSync(path.join(dir, "own.asked"))).toBe(false);
+      expect(existsSync(path.join(dir, "own.input"))).toBe(false);
     });
 
-    it("warns once of an entry without a secret", async () => {
+    it("warns once about an entry without a secret", async () => {
       const credentialFor = create();
       const regcred = step({ auths: { "ghcr.io": {} } });
 
@@ -381,7 +381,7 @@ describe("loader/oci/credentials/credentials", () => {
       ]);
     });
 
-    it("is read once for the same bytes and repository", async () => {
+    it("caches the result for the same bytes and repository", async () => {
       const credentialFor = create();
       const auths = { "ghcr.io": { auth: U_P_AUTH } };
 
@@ -392,7 +392,7 @@ describe("loader/oci/credentials/credentials", () => {
       expect(second).toBe(first);
     });
 
-    it("is read anew when anything is another", async () => {
+    it("does not reuse the result when the name, data or repository differs", async () => {
       const credentialFor = create();
       const auths = {
         "ghcr.io/x": { auth: U_P_AUTH },
@@ -425,16 +425,16 @@ describe("loader/oci/credentials/credentials", () => {
 });
 
 /**
- * @param file default: config.json in the directory of this test
- * @param more what the environment has besides a PATH
+ * @param file defaults to config.json in the test's directory
+ * @param extraEnv environment variables in addition to PATH
  */
 function create(
   file: string | null = path.join(dir, "config.json"),
-  more: Readonly<Record<string, string>> = {},
+  extraEnv: Readonly<Record<string, string>> = {},
 ) {
   const credentials: Credentials = createCredentials({
     dockerConfigFile: file,
-    env: { PATH: `${dir}:/usr/bin:/bin`, ...more },
+    env: { PATH: `${dir}:/usr/bin:/bin`, ...extraEnv },
     insecureHosts: ["plain.io"],
     registryCas: new Map(),
     clock: { nowMs: () => nowMs, monotonicMs: () => nowMs },
@@ -490,13 +490,15 @@ function writeAuthFile(at: string, config: unknown): string {
   return file;
 }
 
-/** A helper that notes what it is asked for; without a user name it has none. */
+/**
+ * Writes a helper that logs its input. Without `username`, it reports that it has no credential.
+ */
 function writeHelper(name: string, username?: string, secret?: string): void {
-  const answer =
+  const script =
     username === undefined
       ? "echo credentials not found in native keychain; exit 1"
       : `echo '${JSON.stringify({ Username: username, Secret: secret })}'`;
-  writeExecutable(name, `echo "$(cat)" >> "${dir}/${name}.asked"\n${answer}`);
+  writeExecutable(name, `echo "$(cat)" >> "${dir}/${name}.input"\n${script}`);
 }
 
 function writeExecutable(name: string, script: string): void {
@@ -504,7 +506,7 @@ function writeExecutable(name: string, script: string): void {
   writeFileSync(file, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
 }
 
-function serversAsked(name: string): string[] {
-  const asked = readFileSync(path.join(dir, `${name}.asked`), "utf8");
-  return asked.trimEnd().split("\n");
+function helperInputs(name: string): string[] {
+  const input = readFileSync(path.join(dir, `${name}.input`), "utf8");
+  return input.trimEnd().split("\n");
 }

@@ -51,7 +51,7 @@ describe("loader/oci/credentials/docker-config-file", () => {
 
   it.each([
     {
-      name: "DOCKER_CONFIG before HOME",
+      name: "DOCKER_CONFIG in preference to HOME",
       env: { DOCKER_CONFIG: "/etc/docker-config", HOME: "/homes/u" },
       want: "/etc/docker-config/config.json",
     },
@@ -65,42 +65,47 @@ describe("loader/oci/credentials/docker-config-file", () => {
       env: { DOCKER_CONFIG: "", HOME: "/homes/u" },
       want: "/homes/u/.docker/config.json",
     },
-    { name: "nothing when HOME is empty", env: { HOME: "" }, want: null },
-    { name: "nothing of its own", env: {}, want: null },
-  ])("goes by $name", ({ env, want }) => {
+    { name: "no path when HOME is empty", env: { HOME: "" }, want: null },
+    { name: "no path when neither variable is set", env: {}, want: null },
+  ])("dockerConfigFileOf uses $name", ({ env, want }) => {
     expect(dockerConfigFileOf(env)).toBe(want);
   });
 
   it.each([
     {
-      name: "root without a session",
+      name: "root without XDG_RUNTIME_DIR",
       uid: 0,
       env: {},
       at: "/run/containers/0",
     },
     {
-      name: "root with one",
+      name: "root with XDG_RUNTIME_DIR",
       uid: 0,
       env: { XDG_RUNTIME_DIR: "/run/user/0" },
       at: "/run/user/0/containers",
     },
-    { name: "anybody else without one", uid: 1000, env: {}, at: null },
-  ])("looks where podman has the login of $name", ({ uid, env, at }) => {
+    {
+      name: "another user without XDG_RUNTIME_DIR",
+      uid: 1000,
+      env: {},
+      at: null,
+    },
+  ])("lists podman's auth files for $name", ({ uid, env, at }) => {
     const getuid = vi.spyOn(process, "getuid").mockReturnValue(uid);
     onTestFinished(() => getuid.mockRestore());
 
-    const places = credentialPlaces({
+    const locations = credentialPlaces({
       dockerConfigFile: null,
       env: { HOME: "/homes/u", ...env },
     });
 
-    expect(places.map(({ filePath }) => filePath)).toEqual([
+    expect(locations.map(({ filePath }) => filePath)).toEqual([
       ...(at === null ? [] : [`${at}/auth.json`]),
       "/homes/u/.config/containers/auth.json",
     ]);
   });
 
-  it("says nothing without a file", () => {
+  it("returns null when no path is configured", () => {
     const config = createDockerConfigFile(null, isPlainHttp, clock, warn);
 
     expect(config.current()).toEqual({ kind: "ok", value: null });
@@ -110,19 +115,19 @@ describe("loader/oci/credentials/docker-config-file", () => {
     { name: "file", at: () => file },
     { name: "directory", at: () => path.join(dir, "x", "config.json") },
     {
-      name: "directory, but a file in its place",
+      name: "directory because a file has its name",
       at: () => {
         writeFileSync(file, "");
         return path.join(file, "config.json");
       },
     },
-  ])("says nothing when there is no such $name", ({ at }) => {
+  ])("returns null when there is no such $name", ({ at }) => {
     const config = createDockerConfigFile(at(), isPlainHttp, clock, warn);
 
     expect(config.current()).toEqual({ kind: "ok", value: null });
   });
 
-  it("looks at the file once a second, and reads it when it has changed", () => {
+  it("checks the file once a second and reloads it after a change", () => {
     write("a");
     const config = createDockerConfigFile(file, isPlainHttp, clock, warn);
     const store = () => storeOf(config.current());
@@ -142,24 +147,24 @@ describe("loader/oci/credentials/docker-config-file", () => {
   });
 
   it.each([
-    { name: "nothing before", before: null },
-    { name: "what it said before", before: "a" },
+    { name: "an error", before: null },
+    { name: "the previous version", before: "a" },
   ])(
-    "reads the same file again after it could not, and has $name meanwhile",
+    "retries after a read error, and returns $name meanwhile",
     ({ before }) => {
       if (before !== null) write(before);
       const config = createDockerConfigFile(file, isPlainHttp, clock, warn);
       if (before !== null) expect(storeOf(config.current())).toBe(before);
       write("b");
-      const refused = vi.spyOn(fs, "openSync").mockImplementation(() => {
+      const openSpy = vi.spyOn(fs, "openSync").mockImplementation(() => {
         throw Object.assign(new Error("no"), { code: "EMFILE" });
       });
       syncBuiltinESMExports();
-      onTestFinished(giveBack);
+      onTestFinished(restoreFs);
       nowMs += 1_000;
 
       const meanwhile = [config.current(), config.current()];
-      giveBack();
+      restoreFs();
       nowMs += 1_000;
 
       const reason = "it cannot be read (EMFILE)";
@@ -170,14 +175,14 @@ describe("loader/oci/credentials/docker-config-file", () => {
       expect(warnings).toEqual(before === null ? [] : [reason]);
       expect(storeOf(config.current())).toBe("b");
 
-      function giveBack() {
-        refused.mockRestore();
+      function restoreFs() {
+        openSpy.mockRestore();
         syncBuiltinESMExports();
       }
     },
   );
 
-  it("keeps what it has read while the file is the same", () => {
+  it("does not reload an unchanged file", () => {
     write("a");
     const config = createDockerConfigFile(file, isPlainHttp, clock, warn);
     const before = config.current();
@@ -186,7 +191,7 @@ describe("loader/oci/credentials/docker-config-file", () => {
     expect(config.current()).toBe(before);
   });
 
-  it("follows the links of a mounted Secret to its next version", () => {
+  it("follows the symlinks of a mounted Secret to its new version", () => {
     mkdirSync(path.join(dir, "v1"));
     mkdirSync(path.join(dir, "v2"));
     writeFileSync(path.join(dir, "v1", "config.json"), '{"credsStore":"a"}');
@@ -205,7 +210,7 @@ describe("loader/oci/credentials/docker-config-file", () => {
 
   it.each([
     {
-      name: "a file that is no JSON",
+      name: "invalid JSON",
       make: () => writeFileSync(file, "hunter2"),
       want: "it is not JSON",
     },
@@ -220,32 +225,35 @@ describe("loader/oci/credentials/docker-config-file", () => {
       want: "it is not a regular file",
     },
     {
-      name: "a FIFO, without waiting for it",
+      name: "a FIFO without blocking",
       make: () => void execFileSync("mkfifo", [file]),
       want: "it is not a regular file",
     },
     {
-      name: "a link to itself",
+      name: "a symlink loop",
       make: () => symlinkSync("config.json", file),
       want: "it cannot be read (ELOOP)",
     },
-  ])("refuses $name until it is another one", ({ make, want }) => {
-    make();
-    const config = createDockerConfigFile(file, isPlainHttp, clock, warn);
-    const refusal = { kind: "error", message: want };
+  ])(
+    "refuses $name, and recovers when the file is replaced",
+    ({ make, want }) => {
+      make();
+      const config = createDockerConfigFile(file, isPlainHttp, clock, warn);
+      const refusal = { kind: "error", message: want };
 
-    expect(config.current()).toEqual(refusal);
-    nowMs += 1_000;
-    expect(config.current()).toEqual(refusal);
-    rmSync(file, { recursive: true });
-    write("a");
-    nowMs += 1_000;
-    expect(storeOf(config.current())).toBe("a");
-  });
+      expect(config.current()).toEqual(refusal);
+      nowMs += 1_000;
+      expect(config.current()).toEqual(refusal);
+      rmSync(file, { recursive: true });
+      write("a");
+      nowMs += 1_000;
+      expect(storeOf(config.current())).toBe("a");
+    },
+  );
 });
 
 function write(credsStore: string): void {
-  // As another file, so that its state is another one however coarse the clock of the file system.
+  // Replace the inode, so that the change is detected even with coarse file timestamps.
   const next = path.join(dir, `next-${credsStore}`);
   writeFileSync(next, JSON.stringify({ credsStore }));
   renameSync(next, file);

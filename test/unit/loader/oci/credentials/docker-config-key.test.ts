@@ -94,30 +94,30 @@ describe("loader/oci/credentials/docker-config-key", () => {
     { key: "*.docker.io", ref: "nginx", want: true },
     { key: "*.example.com/org-a", ref: "a.example.com/org-a/x", want: true },
     { key: "*.example.com/org-a", ref: "a.example.com/org-b/x", want: false },
-  ])("key $key for $ref: $want", ({ key, ref, want }) => {
+  ])("the key $key matches $ref: $want", ({ key, ref, want }) => {
     expect(findIn([key], ref)).toBe(want ? key : null);
   });
 
   it.each([
-    { name: "an empty one", key: "" },
-    { name: "a scheme alone", key: "https://" },
+    { name: "an empty key", key: "" },
+    { name: "only a scheme", key: "https://" },
     { name: "user info", key: "https://user:hunter2@ghcr.io" },
     { name: "a query", key: "ghcr.io?x" },
     { name: "a fragment", key: "ghcr.io#x" },
-    { name: "a blank", key: "ghcr .io" },
+    { name: "a space", key: "ghcr .io" },
     { name: "another scheme", key: "ftp://ghcr.io" },
-    { name: "a port that is none", key: "ghcr.io:70000" },
-    { name: "another spelling of an address", key: "0x7f.1" },
-    { name: "two stars in a label", key: "*a*.example.com" },
+    { name: "an out-of-range port", key: "ghcr.io:70000" },
+    { name: "a non-canonical IP address", key: "0x7f.1" },
+    { name: "two wildcards in a label", key: "*a*.example.com" },
     { name: "an empty label in a glob", key: "*..example.com" },
     { name: "other glob characters", key: "[a-z]*.example.com" },
-    { name: "a port that is none in a glob", key: "*.example.com:x" },
+    { name: "an invalid port in a glob", key: "*.example.com:x" },
     { name: "more than 1024 characters", key: `ghcr.io/${"a".repeat(1017)}` },
-  ])("makes nothing of $name", ({ key }) => {
+  ])("returns null for $name", ({ key }) => {
     expect(parseDockerConfigKey(key, isPlainHttp)).toBeNull();
   });
 
-  it("names a key without its scheme, on one line", () => {
+  it("formats a key for messages without its scheme, escaped", () => {
     const key = parseDockerConfigKey(
       "https://GHCR.io:443/or\u202eg\n/",
       isPlainHttp,
@@ -139,33 +139,33 @@ describe("loader/oci/credentials/docker-config-key", () => {
       want: "ghcr.io/a/b",
     },
     {
-      name: "a path on a glob before a host without one",
+      name: "a glob with a path over a host without one",
       keys: ["ghcr.io", "*.io/a"],
       want: "*.io/a",
     },
     {
-      name: "the host before a glob",
+      name: "an exact host over a glob",
       keys: ["*.io", "ghcr.io", "gh*.io"],
       want: "ghcr.io",
     },
     {
-      name: "the host before a glob on one path",
+      name: "an exact host over a glob with the same path",
       keys: ["*.io/a", "ghcr.io/a"],
       want: "ghcr.io/a",
     },
     { name: "the longer glob", keys: ["*.io", "gh*.io"], want: "gh*.io" },
     {
-      name: "the first of equals",
+      name: "the first of equivalent keys",
       keys: ["https://ghcr.io", "ghcr.io"],
       want: "https://ghcr.io",
     },
-    { name: "none of others", keys: ["a.io", "b.io"], want: null },
+    { name: "no entry when none matches", keys: ["a.io", "b.io"], want: null },
   ])("chooses $name", ({ keys, want }) => {
     expect(findIn(keys, "ghcr.io/a/b/c")).toBe(want);
   });
 });
 
-/** Which of the keys is for the reference. */
+/** Returns the key that is selected for the reference. */
 function findIn(keys: readonly string[], ref: string): string | null {
   const parsed = parseReference(ref, isPlainHttp);
   if (parsed.kind === "error") throw new Error(parsed.message);

@@ -23,12 +23,12 @@ describe("loader/oci/credentials/docker-config", () => {
       want: U_P,
     },
     {
-      name: "auth before the fields it is made of",
+      name: "auth in preference to username and password",
       entry: { auth: AUTH, username: "x", password: "hunter2-y" },
       want: U_P,
     },
     {
-      name: "fields beside an auth that is empty",
+      name: "username and password when auth is empty",
       entry: { auth: "", username: "u", password: "hunter2" },
       want: U_P,
     },
@@ -38,12 +38,12 @@ describe("loader/oci/credentials/docker-config", () => {
       want: { kind: "identity-token", token: "hunter2" },
     },
     {
-      name: "identitytoken before the placeholder <token>",
+      name: "identitytoken in preference to the placeholder user <token>",
       entry: { auth: base64("<token>:"), identitytoken: "hunter2" },
       want: { kind: "identity-token", token: "hunter2" },
     },
     {
-      name: "identitytoken before the placeholder of Azure",
+      name: "identitytoken in preference to Azure's placeholder user",
       entry: {
         auth: base64("00000000-0000-0000-0000-000000000000:"),
         identitytoken: "hunter2",
@@ -51,7 +51,7 @@ describe("loader/oci/credentials/docker-config", () => {
       want: { kind: "identity-token", token: "hunter2" },
     },
     {
-      name: "registrytoken before all",
+      name: "registrytoken in preference to all other fields",
       entry: {
         auth: AUTH,
         identitytoken: "hunter2-i",
@@ -70,25 +70,33 @@ describe("loader/oci/credentials/docker-config", () => {
   it.each([
     { name: "no fields", entry: {} },
     { name: "null", entry: null },
-    { name: "a mail address only", entry: { email: "a@b.c" } },
-    { name: "fields that are empty", entry: { auth: "", password: "" } },
-    { name: "fields that are null", entry: { auth: null } },
-  ])("calls an entry with $name empty", ({ entry }) => {
+    { name: "only an email address", entry: { email: "a@b.c" } },
+    { name: "empty fields", entry: { auth: "", password: "" } },
+    { name: "null fields", entry: { auth: null } },
+  ])("treats an entry with $name as empty", ({ entry }) => {
     expect(read({ auths: { "a.io": entry } }).auths).toMatchObject([
       { kind: "empty" },
     ]);
   });
 
   it.each([
-    { name: "a text", entry: "hunter2", want: "expected a JSON object" },
-    { name: "a list", entry: ["hunter2"], want: "expected a JSON object" },
     {
-      name: "an auth of a number",
+      name: "a string instead of an object",
+      entry: "hunter2",
+      want: "expected a JSON object",
+    },
+    {
+      name: "an array instead of an object",
+      entry: ["hunter2"],
+      want: "expected a JSON object",
+    },
+    {
+      name: "a numeric auth",
       entry: { auth: 5 },
       want: "auth is not a string",
     },
     {
-      name: "an auth that is no base64",
+      name: "an auth that is not base64",
       entry: { auth: "hunter2!" },
       want: "auth is not base64",
     },
@@ -98,31 +106,31 @@ describe("loader/oci/credentials/docker-config", () => {
       want: "auth has no colon, expected user:password",
     },
     {
-      name: "an auth that is no base64 beside a pair",
+      name: "an invalid auth next to a valid username and password",
       entry: { auth: "!", username: "u", password: "hunter2" },
       want: "auth is not base64",
     },
     {
-      name: "a username alone",
+      name: "a username without a password",
       entry: { username: "hunter2" },
       want: "it has a username, but no password",
     },
     {
-      name: "a password alone",
+      name: "a password without a username",
       entry: { password: "hunter2" },
       want: "it has a password, but no username",
     },
     {
-      name: "a token that no header carries",
+      name: "a token with a line break",
       entry: { registrytoken: "hunter2\n" },
-      want: "the token has blanks, control or non-ASCII characters",
+      want: "the token has whitespace, control or non-ASCII characters",
     },
     {
-      name: "a broken token beside a good auth",
+      name: "an invalid token next to a valid auth",
       entry: { auth: AUTH, identitytoken: ["hunter2"] },
       want: "identitytoken is not a string",
     },
-  ])("$name is a problem of its entry alone", ({ entry, want }) => {
+  ])("$name invalidates only its own entry", ({ entry, want }) => {
     const { auths } = read({
       auths: { "a.io": entry, "ghcr.io": { auth: AUTH } },
     });
@@ -133,7 +141,7 @@ describe("loader/oci/credentials/docker-config", () => {
     ]);
   });
 
-  it("puts entries without a secret last, and leaves out keys that name no registry", () => {
+  it("sorts entries without a secret last, and drops invalid keys", () => {
     const { auths } = read({
       auths: {
         "https://a.io": {},
@@ -151,7 +159,7 @@ describe("loader/oci/credentials/docker-config", () => {
     ]);
   });
 
-  it("reads the helpers, a bad one as a problem of its own", () => {
+  it("parses credHelpers, where an invalid value affects only its own entry", () => {
     const { credHelpers, credsStore } = read({
       credsStore: "desktop",
       credHelpers: { "a.io": "ecr-login", "b.io": 5, "c.io": "", "?": "x" },
@@ -174,12 +182,12 @@ describe("loader/oci/credentials/docker-config", () => {
   });
 
   it.each([
-    { name: "nothing of it all", config: {} },
+    { name: "no fields", config: {} },
     {
       name: "null and empty fields",
       config: { auths: null, credHelpers: null, credsStore: null },
     },
-    { name: "an empty store", config: { credsStore: "", auths: {} } },
+    { name: "an empty credsStore", config: { credsStore: "", auths: {} } },
   ])("reads a config with $name", ({ config }) => {
     expect(read(config)).toEqual({
       auths: [],
@@ -188,7 +196,7 @@ describe("loader/oci/credentials/docker-config", () => {
     });
   });
 
-  it("ignores a byte order mark and everything that is not about credentials", () => {
+  it("ignores a byte order mark and unrelated fields", () => {
     const text = `\ufeff{"proxies": [], "auths": {"a.io": {"auth": "${AUTH}"}}}`;
 
     expect(parseDockerConfig(Buffer.from(text), isPlainHttp)).toMatchObject({
@@ -196,14 +204,14 @@ describe("loader/oci/credentials/docker-config", () => {
     });
   });
 
-  const marked = Buffer.from(
+  const utf16WithBom = Buffer.from(
     `\uFEFF{"auths": {"ghcr.io": {"auth": "${AUTH}"}}}`,
     "utf16le",
   );
   it.each([
-    { name: "UTF-16", text: marked },
-    { name: "UTF-16, big-endian", text: Buffer.from(marked).swap16() },
-  ])("reads a file of $name with a byte order mark", ({ text }) => {
+    { name: "UTF-16", text: utf16WithBom },
+    { name: "UTF-16, big-endian", text: Buffer.from(utf16WithBom).swap16() },
+  ])("reads $name with a byte order mark", ({ text }) => {
     expect(parseDockerConfig(text, isPlainHttp)).toMatchObject({
       kind: "ok",
       value: { auths: [{ kind: "credential", credential: U_P }] },
@@ -211,24 +219,32 @@ describe("loader/oci/credentials/docker-config", () => {
   });
 
   it.each([
-    { name: "no JSON", text: 'hunter2 {"auths', want: "it is not JSON" },
-    { name: "nothing", text: "", want: "it is not JSON" },
-    { name: "no UTF-8", text: Uint8Array.of(0xff), want: "it is not UTF-8" },
+    { name: "invalid JSON", text: 'hunter2 {"auths', want: "it is not JSON" },
+    { name: "an empty file", text: "", want: "it is not JSON" },
     {
-      name: "half a character of UTF-16",
-      text: marked.subarray(0, -1),
+      name: "invalid UTF-8",
+      text: Uint8Array.of(0xff),
       want: "it is not UTF-8",
     },
-    { name: "a list", text: "[]", want: "expected a JSON object" },
-    { name: "null", text: "null", want: "expected a JSON object" },
-    { name: "a text", text: '"hunter2"', want: "expected a JSON object" },
     {
-      name: "auths that are a list",
+      name: "truncated UTF-16",
+      text: utf16WithBom.subarray(0, -1),
+      want: "it is not UTF-8",
+    },
+    { name: "a JSON array", text: "[]", want: "expected a JSON object" },
+    { name: "null", text: "null", want: "expected a JSON object" },
+    {
+      name: "a JSON string",
+      text: '"hunter2"',
+      want: "expected a JSON object",
+    },
+    {
+      name: "auths as an array",
       text: '{"auths": ["hunter2"]}',
       want: "auths: expected a JSON object",
     },
     {
-      name: "credHelpers that are a text",
+      name: "credHelpers as a string",
       text: '{"credHelpers": "hunter2"}',
       want: "credHelpers: expected a JSON object",
     },
@@ -252,14 +268,14 @@ describe("loader/oci/credentials/docker-config", () => {
       text: JSON.stringify({ credHelpers: entries(1025) }),
       want: "credHelpers: 1025 entries, expected at most 1024",
     },
-  ])("refuses $name, and repeats nothing of it", ({ text, want }) => {
+  ])("refuses $name without quoting it", ({ text, want }) => {
     expect(parseDockerConfig(Buffer.from(text), isPlainHttp)).toEqual({
       kind: "error",
       message: want,
     });
   });
 
-  it("reads just 1 MiB and 1024 entries", () => {
+  it("accepts exactly 1 MiB and 1024 entries", () => {
     const text = JSON.stringify({ auths: entries(1024) }).padEnd(MIB);
 
     const parsed = parseDockerConfig(Buffer.from(text), isPlainHttp);
@@ -267,7 +283,7 @@ describe("loader/oci/credentials/docker-config", () => {
     expect(parsed.kind === "ok" && parsed.value.auths).toHaveLength(1024);
   });
 
-  it("reads a .dockercfg, which is the auths alone", () => {
+  it("parses a .dockercfg as the auths object", () => {
     const text = JSON.stringify({
       "https://index.docker.io/v1/": { auth: AUTH, email: "a@b.c" },
       credsStore: "desktop",
@@ -286,13 +302,13 @@ describe("loader/oci/credentials/docker-config", () => {
   });
 
   it.each([
-    { name: "no JSON", text: "hunter2", want: "it is not JSON" },
+    { name: "invalid JSON", text: "hunter2", want: "it is not JSON" },
     {
       name: "too many entries",
       text: JSON.stringify(entries(1025)),
       want: "1025 entries, expected at most 1024",
     },
-  ])("refuses a .dockercfg of $name", ({ text, want }) => {
+  ])("refuses a .dockercfg with $name", ({ text, want }) => {
     const parsed = parseLegacyDockerConfig(Buffer.from(text), isPlainHttp);
 
     expect(parsed).toEqual({

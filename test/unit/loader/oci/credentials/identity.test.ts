@@ -9,18 +9,18 @@ const basic = (username: string, password: string): Credential => ({
 });
 
 describe("loader/oci/credentials/identity", () => {
-  it("calls nobody anonymous", () => {
+  it('returns "anonymous" without a credential', () => {
     expect(identityOf(null)).toBe("anonymous");
   });
 
-  it("gives the same credential the same identity, which shows nothing of it", () => {
+  it("returns the same opaque hash for equal credentials", () => {
     const identity = identityOf(basic("user", "hunter2"));
 
     expect(identity).toBe(identityOf(basic("user", "hunter2")));
     expect(identity).toMatch(/^[0-9a-f]{64}$/u);
   });
 
-  it("tells credentials apart that differ in kind, in a field, or in where a field ends", () => {
+  it("distinguishes credentials by kind, field values and field boundaries", () => {
     const credentials: Credential[] = [
       basic("a", "bc"),
       basic("ab", "c"),

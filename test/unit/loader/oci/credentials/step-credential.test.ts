@@ -6,6 +6,8 @@ import type { Parsed } from "../../../../../src/common/ports.js";
 
 const AUTH = btoa("u:hunter2");
 const U_P = { kind: "basic", username: "u", password: "hunter2" };
+const HELPER_REFUSED =
+  'the step credential "regcred" names a credential helper for ghcr.io, which is not run for a step: expected the secret itself in auths';
 const isPlainHttp = createIsPlainHttp({
   insecureHosts: [],
   registryCas: new Map(),
@@ -26,14 +28,14 @@ describe("loader/oci/credentials/step-credential", () => {
       data: { username: "u", password: "hunter2" },
     },
     {
-      name: "username and password from files of UTF-16",
+      name: "username and password in UTF-16",
       data: {
         username: Buffer.from("\uFEFFu", "utf16le"),
         password: Buffer.from("\uFEFFhunter2", "utf16le"),
       },
     },
     {
-      name: ".dockerconfigjson before the others",
+      name: ".dockerconfigjson in preference to other keys",
       data: {
         username: "x",
         password: "hunter2-y",
@@ -42,7 +44,7 @@ describe("loader/oci/credentials/step-credential", () => {
       },
     },
     {
-      name: ".dockercfg before the pair",
+      name: ".dockercfg in preference to username and password",
       data: {
         username: "x",
         password: "hunter2-y",
@@ -50,7 +52,7 @@ describe("loader/oci/credentials/step-credential", () => {
       },
     },
     {
-      name: "the entry of the organization",
+      name: "the organization's entry in preference to the registry's",
       data: {
         ".dockerconfigjson": {
           auths: {
@@ -61,7 +63,7 @@ describe("loader/oci/credentials/step-credential", () => {
       },
     },
     {
-      name: "an entry beside a store of another machine",
+      name: "an entry with a secret despite credsStore",
       data: {
         ".dockerconfigjson": {
           auths: { "ghcr.io": { auth: AUTH } },
@@ -70,7 +72,7 @@ describe("loader/oci/credentials/step-credential", () => {
       },
     },
     {
-      name: "an entry beside the helper of another registry",
+      name: "an entry despite a helper for another registry",
       data: {
         ".dockerconfigjson": {
           auths: { "ghcr.io": { auth: AUTH } },
@@ -79,7 +81,7 @@ describe("loader/oci/credentials/step-credential", () => {
       },
     },
     {
-      name: "an entry whose registry has no helper by its own words",
+      name: "an entry whose registry disables helpers",
       data: {
         ".dockerconfigjson": {
           auths: { "ghcr.io": { auth: AUTH } },
@@ -88,7 +90,7 @@ describe("loader/oci/credentials/step-credential", () => {
       },
     },
     {
-      name: "the entry with a secret of two for one place",
+      name: "the entry with a secret among equivalent keys",
       data: {
         ".dockerconfigjson": {
           auths: { "https://ghcr.io": {}, "ghcr.io": { auth: AUTH } },
@@ -99,7 +101,7 @@ describe("loader/oci/credentials/step-credential", () => {
     expect(read(data)).toEqual({ kind: "ok", value: U_P });
   });
 
-  it("takes an entry without a secret for anonymous", () => {
+  it("treats an entry without a secret as anonymous", () => {
     const data = { ".dockerconfigjson": { auths: { "ghcr.io": {} } } };
 
     expect(read(data)).toEqual({ kind: "ok", value: null });
@@ -107,19 +109,19 @@ describe("loader/oci/credentials/step-credential", () => {
 
   it.each([
     {
-      name: "the credential of another registry",
+      name: "a credential for another registry",
       data: { ".dockerconfigjson": { auths: { "a.io": { auth: AUTH } } } },
       want: 'the step credential "regcred" has no entry for ghcr.io (it has: a.io)',
     },
     {
-      name: "the credential of another organization",
+      name: "a credential for another organization",
       data: {
         ".dockerconfigjson": { auths: { "ghcr.io/org-b": { auth: AUTH } } },
       },
       want: 'the step credential "regcred" has no entry for ghcr.io (it has: ghcr.io/org-b)',
     },
     {
-      name: "more entries than are listed",
+      name: "a config without a matching entry, listing at most five keys",
       data: {
         ".dockercfg": Object.fromEntries(
           Array.from({ length: 7 }, (_, i) => [`r${i}.io`, { auth: AUTH }]),
@@ -128,7 +130,7 @@ describe("loader/oci/credentials/step-credential", () => {
       want: 'the step credential "regcred" has no entry for ghcr.io (it has: r0.io, r1.io, r2.io, r3.io, r4.io and 2 more)',
     },
     {
-      name: "no entry but one whose key holds a secret",
+      name: "a key with user info, without revealing it",
       data: {
         ".dockerconfigjson": {
           auths: { "https://u:hunter2@ghcr.io": { auth: AUTH } },
@@ -137,7 +139,7 @@ describe("loader/oci/credentials/step-credential", () => {
       want: 'the step credential "regcred" has no entry for ghcr.io (it has: none)',
     },
     {
-      name: "an entry that cannot be used",
+      name: "an invalid entry",
       data: { ".dockerconfigjson": { auths: { "ghcr.io": { auth: "!" } } } },
       want: 'the step credential "regcred": the entry for ghcr.io cannot be used: auth is not base64',
     },
@@ -149,30 +151,30 @@ describe("loader/oci/credentials/step-credential", () => {
           credHelpers: { "ghcr.io": "evil" },
         },
       },
-      want: 'the step credential "regcred" names a credential helper for ghcr.io, which is not run for a step: expected the secret itself in auths',
+      want: HELPER_REFUSED,
     },
     {
       name: "a helper whose name is a number",
       data: { ".dockerconfigjson": { credHelpers: { "ghcr.io": 5 } } },
-      want: 'the step credential "regcred" names a credential helper for ghcr.io, which is not run for a step: expected the secret itself in auths',
+      want: HELPER_REFUSED,
     },
     {
-      name: "a store that has the secret",
+      name: "an empty entry whose secret is in credsStore",
       data: {
         ".dockerconfigjson": {
           auths: { "ghcr.io": {} },
           credsStore: "desktop",
         },
       },
-      want: 'the step credential "regcred" names a credential helper for ghcr.io, which is not run for a step: expected the secret itself in auths',
+      want: HELPER_REFUSED,
     },
     {
-      name: "a store alone",
+      name: "a config with only credsStore",
       data: { ".dockerconfigjson": { credsStore: "desktop" } },
-      want: 'the step credential "regcred" names a credential helper for ghcr.io, which is not run for a step: expected the secret itself in auths',
+      want: HELPER_REFUSED,
     },
     {
-      name: "a .dockerconfigjson that is no JSON, whatever else there is",
+      name: "an invalid .dockerconfigjson, even if other keys are valid",
       data: {
         ".dockerconfigjson": "hunter2",
         username: "u",
@@ -181,27 +183,27 @@ describe("loader/oci/credentials/step-credential", () => {
       want: 'the step credential "regcred": .dockerconfigjson: it is not JSON',
     },
     {
-      name: "a .dockercfg that is no JSON",
+      name: "an invalid .dockercfg",
       data: { ".dockercfg": "hunter2" },
       want: 'the step credential "regcred": .dockercfg: it is not JSON',
     },
     ...["username", "password", "token"].map((key) => ({
-      name: `${key} alone`,
+      name: `a Secret with only the key ${key}`,
       data: { [key]: "hunter2" },
       want: 'the step credential "regcred" has no supported key, expected .dockerconfigjson, .dockercfg, or username and password',
     })),
     {
-      name: "a pair that Basic cannot carry",
+      name: "a password with a trailing line break",
       data: { username: "u", password: "hunter2\n" },
       want: 'the step credential "regcred": the password has a control character, maybe a line break',
     },
     {
-      name: "a password that is no text",
+      name: "a password that is not UTF-8",
       data: { username: "u", password: Uint8Array.of(0xff) },
       want: 'the step credential "regcred": username or password is not UTF-8',
     },
     {
-      name: "a username that is no text",
+      name: "a username that is not UTF-8",
       data: { username: Uint8Array.of(0xff), password: "hunter2" },
       want: 'the step credential "regcred": username or password is not UTF-8',
     },
@@ -229,7 +231,7 @@ describe("loader/oci/credentials/step-credential", () => {
   });
 });
 
-/** The credential `regcred` for ghcr.io/org-a/x; what is no text or bytes is written as JSON. */
+/** Reads the credential `regcred` for ghcr.io/org-a/x. Object values are serialized as JSON. */
 function read(
   data: Readonly<Record<string, string | object>>,
 ): Parsed<Credential | null> {
