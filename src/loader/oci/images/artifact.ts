@@ -3,17 +3,17 @@ import type { Digest } from "../../../common/ports.js";
 
 /** An OCI artifact that holds a module, ready to be pushed. */
 export interface Artifact {
-  /** The image manifest, whose digest is what a reference is pinned to. */
+  /** The OCI image manifest. References pin its digest. */
   readonly manifestBytes: Uint8Array;
   readonly imageDigest: Digest;
   readonly config: { readonly bytes: Uint8Array; readonly digest: Digest };
-  /** In the order in which the manifest lists them: the module first. */
+  /** In manifest order, with the module first. */
   readonly layers: readonly ArtifactLayer[];
 }
 
-/** A layer as it was delivered: no tar, no compression. */
+/** A raw layer: not archived or compressed. */
 export type ArtifactLayer =
-  /** Too large to hold: its bytes stay in a file. */
+  /** Too large to keep in memory, so its bytes stay in a file. */
   | {
       readonly kind: "module";
       readonly digest: Digest;
@@ -25,7 +25,7 @@ export type ArtifactLayer =
       readonly bytes: Uint8Array;
     };
 
-/** What is known of a module that is to be published. */
+/** Metadata of a module to publish. */
 export type PublishedModule = {
   readonly digest: Digest;
   readonly sizeBytes: number;
@@ -33,7 +33,7 @@ export type PublishedModule = {
   | { readonly abi: 1 }
   | {
       readonly abi: 2;
-      /** The names at the top of the component, in its order. */
+      /** The component's top-level import and export names, in declaration order. */
       readonly component: {
         readonly imports: readonly string[];
         readonly exports: readonly string[];
@@ -49,15 +49,15 @@ const MODULE_LAYER = "application/wasm";
 const MODULE_MANIFEST_LAYER = "application/vnd.wasmfn.manifest.v1+json";
 
 /**
- * Lays a module out as the CNCF's Wasm OCI artifact
+ * Builds a CNCF Wasm OCI artifact
  * (https://github.com/cncf/tag-runtime/blob/53af352163efbe540b66cd912236975e6906439f/wgs/wasm/deliverables/wasm-oci-artifact/index.md).
- * It is told by its config's media type, so it has no `artifactType`. Equal options make equal
- * bytes, in whichever order annotations come.
+ * The config's media type identifies it, so it has no `artifactType`. The output is deterministic
+ * and independent of annotation order.
  *
- * The module's manifest is a second layer, which that layout advises its readers to refuse: such
- * an artifact is for this runtime.
- * @param options.manifestJson the module's manifest; `null` = it has none
- * @param options.annotations of the image manifest; none is added
+ * The module manifest becomes a second layer. The CNCF layout advises clients to reject extra
+ * layers, so such an artifact is specific to this runtime.
+ * @param options.manifestJson the module manifest; null if there is none
+ * @param options.annotations the OCI manifest's annotations; no others are added
  */
 export function buildArtifact(options: {
   readonly module: PublishedModule;
@@ -73,7 +73,8 @@ export function buildArtifact(options: {
   const configBytes = jsonBytes({
     created: options.created.toISOString(),
     architecture: "wasm",
-    // A core module is wasip1 whatever it imports: the layout has no other name for it.
+    // A core module is always wasip1, regardless of its imports: the layout defines no other value
+    // for it.
     os: module.abi === 1 ? "wasip1" : "wasip2",
     layerDigests: layers.map(({ digest }) => digest),
     ...(module.abi === 1 ? {} : { component: componentConfig(module) }),
@@ -98,7 +99,7 @@ function moduleManifestLayer(bytes: Uint8Array): ArtifactLayer {
   return { kind: "module-manifest", digest: digestOf(bytes), bytes };
 }
 
-/** The layout demands it of components. */
+/** The layout requires this field for components. */
 function componentConfig(module: PublishedModule & { readonly abi: 2 }) {
   const { exports, imports } = module.component;
   return { exports, imports };
@@ -121,7 +122,7 @@ function descriptor(mediaType: string, digest: Digest, sizeBytes: number) {
 
 function sortedAnnotations(annotations: ReadonlyMap<string, string>) {
   if (annotations.size === 0) return {};
-  // By UTF-16 units and not by a locale, which would make the digest the machine's.
+  // Sort by UTF-16 code unit. A locale-aware sort would make the digest depend on the machine.
   const names = [...annotations.keys()].sort();
   return {
     annotations: Object.fromEntries(

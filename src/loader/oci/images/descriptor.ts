@@ -4,7 +4,10 @@ import { parseDigest } from "../../reference/digest.js";
 import { type LoaderError, refuse } from "../../error.js";
 import { isJsonObject, type JsonValue, member } from "../../../util/json.js";
 
-/** Names a blob of a repository. Its `urls` and `data` are ignored: bytes come from the registry only. */
+/**
+ * An OCI content descriptor. `urls` and `data` are ignored, so that content comes only from the
+ * registry.
+ */
 export interface Descriptor {
   readonly mediaType: string;
   readonly digest: Digest;
@@ -13,65 +16,77 @@ export interface Descriptor {
 }
 
 /**
- * @param where what messages call it, such as `layers[0]`
+ * @param fieldPath the descriptor's path for error messages, such as `layers[0]`
  * @throws LoaderError artifact-invalid
  */
-export function readDescriptor(value: JsonValue, where: string): Descriptor {
-  if (!isJsonObject(value)) throw unexpected(where, "an object", value);
+export function readDescriptor(
+  value: JsonValue,
+  fieldPath: string,
+): Descriptor {
+  if (!isJsonObject(value))
+    throw invalidFieldError(fieldPath, "an object", value);
   const mediaType = member(value, "mediaType");
   if (typeof mediaType !== "string" || mediaType === "")
-    throw unexpected(`${where}.mediaType`, "a media type", mediaType);
+    throw invalidFieldError(
+      `${fieldPath}.mediaType`,
+      "a media type",
+      mediaType,
+    );
   const size = member(value, "size");
   if (typeof size !== "number" || !Number.isSafeInteger(size) || size < 0)
-    throw unexpected(`${where}.size`, "a number of bytes", size);
+    throw invalidFieldError(`${fieldPath}.size`, "a number of bytes", size);
   const digestText = member(value, "digest");
   if (typeof digestText !== "string")
-    throw unexpected(`${where}.digest`, "a digest", digestText);
+    throw invalidFieldError(`${fieldPath}.digest`, "a digest", digestText);
   const digest = parseDigest(digestText);
   if (digest.kind === "error")
-    throw refuse("artifact-invalid", `${where}.digest: ${digest.message}`);
+    throw refuse("artifact-invalid", `${fieldPath}.digest: ${digest.message}`);
   return {
     mediaType,
     digest: digest.value,
     sizeBytes: size,
-    annotations: readAnnotations(member(value, "annotations"), where),
+    annotations: readAnnotations(member(value, "annotations"), fieldPath),
   };
 }
 
 /**
- * @param value `null` = none
- * @param where what messages call the object that has them
+ * @param value null if there are no annotations
+ * @param fieldPath the parent object's path for error messages
  * @throws LoaderError artifact-invalid
  */
 export function readAnnotations(
   value: JsonValue,
-  where: string,
+  fieldPath: string,
 ): ReadonlyMap<string, string> {
   const annotations = new Map<string, string>();
   if (value === null) return annotations;
   if (!isJsonObject(value))
-    throw unexpected(`${where}.annotations`, "an object", value);
+    throw invalidFieldError(`${fieldPath}.annotations`, "an object", value);
   for (const [name, text] of Object.entries(value)) {
     if (typeof text !== "string")
-      throw unexpected(`${where}.annotations[${quoted(name)}]`, "text", text);
+      throw invalidFieldError(
+        `${fieldPath}.annotations[${quoted(name)}]`,
+        "text",
+        text,
+      );
     annotations.set(name, text);
   }
   return annotations;
 }
 
-/** For a value that is not what its place wants. */
-export function unexpected(
-  where: string,
-  wanted: string,
+/** The error for a field with an unexpected type or value. */
+export function invalidFieldError(
+  fieldPath: string,
+  expected: string,
   got: JsonValue,
 ): LoaderError {
   return refuse(
     "artifact-invalid",
-    `${where}: expected ${wanted}, got ${shown(got)}`,
+    `${fieldPath}: expected ${expected}, got ${describeValue(got)}`,
   );
 }
 
-function shown(value: JsonValue): string {
+function describeValue(value: JsonValue): string {
   if (typeof value === "string") return quoted(value);
   if (value === null) return "nothing";
   if (typeof value !== "object") return String(value);

@@ -1,24 +1,24 @@
 import { refuse } from "../../error.js";
-import { NoModuleInLayer, whatIsThere } from "../archives/tar-layer.js";
+import { NoModuleInLayer, describeEntries } from "../archives/tar-layer.js";
 
 /** A file in a layer. */
 export interface FileInLayer<L> {
   readonly layer: L;
-  /** Its name there, to the letter; null = that of a module in the image's root. */
+  /** The file's exact name in the archive; null for `fn.wasm` in the image's root. */
   readonly path: string | null;
 }
 
-/** How an upper layer says that a file of a lower one, or all of them, is gone. */
-const GONE = /^(?:\.?\/)?\.wh\.(?:fn\.wasm|\.wh\.\.opq)$/u;
+/** Whiteouts that delete `fn.wasm`, or all files, from the lower layers. */
+const WHITEOUT = /^(?:\.?\/)?\.wh\.(?:fn\.wasm|\.wh\.\.opq)$/u;
 
 /**
- * Finds the module in an image as a Dockerfile makes it, where each COPY and WORKDIR is a layer: the
- * `fn.wasm` in its root, of the uppermost layer that has one, as a container would see it; else the
- * only `fn.wasm` in any folder.
- * @param layers the uppermost first
- * @param maxExpandedBytes of all layers that are looked into
- * @param unpack takes a file out of a layer; throws NoModuleInLayer when it is not there
- * @throws LoaderError artifact-invalid when there is none; what `unpack` throws
+ * Finds the module in a container image, where each COPY and WORKDIR is a layer. Prefers `fn.wasm`
+ * in the root of the topmost layer that has one, as a container would see it. Otherwise uses the
+ * only `fn.wasm` in any directory.
+ * @param layers topmost first
+ * @param maxExpandedBytes limit on the total decompressed size of the searched layers
+ * @param unpack extracts a file from a layer; throws NoModuleInLayer if it is missing
+ * @throws LoaderError artifact-invalid if there is no module, and any error from `unpack`
  */
 export async function findInImage<L, T>(
   layers: readonly L[],
@@ -26,20 +26,20 @@ export async function findInImage<L, T>(
   unpack: (file: FileInLayer<L>, maxExpandedBytes: number) => Promise<T>,
 ): Promise<{ readonly file: FileInLayer<L>; readonly unpacked: T }> {
   const misses: { readonly layer: L; readonly miss: NoModuleInLayer }[] = [];
-  let leftBytes = maxExpandedBytes;
+  let remainingBytes = maxExpandedBytes;
   for (const layer of layers) {
     try {
       const file = { layer, path: null };
-      return { file, unpacked: await unpack(file, leftBytes) };
+      return { file, unpacked: await unpack(file, remainingBytes) };
     } catch (thrown) {
       if (!(thrown instanceof NoModuleInLayer)) throw thrown;
       misses.push({ layer, miss: thrown });
-      leftBytes -= thrown.expandedBytes;
-      if (thrown.names.some((name) => GONE.test(name))) break;
+      remainingBytes -= thrown.expandedBytes;
+      if (thrown.names.some((name) => WHITEOUT.test(name))) break;
     }
   }
   const [file, second] = misses.flatMap(({ layer, miss }) =>
-    miss.names.filter(isInFolder).map((path) => ({ layer, path })),
+    miss.names.filter(isModuleInSubdirectory).map((path) => ({ layer, path })),
   );
   if (file !== undefined && second === undefined)
     return { file, unpacked: await unpack(file, maxExpandedBytes) };
@@ -48,12 +48,12 @@ export async function findInImage<L, T>(
   const names = misses.flatMap(({ miss }) => miss.names);
   throw refuse(
     "artifact-invalid",
-    `none of the ${layers.length} layers has a module: ${whatIsThere(names)}`,
+    `none of the ${layers.length} layers has a module: ${describeEntries(names)}`,
   );
 }
 
-/** Only a name that is written in the one usual way: no part of it is empty or leads elsewhere. */
-function isInFolder(name: string): boolean {
+/** Accepts only canonical paths, without empty, `.` or `..` components. */
+function isModuleInSubdirectory(name: string): boolean {
   const folders = name.replace(/^\.?\//u, "").split("/");
   const file = folders.pop();
   return (

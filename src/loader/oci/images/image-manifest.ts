@@ -12,11 +12,11 @@ import {
   type Descriptor,
   readAnnotations,
   readDescriptor,
-  unexpected,
+  invalidFieldError,
 } from "./descriptor.js";
 import { parseStrictJson } from "./strict-json.js";
 
-/** An OCI or Docker image manifest, as far as a module needs it. */
+/** The fields of an OCI or Docker image manifest that are needed to load a module. */
 export interface ImageManifest {
   readonly mediaType: string;
   readonly artifactType: string | null;
@@ -29,13 +29,16 @@ export interface ImageManifest {
 const OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json";
 export const OCI_INDEX = "application/vnd.oci.image.index.v1+json";
 
-/** What {@link readImageManifest} reads. */
+/** The media types that {@link readImageManifest} accepts. */
 export const MANIFEST_MEDIA_TYPES: readonly string[] = [
   OCI_MANIFEST,
   "application/vnd.docker.distribution.manifest.v2+json",
 ];
 
-/** What {@link readImageManifest} refuses by name, and {@link readReferred} with several images. */
+/**
+ * Index media types. {@link readImageManifest} refuses them; {@link readManifestOrIndex} accepts an
+ * index with one image.
+ */
 export const INDEX_MEDIA_TYPES: readonly string[] = [
   OCI_INDEX,
   "application/vnd.docker.distribution.manifest.list.v2+json",
@@ -49,27 +52,28 @@ const SCHEMA_1_MEDIA_TYPES: readonly string[] = [
 const MAX_LAYERS = 128;
 const MAX_CHILDREN_SHOWN = 5;
 
-/** An index with one image in it. */
+/** An image index with exactly one image. */
 export interface ImageIndex {
   readonly mediaType: string;
-  /** Of the image's manifest. */
+  /** The digest of the image's manifest. */
   readonly image: Digest;
 }
 
-/** What a reference may lead to. */
-export type Referred =
+/** The document that a reference resolves to. */
+export type ManifestOrIndex =
   | { readonly kind: "image"; readonly manifest: ImageManifest }
   | { readonly kind: "index"; readonly index: ImageIndex };
 
 /**
- * Reads an image manifest as {@link readImageManifest}, or an index with one image: builders make one to
- * have a place for what they attest of it.
- * @throws LoaderError artifact-invalid, also for an index with several images, which it names
+ * Parses an image manifest like {@link readImageManifest}, or an index with one image. Builders
+ * wrap an image in an index to attach attestations.
+ * @throws LoaderError artifact-invalid, including for an index with several images, which the
+ * message lists
  */
-export function readReferred(
+export function readManifestOrIndex(
   bytes: Uint8Array,
   contentType: string | null,
-): Referred {
+): ManifestOrIndex {
   const document = readDocument(bytes);
   const mediaType = mediaTypeOf(document, contentType);
   const indexType = indexTypeOf(document, mediaType);
@@ -77,16 +81,16 @@ export function readReferred(
     return { kind: "image", manifest: imageManifestOf(document, mediaType) };
   const images = imagesIn(document);
   const [image] = images.length === 1 ? images.flatMap(digestsOf) : [];
-  if (image === undefined) throw indexRefused(indexType, images);
+  if (image === undefined) throw indexError(indexType, images);
   return { kind: "index", index: { mediaType: indexType, image } };
 }
 
 /**
- * Reads an image manifest strictly. What its own `mediaType` says counts, and what the registry
- * says only where it says nothing.
- * @param bytes at most 4 MiB, already held to their digest
- * @param contentType of the answer; `null` = it had none
- * @throws LoaderError artifact-invalid, also for an index, which it names
+ * Parses an image manifest strictly. Its `mediaType` field takes precedence over the response's
+ * Content-Type.
+ * @param bytes already size-limited and verified against their digest
+ * @param contentType the response's Content-Type; null if absent
+ * @throws LoaderError artifact-invalid, including for an index
  */
 export function readImageManifest(
   bytes: Uint8Array,
@@ -95,7 +99,7 @@ export function readImageManifest(
   const document = readDocument(bytes);
   const mediaType = mediaTypeOf(document, contentType);
   const indexType = indexTypeOf(document, mediaType);
-  if (indexType !== null) throw indexRefused(indexType, imagesIn(document));
+  if (indexType !== null) throw indexError(indexType, imagesIn(document));
   return imageManifestOf(document, mediaType);
 }
 
@@ -109,7 +113,7 @@ function imageManifestOf(
   if (mediaType !== null && !MANIFEST_MEDIA_TYPES.includes(mediaType))
     throw notAManifest(`the media type ${quoted(mediaType)}`);
   if (schemaVersion !== 2)
-    throw unexpected("manifest.schemaVersion", "2", schemaVersion);
+    throw invalidFieldError("manifest.schemaVersion", "2", schemaVersion);
   return {
     mediaType: mediaType ?? OCI_MANIFEST,
     artifactType: textOrNull(document, "artifactType"),
@@ -126,30 +130,33 @@ function readDocument(bytes: Uint8Array): JsonObject {
   const parsed = parseStrictJson(bytes);
   if (parsed.kind === "error")
     throw withDetail(
-      refuse("artifact-invalid", `the manifest is bad: ${parsed.message}`),
+      refuse("artifact-invalid", `the manifest is invalid: ${parsed.message}`),
       parsed.detail ?? "",
     );
   if (!isJsonObject(parsed.value))
-    throw unexpected("manifest", "an object", parsed.value);
+    throw invalidFieldError("manifest", "an object", parsed.value);
   return parsed.value;
 }
 
-/** `null` when nobody says anything to go by, as with a registry made of static files. */
+/**
+ * Returns null if neither the document nor Content-Type specifies a usable type, as with a static
+ * file server.
+ */
 function mediaTypeOf(
   document: JsonObject,
   contentType: string | null,
 ): string | null {
-  const own = textOrNull(document, "mediaType");
-  if (own !== null) return own;
-  const told = contentType?.split(";", 1)[0]?.trim().toLowerCase() ?? "";
+  const declared = textOrNull(document, "mediaType");
+  if (declared !== null) return declared;
+  const headerType = contentType?.split(";", 1)[0]?.trim().toLowerCase() ?? "";
   const known = [MANIFEST_MEDIA_TYPES, INDEX_MEDIA_TYPES, SCHEMA_1_MEDIA_TYPES];
-  return known.some((types) => types.includes(told)) ? told : null;
+  return known.some((types) => types.includes(headerType)) ? headerType : null;
 }
 
 /**
- * The type of an index; `null` = it is none.
- * @throws LoaderError artifact-invalid for what could be taken for one: a reader that goes by another
- * sign would run something else
+ * Returns the media type if the document is an index, or else null.
+ * @throws LoaderError artifact-invalid if the document is ambiguous: another client could treat it
+ * as an index and run different content
  */
 function indexTypeOf(
   document: JsonObject,
@@ -160,10 +167,12 @@ function indexTypeOf(
   if (!Object.hasOwn(document, "manifests")) return null;
   if (mediaType === null && !Object.hasOwn(document, "layers"))
     return OCI_INDEX;
-  throw notAManifest("one with a list of manifests in it, as an index has");
+  throw notAManifest(
+    'an ambiguous document with a "manifests" field, as in an index',
+  );
 }
 
-/** What an index lists, without what BuildKit attests of it: its provenance, its list of parts. */
+/** The index's entries, excluding BuildKit attestations such as provenance and SBOMs. */
 function imagesIn(index: JsonObject): readonly JsonValue[] {
   const children = member(index, "manifests");
   if (!Array.isArray(children)) return [];
@@ -179,31 +188,31 @@ function isAttestation(child: JsonValue): boolean {
   );
 }
 
-function indexRefused(
+function indexError(
   mediaType: string,
   images: readonly JsonValue[],
 ): LoaderError {
-  const shown = childrenShown(images);
+  const shown = formatChildren(images);
   return refuse(
     "artifact-invalid",
     `the reference resolves to an image index (${mediaType}), expected an image manifest: pin the digest of one manifest in it${shown === "" ? "" : `: ${shown}`}`,
   );
 }
 
-function childrenShown(list: readonly JsonValue[]): string {
-  const shown = list.slice(0, MAX_CHILDREN_SHOWN).flatMap(childShown);
+function formatChildren(list: readonly JsonValue[]): string {
+  const shown = list.slice(0, MAX_CHILDREN_SHOWN).flatMap(formatChild);
   const others = list.length - MAX_CHILDREN_SHOWN;
   return [...shown, ...(others > 0 ? [`${others} more`] : [])].join(", ");
 }
 
-/** The digest of an index's child, if it has one. */
+/** The digest of an index entry, if it is valid. */
 function digestsOf(child: JsonValue): readonly Digest[] {
   const text = isJsonObject(child) ? member(child, "digest") : null;
   const digest = typeof text === "string" ? parseDigest(text) : null;
   return digest?.kind === "ok" ? [digest.value] : [];
 }
 
-function childShown(child: JsonValue): readonly string[] {
+function formatChild(child: JsonValue): readonly string[] {
   const [digest] = digestsOf(child);
   if (!isJsonObject(child) || digest === undefined) return [];
   const platform = member(child, "platform");
@@ -216,7 +225,7 @@ function childShown(child: JsonValue): readonly string[] {
 
 function readLayers(value: JsonValue): readonly Descriptor[] {
   if (!Array.isArray(value))
-    throw unexpected("manifest.layers", "a list", value);
+    throw invalidFieldError("manifest.layers", "a list", value);
   const list: readonly JsonValue[] = value;
   if (list.length > MAX_LAYERS) {
     throw refuse(
@@ -230,7 +239,7 @@ function readLayers(value: JsonValue): readonly Descriptor[] {
 function textOrNull(object: JsonObject, name: string): string | null {
   const value = member(object, name);
   if (value !== null && typeof value !== "string")
-    throw unexpected(`manifest.${name}`, "text", value);
+    throw invalidFieldError(`manifest.${name}`, "text", value);
   return value;
 }
 

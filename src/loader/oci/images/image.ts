@@ -2,18 +2,18 @@ import type { Digest } from "../../../common/ports.js";
 import type { Descriptor } from "./descriptor.js";
 import type { ModuleLayers } from "./layer.js";
 
-/** An image manifest, as far as loading a module needs it. */
+/** The parts of an OCI image manifest that are needed to load a module. */
 export interface Image {
-  /** What a reference to it is pinned to: of its manifest, or of the index around that. */
+  /** The digest that references pin: the index's if there is one, or else the manifest's. */
   readonly digest: Digest;
-  /** Of its manifest in that index; null = there is no index. */
+  /** The manifest's digest within the index; null if there is no index. */
   readonly inIndex: Digest | null;
   readonly config: Digest;
-  /** As in {@link ModuleLayers}. */
+  /** See {@link ModuleLayers}. */
   readonly modules: readonly Layer[];
   readonly form: ModuleLayers["form"];
   readonly manifest: Layer | null;
 }
 
-/** What is kept of a descriptor. Its texts may be megabytes. */
+/** A descriptor without its media type and annotations, which can take megabytes. */
 export type Layer = Pick<Descriptor, "digest" | "sizeBytes">;

@@ -20,159 +20,171 @@ import {
   withRedirect,
 } from "../../error.js";
 import { createFlights, FAILURE_HOLDS_MS } from "../../single-flight.js";
-import { whatIs } from "../../transport/delivered-bytes.js";
+import { sniffContent } from "../../transport/delivered-bytes.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../../limits.js";
 import { type BlobStore, storeIfPossible } from "../../store/blob-store.js";
 import type { Descriptor } from "./descriptor.js";
 import type { Image, Layer } from "./image.js";
 import { chooseLayers } from "./layer.js";
-import { type ImageManifest, readReferred } from "./image-manifest.js";
+import { type ImageManifest, readManifestOrIndex } from "./image-manifest.js";
 import {
   explainMissing,
   type Owner,
   refuseModuleAsManifest,
 } from "./missing-manifest.js";
-import { partInImage } from "./named-part.js";
+import { partInImage } from "./manifest-part.js";
 import type { PackedModules } from "./packed-modules.js";
 import { partsDigest } from "./parts-digest.js";
 import {
-  checkClaim,
+  checkDigestHeader,
   type DeliveredManifest,
   type Puller,
   type Registry,
 } from "../registry.js";
 
-/** Image manifests by digest: in memory, on disk, or asked for. */
+/** Loads OCI image manifests by digest from memory, disk or the registry. */
 export interface Images {
   /**
-   * The image of a digest. Needs no network once it was here and the puller has shown that he may
-   * have it; a proof by credential is repeated now and then. Where the registry gives no answer, an
-   * earlier proof is good enough.
-   * @throws LoaderError, its reason alone
+   * Returns the image with this digest. Needs no network if the image is cached and the puller's
+   * access is verified. Access that required a credential is re-verified periodically; while the
+   * registry is unreachable, the earlier verification stays valid.
+   * @throws LoaderError, without the module's name in the message
    */
   pinned(digest: Digest, puller: Puller, scope: RequestScope): Promise<Image>;
-  /** As {@link pinned}, from this machine alone; null = not here, or never proved. */
+  /**
+   * Like {@link pinned}, but uses only the cache. Returns null if the image is not cached or access
+   * was never verified.
+   */
   cached(digest: Digest, puller: Puller): Promise<Image | null>;
   /**
-   * Takes a manifest that the registry has just delivered to this puller; asks for the image in an
-   * index.
-   * @throws LoaderError, its reason alone
+   * Caches a manifest that the registry has just sent to this puller. For an index, also fetches
+   * its image.
+   * @throws LoaderError, without the module's name in the message
    */
-  keep(
-    manifest: FreshManifest,
+  add(
+    manifest: FetchedManifest,
     puller: Puller,
     scope: RequestScope,
   ): Promise<Image>;
   /**
-   * The registry has just said that it has the digest for this puller: its image, if it was delivered
-   * to him before, which is thereby proved again; null = it must be delivered.
+   * Call this after the registry has confirmed the digest for this puller. If the puller has pulled
+   * the image before, renews its access and returns the image. Returns null if the manifest must be
+   * fetched.
    */
-  confirmed(digest: Digest, puller: Puller): Promise<Image | null>;
-  /** The registry has refused this puller. */
-  refused(digest: Digest, puller: Puller): Promise<void>;
+  renewAccess(digest: Digest, puller: Puller): Promise<Image | null>;
+  /** Revokes the puller's cached access after the registry has refused it. */
+  revokeAccess(digest: Digest, puller: Puller): Promise<void>;
 }
 
-/** A manifest and the digest that its bytes really have. */
-export interface FreshManifest extends DeliveredManifest {
+/** A fetched manifest with its computed digest. */
+export interface FetchedManifest extends DeliveredManifest {
   readonly digest: Digest;
 }
 
 /**
- * What a digest names. An index may name any image, also one of another repository: so each of the two
- * is delivered and proved by itself.
+ * The content behind a digest. An index can list any image, even one from another repository, so
+ * the index and the image are fetched and access-checked separately.
  */
-type Named =
+type ManifestEntry =
   | { readonly kind: "image"; readonly image: Image }
   | { readonly kind: "index"; readonly digest: Digest; readonly image: Digest };
 
-const MAX_REMEMBERED_IMAGES = 2_000;
-/** How long a registry that gave no answer is not asked again about what was proved before. */
-const EXCUSED_MS = 60_000;
+const MAX_CACHED_IMAGES = 2_000;
+/** After the registry fails to respond, access is not re-verified for this long. */
+const RECHECK_BACKOFF_MS = 60_000;
 
-/** What {@link createImages} works with. */
-export interface ImagesParts {
+export interface ImagesDependencies {
   readonly registry: Registry;
   readonly proofs: Proofs;
   readonly manifests: BlobStore;
   readonly packed: Pick<PackedModules, "isFileOf">;
-  /** How long a question may take. */
+  /** Timeout for one manifest lookup. */
   readonly budgetMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-export function createImages(parts: ImagesParts): Images {
+export function createImages(parts: ImagesDependencies): Images {
   const { registry, proofs, manifests, packed, budgetMs, clock, logger } =
     parts;
-  const known = new LRUCache<Digest, Named>({ max: MAX_REMEMBERED_IMAGES });
-  const unreadable = new LRUCache<string, LoaderError>({
-    max: MAX_REMEMBERED_IMAGES,
+  const entries = new LRUCache<Digest, ManifestEntry>({
+    max: MAX_CACHED_IMAGES,
   });
-  const excusedUntilMs = new LRUCache<string, number>({
-    max: MAX_REMEMBERED_IMAGES,
+  const parseErrors = new LRUCache<string, LoaderError>({
+    max: MAX_CACHED_IMAGES,
   });
-  const flights = createFlights<Named>(
+  const recheckAfterMs = new LRUCache<string, number>({
+    max: MAX_CACHED_IMAGES,
+  });
+  const flights = createFlights<ManifestEntry>(
     { budgetMs, failureHoldsMs: FAILURE_HOLDS_MS },
     clock,
   );
 
-  async function read(digest: Digest): Promise<Named | null> {
-    const remembered = known.get(digest);
-    if (remembered !== undefined) return remembered;
+  async function read(digest: Digest): Promise<ManifestEntry | null> {
+    const inMemory = entries.get(digest);
+    if (inMemory !== undefined) return inMemory;
     const bytes = await manifests.read(digest, MAX_IMAGE_MANIFEST_BYTES);
-    return bytes === null ? null : remember(digest, bytes, null);
+    return bytes === null ? null : parseAndCache(digest, bytes, null);
   }
 
-  function remember(
+  function parseAndCache(
     digest: Digest,
     bytes: Uint8Array,
     contentType: string | null,
-  ): Named {
-    const referred = readReferred(bytes, contentType);
-    const named: Named =
-      referred.kind === "index"
-        ? { kind: "index", digest, image: referred.index.image }
-        : { kind: "image", image: imageOf(digest, referred.manifest) };
-    known.set(digest, named);
-    return named;
+  ): ManifestEntry {
+    const parsed = readManifestOrIndex(bytes, contentType);
+    const entry: ManifestEntry =
+      parsed.kind === "index"
+        ? { kind: "index", digest, image: parsed.index.image }
+        : { kind: "image", image: imageOf(digest, parsed.manifest) };
+    entries.set(digest, entry);
+    return entry;
   }
 
-  function readFresh(fresh: FreshManifest, { at }: Puller): Named {
-    const { bytes, contentType, digest, sentOnTo } = fresh;
-    // Hashed: what a registry writes into a header may be tens of KB.
+  function parseFetched(
+    fetched: FetchedManifest,
+    { at }: Puller,
+  ): ManifestEntry {
+    const { bytes, contentType, digest, redirectedTo } = fetched;
+    // Hashed, because the registry controls the header and it can be tens of KB.
     const key = partsDigest([digest, contentType ?? ""]);
     try {
-      const refusal = unreadable.get(key);
+      const refusal = parseErrors.get(key);
       if (refusal !== undefined) throw refusal;
-      return remember(digest, bytes, contentType);
+      return parseAndCache(digest, bytes, contentType);
     } catch (thrown) {
-      // Reading it again would take as long, and find the same.
-      if (thrown instanceof LoaderError) unreadable.set(key, thrown);
-      if (sentOnTo === null) throw thrown;
-      // What is wrong with it would tell what is there, where perhaps only this machine can look.
+      // Cache the failure, because parsing again would be as slow and fail the same way.
+      if (thrown instanceof LoaderError) parseErrors.set(key, thrown);
+      if (redirectedTo === null) throw thrown;
+      // Hide the parse error. It could reveal content from a server that only this machine can
+      // reach.
       throw withRedirect(
         refuse(
           "artifact-invalid",
           `${at.registry} redirected to another server, which did not send an image manifest with a module`,
         ),
-        sentOnTo,
+        redirectedTo,
       );
     }
   }
 
-  async function keep(fresh: FreshManifest, puller: Puller): Promise<Named> {
-    const { bytes, digest, usedCredential } = fresh;
-    const before = known.get(digest);
-    const named = before ?? readFresh(fresh, puller);
+  async function keep(
+    fetched: FetchedManifest,
+    puller: Puller,
+  ): Promise<ManifestEntry> {
+    const { bytes, digest, usedCredential } = fetched;
+    const before = entries.get(digest);
+    const entry = before ?? parseFetched(fetched, puller);
     if (before === undefined)
       await storeIfPossible(manifests, digest, chunksOf(bytes), logger);
-    const claim = claimOf(digest, puller);
-    if (before === undefined || (await proofs.standing(claim)) !== "proved")
-      await proofs.prove(claim, !usedCredential);
-    return named;
+    const access = accessRequest(digest, puller);
+    if (before === undefined || (await proofs.standing(access)) !== "proved")
+      await proofs.prove(access, !usedCredential);
+    return entry;
   }
 
-  async function deliver(
+  async function fetchManifest(
     digest: Digest,
     puller: Puller,
     scope: RequestScope,
@@ -192,36 +204,40 @@ export function createImages(parts: ImagesParts): Images {
     }
   }
 
-  /** Among what this puller may have. */
+  /** Finds a cached image that contains the digest, among those that this puller may access. */
   async function ownerOf(
     digest: Digest,
     puller: Puller,
   ): Promise<Owner | null> {
-    for (const named of [...known.values()]) {
-      if (named.kind === "index") continue;
-      const part = partInImage(named.image, digest, packed);
-      const owner = named.image.digest;
-      if (part !== null && (await mayHave(claimOf(owner, puller))))
+    for (const entry of [...entries.values()]) {
+      if (entry.kind === "index") continue;
+      const part = partInImage(entry.image, digest, packed);
+      const owner = entry.image.digest;
+      if (part !== null && (await hasAccess(accessRequest(owner, puller))))
         return { digest: owner, part };
     }
     return null;
   }
 
   /**
-   * Asks the registry for the bytes, even when they are here: another one's word that it has them
-   * proves nothing. Where it has delivered them before, its word is enough.
+   * Verifies access with the registry. A puller's first access fetches the manifest even if it is
+   * cached, because any registry can claim to have a digest. Later checks need only a HEAD request.
    */
-  async function ask(
+  async function queryRegistry(
     digest: Digest,
-    held: Named | null,
+    pulledBefore: ManifestEntry | null,
     puller: Puller,
     scope: RequestScope,
-  ): Promise<Named> {
-    if (held === null) {
-      const fresh = identified(await deliver(digest, puller, scope), puller.at);
-      if (fresh.digest !== digest) throw otherManifest(fresh, digest);
-      refuseModuleAsManifest(fresh.bytes, digest);
-      return await keep(fresh, puller);
+  ): Promise<ManifestEntry> {
+    if (pulledBefore === null) {
+      const fetched = withDigest(
+        await fetchManifest(digest, puller, scope),
+        puller.at,
+      );
+      if (fetched.digest !== digest)
+        throw manifestMismatchError(fetched, digest);
+      refuseModuleAsManifest(fetched.bytes, digest);
+      return await keep(fetched, puller);
     }
     const { claimedDigest } = await registry.check(
       "manifests",
@@ -229,39 +245,43 @@ export function createImages(parts: ImagesParts): Images {
       puller,
       scope,
     );
-    // Something else may say 200 to everything, such as a page about maintenance.
-    if (claimedDigest !== digest) return await ask(digest, null, puller, scope);
-    // For this puller only: what everybody may have is shown by a delivery.
-    await proofs.prove(claimOf(digest, puller), false);
-    return held;
+    // Require the digest header, because a maintenance page may respond with 200 to everything.
+    if (claimedDigest !== digest)
+      return await queryRegistry(digest, null, puller, scope);
+    // Valid for this puller only. Only a download establishes that a manifest is public.
+    await proofs.prove(accessRequest(digest, puller), false);
+    return pulledBefore;
   }
 
   async function obtain(
     digest: Digest,
     puller: Puller,
     scope: RequestScope,
-  ): Promise<Named> {
-    const claim = claimOf(digest, puller);
-    const standing = await proofs.standing(claim);
-    const here = await read(digest);
-    if (here !== null && standing === "proved") return here;
+  ): Promise<ManifestEntry> {
+    const access = accessRequest(digest, puller);
+    const status = await proofs.standing(access);
+    const local = await read(digest);
+    if (local !== null && status === "proved") return local;
     try {
-      const held = standing === "unproved" ? null : here;
-      return await ask(digest, held, puller, scope);
+      const pulledBefore = status === "unproved" ? null : local;
+      return await queryRegistry(digest, pulledBefore, puller, scope);
     } catch (thrown) {
       if (!(thrown instanceof LoaderError)) throw thrown;
       if (thrown.code !== "registry-unreachable") {
-        if (isRefusal(thrown)) await proofs.disprove(claim);
+        if (isRefusal(thrown)) await proofs.disprove(access);
         throw thrown;
       }
-      if (here === null) throw thrown;
-      if (standing === "stale") {
-        excusedUntilMs.set(claimKey(claim), clock.monotonicMs() + EXCUSED_MS);
+      if (local === null) throw thrown;
+      if (status === "stale") {
+        recheckAfterMs.set(
+          claimKey(access),
+          clock.monotonicMs() + RECHECK_BACKOFF_MS,
+        );
         logger.warn(
           { ...scope.logFields, digest, reason: textWithDetail(thrown) },
-          "cannot check access again, an earlier proof is used",
+          "cannot re-verify access; using the earlier verification",
         );
-        return here;
+        return local;
       }
       // A replica without the module reports the same message.
       throw withDetail(
@@ -271,12 +291,14 @@ export function createImages(parts: ImagesParts): Images {
     }
   }
 
-  async function mayHave(claim: Claim): Promise<boolean> {
-    switch (await proofs.standing(claim)) {
+  async function hasAccess(access: Claim): Promise<boolean> {
+    switch (await proofs.standing(access)) {
       case "proved":
         return true;
       case "stale":
-        return (excusedUntilMs.get(claimKey(claim)) ?? 0) > clock.monotonicMs();
+        return (
+          (recheckAfterMs.get(claimKey(access)) ?? 0) > clock.monotonicMs()
+        );
       case "unproved":
         return false;
     }
@@ -286,39 +308,45 @@ export function createImages(parts: ImagesParts): Images {
     digest: Digest,
     puller: Puller,
     scope: RequestScope,
-  ): Promise<Named> {
-    const remembered = known.get(digest);
-    if (remembered !== undefined && (await mayHave(claimOf(digest, puller))))
-      return remembered;
+  ): Promise<ManifestEntry> {
+    const inMemory = entries.get(digest);
+    if (
+      inMemory !== undefined &&
+      (await hasAccess(accessRequest(digest, puller)))
+    )
+      return inMemory;
     return await flights.share(
-      claimKey(claimOf(digest, puller)),
-      (own) => obtain(digest, puller, own),
+      claimKey(accessRequest(digest, puller)),
+      (sharedScope) => obtain(digest, puller, sharedScope),
       scope,
     );
   }
 
-  async function cached(digest: Digest, puller: Puller): Promise<Named | null> {
-    const standing = await proofs.standing(claimOf(digest, puller));
-    return standing === "unproved" ? null : await read(digest);
+  async function cached(
+    digest: Digest,
+    puller: Puller,
+  ): Promise<ManifestEntry | null> {
+    const status = await proofs.standing(accessRequest(digest, puller));
+    return status === "unproved" ? null : await read(digest);
   }
 
   async function pinnedImage(
-    named: Named,
+    entry: ManifestEntry,
     puller: Puller,
     scope: RequestScope,
   ): Promise<Image> {
-    return named.kind === "image"
-      ? named.image
-      : imageIn(named, await pinned(named.image, puller, scope));
+    return entry.kind === "image"
+      ? entry.image
+      : imageIn(entry, await pinned(entry.image, puller, scope));
   }
 
   async function cachedImage(
-    named: Named | null,
+    entry: ManifestEntry | null,
     puller: Puller,
   ): Promise<Image | null> {
-    if (named?.kind !== "index") return named && named.image;
-    const image = await cached(named.image, puller);
-    return image && imageIn(named, image);
+    if (entry?.kind !== "index") return entry && entry.image;
+    const image = await cached(entry.image, puller);
+    return image && imageIn(entry, image);
   }
 
   return {
@@ -334,35 +362,35 @@ export function createImages(parts: ImagesParts): Images {
       return await cachedImage(await cached(digest, puller), puller);
     },
 
-    async keep(manifest, puller, scope) {
+    async add(manifest, puller, scope) {
       return await pinnedImage(await keep(manifest, puller), puller, scope);
     },
 
-    async confirmed(digest, puller) {
-      const claim = claimOf(digest, puller);
-      const standing = await proofs.standing(claim);
+    async renewAccess(digest, puller) {
+      const access = accessRequest(digest, puller);
+      const status = await proofs.standing(access);
       const image = await cachedImage(await cached(digest, puller), puller);
-      if (image !== null && standing === "stale")
-        await proofs.prove(claim, false);
+      if (image !== null && status === "stale")
+        await proofs.prove(access, false);
       return image;
     },
 
-    async refused(digest, puller) {
-      await proofs.disprove(claimOf(digest, puller));
+    async revokeAccess(digest, puller) {
+      await proofs.disprove(accessRequest(digest, puller));
     },
   };
 }
 
 /**
- * A manifest with the digest of its bytes.
- * @throws LoaderError digest-mismatch when the registry's header says another
+ * Computes a fetched manifest's digest.
+ * @throws LoaderError digest-mismatch if the registry's digest header differs
  */
-export function identified(
+export function withDigest(
   manifest: DeliveredManifest,
   at: Puller["at"],
-): FreshManifest {
+): FetchedManifest {
   const digest = digestOf(manifest.bytes);
-  checkClaim(manifest, digest, at);
+  checkDigestHeader(manifest, digest, at);
   return { ...manifest, digest };
 }
 
@@ -378,16 +406,16 @@ function imageOf(digest: Digest, manifest: ImageManifest): Image {
   };
 }
 
-/** @throws LoaderError artifact-invalid for an index in an index */
+/** @throws LoaderError artifact-invalid for a nested index */
 function imageIn(
-  { digest }: Extract<Named, { kind: "index" }>,
-  named: Named,
+  { digest }: Extract<ManifestEntry, { kind: "index" }>,
+  entry: ManifestEntry,
 ): Image {
-  if (named.kind === "image")
-    return { ...named.image, digest, inIndex: named.image.digest };
+  if (entry.kind === "image")
+    return { ...entry.image, digest, inIndex: entry.image.digest };
   throw refuse(
     "artifact-invalid",
-    `the image index contains another index, expected an image manifest: ${named.digest}`,
+    `the image index contains another index, expected an image manifest: ${entry.digest}`,
   );
 }
 
@@ -395,21 +423,21 @@ function layerOf({ digest, sizeBytes }: Descriptor): Layer {
   return { digest, sizeBytes };
 }
 
-/** The refusal of a manifest that is not the one of the digest that was asked for. */
-export function otherManifest(
-  { bytes, digest, sentOnTo }: FreshManifest,
+/** The error for a manifest that does not match the requested digest. */
+export function manifestMismatchError(
+  { bytes, digest, redirectedTo }: FetchedManifest,
   expected: Digest,
 ): LoaderError {
-  const what = whatIs(bytes);
-  const came = what === null ? "" : `: received ${what}`;
-  if (sentOnTo !== null) {
+  const kind = sniffContent(bytes);
+  const hint = kind === null ? "" : `: received ${kind}`;
+  if (redirectedTo !== null) {
     const reason = `the registry redirected to another server, whose manifest does not match ${expected}`;
-    return withRedirect(refuse("digest-mismatch", reason), sentOnTo);
+    return withRedirect(refuse("digest-mismatch", reason), redirectedTo);
   }
-  const reason = `the registry delivered a manifest that does not match ${expected}${came}`;
+  const reason = `the registry delivered a manifest that does not match ${expected}${hint}`;
   return withDetail(refuse("digest-mismatch", reason), `got ${digest}`);
 }
 
-function claimOf(digest: Digest, { at, identity }: Puller): Claim {
+function accessRequest(digest: Digest, { at, identity }: Puller): Claim {
   return { place: at.location, digest, identity };
 }

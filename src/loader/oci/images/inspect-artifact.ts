@@ -8,46 +8,53 @@ import { chunksOf, collect, digestOf } from "../../chunks.js";
 import { parseDigest } from "../../reference/digest.js";
 import { refuse } from "../../error.js";
 import type { Descriptor } from "./descriptor.js";
-import { type FreshManifest, identified, otherManifest } from "./images.js";
+import {
+  type FetchedManifest,
+  withDigest,
+  manifestMismatchError,
+} from "./images.js";
 import { findInImage } from "./image-files.js";
 import { checkLayerSize, chooseLayers } from "./layer.js";
 import {
   type ImageManifest,
   readImageManifest,
-  readReferred,
+  readManifestOrIndex,
 } from "./image-manifest.js";
 import { explainMissing, refuseModuleAsManifest } from "./missing-manifest.js";
 import type { Puller, Registry } from "../registry.js";
 import { moduleInLayer } from "../archives/tar-layer.js";
 
-/** A manifest, or an index. */
+/** An OCI manifest or index. */
 interface InspectedManifest {
   readonly digest: Digest;
   readonly mediaType: string;
   readonly sizeBytes: number;
 }
 
-/** What a registry has under a reference. Its texts are the publisher's: to be escaped. */
+/**
+ * The OCI artifact behind a reference. Its strings come from the publisher and must be escaped for
+ * display.
+ */
 export interface InspectedArtifact extends InspectedManifest {
-  /** The manifest of the image, where the reference leads to an index around it; null = it does not. */
+  /** The image's manifest if the reference resolves to an index; otherwise null. */
   readonly image: InspectedManifest | null;
   readonly config: Descriptor;
   /** At most 128, in the manifest's order. */
   readonly layers: readonly InspectedLayer[];
   readonly annotations: ReadonlyMap<string, string>;
-  /** The module's manifest, which nobody has read yet; null = it has none. */
+  /** The unparsed module manifest; null if there is none. */
   readonly moduleManifest: ModuleManifestBytes | null;
 }
 
-/** A layer, and what the runtime takes it for. */
+/** A layer and its role for the runtime. */
 export interface InspectedLayer extends Descriptor {
   readonly role: "module" | "module-in-tar" | "module-manifest" | "other";
 }
 
 /**
- * Asks for the manifest, and for that of the module in it, and for no module but one that is packed:
- * whether it is there can only be told from the layers.
- * @throws LoaderError, its reason alone
+ * Fetches the OCI manifest and the module manifest. Downloads module layers only if they are tar
+ * archives, because only their content shows whether they contain a module.
+ * @throws LoaderError, without the module's name in the message
  */
 export async function inspectArtifact(
   ref: OciReference,
@@ -56,21 +63,21 @@ export async function inspectArtifact(
   maxModuleBytes: number,
   scope: RequestScope,
 ): Promise<InspectedArtifact> {
-  const wanted = ref.digest ?? ref.tag;
-  if (wanted === null)
+  const tagOrDigest = ref.digest ?? ref.tag;
+  if (tagOrDigest === null)
     throw refuse("artifact-invalid", "the reference has no tag and no digest");
   const fetch = (reference: string) =>
-    fetchIdentified(reference, registry, puller, scope);
-  const first = await fetch(wanted);
-  const referred = readReferred(first.bytes, first.contentType);
+    fetchManifest(reference, registry, puller, scope);
+  const first = await fetch(tagOrDigest);
+  const parsed = readManifestOrIndex(first.bytes, first.contentType);
   let manifest: ImageManifest;
   let image: InspectedManifest | null = null;
-  if (referred.kind === "index") {
-    const { bytes, contentType, digest } = await fetch(referred.index.image);
+  if (parsed.kind === "index") {
+    const { bytes, contentType, digest } = await fetch(parsed.index.image);
     manifest = readImageManifest(bytes, contentType);
     const { mediaType } = manifest;
     image = { digest, mediaType, sizeBytes: bytes.length };
-  } else manifest = referred.manifest;
+  } else manifest = parsed.manifest;
   const { modules, form, manifestLayer } = chooseLayers(manifest);
   const module =
     form === "wasm"
@@ -86,7 +93,7 @@ export async function inspectArtifact(
   return {
     digest: first.digest,
     mediaType:
-      referred.kind === "index" ? referred.index.mediaType : manifest.mediaType,
+      parsed.kind === "index" ? parsed.index.mediaType : manifest.mediaType,
     sizeBytes: first.bytes.length,
     image,
     config: manifest.config,
@@ -107,9 +114,9 @@ export async function inspectArtifact(
 }
 
 /**
- * The digest that a tag leads to now, with one question: what is no image is refused, and whether there is a
- * module in its layers is not looked at.
- * @throws LoaderError, its reason alone
+ * Resolves a tag with one request. Refuses anything that is not an image, but does not search the
+ * layers for a module.
+ * @throws LoaderError, without the module's name in the message
  */
 export async function digestOfTag(
   tag: string,
@@ -117,19 +124,19 @@ export async function digestOfTag(
   puller: Puller,
   scope: RequestScope,
 ): Promise<Digest> {
-  const manifest = await fetchIdentified(tag, registry, puller, scope);
-  const referred = readReferred(manifest.bytes, manifest.contentType);
-  if (referred.kind !== "index") chooseLayers(referred.manifest);
+  const manifest = await fetchManifest(tag, registry, puller, scope);
+  const parsed = readManifestOrIndex(manifest.bytes, manifest.contentType);
+  if (parsed.kind !== "index") chooseLayers(parsed.manifest);
   return manifest.digest;
 }
 
-/** @param reference a tag, or the digest that the bytes must have */
-async function fetchIdentified(
+/** @param reference a tag, or a digest that the content is verified against */
+async function fetchManifest(
   reference: string,
   registry: Registry,
   puller: Puller,
   scope: RequestScope,
-): Promise<FreshManifest> {
+): Promise<FetchedManifest> {
   const pinned = parseDigest(reference);
   const delivered = await registry
     .manifest(reference, puller, scope)
@@ -145,14 +152,15 @@ async function fetchIdentified(
             scope,
           );
     });
-  const fresh = identified(delivered, puller.at);
-  if (pinned.kind === "error") return fresh;
-  if (pinned.value !== fresh.digest) throw otherManifest(fresh, pinned.value);
-  refuseModuleAsManifest(fresh.bytes, fresh.digest);
-  return fresh;
+  const fetched = withDigest(delivered, puller.at);
+  if (pinned.kind === "error") return fetched;
+  if (pinned.value !== fetched.digest)
+    throw manifestMismatchError(fetched, pinned.value);
+  refuseModuleAsManifest(fetched.bytes, fetched.digest);
+  return fetched;
 }
 
-/** The layer of an image that has its module in it. */
+/** Finds the layer that contains the module. */
 async function findLayer(
   layers: readonly Descriptor[],
   maxModuleBytes: number,
@@ -174,7 +182,7 @@ async function findLayer(
 
 async function fetchBlob(
   { digest, sizeBytes }: Descriptor,
-  what: string,
+  subject: string,
   registry: Registry,
   puller: Puller,
   scope: RequestScope,
@@ -183,5 +191,5 @@ async function fetchBlob(
   const bytes = await collect(chunks);
   const got = digestOf(bytes);
   if (got === digest) return bytes;
-  throw refuse("digest-mismatch", `${what}: expected ${digest}, got ${got}`);
+  throw refuse("digest-mismatch", `${subject}: expected ${digest}, got ${got}`);
 }

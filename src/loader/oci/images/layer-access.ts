@@ -12,17 +12,17 @@ import type { Layer } from "./image.js";
 import type { Puller, Registry } from "../registry.js";
 
 /**
- * Layer access is a puller's right to the bytes of a layer. A manifest does not prove it: a manifest can
- * name any digest, also that of a module in somebody else's private repository, and the cache may have
- * those bytes. The repository of the manifest proves it.
+ * Verifies that a puller may read a layer. Access to a manifest is not enough: a manifest can list
+ * any digest, including a cached module from another tenant's private repository. The manifest's
+ * repository must prove that it has the layer.
  */
 export interface LayerAccess {
   /**
-   * The origin of a layer's bytes. It must deliver them, though they are in the cache, until access is
-   * proved. There are two proofs: the repository delivers the layer to this puller; or it confirms by a
-   * HEAD that it has the layer, and the registry has delivered the same layer to somebody before. A proof
-   * of access to a layer lasts; access to the manifest is what is checked again.
-   * @throws LoaderError, its reason alone
+   * Returns the layer's origin. Until access is verified, the layer must be downloaded even if it
+   * is cached. Access is verified when the puller downloads the layer from the repository, or when
+   * a HEAD request confirms a layer that the same registry has served before. Layer access does not
+   * expire; only manifest access is re-verified.
+   * @throws LoaderError, without the module's name in the message
    */
   originOf(
     layer: Layer,
@@ -49,35 +49,44 @@ export function createLayerAccess(
   ): Promise<Delivery> {
     const { digest, sizeBytes } = layer;
     const blob = await registry.blob(digest, sizeBytes, puller, scope);
-    const { chunks, sentOnTo } = blob;
+    const { chunks, redirectedTo } = blob;
     return {
-      // What another server has is not for who had us led there.
-      ...(sentOnTo === null ? watched(chunks, sizeBytes) : { chunks }),
-      sentOnTo,
+      // Do not describe cross-origin content, which would reveal it to an attacker who controls the
+      // redirect.
+      ...(redirectedTo === null ? watched(chunks, sizeBytes) : { chunks }),
+      sentOnTo: redirectedTo,
       discard: () => blob.discard(),
       async verified() {
-        // Access first: with the second proof alone, the next request would send a HEAD.
-        await proofs.prove(claimOf(layer, puller), !blob.usedCredential);
-        await proofs.prove(heldBy(layer, puller), true);
+        // Record the puller's access first. With only the second record, the next request would
+        // send a HEAD.
+        await proofs.prove(accessRequest(layer, puller), !blob.usedCredential);
+        await proofs.prove(servedByRegistry(layer, puller), true);
       },
     };
   }
 
-  /** Sends the HEAD. Its answer proves nothing unless the registry has delivered the layer before. */
-  async function ask(
+  /**
+   * Verifies access with a HEAD request. Valid only if the registry has served the layer before.
+   */
+  async function verifyByHead(
     layer: Layer,
     puller: Puller,
     scope: RequestScope,
   ): Promise<void> {
-    const claim = claimOf(layer, puller);
+    const access = accessRequest(layer, puller);
     await flights.share(
-      claimKey(claim),
-      async (own) => {
-        if (await proofs.wasProved(claim)) return undefined;
-        const answer = await registry.check("blobs", layer.digest, puller, own);
-        // A page about maintenance answers 200 to everything, but names no digest.
-        if (answer.claimedDigest === layer.digest)
-          await proofs.prove(claim, false);
+      claimKey(access),
+      async (sharedScope) => {
+        if (await proofs.wasProved(access)) return undefined;
+        const result = await registry.check(
+          "blobs",
+          layer.digest,
+          puller,
+          sharedScope,
+        );
+        // Require the digest header, because a maintenance page may respond with 200 to everything.
+        if (result.claimedDigest === layer.digest)
+          await proofs.prove(access, false);
         return undefined;
       },
       scope,
@@ -88,35 +97,35 @@ export function createLayerAccess(
     async originOf(layer, puller, scope) {
       let wasProved = false;
       const isProved = async (): Promise<boolean> => {
-        // What was proved a moment ago is still: every request asks more than once.
-        wasProved ||= await proofs.wasProved(claimOf(layer, puller));
+        // Memoize success, because each request checks more than once.
+        wasProved ||= await proofs.wasProved(accessRequest(layer, puller));
         return wasProved;
       };
       if (
         !(await isProved()) &&
-        (await proofs.wasProved(heldBy(layer, puller)))
+        (await proofs.wasProved(servedByRegistry(layer, puller)))
       )
-        await ask(layer, puller, scope);
+        await verifyByHead(layer, puller, scope);
       return {
         type: "oci",
-        // The size is in the key because a manifest may have a wrong one, and the next the right one.
+        // The key includes the size, because one manifest may have it wrong and the next one right.
         key: `${puller.identity} ${layer.sizeBytes} ${puller.at.location}`,
         sizeBytes: layer.sizeBytes,
         mustDeliver: async () => !(await isProved()),
-        fetch: (own) => fetch(layer, puller, own),
+        fetch: (sharedScope) => fetch(layer, puller, sharedScope),
       };
     },
   };
 }
 
-function claimOf({ digest }: Layer, { at, identity }: Puller): Claim {
+function accessRequest({ digest }: Layer, { at, identity }: Puller): Claim {
   return { place: at.location, digest, identity };
 }
 
 /**
- * The claim that the registry has delivered the layer, from any repository and to anybody. Its place ends
- * with a slash, which no repository's does.
+ * The record that the registry has served the layer from any repository to any puller. Its location
+ * ends with a slash, so it cannot collide with a repository.
  */
-function heldBy({ digest }: Layer, { at }: Puller): Claim {
+function servedByRegistry({ digest }: Layer, { at }: Puller): Claim {
   return { place: `${at.registry}/`, digest, identity: ANONYMOUS };
 }

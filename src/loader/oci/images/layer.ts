@@ -5,11 +5,11 @@ import { type LoaderError, refuse } from "../../error.js";
 import type { Descriptor } from "./descriptor.js";
 import type { ImageManifest } from "./image-manifest.js";
 
-/** Which layers of an artifact are the module and its manifest. */
+/** The layers of an OCI artifact that contain the module and the module manifest. */
 export interface ModuleLayers {
-  /** The module; or, from the uppermost down, where it is looked for. At least one. */
+  /** The module's layer, or the tar layers to search, topmost first. Never empty. */
   readonly modules: readonly Descriptor[];
-  /** `tar`: the module is a file in one of them, see `findInImage`. */
+  /** `tar` means that the module is a file in one of the layers; see `findInImage`. */
   readonly form: "wasm" | "tar";
   /** At most 64 KiB. */
   readonly manifestLayer: Descriptor | null;
@@ -28,23 +28,28 @@ const TAR_TYPES: readonly string[] = [
   "application/vnd.docker.image.rootfs.diff.tar.gzip",
   "application/vnd.docker.image.rootfs.diff.tar.zstd",
 ];
-/** Of a module's manifest. An artifact for both runtimes has one of each, and the first is ours. */
+/**
+ * Module manifest media types, in order of preference. An artifact built for both runtimes has one
+ * layer of each.
+ */
 const MANIFEST_TYPES: readonly string[] = [
   "application/vnd.wasmfn.manifest.v1+json",
   "application/vnd.guestfn.manifest.v1+json",
 ];
-/** Stands in for no layer at all. */
+/** The OCI placeholder for an artifact without layers. */
 const EMPTY_TYPE = "application/vnd.oci.empty.v1+json";
-/** A lone layer of another type is taken for a bare module, but surely not one of these. */
-const PACKED =
+/**
+ * A single layer of unknown type is treated as a raw module, unless its media type matches this
+ * pattern.
+ */
+const NOT_RAW_TYPE =
   /nondistributable|foreign|encrypted|[./+-](?:tar|tgz|gzip|zstd|zip|bzip2|xz|lz4|squashfs)(?:[./+-]|$)/iu;
 
 const MAX_TYPES_SHOWN = 8;
 
 /**
- * Finds the module by its layer's media type; where no layer has one that is a module's, it is the
- * only layer besides the module's manifest, or in the layers of an image. The config and its media
- * type do not matter.
+ * Selects the layer with a Wasm media type. If there is none, selects the tar layers of a container
+ * image, or the only layer besides the module manifest. The config and its media type are ignored.
  * @throws LoaderError artifact-invalid
  */
 export function chooseLayers({ layers }: ImageManifest): ModuleLayers {
@@ -71,11 +76,11 @@ export function chooseLayers({ layers }: ImageManifest): ModuleLayers {
       !MANIFEST_TYPES.includes(mediaType) && mediaType !== EMPTY_TYPE,
   );
   const [lone, second] = others;
-  if (lone === undefined) throw nothingMatches(layers);
+  if (lone === undefined) throw noModuleLayerError(layers);
   if (others.every(({ mediaType }) => TAR_TYPES.includes(mediaType)))
     return { modules: others.reverse(), form: "tar", manifestLayer };
-  if (second !== undefined || PACKED.test(lone.mediaType))
-    throw nothingMatches(layers);
+  if (second !== undefined || NOT_RAW_TYPE.test(lone.mediaType))
+    throw noModuleLayerError(layers);
   return { modules: [lone], form: "wasm", manifestLayer };
 }
 
@@ -117,7 +122,7 @@ function atMostOne(
   );
 }
 
-function nothingMatches(layers: readonly Descriptor[]): LoaderError {
+function noModuleLayerError(layers: readonly Descriptor[]): LoaderError {
   const seen = layers
     .slice(0, MAX_TYPES_SHOWN)
     .map(({ mediaType }) => quoted(mediaType));

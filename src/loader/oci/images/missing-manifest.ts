@@ -1,23 +1,23 @@
 import type { Digest, RequestScope } from "../../../common/ports.js";
 import { escaped } from "../../../common/errors.js";
 import { LoaderError, refuse, withDetail } from "../../error.js";
-import type { NamedPart } from "./named-part.js";
+import type { ManifestPart } from "./manifest-part.js";
 import type { Puller, Registry } from "../registry.js";
 
-/** A manifest or an index, and what in it has a digest. */
+/** The manifest or index that contains a digest, and the part that the digest names. */
 export interface Owner {
   readonly digest: Digest;
-  readonly part: NamedPart;
+  readonly part: ManifestPart;
 }
 
-/** An error status, as opposed to a connection that failed. */
+/** Matches the error for an HTTP status, as opposed to a connection failure. */
 const HTTP_STATUS = /: HTTP \d{3}\b/u;
 
 /**
- * Adds what the digest is to the error of a manifest GET. People pin a layer's digest, and registries
- * respond to that with 404, 400 or 500, or with the layer itself. Uses only HEAD requests, which do not
- * count as pulls. Never rejects.
- * @param owner what is known to have the digest in it; null = nothing
+ * Adds a hint about what the digest names to the error of a manifest GET. Users often pin a layer's
+ * digest, and registries respond to that with 404, 400 or 500, or with the layer itself. Uses only
+ * HEAD requests, which do not count as pulls. Never rejects.
+ * @param owner the cached manifest that contains the digest; null if none does
  */
 export async function explainMissing(
   thrown: unknown,
@@ -31,33 +31,34 @@ export async function explainMissing(
   if (thrown.code !== "answer-too-large" && !HTTP_STATUS.test(thrown.message))
     return thrown;
   const isNotFound = thrown.code === "module-not-found";
-  const told = (...words: readonly string[]) =>
-    words.length === 0
+  const withHints = (...hints: readonly string[]) =>
+    hints.length === 0
       ? thrown
-      : refuse(thrown.code, [thrown.message, ...words].join("; "), thrown);
-  const claimed = async (what: "manifests" | "blobs", reference: string) =>
-    await registry.check(what, reference, puller, scope).then(
+      : refuse(thrown.code, [thrown.message, ...hints].join("; "), thrown);
+  const headDigest = async (kind: "manifests" | "blobs", reference: string) =>
+    await registry.check(kind, reference, puller, scope).then(
       ({ claimedDigest }) => claimedDigest,
       () => null,
     );
-  // An index may name what is not there: where the tag leads is known then.
+  // Check the tag only if the reference pinned this digest. For a missing index entry, the tag is
+  // already resolved.
   const tag = puller.at.digest === digest ? puller.at.tag : null;
   const [blob, tagged] = await Promise.all([
-    claimed("blobs", digest),
-    tag === null || !isNotFound ? null : claimed("manifests", tag),
+    headDigest("blobs", digest),
+    tag === null || !isNotFound ? null : headDigest("manifests", tag),
   ]);
-  const error = told(
+  const error = withHints(
     ...(blob === digest ? [blobHint(digest)] : []),
     ...(tagged === null
       ? []
-      : [`the tag ${tag ?? ""} leads to ${escaped(tagged)}`]),
+      : [`the tag ${tag ?? ""} resolves to ${escaped(tagged)}`]),
   );
   if (owner === null) return error;
   // Only a replica that has the owner in its cache knows this.
   const { name, whole } = owner.part;
   return withDetail(
     error,
-    `${digest} is the digest of ${name} in the ${whole} ${owner.digest}: pin that one's`,
+    `${digest} is the digest of ${name} in the ${whole} ${owner.digest}: pin the ${whole}'s digest instead`,
   );
 }
 
@@ -71,5 +72,5 @@ export function refuseModuleAsManifest(
 }
 
 function blobHint(digest: Digest): string {
-  return `${digest} is there as a layer or a config: pin the digest of the manifest that names it`;
+  return `${digest} is a layer or config blob: pin the digest of the manifest that lists it`;
 }

@@ -9,14 +9,14 @@ import type { BlobStore, StoredBlob } from "../../store/blob-store.js";
 import type { FileInLayer } from "./image-files.js";
 import { moduleInLayer } from "../archives/tar-layer.js";
 
-/** Modules that are files in a tar layer. */
+/** Extracts modules from tar layers. */
 export interface PackedModules {
   /**
-   * The file of the module in a layer, which is fetched and unpacked where it must be. Which module
-   * a layer holds is read from the layer itself, once in a process: what a file on disk said about it
-   * could be a lie.
-   * @param maxExpandedBytes as for `moduleInLayer`
-   * @throws NoModuleInLayer; LoaderError, its reason alone
+   * Returns the stored module of a layer, downloading and unpacking the layer if needed. Each
+   * process reads the layer-to-module mapping from the layer itself, because a mapping stored on
+   * disk could be forged.
+   * @param maxExpandedBytes see `moduleInLayer`
+   * @throws NoModuleInLayer; LoaderError, without the module's name in the message
    */
   unpack(
     file: FileInLayer<Digest>,
@@ -24,16 +24,16 @@ export interface PackedModules {
     origin: BlobOrigin,
     scope: RequestScope,
   ): Promise<StoredBlob>;
-  /** The digest and size of the module in a layer that this process unpacked before. */
+  /** The digest and size of the layer's module, if this process has unpacked it. */
   known(
     file: FileInLayer<Digest>,
   ): Pick<StoredBlob, "digest" | "sizeBytes"> | null;
-  /** Whether this process unpacked a module of that digest from a layer. */
+  /** Whether this process has unpacked a module with this digest from the layer. */
   isFileOf(layer: Digest, module: Digest): boolean;
 }
 
 const UNPACK_BUDGET_MS = 600_000;
-const MAX_REMEMBERED = 2_000;
+const MAX_CACHE_ENTRIES = 2_000;
 
 export function createPackedModules(
   store: BlobStore,
@@ -42,7 +42,7 @@ export function createPackedModules(
   maxModuleBytes: number,
   clock: Clock,
 ): PackedModules {
-  const modules = new LRUCache<string, StoredBlob>({ max: MAX_REMEMBERED });
+  const modules = new LRUCache<string, StoredBlob>({ max: MAX_CACHE_ENTRIES });
   const flights = createFlights<StoredBlob>(
     { budgetMs: UNPACK_BUDGET_MS, failureHoldsMs: FAILURE_HOLDS_MS },
     clock,
@@ -61,7 +61,7 @@ export function createPackedModules(
     }
     const packed = await blobs.obtain(file.layer, origin, scope);
     const module = await downloads.run(file.layer, 0, scope, (withinQuota) =>
-      writeTwice(packed, withinQuota, {
+      writeWithRetry(packed, withinQuota, {
         maxModuleBytes,
         maxExpandedBytes,
         path: file.path,
@@ -72,8 +72,8 @@ export function createPackedModules(
     return module;
   }
 
-  /** After a disk that failed in the middle the store writes elsewhere. */
-  async function writeTwice(
+  /** Retries once, because the store switches to its fallback directory after a write failure. */
+  async function writeWithRetry(
     { filePath }: StoredBlob,
     withinQuota: WithinQuota,
     options: Parameters<typeof moduleInLayer>[1],
@@ -93,9 +93,10 @@ export function createPackedModules(
   return {
     async unpack(file, maxExpandedBytes, origin, scope) {
       return await flights.share(
-        // With the bound: who has more of it left may find what another one could not.
+        // The key includes the limit, because a caller with a larger remaining limit may succeed
+        // where another failed.
         `${origin.key} ${maxExpandedBytes} ${keyOf(file)}`,
-        (own) => unpack(file, maxExpandedBytes, origin, own),
+        (sharedScope) => unpack(file, maxExpandedBytes, origin, sharedScope),
         scope,
       );
     },

@@ -2,22 +2,22 @@ import { errorText, escaped, quoted } from "../../../common/errors.js";
 import type { Parsed } from "../../../common/ports.js";
 import type { JsonValue } from "../../../util/json.js";
 
-const MAX_LEVELS = 32;
-/** What takes time to read is how many values there are. Manifests have a few dozen, rarely hundreds. */
-const MAX_MARKS = 10_000;
+const MAX_DEPTH = 32;
+/** Parse time depends on the number of values. Real manifests have a few dozen, rarely hundreds. */
+const MAX_DELIMITERS = 10_000;
 
 /**
- * Reads UTF-8 JSON of at most 32 levels and some thousand values, without a byte order mark. An
- * object that has a name twice is refused wherever it is: two readers of the same bytes would see
- * different artifacts.
+ * Parses UTF-8 JSON without a byte order mark, limited to 32 nesting levels and a few thousand
+ * values. Refuses duplicate keys at any level, because two parsers could then see different
+ * artifacts in the same bytes.
  */
 export function parseStrictJson(
   bytes: Uint8Array,
 ): Parsed<JsonValue> & { readonly detail?: string } {
-  if (hasTooManyMarks(bytes))
+  if (hasTooManyDelimiters(bytes))
     return {
       kind: "error",
-      message: `it has more than ${MAX_MARKS} brackets, colons and commas`,
+      message: `it has more than ${MAX_DELIMITERS} brackets, colons and commas`,
     };
   let text: string;
   try {
@@ -29,7 +29,7 @@ export function parseStrictJson(
   }
   let value: JsonValue;
   try {
-    // Deep nesting costs it no stack.
+    // JSON.parse is not recursive, so deep nesting cannot overflow the stack.
     value = JSON.parse(text) as JsonValue;
   } catch (thrown) {
     // The parser quotes the text, which may be an error page with a request ID.
@@ -39,20 +39,20 @@ export function parseStrictJson(
       detail: escaped(errorText(thrown)),
     };
   }
-  const message = hazardIn(text);
+  const message = findViolation(text);
   return message === null ? { kind: "ok", value } : { kind: "error", message };
 }
 
-/** Of the characters that stand before or after a value, outside of strings. */
-function hasTooManyMarks(bytes: Uint8Array): boolean {
-  let marks = 0;
+/** Counts brackets, colons and commas outside strings. */
+function hasTooManyDelimiters(bytes: Uint8Array): boolean {
+  let delimiters = 0;
   let isInString = false;
   for (let at = 0; at < bytes.length; at++) {
     const byte = bytes[at] ?? 0;
     if (byte === QUOTE) isInString = !isInString;
     else if (isInString && byte === BACKSLASH) at += 1;
-    else if (!isInString && isMark(byte)) marks += 1;
-    if (marks > MAX_MARKS) return true;
+    else if (!isInString && isDelimiter(byte)) delimiters += 1;
+    if (delimiters > MAX_DELIMITERS) return true;
   }
   return false;
 }
@@ -61,31 +61,33 @@ const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const COMMA = 0x2c;
 const COLON = 0x3a;
-/** Curly ones differ in this bit. */
+/** Curly and square brackets differ only in this bit. */
 const CURLY = 0x20;
 const OPENING = 0x5b;
 const CLOSING = 0x5d;
 
-function isMark(byte: number): boolean {
+function isDelimiter(byte: number): boolean {
   const square = byte & ~CURLY;
   return (
     byte === COMMA || byte === COLON || square === OPENING || square === CLOSING
   );
 }
 
-/** Strings and the characters that give JSON its structure. */
+/** Matches strings and JSON's structural characters. */
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]:]/gsu;
 
-/** `text` is known to be JSON, so its tokens are enough. */
-function hazardIn(text: string): string | null {
-  /** Of every open object or list, the names it has so far. */
+/**
+ * Checks nesting depth and duplicate keys. `text` is valid JSON, so scanning its tokens is enough.
+ */
+function findViolation(text: string): string | null {
+  /** The keys seen so far in each open object or array. */
   const open: Set<string>[] = [];
   let lastString = "";
   for (const [token] of text.matchAll(TOKEN)) {
     if (token === "{" || token === "[") {
       open.push(new Set());
-      if (open.length > MAX_LEVELS)
-        return `it has more than ${MAX_LEVELS} levels`;
+      if (open.length > MAX_DEPTH)
+        return `it has more than ${MAX_DEPTH} levels`;
     } else if (token === "}" || token === "]") {
       open.pop();
     } else if (token === ":") {

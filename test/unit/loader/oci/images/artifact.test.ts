@@ -29,7 +29,7 @@ const ANNOTATIONS = [
 ] as const;
 
 describe("loader/oci/images/artifact", () => {
-  it("writes a core module's artifact", () => {
+  it("builds the artifact for a core module", () => {
     const artifact = build({ module: CORE });
 
     const config = `{"created":"2023-11-14T22:13:20.000Z","architecture":"wasm","os":"wasip1","layerDigests":["${MODULE_DIGEST}"]}`;
@@ -46,7 +46,7 @@ describe("loader/oci/images/artifact", () => {
     ]);
   });
 
-  it("writes what a component imports and exports, as the layout demands", () => {
+  it("records a component's imports and exports, as the layout requires", () => {
     const artifact = build({ module: COMPONENT });
 
     expect(text(artifact.config.bytes)).toBe(
@@ -55,7 +55,7 @@ describe("loader/oci/images/artifact", () => {
     );
   });
 
-  it("puts the module's manifest into a layer after the module", () => {
+  it("adds the module manifest as a layer after the module", () => {
     const artifact = build({ module: CORE, manifestJson: MANIFEST_JSON });
 
     const digest = sha256(MANIFEST_JSON);
@@ -78,7 +78,7 @@ describe("loader/oci/images/artifact", () => {
     });
   });
 
-  it("sorts annotations and escapes what is in them", () => {
+  it("sorts and escapes annotations", () => {
     const artifact = build({ module: CORE, annotations: ANNOTATIONS });
 
     expect(text(artifact.manifestBytes)).toMatch(
@@ -86,7 +86,7 @@ describe("loader/oci/images/artifact", () => {
     );
   });
 
-  it("writes what the loader reads", () => {
+  it("builds an artifact that the loader can read", () => {
     const artifact = build({
       module: CORE,
       manifestJson: MANIFEST_JSON,
@@ -115,7 +115,7 @@ describe("loader/oci/images/artifact", () => {
     });
   });
 
-  // What these artifacts are pinned to: another digest breaks whoever builds the same module again.
+  // Users pin these digests. A change would break reproducible builds of the same module.
   it.each([
     {
       name: "a bare core module",
@@ -123,7 +123,7 @@ describe("loader/oci/images/artifact", () => {
       want: "sha256:2b18d77a79f285d97418301fb2190a2f7a044027bd03edada5cbdda8ca6e86f0",
     },
     {
-      name: "everything",
+      name: "a component with a module manifest and annotations",
       options: {
         module: COMPONENT,
         manifestJson: MANIFEST_JSON,
@@ -132,7 +132,7 @@ describe("loader/oci/images/artifact", () => {
       want: "sha256:989c002e71a07f2216a9ae26c88d812937ca45c46fa31866f41220d9341bb046",
     },
     {
-      name: "everything, with annotations the other way round",
+      name: "a component with annotations in reverse order",
       options: {
         module: COMPONENT,
         manifestJson: MANIFEST_JSON,
@@ -140,7 +140,7 @@ describe("loader/oci/images/artifact", () => {
       },
       want: "sha256:989c002e71a07f2216a9ae26c88d812937ca45c46fa31866f41220d9341bb046",
     },
-  ])("gives $name the digest it always had", ({ options, want }) => {
+  ])("produces a stable digest for $name", ({ options, want }) => {
     expect(build(options).imageDigest).toBe(want);
   });
 });

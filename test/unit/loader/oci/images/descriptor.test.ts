@@ -5,7 +5,7 @@ const DIGEST = `sha256:${"a".repeat(64)}`;
 const GOOD = { mediaType: "application/wasm", digest: DIGEST, size: 5 };
 
 describe("loader/oci/images/descriptor", () => {
-  it("reads what counts, and nothing that leads elsewhere", () => {
+  it("parses a descriptor and ignores urls, data and platform", () => {
     const descriptor = readDescriptor(
       {
         ...GOOD,

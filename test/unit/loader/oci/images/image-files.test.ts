@@ -29,26 +29,26 @@ beforeEach(async () => {
 });
 afterEach(() => rig.close());
 
-describe("loader/oci/images/image-files: an image made from a Dockerfile", () => {
+describe("loader/oci/images/image-files: an image built from a Dockerfile", () => {
   it.each([
     { name: "COPY LICENSE /, COPY fn.wasm /", layers: [[LICENSE], [FN]] },
     { name: "COPY fn.wasm /, COPY LICENSE /", layers: [[FN], [LICENSE]] },
-    { name: "COPY twice", layers: [[OLD], [FN], []] },
+    { name: "fn.wasm copied twice", layers: [[OLD], [FN], []] },
     {
       name: "WORKDIR /app, COPY fn.wasm .",
       layers: [[FOLDER], [{ ...FN, name: "app/fn.wasm" }]],
     },
     {
-      name: "one in the root and one in a folder",
+      name: "fn.wasm in both the root and a subdirectory",
       layers: [[FN], [{ ...OLD, name: "app/fn.wasm" }]],
     },
-  ])("has its module: $name", async ({ layers }) => {
+  ])("finds the module: $name", async ({ layers }) => {
     const source = image(layers);
 
     expect((await pull(rig.loader(), source)).bytes).toEqual(WASM);
   });
 
-  it("is looked through once", async () => {
+  it("downloads its layers only once, even across a restart", async () => {
     const source = image([[LICENSE], [FN], [FOLDER]]);
     const loading = rig.loader();
     await pull(loading, source);
@@ -65,17 +65,17 @@ describe("loader/oci/images/image-files: an image made from a Dockerfile", () =>
 
   it.each([
     {
-      name: "none of that name",
+      name: "no file named fn.wasm",
       layers: [[LICENSE], [{ ...FN, name: "greeter.wasm" }]],
       want: 'none of the 2 layers has a module: expected a regular file fn.wasm or ./fn.wasm or /fn.wasm, got "greeter.wasm", "LICENSE"',
     },
     {
-      name: "one that a later layer removes",
+      name: "a module that a later layer deletes",
       layers: [[FN], [{ name: ".wh.fn.wasm" }]],
       want: 'got ".wh.fn.wasm"',
     },
     {
-      name: "two in folders",
+      name: "two modules in subdirectories",
       layers: [[{ ...FN, name: "a/fn.wasm" }], [{ ...FN, name: "b/fn.wasm" }]],
       want: 'got "b/fn.wasm", "a/fn.wasm"',
     },
@@ -86,7 +86,7 @@ describe("loader/oci/images/image-files: an image made from a Dockerfile", () =>
     expect(error.message).toContain(want);
   });
 
-  it("has another digest than its module, and who mixes them up hears so", async () => {
+  it("explains the error when the module's digest is pinned instead of the image's", async () => {
     const ref = `${registry.authority}/a/b`;
     const source = image([[LICENSE], [FN]], "v1");
     const loading = rig.loader();
@@ -95,16 +95,16 @@ describe("loader/oci/images/image-files: an image made from a Dockerfile", () =>
       textWithDetail(await failureOf(pull(loading, wrong)));
 
     expect(await messageOf(pinned(ref, digest))).toMatch(
-      `; ${digest} is the digest of the module's file in the manifest ${manifestDigest}: pin that one's`,
+      `; ${digest} is the digest of the module's file in the manifest ${manifestDigest}`,
     );
     expect(
       await messageOf(tagged(`${ref}:v1`, { expectedDigest: digest })),
     ).toMatch(
-      `leads to ${manifestDigest}, module.oci.expectedDigest is ${digest} (that is the digest of the module's file in that manifest: expected the manifest's own`,
+      `resolves to ${manifestDigest}, module.oci.expectedDigest is ${digest} (that is the digest of the module's file`,
     );
   });
 
-  it("is looked into no further than one layer would be", async () => {
+  it("applies the decompression limit to all layers together", async () => {
     const large = { name: "large", data: Buffer.alloc(300_000) };
     const loading = rig.loader({ maxModuleBytes: 65_536 });
 

@@ -63,90 +63,100 @@ describe("loader/oci/images/image-manifest", () => {
   });
 
   it.each([
-    { name: "its own type", document: MANIFEST, contentType: null, want: OCI },
     {
-      name: "its own type, not another one",
+      name: "the mediaType field",
+      document: MANIFEST,
+      contentType: null,
+      want: OCI,
+    },
+    {
+      name: "the mediaType field despite another Content-Type",
       document: MANIFEST,
       contentType: DOCKER,
       want: OCI,
     },
     {
-      name: "its own type, not an index's",
+      name: "the mediaType field despite an index Content-Type",
       document: MANIFEST,
       contentType: OCI_INDEX,
       want: OCI,
     },
     {
-      name: "Docker's type",
+      name: "a Docker mediaType field",
       document: { ...MANIFEST, mediaType: DOCKER },
       contentType: OCI,
       want: DOCKER,
     },
     {
-      name: "the answer's type",
+      name: "Content-Type when mediaType is absent",
       document: UNTYPED,
       contentType: DOCKER,
       want: DOCKER,
     },
     {
-      name: "the answer's type with a parameter",
+      name: "Content-Type with a parameter",
       document: UNTYPED,
       contentType: `${DOCKER.toUpperCase()} ; charset=utf-8`,
       want: DOCKER,
     },
     {
-      name: "no type, as of a static file",
+      name: "the OCI default for a static file's Content-Type",
       document: UNTYPED,
       contentType: "application/octet-stream",
       want: OCI,
     },
-    { name: "no type at all", document: UNTYPED, contentType: null, want: OCI },
     {
-      name: "a type of null",
+      name: "the OCI default when neither is set",
+      document: UNTYPED,
+      contentType: null,
+      want: OCI,
+    },
+    {
+      name: "the OCI default when mediaType is null",
       document: { ...MANIFEST, mediaType: null, artifactType: null },
       contentType: null,
       want: OCI,
     },
-  ])("goes by $name", ({ document, contentType, want }) => {
+  ])("takes the media type from $name", ({ document, contentType, want }) => {
     const manifest = read(document, contentType);
 
     expect(manifest).toMatchObject({ mediaType: want, artifactType: null });
   });
 
-  describe("refuses an index by name", () => {
+  describe("refuses an index", () => {
     it.each([
       {
-        name: "by its own type",
+        name: "identified by its mediaType field",
         document: INDEX,
         contentType: OCI,
         want: `the reference resolves to an image index (${OCI_INDEX}), ${PIN}: ${CHILD}`,
       },
       {
-        name: "of Docker's",
+        name: "in Docker's manifest list format",
         document: { ...INDEX, mediaType: DOCKER_LIST },
         contentType: null,
         want: `the reference resolves to an image index (${DOCKER_LIST}), ${PIN}: ${CHILD}`,
       },
       {
-        name: "by the answer's type",
+        name: "identified by Content-Type",
         document: { schemaVersion: 2 },
         contentType: DOCKER_LIST,
         want: `the reference resolves to an image index (${DOCKER_LIST}), ${PIN}`,
       },
       {
-        name: "by its list of manifests",
+        name: "identified by its manifests field",
         document: { schemaVersion: 2, manifests: INDEX.manifests },
         contentType: null,
         want: `the reference resolves to an image index (${OCI_INDEX}), ${PIN}: ${CHILD}`,
       },
       {
-        name: "by its type, though it has layers",
+        name: "identified by mediaType even though it has layers",
         document: { ...MANIFEST, mediaType: OCI_INDEX },
         contentType: OCI,
         want: `the reference resolves to an image index (${OCI_INDEX}), ${PIN}`,
       },
       {
-        name: "with many children, some of them odd",
+        name: "with many children, some malformed",
         document: {
           ...INDEX,
           manifests: [
@@ -166,7 +176,7 @@ describe("loader/oci/images/image-manifest", () => {
         want: String.raw`${PIN}: ${digest("1")} (a\u000a/b/c), ${digest("2")}, ${digest("3")}, 2 more`,
       },
       {
-        name: "with a platform without end",
+        name: "with an oversized platform, which is truncated",
         document: {
           ...INDEX,
           manifests: [
@@ -181,12 +191,12 @@ describe("loader/oci/images/image-manifest", () => {
     });
 
     it.each([{ document: MANIFEST }, { document: UNTYPED }])(
-      "and what could be taken for one",
+      "or an ambiguous document with both layers and manifests",
       ({ document }) => {
         const both = { ...document, manifests: [] };
 
         expect(refusal(json(both), OCI)).toBe(
-          "expected an image manifest, got one with a list of manifests in it, as an index has",
+          'expected an image manifest, got an ambiguous document with a "manifests" field, as in an index',
         );
       },
     );
@@ -195,42 +205,42 @@ describe("loader/oci/images/image-manifest", () => {
   describe("refuses", () => {
     it.each([
       {
-        name: "nothing",
+        name: "an empty body",
         text: "",
         want: "expected an image manifest, got an empty response",
       },
       {
-        name: "blanks",
+        name: "a body with only whitespace",
         text: " \r\n",
         want: "expected an image manifest, got an empty response",
       },
       {
-        name: "a page",
+        name: "an HTML page",
         text: "\n<!doctype html><p>sign in",
         want: "expected an image manifest, got a page of HTML or XML",
       },
       {
-        name: "no JSON",
+        name: "invalid JSON",
         text: "404 page not found\u202e",
-        want: "the manifest is bad: it is not JSON",
+        want: "the manifest is invalid: it is not JSON",
       },
       {
-        name: "JSON of another kind",
+        name: "a JSON array",
         text: "[]",
         want: "manifest: expected an object, got a list",
       },
       {
-        name: "layers twice",
+        name: "a duplicate layers field",
         text: `{"layers": [], ${JSON.stringify(MANIFEST).slice(1)}`,
-        want: 'the manifest is bad: an object has the field "layers" twice',
+        want: 'the manifest is invalid: an object has the field "layers" twice',
       },
       {
-        name: "a Docker manifest of 2014",
+        name: "a Docker schema 1 manifest",
         text: JSON.stringify({ schemaVersion: 1, fsLayers: [] }),
         want: "expected an image manifest, got a Docker schema 1 manifest, which has no media types",
       },
       {
-        name: "one by its type",
+        name: "a Docker schema 1 media type",
         text: JSON.stringify({
           schemaVersion: 2,
           mediaType:
@@ -239,37 +249,37 @@ describe("loader/oci/images/image-manifest", () => {
         want: "expected an image manifest, got a Docker schema 1 manifest, which has no media types",
       },
       {
-        name: "another type",
+        name: "an unknown media type",
         text: JSON.stringify({ ...MANIFEST, mediaType: "text/x\n" }),
         want: String.raw`expected an image manifest, got the media type "text/x\u000a"`,
       },
       {
-        name: "a type that is no text",
+        name: "a mediaType that is not a string",
         text: JSON.stringify({ ...MANIFEST, mediaType: [OCI] }),
         want: "manifest.mediaType: expected text, got a list",
       },
       {
-        name: "another version",
+        name: "an unknown schemaVersion",
         text: JSON.stringify({ ...MANIFEST, schemaVersion: 3 }),
         want: "manifest.schemaVersion: expected 2, got 3",
       },
       {
-        name: "an answer of an error in JSON",
+        name: "a JSON error response",
         text: JSON.stringify({ errors: [{ code: "DENIED" }] }),
         want: "manifest.schemaVersion: expected 2, got nothing",
       },
       {
-        name: "no config",
+        name: "a manifest without config",
         text: JSON.stringify({ ...MANIFEST, config: undefined }),
         want: "manifest.config: expected an object, got nothing",
       },
       {
-        name: "no layers",
+        name: "a manifest without layers",
         text: JSON.stringify({ ...MANIFEST, layers: null }),
         want: "manifest.layers: expected a list, got nothing",
       },
       {
-        name: "a bad layer",
+        name: "an invalid layer descriptor",
         text: JSON.stringify({ ...MANIFEST, layers: [layer(OCI), 5] }),
         want: "manifest.layers[1]: expected an object, got 5",
       },
@@ -282,7 +292,7 @@ describe("loader/oci/images/image-manifest", () => {
         want: "the manifest has 129 layers, at most 128 are allowed",
       },
       {
-        name: "annotations that are no text",
+        name: "annotations that are not strings",
         text: JSON.stringify({ ...MANIFEST, annotations: { a: 1 } }),
         want: 'manifest.annotations["a"]: expected text, got 1',
       },
@@ -290,14 +300,14 @@ describe("loader/oci/images/image-manifest", () => {
       expect(refusal(Buffer.from(text), OCI)).toMatch(starting(want));
     });
 
-    it("no 128 layers", () => {
+    it("only more than 128 layers, accepting exactly 128", () => {
       const layers = Array.from({ length: 128 }, () => layer("a/b"));
 
       expect(read({ ...MANIFEST, layers }).layers).toHaveLength(128);
     });
   });
 
-  it("never throws but a LoaderError on one short line, whatever the bytes", () => {
+  it("throws only a LoaderError with a short one-line message for arbitrary bytes", () => {
     const member = fc.constantFrom(
       "schemaVersion",
       "mediaType",

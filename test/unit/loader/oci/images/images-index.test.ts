@@ -13,8 +13,8 @@ import { asked, createRig, failureOf, pull } from "../../pulling.js";
 const INDEX = "application/vnd.oci.image.index.v1+json";
 const MANIFEST = "application/vnd.oci.image.manifest.v1+json";
 
-describe("loader/oci/images: an index around an image, as docker build pushes it", () => {
-  it("is loaded by its tag and its digest, and is what is pinned and expected", async () => {
+describe("loader/oci/images: a single-image index, as pushed by docker build", () => {
+  it("loads by tag or digest, and uses the index's digest for pinning and expectedDigest", async () => {
     const world = await openTagWorld();
     const image = world.publish("one").manifestDigest;
     const digest = addIndex(world, [image], "v1");
@@ -29,13 +29,13 @@ describe("loader/oci/images: an index around an image, as docker build pushes it
     );
     expect(textWithDetail(refusal)).toMatch(
       new RegExp(
-        `the tag leads to ${digest}, .* is ${image} \\(that is the digest of a manifest in that index: `,
+        `resolves to ${digest}, .* is ${image} \\(that is the digest of a manifest in that index: `,
         "u",
       ),
     );
   });
 
-  it("needs no network once it was here", async () => {
+  it("loads from the cache without network access", async () => {
     const world = await openTagWorld();
     const digest = addIndex(world, [world.publish("one").manifestDigest]);
     const pinned = `${world.registry.authority}/a/b@${digest}`;
@@ -45,7 +45,7 @@ describe("loader/oci/images: an index around an image, as docker build pushes it
     expect((await world.open().load({}, pinned)).content).toBe("one");
   });
 
-  it("is no pull again while its tag leads to it", async () => {
+  it("needs only a HEAD request while the tag is unchanged", async () => {
     const world = await openTagWorld();
     addIndex(world, [world.publish("one").manifestDigest], "v1");
     const loader = world.open();
@@ -57,7 +57,7 @@ describe("loader/oci/images: an index around an image, as docker build pushes it
     expect(world.requests().slice(before)).toEqual(["HEAD manifests/v1"]);
   });
 
-  it("does not bring an image that its own repository does not deliver", async () => {
+  it("does not give access to a cached image that the index's repository lacks", async () => {
     const world = await openTagWorld();
     const image = world.publish("one").manifestDigest;
     await world.open().load();
@@ -70,7 +70,7 @@ describe("loader/oci/images: an index around an image, as docker build pushes it
     expect(refusal.code).toBe("module-not-found");
   });
 
-  it("is served from the cache when the registry gives no answer about its image", async () => {
+  it("falls back to the tag's earlier image when the index's image is unreachable", async () => {
     const world = await openTagWorld();
     world.publish("one");
     await world.open().load();
@@ -88,7 +88,7 @@ describe("loader/oci/images: an index around an image, as docker build pushes it
     expect(loaded.warning).toContain("HTTP 503");
   });
 
-  it("must have an image in it, and no other index", async () => {
+  it("refuses a nested or empty index", async () => {
     const world = await openTagWorld();
     const inner = addIndex(world, [world.publish("one").manifestDigest]);
 
@@ -103,7 +103,7 @@ describe("loader/oci/images: an index around an image, as docker build pushes it
   });
 });
 
-/** With what BuildKit attests of the images. */
+/** Publishes an index with the images and a BuildKit attestation. */
 function addIndex(
   { registry }: TagWorld,
   images: readonly Digest[],
@@ -135,7 +135,7 @@ function addIndex(
   );
 }
 
-it("loader/oci/images: one GET is enough to refuse an index to all who ask at once", async () => {
+it("loader/oci/images: refuses an invalid index for all concurrent callers with one GET", async () => {
   const rig = createRig();
   onTestFinished(() => rig.close());
   const registry = await rig.registry();

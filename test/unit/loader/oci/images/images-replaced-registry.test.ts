@@ -16,8 +16,8 @@ import {
 import { digestOf } from "../../store/store-content.js";
 
 const RECHECK_MS = 600_000;
-/** Failures are remembered for 5 s. */
-const FORGOTTEN_MS = 5_001;
+/** Just past the 5 s for which failures are cached. */
+const FAILURE_EXPIRY_MS = 5_001;
 const OWNER = { username: "owner", password: "hunter2-right" };
 
 let rig: Rig;
@@ -30,68 +30,68 @@ beforeEach(async () => {
 
 afterEach(() => rig.close());
 
-describe("loader/oci/images: what answers in the stead of a registry", () => {
+describe("loader/oci/images: another server responds in place of the registry", () => {
   const page: Answer = {
     status: 200,
     headers: { "content-type": "text/html" },
     body: "<html>back soon</html>",
   };
-  const answers = [
-    { name: "a page for everything", answerTo: (): Answer => page },
+  const impostors = [
+    { name: "a maintenance page on every path", respondTo: (): Answer => page },
     {
-      name: "a page that is sent on to",
-      answerTo: (path: string): Answer =>
+      name: "a redirect to a login page",
+      respondTo: (path: string): Answer =>
         path === "/login"
           ? page
           : { status: 302, headers: { location: "/login" } },
     },
     {
-      name: "a page with somebody else's digest",
-      answerTo: (): Answer => ({
+      name: "a page with an unrelated digest header",
+      respondTo: (): Answer => ({
         ...page,
         headers: { "docker-content-digest": digestOf("another") },
       }),
     },
   ];
 
-  it.each(answers)(
-    "$name renews no proof, and gives nobody a private module",
-    async ({ answerTo }) => {
+  it.each(impostors)(
+    "$name neither renews access nor exposes a private module",
+    async ({ respondTo }) => {
       const { source, owner } = privateModule();
       const loading = rig.loader();
       await pull(loading, { ...source, credentials: "regcred" }, owner);
       let isReplaced = true;
-      registry.intercept(({ path }) => (isReplaced ? answerTo(path) : "pass"));
+      registry.intercept(({ path }) => (isReplaced ? respondTo(path) : "pass"));
       loading.advance(RECHECK_MS);
       const before = asked(registry).length;
 
-      const ofOwner = await failureOf(
+      const ownerError = await failureOf(
         pull(loading, { ...source, credentials: "regcred" }, owner),
       );
-      const ofStranger = await failureOf(pull(loading, source));
+      const anonymousError = await failureOf(pull(loading, source));
 
-      expect(ofOwner.code).toBe("digest-mismatch");
-      expect(ofStranger.code).toBe("digest-mismatch");
+      expect(ownerError.code).toBe("digest-mismatch");
+      expect(anonymousError.code).toBe("digest-mismatch");
       expect(asked(registry).slice(before, before + 2)).toEqual([
         "HEAD manifests",
         "GET manifests",
       ]);
       isReplaced = false;
-      loading.advance(FORGOTTEN_MS);
+      loading.advance(FAILURE_EXPIRY_MS);
       expect((await failureOf(pull(loading, source))).code).toBe(
         "registry-auth-failed",
       );
       await loading.loader.close();
       registry.intercept(() => SILENCE);
       const restarted = rig.loader();
-      restarted.advance(RECHECK_MS + FORGOTTEN_MS);
+      restarted.advance(RECHECK_MS + FAILURE_EXPIRY_MS);
       expect((await failureOf(pull(restarted, source))).code).toBe(
         "access-unproven",
       );
     },
   );
 
-  it("who says with a HEAD that it is there, and asks for no credential, shows that to one puller only", async () => {
+  it("a successful anonymous HEAD renews access only for the puller that sent it", async () => {
     const { source, owner } = privateModule();
     const own = { ...source, credentials: "regcred" };
     const first = rig.loader();
@@ -105,7 +105,7 @@ describe("loader/oci/images: what answers in the stead of a registry", () => {
           }
         : "pass",
     );
-    // It does not know yet that the registry wants a credential.
+    // The new loader has no cached grant, so its first request is anonymous.
     const loading = rig.loader();
     loading.advance(RECHECK_MS);
 
@@ -126,17 +126,17 @@ describe("loader/oci/images: what answers in the stead of a registry", () => {
     );
   });
 
-  it.each(answers)(
-    "$name does not show that a stranger's repository holds a private layer",
-    async ({ answerTo }) => {
+  it.each(impostors)(
+    "$name does not prove that an attacker's repository has a private layer",
+    async ({ respondTo }) => {
       const { source, owner } = privateModule("a/private");
       const loading = rig.loader();
       await pull(loading, { ...source, credentials: "regcred" }, owner);
-      // Its manifest names the private layer, which it does not hold.
+      // The attacker's manifest lists the private layer, but the repository does not have it.
       const forged = registry.addModule("evil/x", { wasm: WASM });
       let isReplaced = false;
       registry.intercept(({ path }) => {
-        if (isReplaced) return answerTo(path);
+        if (isReplaced) return respondTo(path);
         return path.startsWith("/v2/evil/x/blobs/") ? { status: 404 } : "pass";
       });
       const evil = pinned(
@@ -146,27 +146,30 @@ describe("loader/oci/images: what answers in the stead of a registry", () => {
       expect((await failureOf(pull(loading, evil))).code).toBe(
         "module-not-found",
       );
-      loading.advance(FORGOTTEN_MS);
+      loading.advance(FAILURE_EXPIRY_MS);
       isReplaced = true;
 
       expect(await outcomeOf(pull(loading, evil))).toBe("refused");
 
       isReplaced = false;
-      loading.advance(FORGOTTEN_MS);
+      loading.advance(FAILURE_EXPIRY_MS);
       expect(await outcomeOf(pull(loading, evil))).toBe("refused");
       await loading.loader.close();
       const restarted = rig.loader();
-      restarted.advance(2 * FORGOTTEN_MS);
+      restarted.advance(2 * FAILURE_EXPIRY_MS);
       expect(await outcomeOf(pull(restarted, evil))).toBe("refused");
     },
   );
 
-  /** Only the owner may have what is in its repository; others are open to all. */
+  /**
+   * Publishes a module in a repository that only the owner may read. Other repositories are public.
+   */
   function privateModule(repository = "a/b") {
     const { manifestDigest } = registry.addModule(repository, { wasm: WASM });
-    const wanted = `Basic ${auth(OWNER.username, OWNER.password)}`;
+    const ownerAuthorization = `Basic ${auth(OWNER.username, OWNER.password)}`;
     registry.intercept(({ path, headers }) =>
-      path.startsWith(`/v2/${repository}/`) && headers.authorization !== wanted
+      path.startsWith(`/v2/${repository}/`) &&
+      headers.authorization !== ownerAuthorization
         ? { status: 401, headers: { "www-authenticate": 'Basic realm="r"' } }
         : "pass",
     );
@@ -179,9 +182,9 @@ describe("loader/oci/images: what answers in the stead of a registry", () => {
 
 async function outcomeOf(
   pulling: Promise<unknown>,
-): Promise<"given" | "refused"> {
+): Promise<"pulled" | "refused"> {
   return await pulling.then(
-    () => "given" as const,
+    () => "pulled" as const,
     () => "refused" as const,
   );
 }

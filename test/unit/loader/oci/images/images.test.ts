@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { createProofs } from "../../../../../src/loader/cache/access-checks.js";
 import {
   createImages,
-  type FreshManifest,
+  type FetchedManifest,
 } from "../../../../../src/loader/oci/images/images.js";
 import type {
   Puller,
@@ -40,10 +40,10 @@ describe("loader/oci/images/images", () => {
       form: "tar",
     },
   ])(
-    "keeps of a manifest digests and sizes only, not its annotations: $name",
+    "caches only a manifest's digests and sizes, not its annotations: $name module",
     async ({ type, form }) => {
       const cacheDir = makeDir();
-      const manifest = fresh(annotated(type));
+      const manifest = fetched(annotated(type));
       const image = {
         digest: manifest.digest,
         inIndex: null,
@@ -54,11 +54,11 @@ describe("loader/oci/images/images", () => {
       };
       const first = open(cacheDir);
 
-      expect(await first.keep(manifest, PULLER, openScope())).toStrictEqual(
+      expect(await first.add(manifest, PULLER, openScope())).toStrictEqual(
         image,
       );
       expect(await first.cached(manifest.digest, PULLER)).toStrictEqual(image);
-      // As it is read from the disk.
+      // A second instance reads the manifest from disk.
       const second = open(cacheDir);
       expect(await second.cached(manifest.digest, PULLER)).toStrictEqual(image);
       expect(
@@ -67,29 +67,29 @@ describe("loader/oci/images/images", () => {
     },
   );
 
-  it("reads a manifest once that cannot be read, however many ask", async () => {
+  it("parses an invalid manifest only once for all callers", async () => {
     const images = open(makeDir());
-    const manifest = fresh("{}");
-    const read = () => refusalOf(images.keep(manifest, PULLER, openScope()));
+    const manifest = fetched("{}");
+    const read = () => refusalOf(images.add(manifest, PULLER, openScope()));
 
     const refusals = await Promise.all([read(), read()]);
     refusals.push(await read());
 
-    // Each reading would make one of its own.
+    // Parsing again would create a new error object.
     expect(refusals[0]).toMatchObject({ code: "artifact-invalid" });
     for (const refusal of refusals) expect(refusal).toBe(refusals[0]);
   });
 
-  it("reads one again that is said to be something else, for that may be right", async () => {
+  it("parses an invalid manifest again when its Content-Type changes", async () => {
     const images = open(makeDir());
     const { mediaType, ...untyped } = JSON.parse(
       annotated("application/wasm"),
     ) as {
       mediaType: string;
     };
-    const manifest = fresh(JSON.stringify(untyped));
+    const manifest = fetched(JSON.stringify(untyped));
     const as = (contentType: string) =>
-      images.keep({ ...manifest, contentType }, PULLER, openScope());
+      images.add({ ...manifest, contentType }, PULLER, openScope());
 
     const refusal = await refusalOf(
       as("application/vnd.oci.image.index.v1+json"),
@@ -99,12 +99,12 @@ describe("loader/oci/images/images", () => {
     expect(await as(mediaType)).toMatchObject({ modules: [MODULE] });
   });
 
-  it("remembers of a manifest that cannot be read nothing that is large", async () => {
+  it("does not retain a large Content-Type header when caching a parse error", async () => {
     const images = open(makeDir());
     const refuse = (i: number) =>
       refusalOf(
-        images.keep(
-          { ...fresh(`{"a":${i}}`), contentType: `${i}`.padEnd(60_000, "x") },
+        images.add(
+          { ...fetched(`{"a":${i}}`), contentType: `${i}`.padEnd(60_000, "x") },
           PULLER,
           openScope(),
         ),
@@ -118,13 +118,13 @@ describe("loader/oci/images/images", () => {
     expect(await refuse(400)).toBe(await refuse(400));
   });
 
-  it("does not tell one who was sent on what it knows to be wrong with a manifest", async () => {
+  it("hides a cached parse error from a caller that was redirected", async () => {
     const images = open(makeDir());
-    const manifest = fresh('{"crown":"hunter2","crown":"hunter2"}');
-    await refusalOf(images.keep(manifest, PULLER, openScope()));
+    const manifest = fetched('{"crown":"hunter2","crown":"hunter2"}');
+    await refusalOf(images.add(manifest, PULLER, openScope()));
 
     const refusal = await refusalOf(
-      images.keep({ ...manifest, sentOnTo: "in.test" }, PULLER, openScope()),
+      images.add({ ...manifest, redirectedTo: "in.test" }, PULLER, openScope()),
     );
 
     expect(refusal).toMatchObject({
@@ -140,7 +140,7 @@ function open(cacheDir: string) {
   const clock = handClock();
   const { logger } = recordingLogger();
   return createImages({
-    registry: nobody,
+    registry: unusedRegistry,
     proofs: createProofs(
       createAccessStore(cacheDir, clock, logger),
       600_000,
@@ -154,8 +154,13 @@ function open(cacheDir: string) {
   });
 }
 
-const asked = () => Promise.reject(new Error("nobody is to be asked"));
-const nobody: Registry = { manifest: asked, check: asked, blob: asked };
+const unexpectedRequest = () =>
+  Promise.reject(new Error("unexpected registry request"));
+const unusedRegistry: Registry = {
+  manifest: unexpectedRequest,
+  check: unexpectedRequest,
+  blob: unexpectedRequest,
+};
 
 function annotated(moduleType: string): string {
   const annotations = { "a.test/text": "long ".repeat(1_000) };
@@ -176,26 +181,26 @@ function annotated(moduleType: string): string {
   });
 }
 
-/** As a registry delivered it to anybody. */
-function fresh(text: string): FreshManifest {
+/** A manifest as fetched anonymously. */
+function fetched(text: string): FetchedManifest {
   return {
     bytes: Buffer.from(text),
     digest: digestOf(text),
     contentType: OCI_MANIFEST,
     claimedDigest: null,
     usedCredential: false,
-    sentOnTo: null,
+    redirectedTo: null,
   };
 }
 
-async function refusalOf(keeping: Promise<unknown>): Promise<unknown> {
-  return await keeping.then(
+async function refusalOf(adding: Promise<unknown>): Promise<unknown> {
+  return await adding.then(
     () => null,
     (thrown: unknown) => thrown,
   );
 }
 
-/** Of the heap, by what is really in use. */
+/** Heap usage after garbage collection. */
 function usedBytes(): number {
   setFlagsFromString("--expose-gc");
   (runInNewContext("gc") as () => void)();

@@ -18,26 +18,29 @@ beforeEach(async () => {
 
 afterEach(() => rig.close());
 
-describe("loader/oci/images/layer-access: a manifest that gives a layer the wrong size", () => {
+describe("loader/oci/images/layer-access: a forged manifest with a wrong layer size", () => {
   const MANIFEST = '{"a":1}';
 
   it.each([
-    { what: "a module", tarBytes: null, spoiled: "module" },
+    { name: "a module", tarBytes: null, forgedLayer: "module" },
     {
-      what: "a packed module",
+      name: "a packed module",
       tarBytes: tar({ name: "fn.wasm", data: WASM }),
-      spoiled: "module",
+      forgedLayer: "module",
     },
-    { what: "a module's manifest", tarBytes: null, spoiled: "manifest" },
+    { name: "a module manifest", tarBytes: null, forgedLayer: "manifest" },
   ] as const)(
-    "does not make the pull of $what fail that has the right one",
-    async ({ tarBytes, spoiled }) => {
+    "does not break the pull of $name through the correct manifest",
+    async ({ tarBytes, forgedLayer }) => {
       const victim = registry.addModule("a/b", {
         wasm: WASM,
         manifest: MANIFEST,
         ...(tarBytes !== null && { tar: tarBytes }),
       });
-      const forged = registry.addManifest("a/b", spoil(victim.manifestDigest));
+      const forged = registry.addManifest(
+        "a/b",
+        withWrongSize(victim.manifestDigest),
+      );
       const at = `${registry.authority}/a/b`;
       const loading = rig.loader();
 
@@ -50,11 +53,11 @@ describe("loader/oci/images/layer-access: a manifest that gives a layer the wron
       expect(failure.code).toBe("answer-too-large");
       expect({ bytes, manifest }).toEqual({ bytes: WASM, manifest: MANIFEST });
 
-      function spoil(digest: Digest) {
+      function withWrongSize(digest: Digest) {
         const image = JSON.parse(imageBytes(digest)) as {
           layers: { size: number }[];
         };
-        const at = spoiled === "module" ? 0 : 1;
+        const at = forgedLayer === "module" ? 0 : 1;
         const layers = image.layers.map((layer, i) =>
           i === at ? { ...layer, size: 1 } : layer,
         );

@@ -60,7 +60,7 @@ describe("loader/oci/images/layer", () => {
       manifest: 1,
     })),
   ])(
-    "takes $module as $form of $types",
+    "selects layer $module as $form from $types",
     ({ types, module, form, manifest }) => {
       const layers = types.map(descriptor);
 
@@ -79,7 +79,7 @@ describe("loader/oci/images/layer", () => {
     { config: "application/vnd.wasm.config.v0+json" },
     { config: "application/vnd.wasm.config.v1+json" },
     { config: "application/vnd.docker.container.image.v1+json" },
-  ])("does not mind a config of type $config", ({ config }) => {
+  ])("ignores a config of type $config", ({ config }) => {
     const layers = [descriptor(WASM, 0)];
 
     const chosen = chooseLayers({
@@ -90,7 +90,7 @@ describe("loader/oci/images/layer", () => {
     expect(chosen.modules).toEqual(layers);
   });
 
-  it("looks for the module in all layers of an image, the uppermost first", () => {
+  it("returns all tar layers of an image, topmost first", () => {
     const layers = [TAR, MANIFEST, `${TAR}+gzip`, EMPTY, DOCKER_TAR];
 
     const { modules, form } = chooseLayers(manifestOf(layers.map(descriptor)));
@@ -106,22 +106,22 @@ describe("loader/oci/images/layer", () => {
       want: `the artifact has 2 layers whose type is that of a module, expected one: ${digest(0)} and ${digest(2)}`,
     },
     {
-      name: "two manifests",
+      name: "two module manifests",
       types: [MANIFEST, WASM, MANIFEST],
       want: `the artifact has 2 layers of type ${MANIFEST}, expected one: ${digest(0)} and ${digest(2)}`,
     },
     {
-      name: "two manifests for guestfn",
+      name: "two guestfn module manifests",
       types: [WASM, GUESTFN, GUESTFN],
       want: `the artifact has 2 layers of type ${GUESTFN}, expected one: ${digest(1)} and ${digest(2)}`,
     },
     {
-      name: "two layers that could be it",
+      name: "two layers of unknown type",
       types: [OCTETS, "text/plain"],
       want: `no layer is a module: got "${OCTETS}", "text/plain", expected a layer of type application/wasm, application/vnd.wasm.content.layer.v1+wasm, application/vnd.module.wasm.content.layer.v1+wasm, or as the only layers ${TAR}, ${TAR}+gzip, ${TAR}+zstd, ${DOCKER_TAR}, ${DOCKER_TAR}.gzip, ${DOCKER_TAR}.zstd`,
     },
     {
-      name: "a layer beside those of an image",
+      name: "an unknown layer next to tar layers",
       types: [TAR, OCTETS],
       want: `no layer is a module: got "${TAR}", "${OCTETS}", expected`,
     },
@@ -131,17 +131,17 @@ describe("loader/oci/images/layer", () => {
       want: "no layer is a module: got no layers, expected a layer of type",
     },
     {
-      name: "a manifest alone",
+      name: "an artifact with only a module manifest",
       types: [MANIFEST],
       want: `no layer is a module: got "${MANIFEST}", expected`,
     },
     {
-      name: "an artifact that is empty",
+      name: "an artifact with only the empty placeholder",
       types: [EMPTY],
       want: `no layer is a module: got "${EMPTY}", expected`,
     },
     {
-      name: "types that would forge a line, and many of them",
+      name: "many unknown types, escaping and truncating the list",
       types: ["a\nb", ...Array.from({ length: 8 }, () => "c")],
       want: String.raw`got "a\u000ab", "c", "c", "c", "c", "c", "c", "c", 1 more, expected`,
     },
@@ -173,7 +173,7 @@ describe("loader/oci/images/layer", () => {
     );
   });
 
-  it("refuses a manifest above 64 KiB", () => {
+  it("refuses a module manifest above 64 KiB", () => {
     const withManifest = (sizeBytes: number) =>
       manifestOf([
         descriptor(WASM, 0),

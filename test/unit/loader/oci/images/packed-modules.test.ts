@@ -17,8 +17,8 @@ beforeEach(async () => {
 
 afterEach(() => rig.close());
 
-describe("loader/oci/images/packed-modules: a module that was unpacked", () => {
-  it("is unpacked anew when its file was changed, without a question", async () => {
+describe("loader/oci/images/packed-modules", () => {
+  it("unpacks a module again from the cached layer after its file is modified", async () => {
     const digest = addImageOf(packed(WASM), registry);
     const source = pinned(`${registry.authority}/a/b`, digest);
     const loading = rig.loader();

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { partsDigest } from "../../../../../src/loader/oci/images/parts-digest.js";
 
 describe("loader/oci/images/parts-digest", () => {
-  it("makes a key that is the same for the same parts only, and tells none", () => {
+  it("returns an opaque key that depends on the parts, their boundaries and their order", () => {
     const key = partsDigest(["ghcr.io", "planted"]);
 
     expect(partsDigest(["ghcr.io", "planted"])).toBe(key);
@@ -16,7 +16,7 @@ describe("loader/oci/images/parts-digest", () => {
     expect(key).not.toMatch(/ghcr|planted/u);
   });
 
-  it("takes bytes for the text they are", () => {
+  it("hashes a string and its UTF-8 bytes identically", () => {
     expect(partsDigest([Buffer.from("ä")])).toBe(partsDigest(["ä"]));
   });
 });

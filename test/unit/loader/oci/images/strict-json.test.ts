@@ -51,8 +51,11 @@ describe("loader/oci/images/strict-json", () => {
   });
 
   it.each([
-    { name: "lists", text: (count: number) => marks("[", "]", count) },
-    { name: "objects", text: (count: number) => `[${marks("{", "}", count)}]` },
+    { name: "lists", text: (count: number) => delimiters("[", "]", count) },
+    {
+      name: "objects",
+      text: (count: number) => `[${delimiters("{", "}", count)}]`,
+    },
     {
       name: "numbers",
       text: (count: number) => `[${"0,".repeat(count - 2)}0]`,
@@ -62,7 +65,7 @@ describe("loader/oci/images/strict-json", () => {
       text: (count: number) =>
         `{${Array.from({ length: (count - 2) / 2 }, (_, i) => `"${i}":0`).join()}}`,
     },
-  ])("refuses more $name than it can read in no time", ({ text }) => {
+  ])("refuses a document with too many $name", ({ text }) => {
     const json = (count: number) => Buffer.from(text(count));
 
     expect(parseStrictJson(json(8_000)).kind).toBe("ok");
@@ -72,26 +75,26 @@ describe("loader/oci/images/strict-json", () => {
     });
   });
 
-  it("counts none that are in strings", () => {
+  it("does not count delimiters inside strings", () => {
     const text = JSON.stringify({ a: '[{:,}]"\\'.repeat(3_000) });
 
     expect(parseStrictJson(Buffer.from(text)).kind).toBe("ok");
   });
 
-  it("refuses what is not UTF-8", () => {
+  it("refuses invalid UTF-8", () => {
     expect(parseStrictJson(Buffer.from('"\xff"', "latin1"))).toEqual({
       kind: "error",
       message: "it is not UTF-8",
     });
   });
 
-  it("has no members but an object's own", () => {
+  it("member() ignores inherited properties", () => {
     expect(member({ a: 1 }, "a")).toBe(1);
     expect(member({ a: 1 }, "toString")).toBeNull();
     expect(member({}, "a")).toBeNull();
   });
 
-  it("reads what JSON.parse reads, and never throws", () => {
+  it("agrees with JSON.parse on valid input, and never throws", () => {
     fc.assert(
       fc.property(fc.json({ maxDepth: 5 }), (text) => {
         expect(parseStrictJson(Buffer.from(text))).toEqual({
@@ -111,8 +114,8 @@ describe("loader/oci/images/strict-json", () => {
   });
 });
 
-/** Some `count` brackets, and commas between them, at few levels. */
-function marks(open: string, close: string, count: number): string {
+/** Shallow JSON with about `count` brackets and commas. */
+function delimiters(open: string, close: string, count: number): string {
   const each = `${open}${close}`;
   return `[${Array(Math.floor(count / 3))
     .fill(each)

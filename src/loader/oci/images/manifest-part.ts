@@ -4,21 +4,25 @@ import type { Image } from "./image.js";
 import type { PackedModules } from "./packed-modules.js";
 import { parseStrictJson } from "./strict-json.js";
 
-/** What people pin by mistake: something that a manifest or an index names, or what is in that. */
-export interface NamedPart {
-  /** Fit for messages, as `a layer`. */
+/**
+ * A part of a manifest or index whose digest users pin by accident: a layer, the config, a child
+ * manifest or an unpacked module.
+ */
+export interface ManifestPart {
+  /** A phrase for error messages, such as `a layer`. */
   readonly name: string;
   readonly whole: "manifest" | "index";
 }
 
-const CHILD: NamedPart = { name: "a manifest", whole: "index" };
+const CHILD: ManifestPart = { name: "a manifest", whole: "index" };
 
-/** What has the digest, where a manifest or an index names it; null = it is not named there. */
+/** Returns the part of a manifest or index that has this digest, or null. */
 export function partInManifest(
   bytes: Uint8Array,
   digest: Digest,
-): NamedPart | null {
-  // Most digests that do not fit are of another version, and reading takes longer than looking.
+): ManifestPart | null {
+  // Search the raw bytes before parsing, because most mismatching digests simply belong to another
+  // version.
   if (
     !Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(digest)
   )
@@ -38,12 +42,12 @@ export function partInManifest(
   return isIn("manifests") ? CHILD : null;
 }
 
-/** As {@link partInManifest}, by what is kept of an image, and of modules that were unpacked from it. */
+/** Like {@link partInManifest}, for a cached image and the modules unpacked from it. */
 export function partInImage(
   { config, inIndex, manifest, modules }: Image,
   digest: Digest,
   packed: Pick<PackedModules, "isFileOf">,
-): NamedPart | null {
+): ManifestPart | null {
   if (inIndex === digest) return CHILD;
   const whole = inIndex === null ? "manifest" : "index";
   if (config === digest) return { name: "the config", whole };
