@@ -1,21 +1,24 @@
-/** Takes a stream apart without holding more of it than was asked for, and the chunk it lies in. */
+/** Reads a stream in pieces. Buffers only the requested bytes and the rest of their chunk. */
 export interface ByteReader {
-  /** The next `count` bytes, or all that are left when they are fewer; they stay next. */
+  /** Returns the next `count` bytes, or fewer at the end of the stream, without consuming them. */
   peek(count: number): Promise<Uint8Array>;
-  /** As `peek`, but the bytes are taken. */
+  /** Like `peek`, but consumes the bytes. */
   take(count: number): Promise<Uint8Array>;
-  /** The next bytes, as many as lie at hand, at most `maxBytes`; `null` = there are no more. */
+  /**
+   * Consumes up to `maxBytes` of the bytes that are available. Returns null at the end of the
+   * stream.
+   */
   takeSome(maxBytes: number): Promise<Uint8Array | null>;
-  /** Ends the stream, read to its end or not. Never rejects. */
+  /** Closes the stream, even if it was not fully read. Never rejects. */
   close(): Promise<void>;
 }
 
 const NONE = new Uint8Array(0);
 
-/** One reader at a time, and one call at a time. What it throws is what `chunks` throws. */
+/** Not safe for concurrent calls. Propagates errors from `chunks`. */
 export function byteReader(chunks: AsyncIterable<Uint8Array>): ByteReader {
   const iterator = chunks[Symbol.asyncIterator]();
-  /** Read, but not taken. */
+  /** Bytes read from the stream but not yet consumed. */
   let pending: Uint8Array = NONE;
 
   async function fill(count: number): Promise<void> {
@@ -27,7 +30,7 @@ export function byteReader(chunks: AsyncIterable<Uint8Array>): ByteReader {
       parts.push(next.value);
       length += next.value.length;
     }
-    // Once, however small the parts are.
+    // Concatenate once, so that tiny chunks do not cause quadratic copying.
     if (parts.length > 1) pending = Buffer.concat(parts, length);
   }
 
@@ -55,13 +58,13 @@ export function byteReader(chunks: AsyncIterable<Uint8Array>): ByteReader {
       try {
         await iterator.return?.();
       } catch {
-        // Whoever closes has what it wanted, or knows better why it has not.
+        // The caller has either finished reading or already has a more specific error.
       }
     },
   };
 }
 
-/** All that is left, in chunks as they come. */
+/** Yields the remaining chunks. */
 export async function* rest(reader: ByteReader): AsyncGenerator<Uint8Array> {
   for (;;) {
     const chunk = await reader.takeSome(Infinity);

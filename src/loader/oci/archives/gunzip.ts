@@ -7,41 +7,41 @@ import { refuse } from "../../error.js";
 const CHUNK_BYTES = 64 * 1024;
 
 /**
- * Expands gzip, of one member or several, no faster than it is read.
- * @throws LoaderError artifact-invalid for what is no gzip, is cut short, or has something after it;
- * and what `chunks` throws
+ * Decompresses single- or multi-member gzip, with backpressure.
+ * @throws LoaderError artifact-invalid for invalid, truncated or trailing data, and any error from
+ * `chunks`
  */
 export async function* gunzip(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
-  let deliveredBytes = 0;
+  let inputBytes = 0;
   const counted = async function* () {
     for await (const chunk of chunks) {
-      deliveredBytes += chunk.length;
+      inputBytes += chunk.length;
       yield chunk;
     }
   };
-  const expander = createGunzip({ chunkSize: CHUNK_BYTES });
+  const decompressor = createGunzip({ chunkSize: CHUNK_BYTES });
   const source = Readable.from(counted(), { objectMode: false });
-  const piped = pipeline(source, expander);
-  // It is told by the loop below, or the reader has gone and does not care.
+  const piped = pipeline(source, decompressor);
+  // The loop below reports the error, unless the reader has already stopped.
   piped.catch(() => undefined);
   try {
-    for await (const chunk of expander) yield chunk as Buffer;
+    for await (const chunk of decompressor) yield chunk as Buffer;
   } catch (error) {
     throw isZlibError(error)
       ? refuse(
           "artifact-invalid",
-          `the layer's gzip data is bad: ${escaped(errorText(error))}`,
+          `the layer's gzip data is invalid: ${escaped(errorText(error))}`,
           error,
         )
       : error;
   } finally {
     source.destroy();
-    expander.destroy();
+    decompressor.destroy();
   }
-  // Node stops without a word at a zero byte after a member, whatever follows.
-  if (expander.bytesWritten !== deliveredBytes) {
+  // Node silently ignores trailing data that starts with a zero byte.
+  if (decompressor.bytesWritten !== inputBytes) {
     throw refuse(
       "artifact-invalid",
       "the layer has trailing bytes after its gzip data",

@@ -1,9 +1,9 @@
 import { quoted } from "../../../common/errors.js";
 import type { LoaderError } from "../../error.js";
-import { ownTurn } from "./yield.js";
+import { yieldToEventLoop } from "./yield.js";
 import { badArchive } from "./bad-archive.js";
 import type { ByteReader } from "./byte-reader.js";
-import { nameOf, refuseGlobals } from "./tar-extended.js";
+import { nameOf, checkGlobalHeader } from "./tar-extended.js";
 import {
   BLOCK_BYTES,
   isZero,
@@ -11,18 +11,17 @@ import {
   type TarHeader,
 } from "./tar-header.js";
 
-/** A file, directory or other thing in an archive. */
 export interface TarEntry {
   readonly name: string;
   readonly kind: TarEntryKind;
-  /** 0 for everything but a file. */
+  /** 0 unless the entry is a regular file. */
   readonly sizeBytes: number;
 }
 
 type TarEntryKind =
   "file" | "hard link" | "symbolic link" | "device" | "directory" | "FIFO";
 
-/** Types this reads over or takes; any other could have data of any meaning after it. */
+/** The supported typeflags. Others are refused, because the meaning of their data is unknown. */
 const KINDS: ReadonlyMap<string, TarEntryKind> = new Map([
   ["0", "file"],
   ["\0", "file"],
@@ -36,30 +35,32 @@ const KINDS: ReadonlyMap<string, TarEntryKind> = new Map([
 
 const MAX_ENTRIES = 1000;
 const MAX_EXTENDED_BYTES = 64 * 1024;
-/** Of all extended headers: a KB for each entry. Reading them costs more than anything else here. */
-const MAX_EXTENDED_BYTES_IN_ALL = 1024 * 1024;
+/**
+ * Total for all extended headers, about 1 KB per entry. Parsing them is the most expensive step.
+ */
+const MAX_TOTAL_EXTENDED_BYTES = 1024 * 1024;
 
 /**
- * Reads an archive's entries in order. Of an entry's data, whoever asks for the next one has read
- * what it wanted with {@link TarArchive.data}; the rest is passed over.
+ * Reads an archive's entries in order. `next` skips any data of the previous entry that was not
+ * read with {@link TarArchive.data}.
  */
 interface TarArchive {
   /**
-   * `null` at the end, when there is nothing but zeros up to the end of the stream.
+   * Returns null at the end of the archive, after checking that only zeros follow.
    * @throws LoaderError artifact-invalid
    */
   next(): Promise<TarEntry | null>;
-  /** The data of the entry that came last, once. */
+  /** Streams the current entry's data. Can be read once. */
   data(): AsyncGenerator<Uint8Array>;
 }
 
-/** @param maxDataBytes of one entry */
+/** @param maxDataBytes the size limit for each entry */
 export function tarArchive(
   reader: ByteReader,
   maxDataBytes: number,
 ): TarArchive {
   let entries = 0;
-  let allExtendedBytes = 0;
+  let totalExtendedBytes = 0;
   let dataBytes = 0;
   let paddingBytes = 0;
 
@@ -72,14 +73,14 @@ export function tarArchive(
     }
   }
 
-  async function passOver() {
+  async function skipData() {
     const unread = data();
     while ((await unread.next()).done !== true);
     await takeExactly(reader, paddingBytes);
     paddingBytes = 0;
   }
 
-  /** Of the entry, or of the extended header, that comes next. */
+  /** Reads the next header block, which may be an extended header. */
   async function nextHeader(): Promise<TarHeader | null> {
     const block = await takeExactly(reader, BLOCK_BYTES);
     return isZero(block) ? null : parseTarHeader(block);
@@ -91,15 +92,15 @@ export function tarArchive(
         `has an extended header of ${sizeBytes} bytes, at most ${MAX_EXTENDED_BYTES} are allowed`,
       );
     }
-    allExtendedBytes += sizeBytes;
-    if (allExtendedBytes > MAX_EXTENDED_BYTES_IN_ALL) {
+    totalExtendedBytes += sizeBytes;
+    if (totalExtendedBytes > MAX_TOTAL_EXTENDED_BYTES) {
       throw badArchive(
-        `has extended headers of more than ${MAX_EXTENDED_BYTES_IN_ALL} bytes in all`,
+        `has extended headers of more than ${MAX_TOTAL_EXTENDED_BYTES} bytes in all`,
       );
     }
     const bytes = await takeExactly(reader, sizeBytes);
     await takeExactly(reader, paddingOf(sizeBytes));
-    await ownTurn();
+    await yieldToEventLoop();
     return bytes;
   }
 
@@ -110,14 +111,14 @@ export function tarArchive(
   }
 
   async function next(): Promise<TarEntry | null> {
-    await passOver();
-    /** By typeflag, for the entry that follows. */
+    await skipData();
+    /** The extended headers of the next entry, by typeflag. */
     const extended = new Map<string, Uint8Array>();
     for (;;) {
       const header = await nextHeader();
       if (header === null) {
         if (extended.size > 0)
-          throw badArchive("ends with an extended header of no entry");
+          throw badArchive("ends with an extended header that has no entry");
         await readToEnd(reader);
         return null;
       }
@@ -131,7 +132,7 @@ export function tarArchive(
           continue;
         case "g":
           count();
-          refuseGlobals(await extendedBytes(header));
+          checkGlobalHeader(await extendedBytes(header));
           continue;
         default:
       }
@@ -158,13 +159,13 @@ function entryOf({ typeflag, sizeBytes }: TarHeader, name: string): TarEntry {
       `has an entry ${quoted(name)} of type ${quoted(typeflag)}${typeflag === "S" ? ", a sparse file" : ""}`,
     );
   }
-  // Some readers take what follows for its data, others for the next header.
+  // Tar implementations disagree on whether the next block is data or a header.
   if (kind !== "file" && sizeBytes > 0)
     throw badArchive(`has a ${kind} ${quoted(name)} with data`);
   return { name, kind, sizeBytes };
 }
 
-/** After the first of the two blocks that end an archive. */
+/** Checks that only zeros follow the first end-of-archive block. */
 async function readToEnd(reader: ByteReader): Promise<void> {
   const second = await takeExactly(reader, BLOCK_BYTES);
   let chunk: Uint8Array | null = second;
@@ -189,5 +190,5 @@ function paddingOf(sizeBytes: number): number {
 }
 
 function truncated(): LoaderError {
-  return badArchive("is cut short");
+  return badArchive("is truncated");
 }

@@ -4,9 +4,9 @@ import { parsePaxRecords } from "./pax-records.js";
 import { type TarHeader, textUpToNul } from "./tar-header.js";
 
 /**
- * The name of an entry.
- * @param header its own, which extended headers may overrule
- * @param extended their data by typeflag: `x` is pax', `L` GNU's long name
+ * Returns an entry's effective name.
+ * @param header the entry's own header, which extended headers override
+ * @param extended extended header data by typeflag: `x` for pax, `L` for a GNU long name
  * @throws LoaderError artifact-invalid
  */
 export function nameOf(
@@ -31,19 +31,22 @@ function paxNameOf(
   if (bytes === undefined) return null;
   const records = parsePaxRecords(bytes);
   refuseSparse(records);
-  // A size that a header cannot hold is above all bounds; some writers repeat one that it holds.
+  // A size too large for the basic header exceeds every limit anyway. Some writers repeat the
+  // header's size here.
   const size = records.get("size");
   if (size !== undefined && size !== String(header.sizeBytes))
-    throw badArchive("has another size in an extended header than in its own");
+    throw badArchive(
+      "has an entry whose extended header specifies a different size",
+    );
   return records.get("path") ?? null;
 }
 
 /**
- * Lets a global extended header pass that says nothing of names and sizes: those would hold for
- * every entry to come, or, with some readers, not.
+ * Refuses a global extended header that sets names or sizes. Some tar implementations apply those
+ * to all later entries, and others ignore them.
  * @throws LoaderError artifact-invalid
  */
-export function refuseGlobals(bytes: Uint8Array): void {
+export function checkGlobalHeader(bytes: Uint8Array): void {
   const records = parsePaxRecords(bytes);
   refuseSparse(records);
   for (const keyword of ["path", "linkpath", "size"]) {
@@ -52,7 +55,7 @@ export function refuseGlobals(bytes: Uint8Array): void {
   }
 }
 
-/** Their data are not what the file has. */
+/** The stored data of a sparse file differs from its content. */
 function refuseSparse(records: ReadonlyMap<string, string>): void {
   for (const keyword of records.keys()) {
     if (keyword.startsWith("GNU.sparse."))

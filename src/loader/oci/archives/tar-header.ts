@@ -1,18 +1,18 @@
 import { quoted } from "../../../common/errors.js";
 import { badArchive } from "./bad-archive.js";
 
-/** Headers, and the room that data take up, come in blocks of this size. */
+/** Headers and file data are padded to blocks of this size. */
 export const BLOCK_BYTES = 512;
 
-/** What one header block says, before any extended header has its say. */
+/** The fields of one header block, before extended headers are applied. */
 export interface TarHeader {
   readonly name: string;
-  /** One character, `0` for a regular file; old archives have a NUL there. */
+  /** One character: `0` for a regular file, or NUL in old archives. */
   readonly typeflag: string;
   readonly sizeBytes: number;
 }
 
-/** Keeps a byte order mark: a name that begins with one is another name. */
+/** Preserves a byte order mark, because a name that starts with one is a different name. */
 const UTF8 = new TextDecoder("utf-8", { ignoreBOM: true });
 
 const POSIX = "ustar\0" + "00";
@@ -22,8 +22,8 @@ const V7 = "\0".repeat(8);
 const ZEROS = new Uint8Array(64 * 1024);
 
 /**
- * Reads a POSIX, GNU or V7 header (pax, IEEE Std 1003.1). Anything that two readers could read in
- * two ways is refused.
+ * Parses a POSIX, GNU or V7 header (pax, IEEE Std 1003.1). Refuses anything that tar
+ * implementations could interpret differently.
  * @param block 512 bytes
  * @throws LoaderError artifact-invalid
  */
@@ -48,7 +48,7 @@ export function parseTarHeader(block: Uint8Array): TarHeader {
   };
 }
 
-/** Whether there is nothing but zeros; two blocks of them end an archive. */
+/** Whether all bytes are zero. Two zero blocks end an archive. */
 export function isZero(bytes: Uint8Array): boolean {
   for (let i = 0; i < bytes.length; i += ZEROS.length) {
     const part = bytes.subarray(i, i + ZEROS.length);
@@ -72,7 +72,10 @@ function latin1(block: Uint8Array, start: number, length: number): string {
   return Buffer.from(block.subarray(start, start + length)).toString("latin1");
 }
 
-/** `null` for all else, such as GNU's base-256, which only sizes far above any module's need. */
+/**
+ * Returns null for other encodings, such as GNU base-256, which is needed only for sizes far above
+ * any module limit.
+ */
 function octal(
   block: Uint8Array,
   start: number,
@@ -84,11 +87,11 @@ function octal(
   return digits === undefined ? null : Number.parseInt(digits, 8);
 }
 
-/** The sum of the bytes, its own field taken for blanks. */
+/** The sum of all bytes, with the checksum field counted as spaces. */
 function checksum(block: Uint8Array): number {
-  const blank = 0x20;
+  const space = 0x20;
   return block.reduce(
-    (sum, byte, i) => sum + (i >= 148 && i < 156 ? blank : byte),
+    (sum, byte, i) => sum + (i >= 148 && i < 156 ? space : byte),
     0,
   );
 }

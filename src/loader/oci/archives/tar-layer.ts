@@ -5,36 +5,42 @@ import { gunzip } from "./gunzip.js";
 import { tarArchive, type TarEntry } from "./tar-archive.js";
 import { isZstd, unzstd } from "./unzstd.js";
 
-/** The only spellings of the module's name; nothing is cut off or cleaned up to get at one. */
+/**
+ * The accepted module names. Entry names must match exactly and are never trimmed or normalized.
+ */
 const MODULE_NAMES: readonly string[] = ["fn.wasm", "./fn.wasm", "/fn.wasm"];
 const MAX_NAMES_SHOWN = 5;
 
-/** There is no module in a layer, though nothing else is wrong with it. */
+/** The layer is valid but contains no module. */
 export class NoModuleInLayer extends LoaderError {
-  /** The names of all that is in it. */
+  /** The names of all entries in the layer. */
   readonly names: readonly string[];
-  /** What was read to know that. */
+  /** The number of decompressed bytes that were read. */
   readonly expandedBytes: number;
 
   constructor(names: readonly string[], expandedBytes: number) {
-    super("artifact-invalid", `the layer has no module: ${whatIsThere(names)}`);
+    super(
+      "artifact-invalid",
+      `the layer has no module: ${describeEntries(names)}`,
+    );
     this.names = names;
     this.expandedBytes = expandedBytes;
   }
 }
 
 /**
- * The bytes of the one module in a layer: a regular file `fn.wasm`, `./fn.wasm` or `/fn.wasm` of a
- * tar archive that is plain or compressed by gzip or zstd, which its first bytes tell and not its
- * media type. The archive may hold other files, but no second module and nothing else of that name.
+ * Streams the module in a layer: the regular file `fn.wasm`, `./fn.wasm` or `/fn.wasm` in a plain,
+ * gzip or zstd tar archive. Compression is detected from the magic bytes, not the media type. The
+ * archive may contain other files, but no second entry with a module name.
  *
- * The module is good when the generator has come to its end and not before: what is wrong with the
- * layer may come after it. Closing the generator closes `chunks`.
- * @param options.maxExpandedBytes of the archive, compressed or not; default 8 × `maxModuleBytes`
- * @param options.path the module's name in the archive, to the letter, where it is another one
+ * The module is valid only once the generator completes, because a later part of the layer may be
+ * invalid. Closing the generator closes `chunks`.
+ * @param options.maxExpandedBytes limit on the uncompressed archive size; defaults to 8 ×
+ * `maxModuleBytes`
+ * @param options.path the module's exact name in the archive, replacing the default names
  * @param options.signal kills the process that decompresses zstd
- * @throws NoModuleInLayer; LoaderError artifact-invalid, module-too-large, module-empty, load-failed;
- *   and what `chunks` throws
+ * @throws NoModuleInLayer; LoaderError artifact-invalid, module-too-large, module-empty,
+ * load-failed; and any error from `chunks`
  */
 export async function* moduleInLayer(
   chunks: AsyncIterable<Uint8Array>,
@@ -46,23 +52,23 @@ export async function* moduleInLayer(
   },
 ): AsyncGenerator<Uint8Array> {
   const { maxModuleBytes, path = null } = options;
-  const bounds: Bounds = {
+  const limits: Limits = {
     maxModuleBytes,
     maxExpandedBytes: options.maxExpandedBytes ?? 8 * maxModuleBytes,
     expandedBytes: 0,
   };
   const delivered = byteReader(chunks);
-  const expanded = byteReader(expand(delivered, bounds, options.signal));
+  const expanded = byteReader(expand(delivered, limits, options.signal));
   try {
-    yield* moduleIn(expanded, path === null ? MODULE_NAMES : [path], bounds);
+    yield* moduleIn(expanded, path === null ? MODULE_NAMES : [path], limits);
   } finally {
     await expanded.close();
     await delivered.close();
   }
 }
 
-/** How far a layer is read, and how far it has been. */
-interface Bounds {
+/** A layer's size limits, and the number of bytes decompressed so far. */
+interface Limits {
   readonly maxModuleBytes: number;
   readonly maxExpandedBytes: number;
   expandedBytes: number;
@@ -71,10 +77,10 @@ interface Bounds {
 async function* moduleIn(
   expanded: ByteReader,
   moduleNames: readonly string[],
-  bounds: Bounds,
+  limits: Limits,
 ): AsyncGenerator<Uint8Array> {
-  await refuseWhatIsNoTar(expanded);
-  const archive = tarArchive(expanded, bounds.maxExpandedBytes);
+  await refuseNonTar(expanded);
+  const archive = tarArchive(expanded, limits.maxExpandedBytes);
   const names: string[] = [];
   let found: TarEntry | null = null;
   for (;;) {
@@ -84,16 +90,18 @@ async function* moduleIn(
       names.push(entry.name);
       continue;
     }
-    if (found !== null) throw secondModule(found, entry);
+    if (found !== null) throw duplicateModuleError(found, entry);
     found = entry;
-    checkModule(found, bounds.maxModuleBytes);
+    checkModule(found, limits.maxModuleBytes);
     yield* archive.data();
   }
-  if (found === null) throw new NoModuleInLayer(names, bounds.expandedBytes);
+  if (found === null) throw new NoModuleInLayer(names, limits.expandedBytes);
 }
 
-/** Without this, all that could be said of other bytes is that a checksum is wrong. */
-async function refuseWhatIsNoTar(expanded: ByteReader): Promise<void> {
+/**
+ * Detects an empty layer or a raw module, which would otherwise fail with an unhelpful tar error.
+ */
+async function refuseNonTar(expanded: ByteReader): Promise<void> {
   const block = await expanded.peek(512);
   if (block.length === 0)
     throw refuse("artifact-invalid", "the layer has no bytes");
@@ -123,15 +131,15 @@ function checkModule(entry: TarEntry, maxModuleBytes: number): void {
   }
 }
 
-function secondModule(first: TarEntry, second: TarEntry): LoaderError {
+function duplicateModuleError(first: TarEntry, second: TarEntry): LoaderError {
   return refuse(
     "artifact-invalid",
     `the layer has more than one module: ${quoted(first.name)} and ${quoted(second.name)}`,
   );
 }
 
-/** What messages say of an archive, or several, without a module. */
-export function whatIsThere(names: readonly string[]): string {
+/** Describes the expected and actual entries of archives without a module, for error messages. */
+export function describeEntries(names: readonly string[]): string {
   const shown = names.slice(0, MAX_NAMES_SHOWN).map((name) => quoted(name, 60));
   const others = names.length - shown.length;
   const got = [...shown, ...(others > 0 ? [`${others} more`] : [])].join(", ");
@@ -140,13 +148,13 @@ export function whatIsThere(names: readonly string[]): string {
 
 async function* expand(
   delivered: ByteReader,
-  bounds: Bounds,
+  limits: Limits,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Uint8Array> {
-  const { maxExpandedBytes } = bounds;
+  const { maxExpandedBytes } = limits;
   for await (const chunk of decompressed(delivered, maxExpandedBytes, signal)) {
-    bounds.expandedBytes += chunk.length;
-    if (bounds.expandedBytes > maxExpandedBytes) {
+    limits.expandedBytes += chunk.length;
+    if (limits.expandedBytes > maxExpandedBytes) {
       throw refuse(
         "artifact-invalid",
         `the layer expands to more than ${maxExpandedBytes} bytes, which is the limit`,

@@ -15,7 +15,10 @@ const FRAME_MAGIC = 0xfd2fb528;
 const SKIPPABLE_FRAME_MAGIC = 0x184d2a50;
 /** As in `native/wasmtime-compile/src/unzstd.rs`. */
 const EXIT_INVALID = 3;
-/** For all loaders of this process. Layers are downloaded first, so a slow registry cannot hold a slot. */
+/**
+ * Shared by all loaders in this process. Layers are downloaded first, so a slow registry cannot
+ * hold a slot.
+ */
 const MAX_PROCESSES = 4;
 
 let usedSlots = 0;
@@ -35,8 +38,8 @@ export function isZstd(head: Uint8Array): boolean {
  * exited by the time the generator ends or is closed.
  * @param maxExpandedBytes scales the limits on blocks and CPU time; the caller limits the output
  * @param signal kills the process
- * @throws LoaderError artifact-invalid; load-failed if the process cannot start, crashes or is killed;
- *   and what `chunks` throws
+ * @throws LoaderError artifact-invalid; load-failed if the process cannot start, crashes or is
+ * killed; and any error from `chunks`
  */
 export async function* unzstd(
   chunks: AsyncIterable<Uint8Array>,
@@ -94,7 +97,7 @@ async function* decompress(
     if (code === EXIT_INVALID)
       throw refuse(
         "artifact-invalid",
-        `the layer's zstd data is bad: ${reason}`,
+        `the layer's zstd data is invalid: ${reason}`,
       );
     throw withDetail(
       refuse(

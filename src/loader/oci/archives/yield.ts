@@ -1,10 +1,10 @@
 const waiting: (() => void)[] = [];
 
 /**
- * Waits for a turn of the event loop of one's own. Whoever does long work in pieces waits before each
- * piece: however many do so at once, others wait for one piece and not for one of each.
+ * Yields to the event loop, resuming one waiter per turn. Call it before each slice of a long
+ * computation. Other work then waits for at most one slice, however many computations are running.
  */
-export function ownTurn(): Promise<void> {
+export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => {
     waiting.push(resolve);
     if (waiting.length === 1) setImmediate(next);
@@ -13,6 +13,6 @@ export function ownTurn(): Promise<void> {
 
 function next(): void {
   waiting.shift()?.();
-  // From here it is the turn after.
+  // An immediate scheduled from within an immediate runs in the next turn.
   if (waiting.length > 0) setImmediate(next);
 }

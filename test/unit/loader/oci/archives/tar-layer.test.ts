@@ -19,18 +19,18 @@ const MIB = 1024 * 1024;
 const MODULE = Buffer.from("\0asm, more or less".repeat(100));
 const FN: WrittenEntry = { name: "fn.wasm", data: MODULE };
 const OTHER: WrittenEntry = { name: "README", data: "read me" };
-const BAD = "the layer's tar archive ";
-const NONE =
+const TAR_PREFIX = "the layer's tar archive ";
+const NO_MODULE =
   "the layer has no module: expected a regular file fn.wasm or ./fn.wasm or /fn.wasm, got ";
 
 describe("loader/oci/archives/tar-layer", () => {
-  describe("takes the module from", () => {
+  describe("extracts the module from", () => {
     it.each<{ name: string; layer: Buffer }>([
       { name: "fn.wasm", layer: tar(FN) },
       { name: "./fn.wasm", layer: tar({ ...FN, name: "./fn.wasm" }) },
       { name: "/fn.wasm", layer: tar({ ...FN, name: "/fn.wasm" }) },
       {
-        name: "between other entries",
+        name: "an archive with other entries before and after it",
         layer: tar(
           { name: "../", typeflag: "5" },
           OTHER,
@@ -39,16 +39,22 @@ describe("loader/oci/archives/tar-layer", () => {
           { name: "d/fn.wasm", data: "other" },
         ),
       },
-      { name: "an old archive", layer: tar({ ...FN, magic: "\0".repeat(8) }) },
-      { name: "an old type", layer: tar({ ...FN, typeflag: "\0" }) },
+      { name: "a V7 archive", layer: tar({ ...FN, magic: "\0".repeat(8) }) },
+      {
+        name: "an entry with the legacy NUL typeflag",
+        layer: tar({ ...FN, typeflag: "\0" }),
+      },
       { name: "a GNU archive", layer: tar({ ...FN, magic: "ustar  \0" }) },
       {
-        name: "a GNU archive, where the prefix is something else",
+        name: "a GNU archive, ignoring the bytes of the POSIX prefix field",
         layer: tar({ ...FN, magic: "ustar  \0", prefix: "123" }),
       },
-      { name: "a prefix", layer: tar({ ...FN, prefix: "." }) },
       {
-        name: "a size with blanks",
+        name: "an entry with a POSIX name prefix",
+        layer: tar({ ...FN, prefix: "." }),
+      },
+      {
+        name: "an entry whose size field is padded with spaces",
         layer: tar({
           ...FN,
           sizeField: `${MODULE.length.toString(8).padStart(11)} `,
@@ -62,7 +68,7 @@ describe("loader/oci/archives/tar-layer", () => {
         }),
       },
       {
-        name: "a pax size that is the header's",
+        name: "an entry whose pax size matches its header",
         layer: tar(pax({ size: String(MODULE.length) }), FN),
       },
       {
@@ -70,20 +76,20 @@ describe("loader/oci/archives/tar-layer", () => {
         layer: tar(gnuLongName("./fn.wasm"), { ...FN, name: "cut" }),
       },
       {
-        name: "a global header that only comments",
+        name: "an archive whose global header has only a comment",
         layer: tar(pax({ comment: "a commit" }, "g"), FN),
       },
       {
-        name: "a thousand entries",
+        name: "an archive with 1000 entries",
         layer: tar(...Array.from({ length: 999 }, () => OTHER), FN),
       },
       {
-        name: "GNU's records of 10 KiB",
+        name: "an archive with GNU's padding to 10 KiB records",
         layer: Buffer.concat([tar(FN), Buffer.alloc(20 * 512)]),
       },
       { name: "gzip", layer: gzipSync(tar(FN)) },
       {
-        name: "gzip of several members",
+        name: "multi-member gzip",
         layer: Buffer.concat([
           gzipSync(tarEntry(FN)),
           gzipSync(""),
@@ -99,7 +105,7 @@ describe("loader/oci/archives/tar-layer", () => {
     });
   });
 
-  describe("takes nothing of another name for it", () => {
+  describe("does not treat a similar name as the module", () => {
     it.each([
       { name: "../../fn.wasm" },
       { name: "../fn.wasm" },
@@ -123,7 +129,7 @@ describe("loader/oci/archives/tar-layer", () => {
 
       await expect(result).rejects.toMatchObject({
         code: "artifact-invalid",
-        message: expect.stringContaining(NONE) as unknown,
+        message: expect.stringContaining(NO_MODULE) as unknown,
       });
     });
   });
@@ -146,7 +152,7 @@ describe("loader/oci/archives/tar-layer", () => {
         want: 'the layer has more than one module: "fn.wasm" and "fn.wasm"',
       },
       {
-        name: "a second spelling, by a pax path",
+        name: "a second module named by a pax path",
         layer: tar(FN, pax({ path: "/fn.wasm" }), OTHER),
         want: 'the layer has more than one module: "fn.wasm" and "/fn.wasm"',
       },
@@ -154,51 +160,51 @@ describe("loader/oci/archives/tar-layer", () => {
       {
         name: "an empty archive",
         layer: END,
-        want: `${NONE}an empty archive`,
+        want: `${NO_MODULE}an empty archive`,
       },
       {
-        name: "an archive of other things, which it names",
+        name: "an archive without a module, listing its entries",
         layer: tar(
           ...["a\u202e", "b", "c", "d", "e", "f", "g"].map((name) => ({
             name,
           })),
         ),
-        want: String.raw`${NONE}"a\u202e", "b", "c", "d", "e", 2 more`,
+        want: String.raw`${NO_MODULE}"a\u202e", "b", "c", "d", "e", 2 more`,
       },
       {
-        name: "a pax path that makes the module something else",
+        name: "a module that a pax path moves out of the root",
         layer: tar(pax({ path: "usr/fn.wasm" }), FN),
-        want: `${NONE}"usr/fn.wasm"`,
+        want: `${NO_MODULE}"usr/fn.wasm"`,
       },
       {
-        name: "a prefix that makes the module something else",
+        name: "a module that a name prefix moves out of the root",
         layer: tar({ ...FN, prefix: "usr" }),
-        want: `${NONE}"usr/fn.wasm"`,
+        want: `${NO_MODULE}"usr/fn.wasm"`,
       },
       {
-        name: "no bytes",
+        name: "an empty layer",
         layer: Buffer.alloc(0),
         want: "the layer has no bytes",
       },
       {
-        name: "gzip of no bytes",
+        name: "gzip with empty content",
         layer: gzipSync(""),
         want: "the layer has no bytes",
       },
       {
-        name: "a bare module",
+        name: "a raw module",
         layer: MODULE,
         want: "the layer is a bare wasm binary, but its media type says tar archive",
       },
       {
-        name: "something else",
+        name: "an HTML page",
         layer: Buffer.from("<html>".repeat(200)),
-        want: `${BAD}has a header with a wrong checksum`,
+        want: `${TAR_PREFIX}has a header with a wrong checksum`,
       },
       {
-        name: "gzip in gzip",
+        name: "nested gzip",
         layer: gzipSync(gzipSync(tar(FN), { level: 0 })),
-        want: `${BAD}has a header with a wrong checksum`,
+        want: `${TAR_PREFIX}has a header with a wrong checksum`,
       },
       // sizes
       {
@@ -214,24 +220,24 @@ describe("loader/oci/archives/tar-layer", () => {
         want: '"fn.wasm" in the layer has 1048577 bytes, --max-module-size allows 1048576',
       },
       {
-        name: "a header that claims 8 GiB less a byte",
+        name: "a header that declares almost 8 GiB",
         layer: tar({ ...OTHER, sizeField: "77777777777\0" }),
-        want: `${BAD}has an entry "README" of 8589934591 bytes, at most 8388608 are read`,
+        want: `${TAR_PREFIX}has an entry "README" of 8589934591 bytes, at most 8388608 are read`,
       },
       {
         name: "a size of twelve digits",
         layer: tar({ ...OTHER, sizeField: "777777777777" }),
-        want: `${BAD}has an entry "README" of 68719476735 bytes`,
+        want: `${TAR_PREFIX}has an entry "README" of 68719476735 bytes`,
       },
       {
         name: "a negative size in base-256",
         layer: tar({ ...FN, sizeField: "\xff".repeat(12) }),
-        want: `${BAD}has an entry "fn.wasm" whose size is not written in octal`,
+        want: `${TAR_PREFIX}has an entry "fn.wasm" whose size is not written in octal`,
       },
       {
         name: "a huge size in base-256",
         layer: tar({ ...FN, sizeField: `\x80${"\xff".repeat(11)}` }),
-        want: `${BAD}has an entry "fn.wasm" whose size is not written in octal`,
+        want: `${TAR_PREFIX}has an entry "fn.wasm" whose size is not written in octal`,
       },
       ...[
         "-0000000001\0",
@@ -241,57 +247,57 @@ describe("loader/oci/archives/tar-layer", () => {
       ].map((sizeField) => ({
         name: `the size ${JSON.stringify(sizeField)}`,
         layer: tar({ ...FN, sizeField }),
-        want: `${BAD}has an entry "fn.wasm" whose size is not written in octal`,
+        want: `${TAR_PREFIX}has an entry "fn.wasm" whose size is not written in octal`,
       })),
       {
-        name: "a sparse file of GNU's",
+        name: "a GNU sparse file",
         layer: tar({ ...FN, magic: "ustar  \0", typeflag: "S" }),
-        want: `${BAD}has an entry "fn.wasm" of type "S", a sparse file`,
+        want: `${TAR_PREFIX}has an entry "fn.wasm" of type "S", a sparse file`,
       },
       {
-        name: "a sparse file of pax'",
+        name: "a pax sparse file",
         layer: tar(pax({ "GNU.sparse.major": "1" }), FN),
-        want: `${BAD}has a sparse file`,
+        want: `${TAR_PREFIX}has a sparse file`,
       },
       ...["7", "D", "M", "V", "X", "A", "!"].map((typeflag) => ({
         name: `an entry of type ${typeflag}`,
         layer: tar({ ...OTHER, typeflag }, FN),
-        want: `${BAD}has an entry "README" of type "${typeflag}"`,
+        want: `${TAR_PREFIX}has an entry "README" of type "${typeflag}"`,
       })),
       {
-        name: "a directory with data, which may be the next header",
+        name: "a directory whose data could be read as the next header",
         layer: tar({ name: "d", typeflag: "5", data: tarEntry(FN) }, OTHER),
-        want: `${BAD}has a directory "d" with data`,
+        want: `${TAR_PREFIX}has a directory "d" with data`,
       },
       // headers
       ...[1, -1].map((checksumError) => ({
         name: `a checksum that is off by ${checksumError}`,
         layer: tar({ ...FN, checksumError }),
-        want: `${BAD}has a header with a wrong checksum`,
+        want: `${TAR_PREFIX}has a header with a wrong checksum`,
       })),
       {
-        name: "an unknown kind of archive",
+        name: "an unknown magic value",
         layer: tar({ ...FN, magic: "ustar\x0001" }),
-        want: String.raw`${BAD}is of an unknown kind (magic "ustar\u000001")`,
+        want: String.raw`${TAR_PREFIX}is of an unknown kind (magic "ustar\u000001")`,
       },
       // extended headers
       {
-        name: "a pax size",
+        name: "a pax size that differs from the header's",
         layer: tar(pax({ size: "0" + String(MODULE.length) }), FN),
-        want: `${BAD}has another size in an extended header than in its own`,
+        want: `${TAR_PREFIX}has an entry whose extended header specifies a different size`,
       },
       {
         name: "a global size",
         layer: tar(pax({ size: "5" }, "g"), FN),
-        want: `${BAD}has a size in a global extended header`,
+        want: `${TAR_PREFIX}has a size in a global extended header`,
       },
       ...["path", "linkpath"].map((keyword) => ({
         name: `a global ${keyword}`,
         layer: tar(pax({ [keyword]: "fn.wasm" }, "g"), OTHER),
-        want: `${BAD}has a ${keyword} in a global extended header`,
+        want: `${TAR_PREFIX}has a ${keyword} in a global extended header`,
       })),
       {
-        name: "a path twice",
+        name: "a duplicate pax path",
         layer: tar(
           {
             name: "x",
@@ -300,32 +306,32 @@ describe("loader/oci/archives/tar-layer", () => {
           },
           FN,
         ),
-        want: `${BAD}has "path" twice in an extended header`,
+        want: `${TAR_PREFIX}has "path" twice in an extended header`,
       },
       {
         name: "two pax headers",
         layer: tar(pax({ path: "a" }), pax({ path: "fn.wasm" }), OTHER),
-        want: `${BAD}has two extended headers for one entry`,
+        want: `${TAR_PREFIX}has two extended headers for one entry`,
       },
       {
         name: "a pax path and a GNU name",
         layer: tar(pax({ path: "a" }), gnuLongName("fn.wasm"), OTHER),
-        want: `${BAD}has two extended headers for one entry`,
+        want: `${TAR_PREFIX}has two extended headers for one entry`,
       },
       {
         name: "an empty path",
         layer: tar(pax({ path: "" }), FN),
-        want: `${BAD}has an entry with the name ""`,
+        want: `${TAR_PREFIX}has an entry with the name ""`,
       },
       {
         name: "an entry without a name",
         layer: tar({ name: "" }, FN),
-        want: `${BAD}has an entry with the name ""`,
+        want: `${TAR_PREFIX}has an entry with the name ""`,
       },
       {
         name: "a path with a NUL",
         layer: tar(pax({ path: "fn.wasm\0x" }), OTHER),
-        want: String.raw`${BAD}has an entry with the name "fn.wasm\u0000x"`,
+        want: String.raw`${TAR_PREFIX}has an entry with the name "fn.wasm\u0000x"`,
       },
       ...[
         "path=fn.wasm\n",
@@ -344,27 +350,27 @@ describe("loader/oci/archives/tar-layer", () => {
       ].map((data) => ({
         name: `the extended header ${JSON.stringify(data)}`,
         layer: tar({ name: "x", typeflag: "x", data }, FN),
-        want: `${BAD}has a malformed extended header`,
+        want: `${TAR_PREFIX}has a malformed extended header`,
       })),
       {
         name: "an extended header above 64 KiB",
         layer: tar(pax({ comment: "c".repeat(65_536) }), FN),
-        want: `${BAD}has an extended header of 65551 bytes, at most 65536 are allowed`,
+        want: `${TAR_PREFIX}has an extended header of 65551 bytes, at most 65536 are allowed`,
       },
       {
         name: "a GNU name above 64 KiB",
         layer: tar(gnuLongName("n".repeat(65_536)), FN),
-        want: `${BAD}has an extended header of 65537 bytes`,
+        want: `${TAR_PREFIX}has an extended header of 65537 bytes`,
       },
       {
-        name: "an extended header of no entry",
+        name: "an extended header without an entry",
         layer: tar(FN, pax({ path: "fn.wasm" })),
-        want: `${BAD}ends with an extended header of no entry`,
+        want: `${TAR_PREFIX}ends with an extended header that has no entry`,
       },
       {
         name: "more than a thousand entries",
         layer: tar(FN, ...Array.from({ length: 1000 }, () => ({ name: "x" }))),
-        want: `${BAD}has more than 1000 entries`,
+        want: `${TAR_PREFIX}has more than 1000 entries`,
       },
       {
         name: "more than a thousand global headers",
@@ -372,67 +378,67 @@ describe("loader/oci/archives/tar-layer", () => {
           FN,
           ...Array.from({ length: 1000 }, () => pax({ comment: "c" }, "g")),
         ),
-        want: `${BAD}has more than 1000 entries`,
+        want: `${TAR_PREFIX}has more than 1000 entries`,
       },
-      // the end
+      // end-of-archive marker
       {
-        name: "no end",
+        name: "a missing end-of-archive marker",
         layer: tarEntry(FN),
-        want: `${BAD}is cut short`,
+        want: `${TAR_PREFIX}is truncated`,
       },
       {
-        name: "half an end",
+        name: "an incomplete end-of-archive marker",
         layer: Buffer.concat([tarEntry(FN), Buffer.alloc(512)]),
-        want: `${BAD}is cut short`,
+        want: `${TAR_PREFIX}is truncated`,
       },
       {
-        name: "one block of zeros in between",
+        name: "a single zero block between entries",
         layer: Buffer.concat([
           tarEntry(FN),
           Buffer.alloc(512),
           tarEntry(OTHER),
           END,
         ]),
-        want: `${BAD}has trailing bytes after its end`,
+        want: `${TAR_PREFIX}has trailing bytes after its end`,
       },
       {
         name: "a second archive",
         layer: Buffer.concat([tar(FN), tar({ ...FN, data: "hostile" })]),
-        want: `${BAD}has trailing bytes after its end`,
+        want: `${TAR_PREFIX}has trailing bytes after its end`,
       },
       {
         name: "a byte after the end",
         layer: Buffer.concat([tar(FN), Buffer.alloc(5000), Buffer.from("x")]),
-        want: `${BAD}has trailing bytes after its end`,
+        want: `${TAR_PREFIX}has trailing bytes after its end`,
       },
       // compression
       {
-        name: "gzip with a wrong sum",
+        name: "gzip with a wrong checksum",
         layer: withByte(gzipSync(tar(FN)), -5),
-        want: "the layer's gzip data is bad: incorrect data check",
+        want: "the layer's gzip data is invalid: incorrect data check",
       },
       {
-        name: "gzip that is cut short",
+        name: "truncated gzip",
         layer: gzipSync(tar(FN)).subarray(0, -9),
-        want: "the layer's gzip data is bad: unexpected end of file",
+        want: "the layer's gzip data is invalid: unexpected end of file",
       },
       {
-        name: "something after gzip",
+        name: "trailing data after gzip",
         layer: Buffer.concat([gzipSync(tar(FN)), Buffer.from("trailing")]),
-        want: "the layer's gzip data is bad: incorrect header check",
+        want: "the layer's gzip data is invalid: incorrect header check",
       },
       {
-        name: "the beginning of a member after gzip",
+        name: "a partial member after gzip",
         layer: Buffer.concat([gzipSync(tar(FN)), Buffer.from([0x1f])]),
-        want: "the layer's gzip data is bad: unexpected end of file",
+        want: "the layer's gzip data is invalid: unexpected end of file",
       },
       {
-        name: "a zero after gzip",
+        name: "a zero byte after gzip",
         layer: Buffer.concat([gzipSync(tar(FN)), Buffer.alloc(1)]),
         want: "the layer has trailing bytes after its gzip data",
       },
       {
-        name: "a second archive behind zeros, which Node passes over",
+        name: "a second archive after zeros, which Node would ignore",
         layer: Buffer.concat([
           gzipSync(tar(FN)),
           Buffer.alloc(3),
@@ -441,9 +447,9 @@ describe("loader/oci/archives/tar-layer", () => {
         want: "the layer has trailing bytes after its gzip data",
       },
       {
-        name: "something after zstd",
+        name: "trailing data after zstd",
         layer: Buffer.concat([storedZstd(tar(FN)), Buffer.from("trailing")]),
-        want: "the layer's zstd data is bad: unknown frame descriptor",
+        want: "the layer's zstd data is invalid: unknown frame descriptor",
       },
     ])("$name", async ({ layer, code = "artifact-invalid", want }) => {
       const refusal = {
@@ -458,37 +464,37 @@ describe("loader/oci/archives/tar-layer", () => {
       ).rejects.toMatchObject(refusal);
     });
 
-    it("an archive that is cut short, wherever", async () => {
+    it("an archive truncated at any offset", async () => {
       const whole = tar(OTHER, pax({ path: "./fn.wasm" }), FN);
 
       for (let length = 1; length < whole.length; length += 97) {
         await expect(moduleOf(whole.subarray(0, length))).rejects.toThrow(
-          `${BAD}is cut short`,
+          `${TAR_PREFIX}is truncated`,
         );
       }
     });
   });
 
-  describe("stops at the bound on what it expands", () => {
+  describe("decompressed size limit", () => {
     const bound =
       "the layer expands to more than 8388608 bytes, which is the limit";
 
     it.each<{ name: string; source: () => Iterable<Uint8Array> }>([
       {
-        name: "zeros without end",
+        name: "endless zeros",
         source: () => endless(Buffer.alloc(65_536)),
       },
       {
-        name: "entries without end",
+        name: "endless entries",
         source: () =>
           endless(tarEntry({ ...OTHER, data: Buffer.alloc(65_024) })),
       },
       {
-        name: "gzip of zeros without end",
+        name: "endless gzip-compressed zeros",
         source: () => endless(gzipSync(Buffer.alloc(MIB))),
       },
       {
-        name: "zstd of zeros without end",
+        name: "endless zstd-compressed zeros",
         source: function* () {
           yield zstdFrame([]);
           yield* endless(repeatedBlock(0, 131_072, false));
@@ -506,7 +512,7 @@ describe("loader/oci/archives/tar-layer", () => {
             ),
           ),
       },
-    ])("$name", async ({ source }) => {
+    ])("stops reading $name", async ({ source }) => {
       const layer = chunkSource(source);
 
       await expect(moduleFrom(layer)).rejects.toMatchObject({
@@ -522,21 +528,25 @@ describe("loader/oci/archives/tar-layer", () => {
       { typeflag: "g", count: 17 },
       { typeflag: "x", count: 17 },
       { typeflag: "L", count: 17 },
-    ])("of extended headers of type $typeflag, too", async (header) => {
-      const { typeflag, count } = header;
-      const data = Buffer.from(paxRecord("comment", "c".repeat(65_500)));
-      const extended = tarEntry({ name: "h", typeflag, data });
-      const each = typeflag === "g" ? [extended] : [extended, tarEntry(OTHER)];
-      const archive = (times: number) =>
-        Buffer.concat([...Array<Buffer[]>(times).fill(each).flat(), tar(FN)]);
+    ])(
+      "limits the total size of extended headers of type $typeflag",
+      async (header) => {
+        const { typeflag, count } = header;
+        const data = Buffer.from(paxRecord("comment", "c".repeat(65_500)));
+        const extended = tarEntry({ name: "h", typeflag, data });
+        const each =
+          typeflag === "g" ? [extended] : [extended, tarEntry(OTHER)];
+        const archive = (times: number) =>
+          Buffer.concat([...Array<Buffer[]>(times).fill(each).flat(), tar(FN)]);
 
-      expect(await moduleOf(archive(count - 2))).toEqual(MODULE);
-      await expect(moduleOf(archive(count))).rejects.toThrow(
-        `${BAD}has extended headers of more than 1048576 bytes in all`,
-      );
-    });
+        expect(await moduleOf(archive(count - 2))).toEqual(MODULE);
+        await expect(moduleOf(archive(count))).rejects.toThrow(
+          `${TAR_PREFIX}has extended headers of more than 1048576 bytes in all`,
+        );
+      },
+    );
 
-    it("which can be another one", async () => {
+    it("honours a custom maxExpandedBytes", async () => {
       const { chunks } = chunkSource(() => pieces(tar(FN)));
 
       const result = collect(
@@ -548,7 +558,7 @@ describe("loader/oci/archives/tar-layer", () => {
       );
     });
 
-    it("and takes what is just within it", async () => {
+    it("accepts a layer exactly at the limit", async () => {
       const layer = tar(FN);
       const { chunks } = chunkSource(() => pieces(layer));
 
@@ -563,7 +573,7 @@ describe("loader/oci/archives/tar-layer", () => {
     });
   });
 
-  describe("reads no faster than it is read", () => {
+  describe("applies backpressure to the source", () => {
     it.each([
       { name: "plain", pack: (bytes: Buffer) => bytes },
       { name: "gzip", pack: (bytes: Buffer) => gzipSync(bytes, { level: 0 }) },
@@ -588,7 +598,7 @@ describe("loader/oci/archives/tar-layer", () => {
     { name: "gzip", pack: (bytes: Buffer) => gzipSync(bytes) },
     { name: "zstd", pack: storedZstd },
   ])(
-    "throws what the source throws, as it is, while it reads $name",
+    "rethrows a source error unchanged while reading a $name archive",
     async ({ pack }) => {
       const failure = refuse("registry-unreachable", "ghcr.io: gone");
       const layer = chunkSource(function* () {
@@ -600,7 +610,7 @@ describe("loader/oci/archives/tar-layer", () => {
     },
   );
 
-  it("reads nothing before it is asked to", async () => {
+  it("does not read the source until the first chunk is requested", async () => {
     const layer = chunkSource(() => [tar(FN)]);
 
     await moduleInLayer(layer.chunks, { maxModuleBytes: MIB }).return(
@@ -610,7 +620,7 @@ describe("loader/oci/archives/tar-layer", () => {
     expect(layer.readBytes()).toBe(0);
   });
 
-  it("never throws but a LoaderError, whatever the bytes", async () => {
+  it("throws only LoaderError for arbitrary bytes", async () => {
     const archive = tar(
       pax({ path: "./fn.wasm" }),
       FN,
@@ -662,7 +672,7 @@ function moduleOf(
   return moduleFrom(chunkSource(() => pieces(layer, chunkBytes)));
 }
 
-/** Chunks that fit nothing, but a few thousand of them at most. */
+/** A chunk size that does not align with tar blocks and yields at most a few thousand chunks. */
 function oddSize(layer: Uint8Array): number {
   return layer.length < 5000 ? 1 : 997;
 }
@@ -675,7 +685,7 @@ function* endless(chunk: Uint8Array): Generator<Uint8Array> {
   for (;;) yield chunk;
 }
 
-/** A copy with one byte, counted from the end, changed. */
+/** Returns a copy with one byte changed; `at` is a negative offset from the end. */
 function withByte(bytes: Buffer, at: number): Buffer {
   const changed = Buffer.from(bytes);
   const index = changed.length + at;

@@ -107,11 +107,17 @@ describe("the zstd child process", () => {
   it.each([
     { script: "kill -SEGV $$", detail: "SIGSEGV" },
     { script: "echo no memory >&2; exit 1", detail: "exit code 1; no memory" },
-  ])("does not blame the layer after $detail", async ({ script, detail }) => {
-    spawned.command = ["/bin/sh", "-c", script];
+  ])(
+    "reports load-failed, not an invalid layer, after $detail",
+    async ({ script, detail }) => {
+      spawned.command = ["/bin/sh", "-c", script];
 
-    await expect(collect(read())).rejects.toMatchObject({ ...STOPPED, detail });
-  });
+      await expect(collect(read())).rejects.toMatchObject({
+        ...STOPPED,
+        detail,
+      });
+    },
+  );
 
   it("reports a missing program and frees the slot", async () => {
     spawned.command = ["/nonexistent/wasmtime-compile"];

@@ -21,17 +21,17 @@ const WINDOW_TOO_LARGE = "its window is larger than 8388608 bytes";
 const HELLO = zstdFrame([rawBlock(Buffer.from("hello"), true)]);
 
 describe("loader/oci/archives/unzstd", () => {
-  describe("reads what the reference encoder makes", () => {
+  describe("decodes output of the reference encoder", () => {
     it.each(REFERENCE_FRAMES)("$name ($made)", async ({ content, base64 }) => {
       const bytes = Buffer.from(base64, "base64");
 
-      expect((await expanded(bytes)).equals(content)).toBe(true);
-      expect((await expanded(bytes, 1)).equals(content)).toBe(true);
+      expect((await decompress(bytes)).equals(content)).toBe(true);
+      expect((await decompress(bytes, 1)).equals(content)).toBe(true);
     });
 
     const compress: unknown = Reflect.get(zlib, "zstdCompressSync");
     it.runIf(typeof compress === "function")(
-      "as Node makes it, of contents of every kind",
+      "various contents compressed by Node's zlib",
       async () => {
         if (typeof compress !== "function") return;
         const contents = [lines(12_000), mixed(), Buffer.alloc(0), noise()];
@@ -39,16 +39,16 @@ describe("loader/oci/archives/unzstd", () => {
           const bytes: unknown = Reflect.apply(compress, zlib, [content]);
           if (!Buffer.isBuffer(bytes)) throw new Error("expected a buffer");
 
-          expect((await expanded(bytes)).equals(content)).toBe(true);
+          expect((await decompress(bytes)).equals(content)).toBe(true);
         }
       },
     );
   });
 
-  describe("reads by the letter of RFC 8878", () => {
+  describe("decodes hand-built RFC 8878 frames", () => {
     it.each([
       {
-        name: "several frames, with others between that mean nothing",
+        name: "several frames mixed with skippable frames",
         bytes: [
           skippableFrame(Buffer.from("before"), 15),
           HELLO,
@@ -63,7 +63,7 @@ describe("loader/oci/archives/unzstd", () => {
         want: "hello",
       },
       {
-        name: "blocks of one byte and empty ones",
+        name: "RLE blocks and empty blocks",
         bytes: [
           zstdFrame([
             repeatedBlock(97, 3, false),
@@ -79,21 +79,23 @@ describe("loader/oci/archives/unzstd", () => {
         want: "x",
       },
       {
-        name: "a frame that says its size",
+        name: "a frame with a declared content size",
         bytes: [singleSegmentFrame(2, [rawBlock(Buffer.from("ab"), true)])],
         want: "ab",
       },
       {
-        name: "literals of one byte and tables of one code: a match that runs into itself",
-        // 3 × "a"; then 3 literals, offset value 1 (the last offset, 1), 3 bytes
+        name: "RLE literals and RLE tables with an overlapping match",
+        // Literals: 3 × "a". Sequence: 3 literals, offset value 1 (repeat offset 1), match length
+        // 3.
         bytes: [
           zstdFrame([compressedBlock([0x19, 97, 1, 0x54, 3, 0, 0, 1], true)]),
         ],
         want: "aaaaaa",
       },
       {
-        name: "an offset that is used again without literals: the second last",
-        // 5 literals: "abcde"; then no literals, offset value 1 (now the second last: 4), 3 bytes
+        name: "a repeat offset without literals, which selects the second offset",
+        // After 5 raw bytes. Sequence: no literals, offset value 1 (now the second repeat offset,
+        // 4), match length 3.
         bytes: [
           zstdFrame([
             rawBlock(Buffer.from("vwxyz"), false),
@@ -103,16 +105,16 @@ describe("loader/oci/archives/unzstd", () => {
         want: "vwxyzwxy",
       },
     ])("$name", async ({ bytes, want }) => {
-      expect(String(await expanded(Buffer.concat(bytes)))).toBe(want);
+      expect(String(await decompress(Buffer.concat(bytes)))).toBe(want);
     });
   });
 
-  it("keeps no more than a window, and all of it", async () => {
-    // 16 MiB of blocks of 128 KiB through a window of 1 MiB, then a match from its far end.
+  it("allows a match at the far end of the window, but not beyond it", async () => {
+    // 16 MiB in 128 KiB blocks through a 1 MiB window, followed by a match at its far end.
     const blocks = Array.from({ length: 128 }, (_, i) =>
       repeatedBlock(i, 131_072, false),
     );
-    // Offset code 20: value 2^20 + the bits, 3 more than the offset.
+    // Offset code 20: the offset value is 2^20 plus the extra bits, which is the offset plus 3.
     const match = (extra: number) => {
       const bits = (1n << 20n) | BigInt(extra);
       const stream = [bits & 255n, (bits >> 8n) & 255n, bits >> 16n].map(
@@ -121,8 +123,8 @@ describe("loader/oci/archives/unzstd", () => {
       return compressedBlock([0, 1, 0x54, 0, 20, 0, ...stream], true);
     };
 
-    const atTheEnd = await expanded(zstdFrame([...blocks, match(3)]));
-    const beyond = expanded(zstdFrame([...blocks, match(4)])).then(
+    const atTheEnd = await decompress(zstdFrame([...blocks, match(3)]));
+    const beyond = decompress(zstdFrame([...blocks, match(4)])).then(
       ({ length }) => length,
     );
 
@@ -149,17 +151,17 @@ describe("loader/oci/archives/unzstd", () => {
         want: WINDOW_TOO_LARGE,
       },
       {
-        name: "a content of 4 GiB that is its own window",
+        name: "a single-segment frame of 4 GiB",
         bytes: singleSegmentFrame(0xffffffff, [repeatedBlock(0, 9, true)]),
         want: WINDOW_TOO_LARGE,
       },
       {
-        name: "the second frame's window",
+        name: "an oversized window in the second frame",
         bytes: Buffer.concat([HELLO, zstdFrame([], 0x70)]),
         want: WINDOW_TOO_LARGE,
       },
       {
-        name: "a dictionary",
+        name: "a frame that needs a dictionary",
         bytes: Buffer.from([0x28, 0xb5, 0x2f, 0xfd, 1, 0x50, 7, 1, 0, 0]),
         want: "dictionary mismatch",
       },
@@ -179,17 +181,17 @@ describe("loader/oci/archives/unzstd", () => {
         want: CORRUPT,
       },
       {
-        name: "a block above the window",
+        name: "a block larger than the window",
         bytes: singleSegmentFrame(5, [repeatedBlock(0, 6, true)]),
         want: "destination buffer is too small",
       },
       {
-        name: "a content that is not as long as it says",
+        name: "content that differs from the declared size",
         bytes: singleSegmentFrame(6, [rawBlock(Buffer.from("hello"), true)]),
         want: CORRUPT,
       },
       {
-        name: "what is no frame after a frame",
+        name: "trailing data after a frame",
         bytes: Buffer.concat([HELLO, Buffer.from("trailing")]),
         want: "unknown frame descriptor",
       },
@@ -199,12 +201,12 @@ describe("loader/oci/archives/unzstd", () => {
         want: "unknown frame descriptor",
       },
       {
-        name: "a match before the frame",
+        name: "a match before the start of the frame",
         bytes: zstdFrame([compressedBlock([0, 1, 0x54, 0, 0, 0, 1], true)]),
         want: CORRUPT,
       },
       {
-        name: "a match into the frame before",
+        name: "a match into the previous frame",
         bytes: Buffer.concat([
           HELLO,
           zstdFrame([compressedBlock([0, 1, 0x54, 0, 0, 0, 1], true)]),
@@ -212,8 +214,8 @@ describe("loader/oci/archives/unzstd", () => {
         want: CORRUPT,
       },
       {
-        name: "a match with no offset",
-        // No literals and offset value 3: the last offset, 1, less 1.
+        name: "a match with offset 0",
+        // Without literals, offset value 3 means the first repeat offset (1) minus 1.
         bytes: zstdFrame([
           rawBlock(Buffer.from("hello"), false),
           compressedBlock([0, 1, 0x54, 0, 1, 0, 3], true),
@@ -221,12 +223,12 @@ describe("loader/oci/archives/unzstd", () => {
         want: CORRUPT,
       },
       {
-        name: "a tree of an earlier block that there is not",
+        name: "reuse of a Huffman tree that was never defined",
         bytes: zstdFrame([compressedBlock([0x13, 0x40, 0, 1, 0], true)]),
         want: "dictionary is corrupted",
       },
       {
-        name: "a table of an earlier block that there is not",
+        name: "reuse of an FSE table that was never defined",
         bytes: zstdFrame([compressedBlock([0, 1, 0xfc, 1], true)]),
         want: CORRUPT,
       },
@@ -243,26 +245,29 @@ describe("loader/oci/archives/unzstd", () => {
         want: CORRUPT,
       },
     ])("$name", async ({ bytes, want }) => {
-      await expect(expanded(bytes)).rejects.toMatchObject({
+      await expect(decompress(bytes)).rejects.toMatchObject({
         code: "artifact-invalid",
         message: expect.stringContaining(
-          `the layer's zstd data is bad: ${want}`,
+          `the layer's zstd data is invalid: ${want}`,
         ) as unknown,
       });
     });
 
-    it("what is cut short, wherever", async () => {
+    it("a frame truncated at any offset", async () => {
       const whole = singleSegmentFrame(300, [
         rawBlock(Buffer.alloc(150), false),
         compressedBlock([0x19, 97, 1, 0x54, 3, 0, 0, 1], false),
         repeatedBlock(1, 144, true),
       ]);
 
-      for (let length = 1; length < whole.length; length += 1) {
-        await expect(expanded(whole.subarray(0, length))).rejects.toThrow(
-          "it is truncated",
-        );
-      }
+      const lengths = [...whole.keys()].slice(1);
+      await Promise.all(
+        lengths.map((length) =>
+          expect(decompress(whole.subarray(0, length))).rejects.toThrow(
+            "it is truncated",
+          ),
+        ),
+      );
     });
 
     it("a large window without reading the rest of the frame", async () => {
@@ -279,12 +284,12 @@ describe("loader/oci/archives/unzstd", () => {
 
     // libzstd skips the window check when it gets such a frame in one call.
     it.each([1, 1000])(
-      "a large window of a small frame, in chunks of %i bytes",
+      "a large window in a small frame, in chunks of %i bytes",
       async (chunkBytes) => {
         const header = [0x28, 0xb5, 0x2f, 0xfd, 0x80, 0x70, 1, 0, 0, 0];
         const bytes = Buffer.from([...header, ...repeatedBlock(0, 1, true)]);
 
-        await expect(expanded(bytes, chunkBytes)).rejects.toThrow(
+        await expect(decompress(bytes, chunkBytes)).rejects.toThrow(
           WINDOW_TOO_LARGE,
         );
       },
@@ -295,7 +300,7 @@ describe("loader/oci/archives/unzstd", () => {
       const checksum = [0, 0, 0, 0];
       const bytes = [...header, ...repeatedBlock(0, 1, true), ...checksum];
 
-      await expect(expanded(Buffer.from(bytes))).rejects.toThrow(
+      await expect(decompress(Buffer.from(bytes))).rejects.toThrow(
         "restored data doesn't match checksum",
       );
     });
@@ -323,23 +328,23 @@ describe("loader/oci/archives/unzstd", () => {
       await expect(result).rejects.toThrow("it has too many blocks");
     });
 
-    // Each of these keeps a decoder that does not count busy for minutes, or for ever.
-    it("weights whose states need no bits", async () => {
+    // Without limits, a decoder would spend minutes on each of these, or never finish.
+    it("Huffman weights whose FSE states consume no bits", async () => {
       const table = [0xf0, 0x03];
       const weights = [4, ...table, 0xff, 0xff];
       const literals = [0xa2, 0, 2, ...weights, 0, 0, 0];
 
-      const result = expanded(
+      const result = decompress(
         zstdFrame([compressedBlock([...literals, 0, 0, 0], true)]),
       );
 
       await expect(result).rejects.toThrow(CORRUPT);
     });
 
-    it("a hundred thousand sequences of the longest lengths from nothing", async () => {
+    it("100,000 maximum-length sequences from a few input bytes", async () => {
       const sequences = [255, 0xff, 0xff, 0x54, 35, 0, 52, 0xff, 0xff, 0xff];
 
-      const result = expanded(
+      const result = decompress(
         zstdFrame([compressedBlock([0, ...sequences], true)]),
       );
 
@@ -354,33 +359,41 @@ describe("loader/oci/archives/unzstd", () => {
       byte: fc.integer({ min: 0, max: 255 }),
     });
 
-    await fc.assert(
-      fc.asyncProperty(
+    const mutated = fc
+      .tuple(
         fc.constantFrom(...frames),
         fc.array(change, { minLength: 1, maxLength: 3 }),
-        async (base64, changes) => {
-          const bytes = Buffer.from(base64, "base64");
-          for (const { at, byte } of changes) bytes[4 + (at % 900)] = byte;
+      )
+      .map(([base64, changes]) => {
+        const bytes = Buffer.from(base64, "base64");
+        for (const { at, byte } of changes) bytes[4 + (at % 900)] = byte;
+        return bytes;
+      });
+    // Each frame starts a process, so fill all four slots in every run.
+    const batch = fc.array(mutated, { minLength: 4, maxLength: 4 });
 
-          const error = await expanded(bytes).catch(
-            (thrown: unknown) => thrown,
-          );
+    await fc.assert(
+      fc.asyncProperty(batch, async (inputs) => {
+        const results = await Promise.allSettled(
+          inputs.map((bytes) => decompress(bytes)),
+        );
 
-          if (!Buffer.isBuffer(error))
-            expect(error).toMatchObject({ code: "artifact-invalid" });
-        },
-      ),
-      { numRuns: 200 },
+        for (const result of results) {
+          if (result.status === "rejected")
+            expect(result.reason).toMatchObject({ code: "artifact-invalid" });
+        }
+      }),
+      { numRuns: 50 },
     );
   });
 });
 
-function expanded(bytes: Uint8Array, chunkBytes?: number): Promise<Buffer> {
+function decompress(bytes: Uint8Array, chunkBytes?: number): Promise<Buffer> {
   const { chunks } = chunkSource(() => pieces(bytes, chunkBytes));
   return collect(unzstd(chunks, 64 * MIB));
 }
 
-/** What does not compress. */
+/** Incompressible bytes. */
 function noise(): Buffer {
   let state = 1;
   return Buffer.from(

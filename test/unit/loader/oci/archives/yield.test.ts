@@ -1,29 +1,29 @@
 import { describe, expect, it } from "vitest";
-import { ownTurn } from "../../../../../src/loader/oci/archives/yield.js";
+import { yieldToEventLoop } from "../../../../../src/loader/oci/archives/yield.js";
 
 describe("loader/oci/archives/yield", () => {
-  it("gives everybody who waits a turn of their own, in order", async () => {
+  it("resumes one waiter per event loop turn, in order", async () => {
     const { turn, stop } = countTurns();
-    const had: { name: string; turn: number }[] = [];
+    const resumed: { name: string; turn: number }[] = [];
     const work = async (name: string): Promise<void> => {
       for (let piece = 0; piece < 2; piece++) {
-        await ownTurn();
-        had.push({ name, turn: turn() });
+        await yieldToEventLoop();
+        resumed.push({ name, turn: turn() });
       }
     };
 
     await Promise.all(["a", "b", "c"].map(work));
     stop();
 
-    expect(had.map(({ name }) => name).join("")).toBe("abcabc");
-    expect(new Set(had.map((each) => each.turn)).size).toBe(6);
+    expect(resumed.map(({ name }) => name).join("")).toBe("abcabc");
+    expect(new Set(resumed.map((each) => each.turn)).size).toBe(6);
   });
 
-  it("gives turns again after nobody waited", async () => {
-    await ownTurn();
+  it("resumes a waiter after the queue has been empty", async () => {
+    await yieldToEventLoop();
     await new Promise((resolve) => setTimeout(resolve, 5));
 
-    await expect(ownTurn()).resolves.toBeUndefined();
+    await expect(yieldToEventLoop()).resolves.toBeUndefined();
   });
 });
 

@@ -1,6 +1,6 @@
 const WORDS = ["alpha", "bravo", "charlie", "delta", "echo", "foxtrot"];
 
-/** Text that repeats itself, but not quite; the same every time. */
+/** Deterministic, repetitive text with small variations. */
 export function lines(count: number): Buffer {
   let seed = 1;
   const next = (below: number) => {
@@ -15,14 +15,14 @@ export function lines(count: number): Buffer {
   return Buffer.from(Array.from({ length: count }, line).join(""));
 }
 
-/** Bytes of a few values. */
-export function halfBytes(): Buffer {
+/** Bytes with only 16 distinct values. */
+export function nibbles(): Buffer {
   return Buffer.from(
     Array.from({ length: 300 }, (_, i) => (i * i * 31 + (i >> 3)) & 15),
   );
 }
 
-/** More than two of the largest blocks. */
+/** Content that spans more than two maximum-size blocks. */
 export function mixed(): Buffer {
   return Buffer.concat([
     Buffer.alloc(140_000),

@@ -1,6 +1,6 @@
-import { halfBytes, lines, mixed } from "./zstd-contents.js";
+import { nibbles, lines, mixed } from "./zstd-contents.js";
 
-/** What the reference encoder makes of some contents, so that CI needs none. */
+/** Recorded output of the reference encoder, so that CI does not need zstd installed. */
 export const REFERENCE_FRAMES = [
   {
     name: "four Huffman streams",
@@ -17,21 +17,21 @@ export const REFERENCE_FRAMES = [
       "KLUv/QRILQgA0gwjGYClbQPWncJypYyQbp+BlaJZe1w5LDaLdhjPxHoQ30eikon1FBnwvUbxmVgP4hqtQ0MBb41WcWu0iCPDPdfgFNzvvUbvmViP3YVeozUo7AQZ7PY+EhW0s5u916hggzU4q3gfiQrxXIOzyFOjNNAAw3uNVh+JSgmeifXg730kKpWJ9ZSdCKTSAEa5poQxIEBCgqTkAR4y4W1kOdxAwnToxgdioBl7dCu758gIv4zdSHCSbyG5oAhRRvqJ5DDOnCAPOgMjk4IEMcZlkDJokm8JRFEPmjXDTHF0Rs+2VGYlA1LE1AuO5NBPJslAlo3gBRkhnS/4TiUU3sihvLA5Y3kORcadx4iigg==",
   },
   {
-    name: "small blocks that use trees and tables again",
+    name: "small blocks that reuse trees and tables",
     made: "zstd 1.5.4 -19 --target-compressed-block-size=340",
     content: lines(300),
     base64:
       "KLUv/QRopAoAkkoeFpAtdDwtLACkJ+4uOpmklEmmY9/fAARGZhurWbF6WRWVa6pYJyMi01CJBHBf6Hyby7Zd074ZK5qZDqfMrUV1py1b7lZEc1iShXcDCBAMhSBQAMjCAZEsDgRYIAiGgAEDKGARETgGAQFEYSgECKgGJGBIKBwCBCFQAmiokUR4kCTtb3EYATFGQq/dESQcgpCAQOzY8tbzD4R8ndHMlPDQYtt9SgvvIF4v3cx5mod4uGq73F8nG6mLNFZ1VaV8UOc8vQ6jmhPqIVIDZNTou6ycYQU3hmMfgScyP/FxXfjjyw4+Z+Bd4xvnHarulG9ZYM1u+/HYkaHQfwOdM0543slBq59bIGm0CSEqbBOMjjyDjNJIxictebCkuj4BnKjwOQ/woAaVOpUGMQbJVy072k5+EA3L+qNXwYOspZgNS3agG6Cdv0FV4S8VSbINWShlQWERVbQKAGMNGYA7HuQpy9H55npX7n57/f78fPndzMg2VqMVu3pZVVG5plqsUkcnIiITgB8OlVTofJvLZHtsuvhWMzNTzlxfa5XqTsvS42ksojksycK7FRkA8YBlqTvfXI9X7r+9fv/9y89uZgGAgvw1bAMO/s+dNpAuhJscHKx7iHKQnw5GhPHhyHaTEaYRz+9owpRBuTj3TAVEFXJzoU5zxq8Y9X2ccxN7konPGQYLIOiOf/CtNhO4qg8l59D8IaQDag+8pz/MF7SzPHTuAQmWpkLIlmwRURT80t3B3LUqG+inhm3zIXgntd9qpLeVPMl2CtslKRbQVe+Omkreq/59H1CY4+zSf0OzoDyFjWkrK5jabj/CAy/ZiStQczzfoHZKHgfODIES34wYXGUWH+QzDD2upHoMtzJoCiw+lPqRfBw/aAzUqa+psuu7rggt08tSPo0JQfYQ5kjVJgUIAGOKEzfylKWOzjfX45W73+qf93w5u5mVkdnGalbs6mVVRVVTLVapIyJAQjAhItNQiVTofCuTPa5ZfB+bGpqZ6XDKXF9rlepOW5YeTyPRHJZkYWD8ir6xP4MDsekVZjz/9h7f332seBQCtYxDoKdoesW08SjMl8+8xfekr1QFqr6aVsscYI+EWgXyQDjL3kIPiHr4c9hhRkoFCk31g2hyKDt7BAXBJSnso7A5ysQyb2xClhsnQkdko8paUWw3PykjP7tNUKKXfj9ziCK8SNi2Pou6Nyp0Ap6gM3H+VRP1yLzXUjLQ5HXJPyH62N3A6V2Nwg2e5jMjhTGwDipJC7fHkAFY0d7B",
   },
   {
-    name: "weights that are not compressed",
+    name: "uncompressed Huffman weights",
     made: "zstd 1.5.4 -19",
-    content: halfBytes(),
+    content: nibbles(),
     base64:
       "KLUv/QRopQIAAogSjhEREREREREQvva2/q3lpe2c1JTci8ODy3qycrppoWGpWJBQmEePT4c2fj52JW0tZRRcHFQDSwtD8jr6MuEp6SHQGNgQzwfHDwEBAIDUgDJS7SnS8g==",
   },
   {
-    name: "several large blocks, some of one byte",
+    name: "several large blocks, including RLE blocks",
     made: "zstd 1.5.4 -19",
     content: mixed(),
     base64:
