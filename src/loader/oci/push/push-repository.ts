@@ -1,39 +1,41 @@
 import { escaped } from "../../../common/errors.js";
-import { refusalOf } from "../../transport/status.js";
+import { statusError } from "../../transport/status.js";
 import type { RetryOptions } from "../../transport/retries.js";
 import type { HttpResponse, Send } from "../../transport/transport.js";
 import { refuse } from "../../error.js";
 
-/** A repository that is pushed to. */
+/** The target repository of a push. */
 export interface PushRepository {
-  /** What messages call it. */
+  /** The repository's name in error messages. */
   readonly who: string;
   /** `https://registry/v2/repository/`, or http. */
   readonly baseUrl: URL;
-  /** To the registry, with what it wants to see. */
+  /** Sends authenticated requests to the registry. */
   readonly send: Send;
-  /** To every other origin, without any credential. */
+  /** Sends requests to other origins, without credentials. */
   readonly sendElsewhere: Send;
-  /** How what fails is repeated. */
   readonly retry: RetryOptions;
-  /** What the beginning of an answer's body says, if it repeats nothing that was sent. */
-  readonly wordsOf: (response: HttpResponse, bodyStart: Uint8Array) => string;
+  /** Extracts the registry's error text from the start of a body, unless it echoes a secret. */
+  readonly errorTextOf: (
+    response: HttpResponse,
+    bodyStart: Uint8Array,
+  ) => string;
 }
 
 /**
- * Does nothing when the answer has the one status that means success; its body is then the
- * caller's to read or discard.
- * @throws LoaderError by the status
+ * Returns if the response has the expected status. The caller must then read or discard the body.
+ * @throws LoaderError with a code that depends on the status
  */
 export async function expectStatus(
   response: HttpResponse,
   expected: number,
-  { who, baseUrl, wordsOf }: PushRepository,
+  repository: PushRepository,
 ): Promise<void> {
   const { status, url } = response;
   if (status === expected) return;
-  const isRegistry = url.origin === baseUrl.origin;
-  const from = isRegistry ? who : `${who} sent on to ${escaped(url.host)}`;
+  const isRegistry = url.origin === repository.baseUrl.origin;
+  const name = repository.who;
+  const from = isRegistry ? name : `${name} redirected to ${escaped(url.host)}`;
   if (status >= 200 && status <= 299) {
     await response.discard();
     throw refuse(
@@ -41,11 +43,11 @@ export async function expectStatus(
       `${from}: expected HTTP ${expected}, got ${status}`,
     );
   }
-  // A registry may send us anywhere: what is said there is not for whoever pushes.
-  const words = (start: Uint8Array): string =>
-    isRegistry ? wordsOf(response, start) : "";
-  const refusal = await refusalOf(response, from, words);
-  // No module is missing: it is the repository, or what was pushed to it.
+  // A registry can redirect anywhere, so never show a cross-origin body to the user.
+  const quoteBody = (start: Uint8Array): string =>
+    isRegistry ? repository.errorTextOf(response, start) : "";
+  const refusal = await statusError(response, from, quoteBody);
+  // Not module-not-found: during a push, 404 refers to the repository or an uploaded blob.
   throw status === 404
     ? refuse("registry-refused", refusal.message, refusal)
     : refusal;

@@ -10,7 +10,7 @@ import { expectStatus, type PushRepository } from "./push-repository.js";
 import { quoted } from "../../../common/errors.js";
 import { parseHost } from "../../reference/host.js";
 
-/** A blob that a repository is to have. */
+/** A blob to upload. */
 export interface PushedBlob {
   readonly digest: Digest;
   readonly sizeBytes: number;
@@ -18,8 +18,9 @@ export interface PushedBlob {
 }
 
 /**
- * Puts a blob in one piece into a repository, unless it is there. What breaks is repeated from the
- * look on: an upload that was begun cannot be begun again, and may have come to its end after all.
+ * Uploads a blob monolithically, unless the repository already has it. A retry restarts from the
+ * existence check, because an upload session cannot be reused and the failed attempt may have
+ * completed.
  * @throws LoaderError
  */
 export async function uploadBlob(
@@ -27,31 +28,34 @@ export async function uploadBlob(
   repository: PushRepository,
   scope: RequestScope,
 ): Promise<"exists" | "pushed"> {
-  // Of the last request that was sent.
-  let success = 200;
-  const upload: Send = async (look, asking) => {
-    success = 200;
-    const looked = await repository.send({ ...look, isPart: true }, asking);
-    if (looked.status === 200) return looked;
-    // Whatever else it is, a redirect to storage or a failure, an upload does no harm, and its answers
-    // have words.
-    await looked.discard();
-    success = 202;
-    const opened = await openUpload(repository, asking);
+  // The status that means success for the most recent request.
+  let expectedStatus = 200;
+  const upload: Send = async (head, attemptScope) => {
+    expectedStatus = 200;
+    const headResponse = await repository.send(
+      { ...head, skipRetry: true },
+      attemptScope,
+    );
+    if (headResponse.status === 200) return headResponse;
+    // Upload after any other status, including a redirect or an error. Uploading is harmless, and
+    // unlike HEAD its responses have error text.
+    await headResponse.discard();
+    expectedStatus = 202;
+    const opened = await openUpload(repository, attemptScope);
     if (opened.status !== 202) return opened;
     await opened.discard();
     const url = uploadUrl(opened, blob.digest, repository.who);
-    success = 201;
-    return await putBlob(blob, url, repository, asking);
+    expectedStatus = 201;
+    return await putBlob(blob, url, repository, attemptScope);
   };
   const url = new URL(`blobs/${blob.digest}`, repository.baseUrl);
   const response = await retrying(upload, {
     ...repository.retry,
-    isPatient: true,
+    retrySlowFailures: true,
   })({ method: "HEAD", url, headers: {}, body: null }, scope);
-  await expectStatus(response, success, repository);
+  await expectStatus(response, expectedStatus, repository);
   await response.discard();
-  return success === 200 ? "exists" : "pushed";
+  return expectedStatus === 200 ? "exists" : "pushed";
 }
 
 function openUpload(
@@ -60,7 +64,7 @@ function openUpload(
 ): Promise<HttpResponse> {
   const url = new URL("blobs/uploads/", baseUrl);
   return send(
-    { method: "POST", url, headers: {}, body: null, isPart: true },
+    { method: "POST", url, headers: {}, body: null, skipRetry: true },
     scope,
   );
 }
@@ -71,81 +75,81 @@ function putBlob(
   repository: PushRepository,
   scope: RequestScope,
 ): Promise<HttpResponse> {
-  // What the registry trusts us by is for the registry alone (C39).
+  // Only the registry's own origin may receive its credential.
   const isRegistry = url.origin === repository.baseUrl.origin;
-  const send = isRegistry ? repository.send : sendingOn(repository);
+  const send = isRegistry ? repository.send : crossOriginSender(repository);
   const headers = { "content-type": "application/octet-stream" };
-  return send({ method: "PUT", url, headers, body, isPart: true }, scope);
+  return send({ method: "PUT", url, headers, body, skipRetry: true }, scope);
 }
 
-/** To whoever pushes, where the registry sends an upload means nothing by itself. */
-function sendingOn({ sendElsewhere, who }: PushRepository): Send {
+/** Prefixes errors with the repository, because the user would not recognise the upload host. */
+function crossOriginSender(repository: PushRepository): Send {
   return async (request, scope) => {
     try {
-      return await sendElsewhere(request, scope);
+      return await repository.sendElsewhere(request, scope);
     } catch (thrown) {
       if (!(thrown instanceof LoaderError)) throw thrown;
       const { code, message } = thrown;
-      throw refuse(code, `${who} sent on to ${message}`, thrown);
+      throw refuse(code, `${repository.who} redirected to ${message}`, thrown);
     }
   };
 }
 
 /**
- * Where a blob is to be put, from the answer that opened its upload. What Location says is relative
- * to that answer's URL, and its query is a registry's own state, often signed: it stays as it came,
- * and `digest` follows it. No message repeats it.
- * @param who what messages call the registry
+ * Builds the PUT URL from the Location header of the response that opened the upload, relative to
+ * that response's URL. The query holds registry state and is often signed, so it is preserved
+ * exactly, with `digest` appended, and never quoted in errors.
+ * @param name the repository's name in error messages
  * @throws LoaderError answer-invalid, redirect-refused
  */
 export function uploadUrl(
   response: HttpResponse,
   digest: Digest,
-  who: string,
+  name: string,
 ): URL {
   const locations = response.headers("location");
   const [location] = locations;
   if (location === undefined || locations.length > 1) {
     throw refuse(
       "answer-invalid",
-      `${who}: expected one Location header in the answer that opens an upload, got ${locations.length}`,
+      `${name}: expected one Location header in the response that opens an upload, got ${locations.length}`,
     );
   }
   if (!URL.canParse(location, response.url.href)) {
     throw refuse(
       "answer-invalid",
-      `${who}: the Location header of the answer that opens an upload is no URL`,
+      `${name}: the Location header of the response that opens an upload is not a valid URL`,
     );
   }
   const url = new URL(location, response.url);
-  if (!mayLeadTo(response.url, url)) {
+  if (!isSchemeAllowed(response.url, url)) {
     throw refuse(
       "redirect-refused",
-      `${who}: the upload is sent to a URL with ${quoted(url.protocol)}, expected "https:"${url.protocol === "http:" ? ": a proxy in front of the registry has to set X-Forwarded-Proto" : ""}`,
+      `${name}: the upload is sent to a URL with ${quoted(url.protocol)}, expected "https:"${url.protocol === "http:" ? ": a proxy in front of the registry has to set X-Forwarded-Proto" : ""}`,
     );
   }
   if (url.username !== "" || url.password !== "") {
     throw refuse(
       "redirect-refused",
-      `${who}: the upload is sent to a URL with a user name or password`,
+      `${name}: the upload is sent to a URL with a user name or password`,
     );
   }
-  // One host, one spelling: it decides whether the registry's credential goes along.
+  // Normalize the host, because it decides whether the registry's credential is sent.
   const host = parseHost(url.hostname);
   if (host.kind === "error")
     throw refuse(
       "redirect-refused",
-      `${who}: where the upload is sent: ${host.message}`,
+      `${name}: invalid upload location: ${host.message}`,
     );
   url.hostname = host.value;
   url.hash = "";
-  // Not through searchParams, which would write the whole query anew.
+  // Avoid searchParams, which would re-encode the whole query.
   url.search = `${url.search === "" ? "?" : `${url.search}&`}digest=${encodeURIComponent(digest)}`;
   return url;
 }
 
-/** Never from https into the clear; whether http is allowed at all is the transport's to say. */
-function mayLeadTo(from: URL, to: URL): boolean {
+/** Refuses a downgrade from https to http. The transport decides whether http is allowed at all. */
+function isSchemeAllowed(from: URL, to: URL): boolean {
   if (to.protocol === "https:") return true;
   return to.protocol === "http:" && from.protocol === "http:";
 }

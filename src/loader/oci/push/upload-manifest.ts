@@ -7,7 +7,10 @@ import { refuse } from "../../error.js";
 import { type Artifact, IMAGE_MANIFEST } from "../images/artifact.js";
 import { expectStatus, type PushRepository } from "./push-repository.js";
 
-/** All of them: some registries say that a tag does not exist when it leads to what is not accepted. */
+/**
+ * Accept every type, because some registries report a tag as missing if its media type is not
+ * accepted.
+ */
 const ANY_MANIFEST = [
   IMAGE_MANIFEST,
   "application/vnd.oci.image.index.v1+json",
@@ -16,15 +19,15 @@ const ANY_MANIFEST = [
   "*/*",
 ].join(", ");
 
-/** What a registry has under a tag or digest. */
+/** The manifest stored under a tag or digest. */
 export interface FoundManifest {
   readonly bytes: Uint8Array;
-  /** Of the bytes. */
+  /** Computed from `bytes`. */
   readonly digest: Digest;
 }
 
 /**
- * What a tag or digest leads to; `null` when there is nothing.
+ * Fetches the manifest for a tag or digest. Returns null if it does not exist.
  * @throws LoaderError
  */
 export async function findTag(
@@ -38,16 +41,18 @@ export async function findTag(
   return null;
 }
 
-/** How long a registry may take to notice a blob that it has just taken. */
+/** How long a registry may take to index a blob that was just uploaded. */
 const BLOB_LAG_MS = 2_000;
-/** Between looks at what was pushed: GHCR and Docker Hub show it seconds later. */
-const SHOWN_LAGS_MS = [500, 1_000, 2_000, 4_000, 8_000];
+/**
+ * Delays between read-backs of a pushed manifest. GHCR and Docker Hub can take seconds to serve it.
+ */
+const READ_BACK_DELAYS_MS = [500, 1_000, 2_000, 4_000, 8_000];
 
 /**
- * Puts the manifest of an artifact under a tag or its digest, then looks at what is there: the
- * registry's word proves nothing, its bytes do, and another push may have come between.
- * @param before what was there; `null` = nothing
- * @throws LoaderError digest-mismatch when it is something else
+ * Uploads an artifact's manifest under a tag or its digest, then reads it back. The registry's 201
+ * alone is not trusted, and a concurrent push may have replaced the manifest.
+ * @param before the previous digest under `reference`; null if there was none
+ * @throws LoaderError digest-mismatch if the manifest read back differs
  */
 export async function uploadManifest(
   reference: string,
@@ -57,7 +62,7 @@ export async function uploadManifest(
   scope: RequestScope,
 ): Promise<void> {
   let response = await putManifest(reference, artifact, repository, scope);
-  // What a registry calls a blob that it does not know yet, each in its own words.
+  // Registries use either status for a blob that they have not indexed yet.
   if (response.status === 400 || response.status === 404) {
     await response.discard();
     await repository.retry.sleep(BLOB_LAG_MS, scope);
@@ -72,11 +77,11 @@ export async function uploadManifest(
   if (found === null)
     throw refuse(
       "registry-refused",
-      `${repository.who}: ${pushed} was pushed, but the registry does not show it`,
+      `${repository.who}: ${pushed} was pushed, but the registry does not serve it`,
     );
   throw refuse(
     "digest-mismatch",
-    `${repository.who}: ${found} is there after ${pushed} was pushed`,
+    `${repository.who}: the registry serves ${found} after ${pushed} was pushed`,
   );
 }
 
@@ -95,7 +100,7 @@ async function putManifest(
   return repository.send(request, scope);
 }
 
-/** The digest of what is there, with some patience for a registry that shows what was there before. */
+/** Reads back the manifest's digest, polling while the registry still serves the previous one. */
 async function findPushed(
   reference: string,
   before: Digest | null,
@@ -105,7 +110,7 @@ async function findPushed(
   const find = async () =>
     (await findTag(reference, repository, scope))?.digest ?? null;
   let found = await find();
-  for (const lagMs of SHOWN_LAGS_MS) {
+  for (const lagMs of READ_BACK_DELAYS_MS) {
     if (found !== null && found !== before) break;
     await repository.retry.sleep(lagMs, scope);
     found = await find();
@@ -132,7 +137,7 @@ async function readFound(
   repository: PushRepository,
 ): Promise<FoundManifest> {
   await expectStatus(response, 200, repository);
-  const what = `${repository.who}: the manifest`;
-  const bytes = await readBounded(response, MAX_IMAGE_MANIFEST_BYTES, what);
+  const subject = `${repository.who}: the manifest`;
+  const bytes = await readBounded(response, MAX_IMAGE_MANIFEST_BYTES, subject);
   return { bytes, digest: digestOf(bytes) };
 }

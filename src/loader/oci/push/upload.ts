@@ -14,19 +14,21 @@ import {
   uploadManifest,
 } from "./upload-manifest.js";
 
-/** Where an artifact is pushed to, as a parsed reference says it. */
+/** The destination of a push, from a parsed reference. */
 export interface PushTarget {
   readonly registry: string;
   readonly repository: string;
-  /** `null` = it can be found by its digest only. */
+  /** Null pushes by digest only. */
   readonly tag: string | null;
-  /** Whether a tag that leads to something else may be moved. */
+  /** Whether an existing tag may be moved to a different manifest. */
   readonly overwrite: boolean;
-  /** What must be among the annotations of an artifact with the same layers for it to be the same. */
+  /**
+   * An existing artifact with the same layers counts as identical only if it has these annotations.
+   */
   readonly givenAnnotations: ReadonlyMap<string, string>;
 }
 
-/** What was there, or was done. */
+/** Reports that a blob or manifest already existed or was pushed. */
 export interface PushProgress {
   readonly kind:
     "blob-exists" | "blob-pushed" | "manifest-exists" | "manifest-pushed";
@@ -34,33 +36,33 @@ export interface PushProgress {
   readonly sizeBytes: number;
 }
 
-/** How to reach the registry. */
 export interface PushParts {
   /**
-   * Sends to the registry, authorised to pull from and push to the repository. May follow
-   * redirects of a GET, and of nothing else.
+   * Sends requests to the registry, authorized for pull and push. May follow redirects only for
+   * GET.
    */
   readonly send: Send;
-  /** Sends to any other origin at which a registry takes uploads; no credential, no redirects. */
+  /** Sends uploads to other origins, without credentials or redirects. */
   readonly sendElsewhere: Send;
-  /** What the beginning of an answer's body says, if it repeats nothing that was sent. */
-  readonly wordsOf: PushRepository["wordsOf"];
-  /** How what fails is repeated; `send` repeats single requests itself. */
+  /** Extracts the registry's error text from the start of a body, unless it echoes a secret. */
+  readonly wordsOf: PushRepository["errorTextOf"];
+  /** Retry options for whole uploads. `send` retries single requests itself. */
   readonly retry: PushRepository["retry"];
-  /** Whether the registry is spoken to in the clear. */
+  /** Whether the registry is accessed over plain HTTP. */
   readonly plainHttp: boolean;
   readonly onProgress: (event: PushProgress) => void;
 }
 
 /**
- * Publishes an artifact: its blobs, then its manifest under the tag, or under its digest. A tag
- * that leads to the artifact already stays as it is, and only blobs that are missing are pushed. It
- * stays, too, and nothing is pushed, when it leads to one with the same layers: earlier versions wrote
- * the time of publication into each.
- * @param files.modulePath a file with the bytes of the artifact's module layer
- * @throws LoaderError registry-refused, also when the tag leads to another manifest and may not be
- * moved; digest-mismatch when it does so in the end; redirect-refused, answer-invalid,
- * answer-too-large, registry-auth-failed, registry-unreachable, and what `send` throws
+ * Pushes an artifact: first its blobs, then its manifest under the tag or digest. If the tag
+ * already points to the artifact, only missing blobs are pushed. If it points to an artifact with
+ * the same layers, nothing is pushed, because earlier versions wrote the publication time into
+ * every artifact.
+ * @param files.modulePath the file that contains the module layer
+ * @throws LoaderError registry-refused, including when the tag points to another manifest and
+ * `overwrite` is off; digest-mismatch if it points to another manifest after the push;
+ * redirect-refused, answer-invalid, answer-too-large, registry-auth-failed, registry-unreachable;
+ * and any error from `send`
  */
 export async function pushArtifact(
   artifact: Artifact,
@@ -100,15 +102,22 @@ export async function pushArtifact(
 
 export function pushRepository(
   { registry, repository }: Pick<PushTarget, "registry" | "repository">,
-  { plainHttp, ...parts }: Omit<PushParts, "onProgress">,
+  parts: Omit<PushParts, "onProgress">,
 ): PushRepository {
-  const who = `${registry}/${repository}`;
+  const { plainHttp, retry, send, sendElsewhere } = parts;
   const scheme = plainHttp ? "http" : "https";
   const baseUrl = new URL(`${scheme}://${registry}/v2/${repository}/`);
-  return { who, baseUrl, ...parts };
+  return {
+    who: `${registry}/${repository}`,
+    baseUrl,
+    send,
+    sendElsewhere,
+    retry,
+    errorTextOf: parts.wordsOf,
+  };
 }
 
-/** @throws LoaderError registry-refused when a tag leads to another module, and has to stay */
+/** @throws LoaderError registry-refused if the existing tag points to a different module */
 function requireSameModule(
   { bytes, digest }: FoundManifest,
   { manifestBytes, imageDigest: manifestDigest }: Artifact,
@@ -117,11 +126,11 @@ function requireSameModule(
   if (isSameModule(bytes, manifestBytes, givenAnnotations)) return;
   throw refuse(
     "registry-refused",
-    `the tag leads to ${digest} already, and is not moved to ${manifestDigest}; --overwrite moves it`,
+    `the tag already points to ${digest}, and is not moved to ${manifestDigest}; --overwrite moves it`,
   );
 }
 
-/** Whether a manifest has the layers of ours, and the annotations that somebody wants it to have. */
+/** Whether an existing manifest has the same layers as `ours` and all the required annotations. */
 function isSameModule(
   bytes: Uint8Array,
   ours: Uint8Array,

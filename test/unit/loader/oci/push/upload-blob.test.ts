@@ -21,7 +21,7 @@ describe("loader/oci/push/upload-blob uploadUrl", () => {
       want: "https://reg.test/v2/a/b/blobs/uploads/1?",
     },
     {
-      name: "a query alone",
+      name: "a query without a path",
       location: "?u=1",
       want: "https://reg.test/v2/a/b/blobs/uploads/?u=1&",
     },
@@ -36,7 +36,7 @@ describe("loader/oci/push/upload-blob uploadUrl", () => {
       want: "https://store.test:8443/1?x=y&",
     },
     {
-      name: "another spelling of the registry",
+      name: "a non-canonical spelling of the registry's host",
       location: "https://REG.test.:0443/1",
       want: "https://reg.test/1?",
     },
@@ -46,23 +46,23 @@ describe("loader/oci/push/upload-blob uploadUrl", () => {
       want: "https://reg.test/1?",
     },
     {
-      name: "a query that would be written in another way",
+      name: "a query that re-encoding would change",
       location: "/1?a=%2f+%20~&b&c=%3D=",
       want: "https://reg.test/1?a=%2f+%20~&b&c=%3D=&",
     },
     {
-      name: "a fragment, which no server sees",
+      name: "a URL with a fragment, dropping it",
       location: "/1?a#frag",
       want: "https://reg.test/1?a&",
     },
     {
-      name: "http from a registry in the clear",
+      name: "http from a plain HTTP registry",
       from: HTTP,
       location: "http://localhost:5001/1",
       want: "http://localhost:5001/1?",
     },
     {
-      name: "https from a registry in the clear",
+      name: "https from a plain HTTP registry",
       from: HTTP,
       location: "https://store.test/1",
       want: "https://store.test/1?",
@@ -75,28 +75,28 @@ describe("loader/oci/push/upload-blob uploadUrl", () => {
 
   it.each([
     {
-      name: "no Location",
+      name: "a missing Location header",
       locations: [],
       code: "answer-invalid",
       message:
-        "reg.test/a/b: expected one Location header in the answer that opens an upload, got 0",
+        "reg.test/a/b: expected one Location header in the response that opens an upload, got 0",
     },
     {
-      name: "two of them",
+      name: "two Location headers",
       locations: ["/1", "https://evil.test/1"],
       code: "answer-invalid",
       message:
-        "reg.test/a/b: expected one Location header in the answer that opens an upload, got 2",
+        "reg.test/a/b: expected one Location header in the response that opens an upload, got 2",
     },
     {
-      name: "no URL",
+      name: "a malformed URL",
       locations: ["https://[hunter2/1"],
       code: "answer-invalid",
       message:
-        "reg.test/a/b: the Location header of the answer that opens an upload is no URL",
+        "reg.test/a/b: the Location header of the response that opens an upload is not a valid URL",
     },
     {
-      name: "http after https, even on the same host",
+      name: "a downgrade from https to http, even on the same host",
       locations: ["http://reg.test/1?hunter2"],
       code: "redirect-refused",
       message:
@@ -111,11 +111,11 @@ describe("loader/oci/push/upload-blob uploadUrl", () => {
         'reg.test/a/b: the upload is sent to a URL with "file:", expected "https:"',
     },
     {
-      name: "a host that is another one in disguise",
+      name: "an IPv4-mapped IPv6 address",
       locations: ["https://[::ffff:7f00:1]/1"],
       code: "redirect-refused",
       message:
-        'reg.test/a/b: where the upload is sent: host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address',
+        'reg.test/a/b: invalid upload location: host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address',
     },
     {
       name: "a user name",

@@ -9,7 +9,7 @@ import {
 import type { Send } from "../../../../../src/loader/transport/transport.js";
 import { LoaderError } from "../../../../../src/loader/error.js";
 import { buildArtifact } from "../../../../../src/loader/oci/images/artifact.js";
-import { registryWords } from "../../../../../src/loader/oci/registry-words.js";
+import { registryErrorText } from "../../../../../src/loader/oci/registry-error-text.js";
 import {
   pushArtifact,
   type PushProgress,
@@ -19,7 +19,7 @@ import { createRequestScope } from "../../../../../src/common/request-scope.js";
 import { realClock } from "../../../function/fixtures.js";
 import { nodeSend } from "../node-send.js";
 import {
-  type Answer,
+  type Reply,
   PushRegistry,
   type Received,
   REPOSITORY,
@@ -29,7 +29,7 @@ import {
   TOKEN,
 } from "../push-registry.js";
 
-/** More than a stream reads at once. */
+/** Larger than one stream chunk. */
 const MODULE = Buffer.alloc(200_000, "module ");
 const MODULE_MANIFEST = Buffer.from('{"name":"greeter"}');
 const ARTIFACT = buildArtifact({
@@ -46,7 +46,7 @@ const OTHER = Buffer.from('{"schemaVersion":2}');
 
 const SCOPE = createRequestScope({ deadlineAtMs: Infinity });
 
-/** Nobody waits here. */
+/** Records delays instead of waiting. */
 const RETRY: RetryOptions = {
   clock: realClock,
   sleep(ms) {
@@ -59,7 +59,7 @@ const RETRY: RetryOptions = {
 let dir: string;
 let store: Store;
 let registry: PushRegistry;
-/** Where a registry may send uploads; it takes no credential. */
+/** Another origin that accepts uploads and rejects credentials. */
 let elsewhere: PushRegistry;
 let events: PushProgress[];
 let pausesMs: number[];
@@ -80,7 +80,7 @@ describe("loader/oci/push/upload", () => {
     rmSync(dir, { recursive: true });
   });
 
-  it("pushes the blobs, then the manifest under the tag, then looks at it", async () => {
+  it("pushes the blobs and the tagged manifest, then reads the manifest back", async () => {
     const pushed = await push({});
 
     expect(pushed).toEqual({ digest: DIGEST });
@@ -114,23 +114,20 @@ describe("loader/oci/push/upload", () => {
     ]);
   });
 
-  it("pushes to the digest when there is no tag", async () => {
+  it("pushes by digest when there is no tag", async () => {
     const pushed = await push({ tag: null });
 
     expect(pushed).toEqual({ digest: DIGEST });
     expect([...store.manifests.keys()]).toEqual([DIGEST]);
-    expect(
-      registry.asked.filter((asked) => asked.includes("manifests")),
-    ).toEqual([
-      `PUT ${BASE}/manifests/${DIGEST}`,
-      `GET ${BASE}/manifests/${DIGEST}`,
-    ]);
+    expect(registry.asked.filter((line) => line.includes("manifests"))).toEqual(
+      [`PUT ${BASE}/manifests/${DIGEST}`, `GET ${BASE}/manifests/${DIGEST}`],
+    );
   });
 
   it.each([
     { name: "a path with a query", location: (target: string) => target },
     {
-      name: "a path relative to the upload's",
+      name: "a relative path",
       location: (target: string) =>
         target.slice(`${BASE}/blobs/uploads/`.length),
     },
@@ -138,16 +135,19 @@ describe("loader/oci/push/upload", () => {
       name: "an absolute URL",
       location: (target: string) => `${registry.origin}${target}`,
     },
-  ])("follows an upload to $name, as itself", async ({ location }) => {
-    registry.location = location;
+  ])(
+    "sends the credential to an upload location on the registry: $name",
+    async ({ location }) => {
+      registry.location = location;
 
-    await push({});
+      await push({});
 
-    expect([...store.blobs.keys()]).toEqual(BLOBS.map(sha256));
-    expect(puts(registry).map(authorization)).toEqual([TOKEN, TOKEN, TOKEN]);
-  });
+      expect([...store.blobs.keys()]).toEqual(BLOBS.map(sha256));
+      expect(puts(registry).map(authorization)).toEqual([TOKEN, TOKEN, TOKEN]);
+    },
+  );
 
-  it("follows an upload to another port without the registry's credential", async () => {
+  it("uploads to another port without the registry's credential", async () => {
     registry.location = (target) => `${elsewhere.origin}${target}`;
 
     const pushed = await push({});
@@ -159,7 +159,7 @@ describe("loader/oci/push/upload", () => {
     expect(elsewhere.received).toHaveLength(BLOBS.length);
   });
 
-  it("sends nothing when an upload leads to a scheme that is none", async () => {
+  it("refuses an upload location with an unsupported scheme", async () => {
     registry.location = () => "ftp://reg.test/upload";
 
     await expect(push({})).rejects.toMatchObject({ code: "redirect-refused" });
@@ -167,7 +167,7 @@ describe("loader/oci/push/upload", () => {
     expect(puts(registry)).toEqual([]);
   });
 
-  it("does not push what is there", async () => {
+  it("skips a blob that already exists", async () => {
     store.blobs.set(sha256(MODULE), MODULE);
 
     await push({});
@@ -181,7 +181,7 @@ describe("loader/oci/push/upload", () => {
   });
 
   it.each([204, 302, 307, 404, 405, 429, 500])(
-    "uploads a blob when the registry answers %d to whether it has it",
+    "uploads a blob when the existence check returns HTTP %d",
     async (status) => {
       registry.answer = ({ method }) => (method === "HEAD" ? { status } : null);
 
@@ -191,19 +191,19 @@ describe("loader/oci/push/upload", () => {
     },
   );
 
-  describe("an upload that breaks", () => {
+  describe("a failed upload", () => {
     it.each(["POST uploads", "PUT uploads"])(
-      "at %s is begun anew, with the look",
-      async (asks) => {
+      "restarts from the existence check after a failure at %s",
+      async (requestKind) => {
         store.blobs.set(sha256(MODULE_MANIFEST), MODULE_MANIFEST);
         store.blobs.set(
           ARTIFACT.config.digest,
           Buffer.from(ARTIFACT.config.bytes),
         );
         let attempts = 0;
-        registry.answer = answering(asks, () => {
+        registry.answer = respondingTo(requestKind, () => {
           if (++attempts > 2) return null;
-          // Whatever was opened is over.
+          // Invalidate the open upload session.
           store.uploads.clear();
           return { status: 502 };
         });
@@ -211,7 +211,9 @@ describe("loader/oci/push/upload", () => {
         expect(await push({})).toEqual({ digest: DIGEST });
 
         const whole = ["HEAD", "POST", "PUT"];
-        const broken = asks.startsWith("POST") ? whole.slice(0, 2) : whole;
+        const broken = requestKind.startsWith("POST")
+          ? whole.slice(0, 2)
+          : whole;
         expect(
           registry.received
             .filter(({ target }) => !target.includes("manifests"))
@@ -220,7 +222,7 @@ describe("loader/oci/push/upload", () => {
       },
     );
 
-    it("after its end is not sent again", async () => {
+    it("is not repeated if the blob was stored despite the error", async () => {
       let isFirst = true;
       registry.answer = (request) => {
         if (kindOf(request) !== "PUT uploads" || !isFirst) return null;
@@ -235,8 +237,8 @@ describe("loader/oci/push/upload", () => {
       expect(events[0]?.kind).toBe("blob-exists");
     });
 
-    it("again and again is told by its last answer", async () => {
-      registry.answer = answering("PUT uploads", { status: 503 });
+    it("reports the last response after three attempts", async () => {
+      registry.answer = respondingTo("PUT uploads", { status: 503 });
 
       await expect(push({})).rejects.toMatchObject({
         code: "registry-unreachable",
@@ -247,8 +249,8 @@ describe("loader/oci/push/upload", () => {
     });
   });
 
-  describe("a tag", () => {
-    it("that leads to the artifact stays, and blobs that are missing are pushed", async () => {
+  describe("tags", () => {
+    it("keeps a tag that points to the artifact, and pushes only missing blobs", async () => {
       await push({});
       store.blobs.delete(sha256(MODULE_MANIFEST));
       registry.received.length = 0;
@@ -281,20 +283,22 @@ describe("loader/oci/push/upload", () => {
         name: "a Docker manifest list",
         mediaType: "application/vnd.docker.distribution.manifest.list.v2+json",
       },
-      { name: "something unheard of", mediaType: "application/x-thing" },
-    ])("that leads to $name is not moved", async ({ mediaType }) => {
+      { name: "an unknown media type", mediaType: "application/x-thing" },
+    ])("does not move a tag that points to $name", async ({ mediaType }) => {
       store.manifests.set("v1", { bytes: OTHER, mediaType });
 
       await expect(push({})).rejects.toMatchObject({
         name: "LoaderError",
         code: "registry-refused",
-        message: `the tag leads to ${sha256(OTHER)} already, and is not moved to ${DIGEST}; --overwrite moves it`,
+        message: expect.stringMatching(
+          `${sha256(OTHER)}.*${DIGEST}.*--overwrite`,
+        ) as string,
       });
 
       expect(registry.asked).toEqual([`GET ${BASE}/manifests/v1`]);
     });
 
-    it("is moved when it may be", async () => {
+    it("moves a tag when overwrite is set", async () => {
       store.manifests.set("v1", { bytes: OTHER, mediaType: OCI_INDEX });
 
       const pushed = await push({ overwrite: true });
@@ -303,7 +307,7 @@ describe("loader/oci/push/upload", () => {
       expect(sha256(store.manifests.get("v1")?.bytes ?? OTHER)).toBe(DIGEST);
     });
 
-    it("that may be moved and need not be stays", async () => {
+    it("does not rewrite an up-to-date tag when overwrite is set", async () => {
       await push({});
       registry.received.length = 0;
 
@@ -312,41 +316,41 @@ describe("loader/oci/push/upload", () => {
       expect(registry.asked).not.toContain(`PUT ${BASE}/manifests/v1`);
     });
 
-    it("that another push has moved meanwhile is no success", async () => {
+    it("fails if a concurrent push moves the tag", async () => {
       registry.afterManifest = () => {
         store.manifests.set("v1", { bytes: OTHER, mediaType: OCI_INDEX });
       };
 
       await expect(push({})).rejects.toMatchObject({
         code: "digest-mismatch",
-        message: `${registry.host}/${REPOSITORY}: ${sha256(OTHER)} is there after ${DIGEST} was pushed`,
+        message: `${registry.host}/${REPOSITORY}: the registry serves ${sha256(OTHER)} after ${DIGEST} was pushed`,
       });
 
       expect(events.map(({ kind }) => kind)).not.toContain("manifest-pushed");
     });
 
-    it("that is gone after it was pushed is no success", async () => {
+    it("fails if the tag is missing after the push", async () => {
       registry.afterManifest = () => {
         store.manifests.delete("v1");
       };
 
       await expect(push({})).rejects.toMatchObject({
         code: "registry-refused",
-        message: `${registry.host}/${REPOSITORY}: ${DIGEST} was pushed, but the registry does not show it`,
+        message: `${registry.host}/${REPOSITORY}: ${DIGEST} was pushed, but the registry does not serve it`,
       });
       expect(pausesMs).toEqual([500, 1_000, 2_000, 4_000, 8_000]);
     });
 
     it.each([
-      { name: "nothing", before: null },
-      { name: "what was there before", before: OTHER },
-    ])("that shows $name for a while is waited for", async ({ before }) => {
+      { name: "404", before: null },
+      { name: "the previous manifest", before: OTHER },
+    ])("polls while the registry still returns $name", async ({ before }) => {
       const old = before && { bytes: before, mediaType: OCI_INDEX };
       if (old !== null) store.manifests.set("v1", old);
-      let looks = 0;
+      let readBacks = 0;
       registry.afterManifest = () => {
-        registry.answer = answering("GET manifests", () =>
-          ++looks > 3
+        registry.answer = respondingTo("GET manifests", () =>
+          ++readBacks > 3
             ? null
             : old === null
               ? { status: 404 }
@@ -356,16 +360,16 @@ describe("loader/oci/push/upload", () => {
 
       expect(await push({ overwrite: true })).toEqual({ digest: DIGEST });
 
-      expect(looks).toBe(4);
+      expect(readBacks).toBe(4);
       expect(pausesMs).toEqual([500, 1_000, 2_000]);
     });
   });
 
   it.each([400, 404])(
-    "puts the manifest once more when %d says that a blob is not there yet",
+    "retries the manifest PUT once after HTTP %d, in case a blob is not indexed yet",
     async (status) => {
       let puts = 0;
-      registry.answer = answering("PUT manifests", () =>
+      registry.answer = respondingTo("PUT manifests", () =>
         ++puts === 1 ? { status } : null,
       );
 
@@ -376,7 +380,7 @@ describe("loader/oci/push/upload", () => {
     },
   );
 
-  it("takes the bytes of a manifest by digest, not the registry's word", async () => {
+  it("verifies the content of the manifest read back, not its digest header", async () => {
     registry.afterManifest = () => {
       registry.answer = () => ({
         status: 200,
@@ -387,27 +391,27 @@ describe("loader/oci/push/upload", () => {
 
     await expect(push({ tag: null })).rejects.toMatchObject({
       code: "digest-mismatch",
-      message: `${registry.host}/${REPOSITORY}: ${sha256(OTHER)} is there after ${DIGEST} was pushed`,
+      message: expect.stringContaining(sha256(OTHER)) as string,
     });
   });
 
-  it("reads no more of a manifest than one may have", async () => {
+  it("limits the size of a manifest response", async () => {
     const body = Buffer.alloc(4 * 1024 * 1024 + 1);
     registry.answer = () => ({ status: 200, body });
 
     await expect(push({})).rejects.toMatchObject({ code: "answer-too-large" });
   });
 
-  describe("refuses", () => {
+  describe("errors", () => {
     const STEPS = [
-      { step: "the look at the tag", asks: "GET manifests" },
-      { step: "the opening of an upload", asks: "POST uploads" },
-      { step: "an upload", asks: "PUT uploads" },
-      { step: "the manifest", asks: "PUT manifests" },
+      { step: "the tag lookup", requestKind: "GET manifests" },
+      { step: "opening an upload", requestKind: "POST uploads" },
+      { step: "a blob upload", requestKind: "PUT uploads" },
+      { step: "the manifest upload", requestKind: "PUT manifests" },
     ];
 
     it.each(
-      STEPS.flatMap(({ step, asks }) =>
+      STEPS.flatMap(({ step, requestKind }) =>
         [
           { status: 400, code: "registry-refused" },
           { status: 401, code: "registry-auth-failed" },
@@ -419,62 +423,80 @@ describe("loader/oci/push/upload", () => {
           { status: 500, code: "registry-unreachable" },
           { status: 307, code: "registry-refused" },
         ]
-          // No such tag is what most pushes begin with.
-          .filter(({ status }) => status !== 404 || !asks.startsWith("GET"))
-          .map((row) => ({ step, asks, ...row })),
+          // A 404 for the tag lookup is normal.
+          .filter(
+            ({ status }) => status !== 404 || !requestKind.startsWith("GET"),
+          )
+          .map((row) => ({ step, requestKind, ...row })),
       ),
-    )("$status to $step", async ({ asks, status, code }) => {
-      const body = '{"errors":[{"code":"DENIED","message":"no\\nway"}]}';
-      registry.answer = answering(asks, { status, body });
+    )(
+      "maps HTTP $status from $step to $code",
+      async ({ requestKind, status, code }) => {
+        const body = '{"errors":[{"code":"DENIED","message":"no\\nway"}]}';
+        registry.answer = respondingTo(requestKind, { status, body });
 
-      await expect(push({})).rejects.toMatchObject({
-        name: "LoaderError",
-        code,
-        detail: "DENIED: no way",
-        message: expect.stringMatching(
-          new RegExp(
-            `^${registry.host}/${REPOSITORY}: HTTP ${status}( [A-Za-z ]+)?$`,
-            "u",
-          ),
-        ) as string,
-      });
-    });
+        await expect(push({})).rejects.toMatchObject({
+          name: "LoaderError",
+          code,
+          detail: "DENIED: no way",
+          message: expect.stringMatching(
+            new RegExp(
+              `^${registry.host}/${REPOSITORY}: HTTP ${status}( [A-Za-z ]+)?$`,
+              "u",
+            ),
+          ) as string,
+        });
+      },
+    );
 
     it.each([
       {
-        step: "the look at the tag",
-        asks: "GET manifests",
+        step: "the tag lookup",
+        requestKind: "GET manifests",
         status: 204,
         want: 200,
       },
       {
-        step: "the opening of an upload",
-        asks: "POST uploads",
+        step: "opening an upload",
+        requestKind: "POST uploads",
         status: 201,
         want: 202,
       },
-      { step: "an upload", asks: "PUT uploads", status: 202, want: 201 },
-      { step: "the manifest", asks: "PUT manifests", status: 200, want: 201 },
-    ])("$status to $step", async ({ asks, status, want }) => {
-      registry.answer = answering(asks, { status });
+      {
+        step: "a blob upload",
+        requestKind: "PUT uploads",
+        status: 202,
+        want: 201,
+      },
+      {
+        step: "the manifest upload",
+        requestKind: "PUT manifests",
+        status: 200,
+        want: 201,
+      },
+    ])(
+      "refuses the unexpected success status $status from $step",
+      async ({ requestKind, status, want }) => {
+        registry.answer = respondingTo(requestKind, { status });
 
-      await expect(push({})).rejects.toMatchObject({
-        code: "answer-invalid",
-        message: `${registry.host}/${REPOSITORY}: expected HTTP ${want}, got ${status}`,
-      });
-    });
+        await expect(push({})).rejects.toMatchObject({
+          code: "answer-invalid",
+          message: `${registry.host}/${REPOSITORY}: expected HTTP ${want}, got ${status}`,
+        });
+      },
+    );
 
-    it("with no word of another host, and nothing of an upload's URL", async () => {
+    it("quotes neither another host's response nor the upload URL", async () => {
       registry.location = (target) => `${elsewhere.origin}${target}`;
       elsewhere.answer = () => ({ status: 403, body: `hush ${STATE}` });
 
       await expect(push({})).rejects.toMatchObject({
         code: "registry-auth-failed",
-        message: `${registry.host}/${REPOSITORY} sent on to ${elsewhere.host}: HTTP 403 Forbidden`,
+        message: `${registry.host}/${REPOSITORY} redirected to ${elsewhere.host}: HTTP 403 Forbidden`,
       });
     });
 
-    it("what another host does not take, and says who sent it there", async () => {
+    it("names the repository when an upload to another host fails", async () => {
       registry.location = (target) => `${elsewhere.origin}${target}`;
       const reason = new LoaderError("tls-failed", "up.test: TLS failed");
 
@@ -482,11 +504,11 @@ describe("loader/oci/push/upload", () => {
         push({}, () => Promise.reject(reason)),
       ).rejects.toMatchObject({
         code: "tls-failed",
-        message: `${registry.host}/${REPOSITORY} sent on to up.test: TLS failed`,
+        message: `${registry.host}/${REPOSITORY} redirected to up.test: TLS failed`,
       });
     });
 
-    it("a module that is not what its digest says, by the registry's word", async () => {
+    it("reports the registry's error when the module does not match its digest", async () => {
       writeFileSync(path.join(dir, "fn.wasm"), MODULE.toReversed());
 
       await expect(push({})).rejects.toMatchObject({
@@ -499,7 +521,7 @@ describe("loader/oci/push/upload", () => {
     });
   });
 
-  it("speaks https unless told otherwise", async () => {
+  it("uses https unless plainHttp is set", async () => {
     const urls: string[] = [];
     const send: Send = ({ url }) => {
       urls.push(url.href);
@@ -545,7 +567,7 @@ function push(target: Partial<PushTarget>, sendElsewhere: Send = sendInScope) {
       ...target,
     },
     {
-      // Repeats what it may, as the publisher's does.
+      // Retries like the publisher's `send`.
       send: retrying(
         (request, scope) =>
           sendInScope(
@@ -572,7 +594,7 @@ function sendInScope(...[request, scope]: Parameters<Send>) {
   return nodeSend(request, scope);
 }
 
-/** The uploads that were finished. */
+/** The blob PUT requests that a server received. */
 function puts({ received }: PushRegistry): Received[] {
   return received.filter((request) => kindOf(request) === "PUT uploads");
 }
@@ -581,10 +603,13 @@ function authorization({ headers }: Received): string | null {
   return headers.authorization ?? null;
 }
 
-function answering(asks: string, answer: Answer | (() => Answer | null)) {
+function respondingTo(
+  requestKind: string,
+  reply: Reply | (() => Reply | null),
+) {
   return (request: Received) => {
-    if (kindOf(request) !== asks) return null;
-    return typeof answer === "function" ? answer() : answer;
+    if (kindOf(request) !== requestKind) return null;
+    return typeof reply === "function" ? reply() : reply;
   };
 }
 
@@ -593,10 +618,10 @@ function kindOf({ method, target }: Received): string {
   return `${method} ${kind?.[1] ?? kind?.[2] ?? ""}`;
 }
 
-function withoutUploadId(asked: string): string {
-  return asked.replace(/ .*\/blobs\/uploads\/.*$/u, " uploads");
+function withoutUploadId(line: string): string {
+  return line.replace(/ .*\/blobs\/uploads\/.*$/u, " uploads");
 }
 
 function wordsOf(_: unknown, start: Uint8Array): string {
-  return registryWords(start);
+  return registryErrorText(start);
 }
