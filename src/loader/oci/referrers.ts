@@ -6,17 +6,20 @@ import {
   type ImageManifest,
   readImageManifest,
 } from "./images/image-manifest.js";
-import { identified } from "./images/images.js";
+import { withDigest } from "./images/images.js";
 import type { Puller, Registry } from "./registry.js";
 
-/** Where something is looked for, and by whom. */
+/** The repository to query, with the caller's credential and request scope. */
 export interface Place {
   readonly registry: Registry;
   readonly puller: Puller;
   readonly scope: RequestScope;
 }
 
-/** What a list says of something that refers to a manifest. Only its digest is worth anything. */
+/**
+ * An entry of a referrers list. Only the digest can be verified; the other fields are untrusted
+ * hints.
+ */
 export interface Referrer {
   readonly digest: Digest;
   readonly artifactType: string | null;
@@ -26,8 +29,8 @@ export interface Referrer {
 const MAX_PAGES = 10;
 
 /**
- * What refers to a manifest, page by page, as its registry lists it.
- * @throws LoaderError, also when there are more than 10 pages
+ * Lists a manifest's referrers page by page, using the registry's referrers API.
+ * @throws LoaderError, including when there are more than 10 pages
  */
 export async function* listReferrers(
   { puller, registry, scope }: Place,
@@ -36,19 +39,19 @@ export async function* listReferrers(
   let next: string | null = null;
   for (let pages = 0; pages < MAX_PAGES; pages++) {
     const page = await registry.referrers(digest, next, puller, scope);
-    yield referrersIn(page.bytes);
-    // A page may have itself for the next.
+    yield parseReferrers(page.bytes);
+    // Guard against a page that links to itself.
     if (page.next === null || page.next === next) return;
     next = page.next;
   }
   throw refuse(
     "answer-too-large",
-    `it has more referrers than ${MAX_PAGES} pages list`,
+    `the referrers list has more than ${MAX_PAGES} pages`,
   );
 }
 
 /**
- * The same, as clients keep it under a tag for registries that have no such list.
+ * Lists referrers using the tag schema, the fallback for registries without the referrers API.
  * @throws LoaderError
  */
 export async function* listTagged(
@@ -56,21 +59,24 @@ export async function* listTagged(
   digest: Digest,
 ): AsyncGenerator<readonly Referrer[], void, undefined> {
   const tag = tagFor(digest);
-  yield referrersIn((await registry.manifest(tag, puller, scope)).bytes);
+  yield parseReferrers((await registry.manifest(tag, puller, scope)).bytes);
 }
 
-/** The manifest of something that refers to another; null = it is not what the list says. */
+/** Fetches a referrer's manifest. Returns null if its content does not match `digest`. */
 export async function readReferrer(
   { puller, registry, scope }: Place,
   digest: Digest,
 ): Promise<ImageManifest | null> {
   const delivered = await registry.manifest(digest, puller, scope);
-  const manifest = identified(delivered, puller.at);
+  const manifest = withDigest(delivered, puller.at);
   if (manifest.digest !== digest) return null;
   return readImageManifest(manifest.bytes, manifest.contentType);
 }
 
-/** Whether a failure says that something is not there: registries without the API have many ways to say so. */
+/**
+ * Whether an error means "not found". Registries without the referrers API report that with various
+ * statuses.
+ */
 export function isNothingThere(thrown: unknown): boolean {
   return (
     thrown instanceof LoaderError &&
@@ -78,13 +84,16 @@ export function isNothingThere(thrown: unknown): boolean {
   );
 }
 
-/** The tag that stands in for a list of what refers to a manifest. */
+/** The tag that holds a manifest's referrers list in the fallback tag schema. */
 export function tagFor(digest: Digest): string {
   return digest.replace(":", "-");
 }
 
-/** A page that is no list has none. How it is written is no matter, since nothing that it says is believed. */
-function referrersIn(page: Uint8Array): readonly Referrer[] {
+/**
+ * Parses a referrers page; a malformed page has no entries. Lenient parsing is safe because the
+ * list is untrusted.
+ */
+function parseReferrers(page: Uint8Array): readonly Referrer[] {
   let index: JsonValue;
   try {
     index = JSON.parse(Buffer.from(page).toString()) as JsonValue;

@@ -4,7 +4,7 @@ import { withoutContent } from "../cache/blobs.js";
 import { readBounded, streamBounded } from "../transport/bounded-body.js";
 import { refusalAfterRedirects } from "../transport/status.js";
 import type { HttpResponse } from "../transport/transport.js";
-import { whatIs } from "../transport/delivered-bytes.js";
+import { sniffContent } from "../transport/delivered-bytes.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../limits.js";
 import { refuse, withDetail, withRedirect } from "../error.js";
 import type { Authorizer } from "./auth/authorizer.js";
@@ -14,77 +14,83 @@ import {
   MANIFEST_MEDIA_TYPES,
 } from "./images/image-manifest.js";
 
-/** Who asks, and in which repository. */
+/** The repository to pull from and the credential to pull with. */
 export interface Puller {
   readonly at: Pick<
     OciReference,
     "registry" | "repository" | "location" | "tag" | "digest"
   >;
   readonly credential: Credential | null;
-  /** Stands for the credential where it must not be told. */
+  /** A non-secret stand-in for the credential, used in cache keys. */
   readonly identity: string;
 }
 
-/** A manifest as a registry delivered it, read by nobody yet. */
+/** An unparsed, unverified OCI manifest as received from a registry. */
 export interface DeliveredManifest {
   readonly bytes: Uint8Array;
   readonly contentType: string | null;
-  /** Of the `docker-content-digest` header; null when there is none, which is common. */
+  /** The `Docker-Content-Digest` header; null if absent, which is common. */
   readonly claimedDigest: string | null;
-  /** Whether the registry wanted the puller's credential before it gave it away. */
+  /** Whether the registry required the puller's credential. */
   readonly usedCredential: boolean;
-  /** The server that delivered it in the registry's stead; null = the registry did. Escaped. */
-  readonly sentOnTo: string | null;
+  /**
+   * The escaped host that sent the manifest after a cross-origin redirect; null if the registry
+   * sent it.
+   */
+  readonly redirectedTo: string | null;
 }
 
-/** What a HEAD was answered with. */
+/** The result of a HEAD request. */
 export interface CheckResult {
   readonly usedCredential: boolean;
-  /** The digest that the registry itself says; null = it says none. */
+  /** The `Docker-Content-Digest` header; null if the registry sent none. */
   readonly claimedDigest: string | null;
 }
 
-/** A blob on its way. */
+/** A streaming blob download. */
 export interface DeliveredBlob {
   readonly chunks: AsyncIterable<Uint8Array>;
-  /** As in {@link DeliveredManifest}. */
+  /** See {@link DeliveredManifest}. */
   readonly usedCredential: boolean;
-  readonly sentOnTo: string | null;
-  /** Throws away what was not read. Never rejects. */
+  readonly redirectedTo: string | null;
+  /** Discards the unread part of the blob. Never rejects. */
   discard(): Promise<void>;
 }
 
-/** One page of what refers to a manifest. */
+/** One page of a manifest's referrers list. */
 export interface ReferrersPage {
-  /** An image index, read by nobody yet. */
+  /** An unparsed image index. */
   readonly bytes: Uint8Array;
-  /** To ask for the next page with; null = this is the last. */
+  /** The query string of the next page; null on the last page. */
   readonly next: string | null;
 }
 
-/** What a puller asks of registries. Everything throws LoaderError, its reason alone. */
+/**
+ * A pull client for the OCI distribution API. Every method throws LoaderError, without the module's
+ * name in the message.
+ */
 export interface Registry {
-  /** One GET; at most 256 KiB. The bytes are held to no digest here. */
+  /** Fetches an OCI manifest of at most 256 KiB with one GET. Does not verify its digest. */
   manifest(
     reference: string,
     puller: Puller,
     scope: RequestScope,
   ): Promise<DeliveredManifest>;
   /**
-   * One HEAD: what the registry says, whether a manifest or blob is there and the puller may have it.
-   * One that would send us on to its storage has said so, too.
-   * @param reference a digest; of a manifest also a tag
+   * Checks with one HEAD request that a manifest or blob exists and that the puller may access it.
+   * A redirect to storage counts as success.
+   * @param reference a digest, or for a manifest also a tag
    */
   check(
-    what: "manifests" | "blobs",
+    kind: "manifests" | "blobs",
     reference: string,
     puller: Puller,
     scope: RequestScope,
   ): Promise<CheckResult>;
   /**
-   * What refers to a manifest, page by page; at most 1 MiB each. A next page that is said to be at another
-   * server or in another repository is as if there were none.
-   * @param next as the page before has it; null = the first
+   * Fetches one page of a manifest's referrers, at most 1 MiB. Ignores a next-page link to another
+   * server or repository.
+   * @param next the previous page's `next`; null for the first page
    */
   referrers(
     digest: Digest,
@@ -92,7 +98,7 @@ export interface Registry {
     puller: Puller,
     scope: RequestScope,
   ): Promise<ReferrersPage>;
-  /** The bytes of a blob as they come, at most `maxBytes`; held to no digest here. */
+  /** Streams a blob of at most `maxBytes`. Does not verify its digest. */
   blob(
     digest: Digest,
     maxBytes: number,
@@ -105,14 +111,12 @@ const MAX_REFERRERS_BYTES = 1024 * 1024;
 
 const ACCEPT = [...MANIFEST_MEDIA_TYPES, ...INDEX_MEDIA_TYPES].join(", ");
 
-/**
- * @param isPlainHttp whether a registry is spoken to in the clear
- */
+/** @param isPlainHttp whether a registry is accessed over plain HTTP */
 export function createRegistry(
   authorizer: Authorizer,
   isPlainHttp: (registry: string) => boolean,
 ): Registry {
-  async function ask(
+  async function request(
     method: "GET" | "HEAD",
     path: string,
     { at, credential }: Puller,
@@ -121,18 +125,19 @@ export function createRegistry(
   ): Promise<{
     response: HttpResponse;
     usedCredential: boolean;
-    sentOnTo: string | null;
+    redirectedTo: string | null;
   }> {
     const url = registryUrl(at, path, isPlainHttp(at.registry));
-    const answer = await authorizer.send(
+    const result = await authorizer.send(
       { method, url, headers: { accept: ACCEPT }, body: null, isBulk },
       { ...at, actions: "pull", credential },
       scope,
     );
-    const { response, usedCredential, wordsOf } = answer;
-    const sentOnTo =
+    const { response, usedCredential } = result;
+    const redirectedTo =
       response.url.origin === url.origin ? null : escaped(response.url.host);
-    if (isYes(response, method)) return { response, usedCredential, sentOnTo };
+    if (isSuccess(response, method))
+      return { response, usedCredential, redirectedTo };
     // Elsewhere a 5xx is an outage. Here 501 means that the registry lacks the API.
     if (response.status === 501 && path.startsWith("referrers/")) {
       await response.discard();
@@ -141,32 +146,32 @@ export function createRegistry(
     throw await refusalAfterRedirects(
       response,
       url,
-      (start) => wordsOf(start) || pageWords(response, start),
+      (start) => result.wordsOf(start) || htmlPageHint(response, start),
     );
   }
 
   return {
     async manifest(reference, puller, scope) {
       const path = `manifests/${reference}`;
-      const { response, usedCredential, sentOnTo } = await ask(
+      const { response, usedCredential, redirectedTo } = await request(
         "GET",
         path,
         puller,
         scope,
       );
-      const what = `the manifest of ${puller.at.location}`;
+      const subject = `the manifest of ${puller.at.location}`;
       return {
-        bytes: await readManifestBytes(response, what, sentOnTo),
-        contentType: lastOf(response, "content-type"),
-        claimedDigest: lastOf(response, "docker-content-digest"),
+        bytes: await readManifestBytes(response, subject, redirectedTo),
+        contentType: lastHeader(response, "content-type"),
+        claimedDigest: lastHeader(response, "docker-content-digest"),
         usedCredential,
-        sentOnTo,
+        redirectedTo,
       };
     },
 
-    async check(what, reference, puller, scope) {
-      const path = `${what}/${reference}`;
-      const { response, usedCredential } = await ask(
+    async check(kind, reference, puller, scope) {
+      const path = `${kind}/${reference}`;
+      const { response, usedCredential } = await request(
         "HEAD",
         path,
         puller,
@@ -177,23 +182,23 @@ export function createRegistry(
         usedCredential,
         claimedDigest:
           response.status === 200
-            ? lastOf(response, "docker-content-digest")
+            ? lastHeader(response, "docker-content-digest")
             : null,
       };
     },
 
     async referrers(digest, next, puller, scope) {
       const path = `referrers/${digest}`;
-      const { response } = await ask(
+      const { response } = await request(
         "GET",
         next === null ? path : `${path}?${next}`,
         puller,
         scope,
       );
       const { at } = puller;
-      const what = `the list of what refers to ${digest}`;
+      const subject = `the referrers list of ${digest}`;
       return {
-        bytes: await readBounded(response, MAX_REFERRERS_BYTES, what),
+        bytes: await readBounded(response, MAX_REFERRERS_BYTES, subject),
         next: nextQuery(
           response,
           registryUrl(at, path, isPlainHttp(at.registry)),
@@ -203,7 +208,7 @@ export function createRegistry(
 
     async blob(digest, maxBytes, puller, scope) {
       const path = `blobs/${digest}`;
-      const { response, usedCredential, sentOnTo } = await ask(
+      const { response, usedCredential, redirectedTo } = await request(
         "GET",
         path,
         puller,
@@ -213,16 +218,16 @@ export function createRegistry(
       return {
         chunks: streamBounded(response, maxBytes, `the blob ${digest}`),
         usedCredential,
-        sentOnTo,
+        redirectedTo,
         discard: () => response.discard(),
       };
     },
   };
 }
 
-/** The query of the page that a `Link` header calls the next, if it is the same list. */
+/** Returns the query string of the `Link: rel="next"` URL, if that URL belongs to the same list. */
 function nextQuery(response: HttpResponse, list: URL): string | null {
-  // Others may stand before it, such as the first page.
+  // Other links, such as `rel="first"`, may precede it.
   const links = response.headers("link").join(", ");
   const target = /<(?<target>[^<>]*)>[^<]*;\s*rel="?next"?/iu.exec(links)
     ?.groups?.["target"];
@@ -233,14 +238,13 @@ function nextQuery(response: HttpResponse, list: URL): string | null {
   return isSameList ? url.search.slice(1) : null;
 }
 
-/** Registries say in JSON that something is not there; in front of others is a proxy that says more. */
-function pageWords({ status }: HttpResponse, start: Uint8Array): string {
-  return status === 404 && whatIs(start)?.startsWith("a page") === true
+/** A registry's 404 has a JSON body. An HTML page suggests a proxy or another kind of server. */
+function htmlPageHint({ status }: HttpResponse, start: Uint8Array): string {
+  return status === 404 && sniffContent(start)?.startsWith("a page") === true
     ? "a page of HTML or XML, so the server may not be a registry"
     : "";
 }
 
-/** Where a registry has something of a repository. */
 function registryUrl(
   at: Pick<OciReference, "registry" | "repository">,
   path: string,
@@ -252,46 +256,52 @@ function registryUrl(
 
 async function readManifestBytes(
   response: HttpResponse,
-  what: string,
-  sentOnTo: string | null,
+  subject: string,
+  redirectedTo: string | null,
 ): Promise<Uint8Array> {
   try {
-    return await readBounded(response, MAX_IMAGE_MANIFEST_BYTES, what);
+    return await readBounded(response, MAX_IMAGE_MANIFEST_BYTES, subject);
   } catch (thrown) {
-    throw withoutContent(thrown, { sentOnTo });
+    throw withoutContent(thrown, { sentOnTo: redirectedTo });
   }
 }
 
-/** To a HEAD it is also a yes to be sent on to storage, which may refuse a HEAD its link was not made for. */
-function isYes({ status }: HttpResponse, method: "GET" | "HEAD"): boolean {
+/**
+ * For HEAD, a redirect counts as success. It is not followed, because storage may reject HEAD on a
+ * URL signed for GET.
+ */
+function isSuccess({ status }: HttpResponse, method: "GET" | "HEAD"): boolean {
   return status === 200 || (method === "HEAD" && status >= 300 && status < 400);
 }
 
-function lastOf(response: HttpResponse, name: string): string | null {
+function lastHeader(response: HttpResponse, name: string): string | null {
   const value = response.headers(name).at(-1);
   return value === undefined || value === "" ? null : value;
 }
 
-/** @throws LoaderError digest-mismatch when a registry says another digest than its bytes have */
-export function checkClaim(
-  { claimedDigest, sentOnTo }: DeliveredManifest,
+/**
+ * @throws LoaderError digest-mismatch if the `Docker-Content-Digest` header does not match the
+ * content
+ */
+export function checkDigestHeader(
+  { claimedDigest, redirectedTo }: DeliveredManifest,
   actual: Digest,
   at: Puller["at"],
 ): void {
-  // Other algorithms are no contradiction; sha256 is what everything here goes by.
+  // Only sha256 digests are compared. A header with another algorithm is not a mismatch.
   if (!claimedDigest?.startsWith("sha256:") || claimedDigest === actual) return;
-  const who =
-    sentOnTo === null
+  const sender =
+    redirectedTo === null
       ? at.registry
       : `${at.registry} redirected to another server, which`;
   const error = refuse(
     "digest-mismatch",
-    `${who} sent a manifest that does not match its Docker-Content-Digest header`,
+    `${sender} sent a manifest that does not match its Docker-Content-Digest header`,
   );
-  throw sentOnTo === null
+  throw redirectedTo === null
     ? withDetail(
         error,
         `the header has ${escaped(claimedDigest)}, the content is ${actual}`,
       )
-    : withRedirect(error, sentOnTo);
+    : withRedirect(error, redirectedTo);
 }

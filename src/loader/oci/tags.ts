@@ -20,40 +20,45 @@ import {
 } from "../error.js";
 import { createFlights, FAILURE_HOLDS_MS } from "../single-flight.js";
 import type { Proofs, Refusable } from "../cache/access-checks.js";
-import { whatIs } from "../transport/delivered-bytes.js";
+import { sniffContent } from "../transport/delivered-bytes.js";
 import type { PointerStore } from "../store/pointer-store.js";
 import { createLogOnce } from "../../util/log-once.js";
 import type { Image } from "./images/image.js";
 import type { Images } from "./images/images.js";
 import {
-  type NamedPart,
+  type ManifestPart,
   partInImage,
   partInManifest,
-} from "./images/named-part.js";
+} from "./images/manifest-part.js";
 import type { PackedModules } from "./images/packed-modules.js";
 import type { Puller, Registry } from "./registry.js";
 import {
-  askedKey,
-  createTagQuestions,
-  type ImageAnswer,
+  lookupKey,
+  createTagResolver,
+  type ImageLookup,
   pointerKey,
-  type TagAnswer,
+  type TagLookup,
   type TagReference,
-} from "./tag-questions.js";
+} from "./tag-resolver.js";
 
-/** What a tag leads to. */
 export interface ResolvedTag {
   readonly image: Image;
-  /** What users should know: the registry gave no answer. `null` = nothing. */
+  /**
+   * Warns users that the registry was unreachable and an earlier resolution was used; otherwise
+   * null.
+   */
   readonly warning: Warning | null;
 }
 
-/** Tags lead to images. Where a step expects a digest, its tag leads to that image or to an error. */
+/**
+ * Resolves tags to images, with caching and outage fallback. If a step sets an expected digest, the
+ * result is that image or an error.
+ */
 export interface Tags {
   /**
-   * The image that a tag leads to.
-   * @param expected the step's module.oci.expectedDigest; null = it has none
-   * @throws LoaderError, its reason alone; expected-digest-mismatch
+   * @param expected the step's module.oci.expectedDigest; null if unset
+   * @throws LoaderError, including expected-digest-mismatch, without the module's name in the
+   * message
    */
   resolve(
     ref: TagReference,
@@ -63,183 +68,192 @@ export interface Tags {
   ): Promise<ResolvedTag>;
 }
 
-/** What the operator set. */
 export interface TagOptions {
-  /** How long a resolution may be used again; 0 = every request asks. */
+  /** How long a resolution is reused. With 0, every request queries the registry. */
   readonly resolveIntervalMs: number;
   /**
-   * The greatest age of an earlier resolution that is used while the registry gives no answer; 0 = the
-   * operator allows none; null = the caller wants none.
+   * Maximum age of an earlier resolution that is used while the registry is unreachable. The
+   * operator disables this fallback with 0, and the caller with null.
    */
   readonly maxStalenessMs: number | null;
-  /** Whether the cache is used at all while the registry gives no answer; true by default. */
+  /**
+   * Whether to fall back to the cache at all while the registry is unreachable. Defaults to true.
+   */
   readonly usesEarlier?: boolean;
-  /** Whether `maxStalenessMs` is from --max-tag-staleness, which messages then name; true by default. */
+  /**
+   * Whether `maxStalenessMs` comes from --max-tag-staleness, so that messages name the flag.
+   * Defaults to true.
+   */
   readonly isStalenessFlag?: boolean;
 }
 
-/** What {@link createTags} works with. */
-export interface TagsParts {
+export interface TagsDependencies {
   readonly registry: Registry;
   readonly images: Images;
   readonly packed: Pick<PackedModules, "isFileOf">;
   readonly proofs: Proofs;
   readonly pointers: PointerStore;
-  /** The time limit of one question to a registry. */
+  /** Timeout for one tag lookup. */
   readonly budgetMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
 }
 
-const MAX_REMEMBERED = 10_000;
+const MAX_CACHE_ENTRIES = 10_000;
 
-/** A resolution that may be used again until `resolveIntervalMs` is over. */
+/** A resolution that is reused until `resolveIntervalMs` has passed. */
 interface Reusable {
   readonly digest: Digest;
-  readonly askedAtMs: number;
+  readonly startedAtMs: number;
 }
 
-/** An outage of a tag's registry. */
+/** An ongoing outage of a tag's registry. */
 interface Outage {
-  /** Of the image that is used meanwhile. */
+  /** The digest used during the outage. */
   readonly digest: Digest;
-  /** Whether users have had the warning. */
-  isSaid: boolean;
+  /** Whether a response has carried the warning to users. */
+  isReported: boolean;
 }
 
-/** An answer about a tag, and when the question was asked. */
-interface Asked<A> {
-  readonly answer: A;
-  readonly askedAtUnixMs: number;
-  readonly askedAtMs: number;
+/** A lookup result with the time at which the lookup started. */
+interface Timed<A> {
+  readonly result: A;
+  readonly startedAtUnixMs: number;
+  readonly startedAtMs: number;
 }
 
-type Resolution = Asked<ImageAnswer>;
+type Resolution = Timed<ImageLookup>;
 
-export function createTags(options: TagOptions, parts: TagsParts): Tags {
+export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
   const { images, packed, proofs, pointers, clock, logger, metrics } = parts;
-  const questions = createTagQuestions(parts);
+  const resolver = createTagResolver(parts);
   const flightsOptions = {
     budgetMs: parts.budgetMs,
     failureHoldsMs: FAILURE_HOLDS_MS,
-    // Whoever asks for a tag wants to know what it is now, if there is anybody to tell.
+    // Cache only outages. Whenever the registry is reachable, callers need the tag's current state.
     isRemembered: isUnreachable,
   };
-  const flights = createFlights<Asked<TagAnswer>>(flightsOptions, clock);
-  const deliveries = createFlights<Resolution>(flightsOptions, clock);
-  const reusable = new LRUCache<string, Reusable>({ max: MAX_REMEMBERED });
-  /** Outages that go on, by tag. */
-  const outages = new LRUCache<string, Outage>({ max: MAX_REMEMBERED });
+  const lookups = createFlights<Timed<TagLookup>>(flightsOptions, clock);
+  const manifestFetches = createFlights<Resolution>(flightsOptions, clock);
+  const reusable = new LRUCache<string, Reusable>({ max: MAX_CACHE_ENTRIES });
+  /** Keyed by tag. */
+  const outages = new LRUCache<string, Outage>({ max: MAX_CACHE_ENTRIES });
   const logOnce = createLogOnce();
-  /** The digest that each tag led to last, so that the log can say when a tag is moved. */
-  const seen = new LRUCache<string, Digest>({ max: MAX_REMEMBERED });
+  /** The last digest of each tag, used to log when a tag moves. */
+  const lastDigests = new LRUCache<string, Digest>({ max: MAX_CACHE_ENTRIES });
   /**
-   * The part of a manifest whose digest a step expects, though it should expect the manifest's own; by both
-   * digests. Only a manifest that was just delivered can be searched for it.
+   * Records that a step's expected digest names a part of the manifest instead of the manifest
+   * itself. Keyed by both digests. Cached because only a freshly fetched manifest can be searched.
    */
-  const misnamed = new LRUCache<string, NamedPart>({ max: MAX_REMEMBERED });
+  const mispinnedParts = new LRUCache<string, ManifestPart>({
+    max: MAX_CACHE_ENTRIES,
+  });
 
-  async function otherThanExpected(
-    answer: TagAnswer,
+  async function digestMismatchError(
+    result: TagLookup,
     expected: Digest,
     puller: Puller,
   ): Promise<LoaderError> {
-    const { digest, sentOnTo } = answer;
+    const { digest, redirectedTo } = result;
     const mismatch = (actual: string) =>
       refuse(
         "expected-digest-mismatch",
         `${actual}, module.oci.expectedDigest is ${expected}`,
       );
-    if (sentOnTo !== null)
+    if (redirectedTo !== null)
       return withRedirect(
         mismatch("the tag resolves to other content on another server"),
-        sentOnTo,
+        redirectedTo,
       );
     // The digest of a generated page changes with every response.
     const page =
-      answer.kind === "manifest" ? whatIs(answer.manifest.bytes) : null;
+      result.kind === "manifest" ? sniffContent(result.manifest.bytes) : null;
     if (page !== null)
       return withDetail(
         mismatch(`the response for the tag is ${page}`),
         `got ${digest}`,
       );
     // Whether the part is known depends on this replica's cache.
-    const part = await partOf(answer, expected, puller);
+    const part = await partOf(result, expected, puller);
     return withDetail(
-      mismatch(`the tag leads to ${digest}`),
-      part === null ? "" : misnaming(part),
+      mismatch(`the tag resolves to ${digest}`),
+      part === null ? "" : mispinnedPartHint(part),
     );
   }
 
   async function partOf(
-    answer: TagAnswer,
+    result: TagLookup,
     expected: Digest,
     puller: Puller,
-  ): Promise<NamedPart | null> {
-    const key = `${answer.digest} ${expected}`;
+  ): Promise<ManifestPart | null> {
+    const key = `${result.digest} ${expected}`;
     const part =
-      misnamed.get(key) ??
-      (answer.kind === "manifest"
-        ? partInManifest(answer.manifest.bytes, expected)
+      mispinnedParts.get(key) ??
+      (result.kind === "manifest"
+        ? partInManifest(result.manifest.bytes, expected)
         : null);
     if (part !== null) {
-      misnamed.set(key, part);
+      mispinnedParts.set(key, part);
       return part;
     }
     const image =
-      answer.kind === "image"
-        ? answer.image
-        : await images.cached(answer.digest, puller);
+      result.kind === "image"
+        ? result.image
+        : await images.cached(result.digest, puller);
     return image && partInImage(image, expected, packed);
   }
 
-  async function ask(
+  async function queryRegistry(
     ref: TagReference,
     expected: Digest | null,
     puller: Puller,
     scope: RequestScope,
   ): Promise<Resolution> {
-    const key = askedKey(ref, puller);
-    const { answer, ...asked } = await flights.share(
+    const key = lookupKey(ref, puller);
+    const { result, ...timestamps } = await lookups.share(
       key,
-      (own) => timed(() => questions.ask(ref, expected, puller, own)),
+      (sharedScope) =>
+        timed(() => resolver.lookUp(ref, expected, puller, sharedScope)),
       scope,
     );
     metrics.tagResolved("registry");
-    if (answer.kind !== "digest") return { answer, ...asked };
-    if (expected !== null && expected !== answer.digest)
-      throw await otherThanExpected(answer, expected, puller);
-    return await deliveries.share(
+    if (result.kind !== "digest") return { result, ...timestamps };
+    if (expected !== null && expected !== result.digest)
+      throw await digestMismatchError(result, expected, puller);
+    return await manifestFetches.share(
       key,
-      (own) => timed(() => questions.fetch(ref, puller, own)),
+      (sharedScope) => timed(() => resolver.fetch(ref, puller, sharedScope)),
       scope,
     );
   }
 
-  async function timed<A>(question: () => Promise<A>): Promise<Asked<A>> {
-    const askedAtUnixMs = clock.nowMs();
-    const askedAtMs = clock.monotonicMs();
-    return { answer: await question(), askedAtUnixMs, askedAtMs };
+  async function timed<A>(lookUp: () => Promise<A>): Promise<Timed<A>> {
+    const startedAtUnixMs = clock.nowMs();
+    const startedAtMs = clock.monotonicMs();
+    return { result: await lookUp(), startedAtUnixMs, startedAtMs };
   }
 
-  /** The last resolution of a tag, if it may be used again; null = the registry must be asked. */
+  /**
+   * Returns the tag's last resolution if it is still valid, or null if the registry must be
+   * queried.
+   */
   async function reuse(
     ref: TagReference,
     expected: Digest | null,
     puller: Puller,
   ): Promise<ResolvedTag | null> {
-    const known = reusable.get(askedKey(ref, puller));
+    const known = reusable.get(lookupKey(ref, puller));
     if (known === undefined) return null;
-    if (clock.monotonicMs() - known.askedAtMs >= options.resolveIntervalMs)
+    if (clock.monotonicMs() - known.startedAtMs >= options.resolveIntervalMs)
       return null;
-    // The tag may have been moved, and the expected digest with it.
+    // The tag and the expected digest may both have been updated.
     if (expected !== null && expected !== known.digest) return null;
     const { digest } = known;
     const { at, identity } = puller;
-    // Access must be proved again now and then, and a question about the tag does that.
-    const claim = { place: at.location, digest, identity };
-    if ((await proofs.standing(claim)) !== "proved") return null;
+    // Access must be re-verified periodically, and a tag lookup does that.
+    const access = { place: at.location, digest, identity };
+    if ((await proofs.standing(access)) !== "proved") return null;
     const image = await images.cached(digest, puller);
     if (image === null) return null;
     metrics.tagResolved("cache");
@@ -247,63 +261,63 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
   }
 
   async function imageOf(
-    answer: ImageAnswer,
+    result: ImageLookup,
     ref: TagReference,
     puller: Puller,
     scope: RequestScope,
   ): Promise<Image> {
-    switch (answer.kind) {
+    switch (result.kind) {
       case "image":
-        return answer.image;
+        return result.image;
       case "refusal":
-        throw answer.refusal;
+        throw result.refusal;
       case "manifest":
         try {
-          return await images.keep(answer.manifest, puller, scope);
+          return await images.add(result.manifest, puller, scope);
         } catch (thrown) {
           if (isWithoutModule(thrown))
-            questions.setRefusal(ref, answer.digest, puller, thrown);
+            resolver.setRefusal(ref, result.digest, puller, thrown);
           throw thrown;
         }
     }
   }
 
-  /** The image of a registry's answer, after everything that is remembered of the tag is brought up to date. */
+  /** Returns the image for a lookup result and updates all cached state of the tag. */
   async function accept(
     ref: TagReference,
     expected: Digest | null,
-    { answer, askedAtMs, askedAtUnixMs }: Resolution,
+    { result, startedAtMs, startedAtUnixMs }: Resolution,
     puller: Puller,
     scope: RequestScope,
   ): Promise<ResolvedTag> {
     const { logFields } = scope;
-    const { digest } = answer;
+    const { digest } = result;
     if (expected !== null && digest !== expected)
-      throw await otherThanExpected(answer, expected, puller);
-    const image = await imageOf(answer, ref, puller, scope);
+      throw await digestMismatchError(result, expected, puller);
+    const image = await imageOf(result, ref, puller, scope);
     if (options.resolveIntervalMs > 0)
-      reusable.set(askedKey(ref, puller), { digest, askedAtMs });
-    await proofs.setRefused(tagOf(ref, puller), false);
+      reusable.set(lookupKey(ref, puller), { digest, startedAtMs });
+    await proofs.setRefused(tagAccessKey(ref, puller), false);
     const key = pointerKey(ref);
     logOnce.forget(pointerKey(ref));
     if (outages.delete(key))
       logger.info(
         { ...logFields, ref: key, digest },
-        "the registry answers again",
+        "registry is reachable again",
       );
-    const before = seen.get(key);
+    const before = lastDigests.get(key);
     if (before !== undefined && before !== digest)
       logger.info(
         { ...logFields, ref: key, digest, before },
-        "a tag was moved",
+        "tag resolves to a new digest",
       );
-    seen.set(key, digest);
-    // The pointer is for steps that expect no digest, so only they move it.
-    if (expected === null) await pointers.write(key, digest, askedAtUnixMs);
+    lastDigests.set(key, digest);
+    // Only steps without an expected digest fall back to the pointer, so only they update it.
+    if (expected === null) await pointers.write(key, digest, startedAtUnixMs);
     return { image, warning: null };
   }
 
-  /** The expected image, from the cache, while the registry gives no answer. */
+  /** Returns the expected image from the cache while the registry is unreachable. */
   async function fallBackToExpected(
     ref: TagReference,
     expected: Digest,
@@ -315,7 +329,7 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
     if (image === null) {
       throw withDetail(
         cause,
-        `module.oci.expectedDigest ${expected} is not in the cache for this step${await whatElse(ref, expected)}`,
+        `module.oci.expectedDigest ${expected} is not in the cache for this step${await lastResolutionHint(ref, expected)}`,
       );
     }
     metrics.tagResolved("cache");
@@ -327,23 +341,23 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
           digest: expected,
           reason: textWithDetail(cause),
         },
-        "the registry gives no answer, the expected digest is in the cache",
+        "registry is unreachable; using the cached expected digest",
       );
     }
     return { image, warning: null };
   }
 
-  async function whatElse(
+  async function lastResolutionHint(
     ref: TagReference,
     expected: Digest,
   ): Promise<string> {
     const pointer = await pointers.read(pointerKey(ref));
     return pointer === null || pointer.digest === expected
       ? ""
-      : `, and the tag led to ${pointer.digest} when it was last resolved`;
+      : `, and the tag last resolved to ${pointer.digest}`;
   }
 
-  /** The image that the tag led to last, from the cache, while the registry gives no answer. */
+  /** Returns the tag's last known image from the cache while the registry is unreachable. */
   async function fallBackToPointer(
     ref: TagReference,
     cause: LoaderError,
@@ -351,7 +365,7 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
     { logFields }: RequestScope,
   ): Promise<ResolvedTag> {
     const key = pointerKey(ref);
-    // Why the cache cannot help differs between replicas, and with time.
+    // The reason goes in the detail, because it varies between replicas and over time.
     const unreachable = (why: string) => withDetail(cause, why);
     if (options.maxStalenessMs === null) throw cause;
     if (options.maxStalenessMs === 0)
@@ -366,14 +380,14 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
       const maxSeconds = options.maxStalenessMs / 1000;
       throw unreachable(
         options.isStalenessFlag === false
-          ? `the tag led to ${digest} ${age} ago, too long ago to go by (at most ${maxSeconds} s): try again when the registry answers, or pin a digest`
-          : `the tag led to ${digest} ${age} ago, --max-tag-staleness allows ${maxSeconds} s`,
+          ? `the tag resolved to ${digest} ${age} ago, which exceeds the limit of ${maxSeconds} s: retry when the registry is reachable, or pin a digest`
+          : `the tag resolved to ${digest} ${age} ago, --max-tag-staleness allows ${maxSeconds} s`,
       );
     }
     const image = await images.cached(digest, puller);
     if (image === null)
       throw unreachable(
-        `the tag led to ${digest} ${age} ago, which is not in the cache for this step`,
+        `the tag resolved to ${digest} ${age} ago, which is not in the cache for this step`,
       );
     metrics.tagResolved("pointer");
     const outage = outageOf(key, digest, {
@@ -381,7 +395,7 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
       ageMs,
       reason: textWithDetail(cause),
     });
-    if (outage.isSaid) return { image, warning: null };
+    if (outage.isReported) return { image, warning: null };
     const text = `${key}: ${cause.message}; using ${digest}, which the tag last resolved to`;
     const { detail = "" } = withDetail(cause, `resolved ${age} ago`);
     return {
@@ -390,7 +404,7 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
         text,
         detail,
         said() {
-          outage.isSaid = true;
+          outage.isReported = true;
         },
       },
     };
@@ -399,29 +413,32 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
   function outageOf(key: string, digest: Digest, fields: LogFields): Outage {
     const known = outages.get(key);
     if (known?.digest === digest) return known;
-    const outage = { digest, isSaid: false };
+    const outage = { digest, isReported: false };
     outages.set(key, outage);
     logger.warn(
       { ref: key, digest, ...fields },
-      "the registry gives no answer, a tag's last known digest is used",
+      "registry is unreachable; using the tag's last known digest",
     );
     return outage;
   }
 
-  /** Takes a tag from a puller whom its registry refused: the next outage must not give it back to him. */
-  async function disown(
+  /**
+   * Revokes cached access after the registry refuses a puller, so that a later outage does not
+   * restore it.
+   */
+  async function revokeAccess(
     ref: TagReference,
     expected: Digest | null,
     puller: Puller,
     refusal: LoaderError,
   ): Promise<void> {
-    reusable.delete(askedKey(ref, puller));
-    await proofs.setRefused(tagOf(ref, puller), true);
+    reusable.delete(lookupKey(ref, puller));
+    await proofs.setRefused(tagAccessKey(ref, puller), true);
     if (puller.credential === null) return;
     if (refusal.code !== "registry-auth-failed") return;
     const pointer = await pointers.read(pointerKey(ref));
     for (const digest of [expected, pointer?.digest ?? null])
-      if (digest !== null) await images.refused(digest, puller);
+      if (digest !== null) await images.revokeAccess(digest, puller);
   }
 
   return {
@@ -429,17 +446,21 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
       const reused = await reuse(ref, expected, puller);
       if (reused !== null) return reused;
       try {
-        const resolution = await ask(ref, expected, puller, scope);
+        const resolution = await queryRegistry(ref, expected, puller, scope);
         return await accept(ref, expected, resolution, puller, scope);
       } catch (thrown) {
         if (!isUnreachable(thrown)) {
-          if (isRefusal(thrown)) await disown(ref, expected, puller, thrown);
+          if (isRefusal(thrown))
+            await revokeAccess(ref, expected, puller, thrown);
           throw thrown;
         }
         if (options.usesEarlier === false) throw thrown;
-        // What the registry refused before an outage, the cache does not give during it.
-        if (await proofs.wasRefused(tagOf(ref, puller)))
-          throw withDetail(thrown, "when it last answered, it refused");
+        // During an outage, the cache must not serve a tag that the registry last refused.
+        if (await proofs.wasRefused(tagAccessKey(ref, puller)))
+          throw withDetail(
+            thrown,
+            "the registry refused the last request before the outage",
+          );
         return expected === null
           ? await fallBackToPointer(ref, thrown, puller, scope)
           : await fallBackToExpected(ref, expected, thrown, puller, scope);
@@ -448,10 +469,10 @@ export function createTags(options: TagOptions, parts: TagsParts): Tags {
   };
 }
 
-function misnaming({ name, whole }: NamedPart): string {
-  return `that is the digest of ${name} in that ${whole}: expected the ${whole}'s own`;
+function mispinnedPartHint({ name, whole }: ManifestPart): string {
+  return `that is the digest of ${name} in that ${whole}: expected the digest of the ${whole} itself`;
 }
 
-function tagOf(ref: TagReference, { identity }: Puller): Refusable {
+function tagAccessKey(ref: TagReference, { identity }: Puller): Refusable {
   return { place: pointerKey(ref), identity };
 }

@@ -1,11 +1,11 @@
-/** A source of bytes that tells how far it was read, and whether it was closed. */
+/** A byte stream that records how much was read and whether it was closed. */
 export interface ChunkSource {
   readonly chunks: AsyncIterable<Uint8Array>;
   readBytes(): number;
   isClosed(): boolean;
 }
 
-/** @param makeChunks what to deliver, maybe without end */
+/** @param makeChunks returns the chunks; may be endless */
 export function chunkSource(
   makeChunks: () => Iterable<Uint8Array>,
 ): ChunkSource {
@@ -14,7 +14,7 @@ export function chunkSource(
   async function* deliver() {
     try {
       for (const chunk of makeChunks()) {
-        // As from a socket: later.
+        // Deliver asynchronously, like a socket.
         await Promise.resolve();
         bytes += chunk.length;
         yield chunk;
@@ -30,7 +30,7 @@ export function chunkSource(
   };
 }
 
-/** Cuts `bytes` into chunks. */
+/** Splits `bytes` into chunks. */
 export function* pieces(
   bytes: Uint8Array,
   chunkBytes = 1000,

@@ -7,7 +7,7 @@ import type {
   Send,
 } from "../../../../src/loader/transport/transport.js";
 
-/** The smallest thing that sends: http only, one connection for each request, no redirects. */
+/** A minimal `Send`: http only, one connection per request, no redirects. */
 export const nodeSend: Send = async (request) => {
   const { method, url, headers, body } = request;
   const sent = httpRequest(url, { method, headers, agent: false });
@@ -15,7 +15,7 @@ export const nodeSend: Send = async (request) => {
     sent.on("response", resolve);
     sent.on("error", reject);
   });
-  // A server may answer before it has read everything; what fails to be sent then matters no more.
+  // A server may respond before it has read the whole body, so ignore write errors.
   void write(sent, body).catch(() => undefined);
   return fromMessage(await response, url);
 };

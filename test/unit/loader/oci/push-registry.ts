@@ -8,12 +8,12 @@ import {
 import { type AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 
-/** What a registry keeps; several servers may share it, as a registry and its storage do. */
+/** A registry's content. Several servers can share it, like a registry and its storage backend. */
 export class Store {
   readonly blobs = new Map<string, Buffer>();
-  /** By tag and by digest. */
+  /** Keyed by tag and by digest. */
   readonly manifests = new Map<string, StoredManifest>();
-  /** Uploads that were opened and not finished. */
+  /** IDs of open uploads. */
   readonly uploads = new Set<string>();
 }
 
@@ -25,14 +25,13 @@ interface StoredManifest {
 /** A request as a server received it. */
 export interface Received {
   readonly method: string;
-  /** Path and query, as they came. */
+  /** The raw path and query. */
   readonly target: string;
   readonly headers: IncomingMessage["headers"];
   readonly body: Buffer;
 }
 
-/** An answer in place of the registry's own. */
-export interface Answer {
+export interface Reply {
   readonly status: number;
   readonly headers?: Record<string, string | string[]>;
   readonly body?: string | Buffer;
@@ -40,27 +39,27 @@ export interface Answer {
 
 export const REPOSITORY = "example/greeter";
 export const TOKEN = "Bearer hunter2";
-/** Of an upload's URL; whoever writes it anew changes it. */
+/** The query of an upload URL. Re-encoding would change it. */
 export const STATE = "_state=a%2Fb+c%20d~e=&empty&sig=hunter2%3d%3D";
 
-/** Those that must be accepted by name. */
+/** Media types that a client must list explicitly in Accept. */
 const KNOWN_MANIFEST =
   /^application\/vnd\.(?:oci\.image|docker\.distribution)\./u;
 
-/** A registry that holds whoever pushes to the letter of the distribution specification. */
+/** A fake registry that strictly enforces the push protocol of the distribution specification. */
 export class PushRegistry {
   readonly received: Received[] = [];
-  /** Where an upload goes on, from the path and query at which this server takes it. */
+  /** Maps an upload's path and query on this server to its Location header. */
   location: (target: string) => string = (target) => target;
-  /** What is answered instead; `null` = what a registry answers. */
-  answer: (request: Received) => Answer | null = () => null;
-  /** Called when a manifest was put. */
+  /** Overrides a response; returning null keeps the default. */
+  answer: (request: Received) => Reply | null = () => null;
+  /** Called after a manifest is stored. */
   afterManifest: () => void = () => undefined;
   readonly #store: Store;
   readonly #token: string | null;
   readonly #server: Server;
 
-  /** @param token the authorization that is asked for; `null` = there must be none */
+  /** @param token the required Authorization header; null requires its absence */
   constructor(store: Store, token: string | null) {
     this.#store = store;
     this.#token = token;
@@ -85,7 +84,7 @@ export class PushRegistry {
     return `http://${this.host}`;
   }
 
-  /** Method and path of everything that was asked, without queries. */
+  /** The method and path of every request, without queries. */
   get asked(): string[] {
     return this.received.map(
       ({ method, target }) => `${method} ${target.replace(/\?.*$/u, "")}`,
@@ -108,24 +107,24 @@ export class PushRegistry {
       body: await buffer(message),
     };
     this.received.push(received);
-    const answer = this.answer(received) ?? this.#own(received);
-    response.writeHead(answer.status, answer.headers);
-    response.end(received.method === "HEAD" ? undefined : answer.body);
+    const reply = this.answer(received) ?? this.#own(received);
+    response.writeHead(reply.status, reply.headers);
+    response.end(received.method === "HEAD" ? undefined : reply.body);
   }
 
-  #own(request: Received): Answer {
+  #own(request: Received): Reply {
     if ((request.headers.authorization ?? null) !== this.#token)
-      return problem(401, "UNAUTHORIZED");
+      return errorResponse(401, "UNAUTHORIZED");
     const [path = "", query = ""] = request.target.split("?");
     const prefix = `/v2/${REPOSITORY}/`;
-    if (!path.startsWith(prefix)) return problem(404, "NAME_UNKNOWN");
+    if (!path.startsWith(prefix)) return errorResponse(404, "NAME_UNKNOWN");
     const rest = path.slice(prefix.length);
-    const [, what = "", id = ""] = /^(.*?)\/([^/]*)$/u.exec(rest) ?? [];
-    switch (`${request.method} ${what}`) {
+    const [, endpoint = "", id = ""] = /^(.*?)\/([^/]*)$/u.exec(rest) ?? [];
+    switch (`${request.method} ${endpoint}`) {
       case "HEAD blobs":
         return this.#store.blobs.has(id)
           ? { status: 200 }
-          : problem(404, "BLOB_UNKNOWN");
+          : errorResponse(404, "BLOB_UNKNOWN");
       case "POST blobs/uploads":
         return this.#open();
       case "PUT blobs/uploads":
@@ -135,33 +134,33 @@ export class PushRegistry {
       case "GET manifests":
         return this.#getManifest(id, request);
       default:
-        return problem(405, "UNSUPPORTED");
+        return errorResponse(405, "UNSUPPORTED");
     }
   }
 
-  #open(): Answer {
+  #open(): Reply {
     const id = randomUUID();
     this.#store.uploads.add(id);
     const target = `/v2/${REPOSITORY}/blobs/uploads/${id}?${STATE}`;
     return { status: 202, headers: { location: this.location(target) } };
   }
 
-  #finish(id: string, query: string, { headers, body }: Received): Answer {
+  #finish(id: string, query: string, { headers, body }: Received): Reply {
     const digest = sha256(body);
     if (!this.#store.uploads.has(id))
-      return problem(404, "BLOB_UPLOAD_UNKNOWN");
+      return errorResponse(404, "BLOB_UPLOAD_UNKNOWN");
     if (query !== `${STATE}&digest=${encodeURIComponent(digest)}`)
-      return problem(400, "DIGEST_INVALID");
+      return errorResponse(400, "DIGEST_INVALID");
     if (headers["content-length"] !== String(body.length))
-      return problem(411, "SIZE_INVALID");
+      return errorResponse(411, "SIZE_INVALID");
     if (headers["content-type"] !== "application/octet-stream")
-      return problem(415, "BLOB_UPLOAD_INVALID");
+      return errorResponse(415, "BLOB_UPLOAD_INVALID");
     this.#store.uploads.delete(id);
     this.#store.blobs.set(digest, body);
     return { status: 201 };
   }
 
-  #putManifest(reference: string, { headers, body }: Received): Answer {
+  #putManifest(reference: string, { headers, body }: Received): Reply {
     const mediaType = headers["content-type"] ?? "";
     const manifest = JSON.parse(body.toString()) as {
       mediaType: string;
@@ -170,26 +169,29 @@ export class PushRegistry {
     };
     const blobs = [manifest.config, ...manifest.layers];
     if (!blobs.every(({ digest }) => this.#store.blobs.has(digest)))
-      return problem(404, "MANIFEST_BLOB_UNKNOWN");
+      return errorResponse(404, "MANIFEST_BLOB_UNKNOWN");
     if (mediaType !== manifest.mediaType)
-      return problem(400, "MANIFEST_INVALID");
+      return errorResponse(400, "MANIFEST_INVALID");
     const digest = sha256(body);
     if (reference.includes(":") && reference !== digest)
-      return problem(400, "DIGEST_INVALID");
+      return errorResponse(400, "DIGEST_INVALID");
     this.#store.manifests.set(reference, { bytes: body, mediaType });
     this.#store.manifests.set(digest, { bytes: body, mediaType });
     this.afterManifest();
     return { status: 201 };
   }
 
-  /** As Docker's registry does, it has nothing for whoever does not accept what it has. */
-  #getManifest(reference: string, { headers }: Received): Answer {
+  /**
+   * Like Docker's registry, responds with 404 if the client does not accept the manifest's media
+   * type.
+   */
+  #getManifest(reference: string, { headers }: Received): Reply {
     const manifest = this.#store.manifests.get(reference);
     const accepted = headers.accept?.split(", ") ?? [];
     const mediaType = manifest?.mediaType ?? "";
-    const wanted = KNOWN_MANIFEST.test(mediaType) ? mediaType : "*/*";
-    if (manifest === undefined || !accepted.includes(wanted))
-      return problem(404, "MANIFEST_UNKNOWN");
+    const requiredType = KNOWN_MANIFEST.test(mediaType) ? mediaType : "*/*";
+    if (manifest === undefined || !accepted.includes(requiredType))
+      return errorResponse(404, "MANIFEST_UNKNOWN");
     return {
       status: 200,
       headers: { "content-type": manifest.mediaType },
@@ -202,7 +204,7 @@ export function sha256(bytes: Uint8Array): `sha256:${string}` {
   return `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
 }
 
-function problem(status: number, code: string): Answer {
+function errorResponse(status: number, code: string): Reply {
   return {
     status,
     headers: { "content-type": "application/json" },

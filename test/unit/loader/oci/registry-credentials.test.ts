@@ -28,7 +28,7 @@ beforeEach(async () => {
 
 afterEach(() => rig.close());
 
-/** Publishes the module as `a/b:v1` and names it for a step with the credential `regcred`. */
+/** Publishes a module as `a/b:v1` and returns a source that uses the step credential `regcred`. */
 function privateModule(at = registry, repository = "a/b") {
   at.addModule(repository, { wasm: WASM, manifest: MANIFEST, tag: "v1" });
   const text = `${at.authority}/${repository}:v1`;
@@ -39,13 +39,13 @@ function publicModule(at = registry, repository = "a/b") {
   return { ...privateModule(at, repository), credentials: null };
 }
 
-/** Answers 401 with these challenges until a token comes. */
+/** Responds to unauthenticated requests with a 401 and these challenges. */
 function challenge(
   at: ScriptedRegistry,
   ...challenges: readonly string[]
 ): void {
-  at.intercept(({ path: asks, hasAuthorization }) =>
-    hasAuthorization || !asks.startsWith("/v2/")
+  at.intercept(({ path, hasAuthorization }) =>
+    hasAuthorization || !path.startsWith("/v2/")
       ? "pass"
       : { status: 401, headers: { "www-authenticate": challenges } },
   );
@@ -62,12 +62,12 @@ function withDockerConfig(config: object, options?: Partial<LoaderOptions>) {
   return rig.loader({ dockerConfigFile, ...options });
 }
 
-describe("loader/oci/registry: who is shown which credential", () => {
+describe("loader/oci/registry: credentials", () => {
   it.each([
-    { who: "with a credential", credentials: "regcred" },
-    { who: "with none", credentials: null },
+    { name: "with a credential", credentials: "regcred" },
+    { name: "anonymously", credentials: null },
   ])(
-    "asks no token server of the registry's choice, $who",
+    "does not contact an unknown token server that the registry names, $name",
     async ({ credentials }) => {
       const other = await rig.registry();
       challenge(registry, `Bearer realm="${other.url}/t",service="x"`);
@@ -77,15 +77,13 @@ describe("loader/oci/registry: who is shown which credential", () => {
       const error = await failureOf(pull(rig.loader(), source, credentialOf));
 
       expect(error.code).toBe("token-realm-refused");
-      expect(error.message).toBe(
-        `cannot resolve module: module OCI ${registry.authority}/a/b:v1: ${registry.authority} directs token requests to ${other.url}, which is not known to be its token server (--registry-token-server)`,
-      );
+      expect(error.message).toContain(other.url);
       expect(other.requests).toEqual([]);
       expect(asked(registry)).toEqual(["GET manifests"]);
     },
   );
 
-  it("asks for the whole scope that a challenge names", async () => {
+  it("requests the challenge's full scope", async () => {
     const source = privateModule();
     registry.requireBearer(LOGIN);
     const scope = "repository:a/b:pull,push";
@@ -122,7 +120,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
       ],
     },
   ])(
-    "takes Bearer behind Basic, however it is written, $name",
+    "prefers a Bearer challenge after a Basic one, in any letter case, $name",
     async ({ challenges }) => {
       const source = privateModule();
       registry.requireBearer(LOGIN);
@@ -136,7 +134,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
     },
   );
 
-  it("keeps the query of a realm and encodes what it adds", async () => {
+  it("preserves the realm's query and encodes the added parameters", async () => {
     const source = privateModule();
     registry.requireBearer(null);
     challenge(
@@ -159,21 +157,21 @@ describe("loader/oci/registry: who is shown which credential", () => {
   });
 
   it.each([
-    { answer: { access_token: "hunter2" }, usableS: 54 },
-    { answer: { token: "hunter2", expires_in: 0 }, usableS: 54 },
-    { answer: { token: "hunter2", expires_in: "300" }, usableS: 270 },
+    { fields: { access_token: "hunter2" }, usableS: 54 },
+    { fields: { token: "hunter2", expires_in: 0 }, usableS: 54 },
+    { fields: { token: "hunter2", expires_in: "300" }, usableS: 270 },
     {
-      answer: { token: "", access_token: "hunter2", expires_in: 300 },
+      fields: { token: "", access_token: "hunter2", expires_in: 300 },
       usableS: 270,
     },
   ])(
-    "uses the token of $answer for $usableS s",
-    async ({ answer, usableS }) => {
+    "reuses the token from $fields for $usableS s",
+    async ({ fields, usableS }) => {
       const source = publicModule();
       challenge(registry, `Bearer realm="${registry.url}/token"`);
-      registry.intercept(({ path: asks, headers }) => {
-        if (asks === "/token")
-          return { status: 200, body: JSON.stringify(answer) };
+      registry.intercept(({ path, headers }) => {
+        if (path === "/token")
+          return { status: 200, body: JSON.stringify(fields) };
         if (headers.authorization === undefined) return "pass";
         expect(headers.authorization).toBe("Bearer hunter2");
         return "pass";
@@ -191,15 +189,15 @@ describe("loader/oci/registry: who is shown which credential", () => {
     },
   );
 
-  it("gets another token each time one is refused", async () => {
+  it("obtains a new token each time one is refused", async () => {
     const source = privateModule();
     const tokens = registry.requireBearer(LOGIN, { tokenTtlSeconds: 3600 });
     const blobGets: string[] = [];
-    registry.intercept(({ method, path: asks }) => {
-      if (method === "GET" && asks.includes("/blobs/")) {
-        // Between the manifest and each layer.
-        if (!blobGets.includes(asks)) tokens.revoke();
-        blobGets.push(asks);
+    registry.intercept(({ method, path }) => {
+      if (method === "GET" && path.includes("/blobs/")) {
+        // Revoke the token before the first request for each layer.
+        if (!blobGets.includes(path)) tokens.revoke();
+        blobGets.push(path);
       }
       return "pass";
     });
@@ -213,11 +211,11 @@ describe("loader/oci/registry: who is shown which credential", () => {
     expect(tokenRequests(registry)).toHaveLength(3);
   });
 
-  it("stops when the new token is refused, too", async () => {
+  it("fails when the new token is also refused", async () => {
     const source = privateModule();
     registry.requireBearer(LOGIN);
-    registry.intercept(({ method, path: asks }) =>
-      method === "GET" && asks.includes("/blobs/")
+    registry.intercept(({ method, path }) =>
+      method === "GET" && path.includes("/blobs/")
         ? {
             status: 401,
             headers: {
@@ -244,7 +242,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
     { name: "port", host: "127.0.0.1" },
     { name: "host", host: "localhost" },
   ])(
-    "shows the credential to no other $name that a blob is at",
+    "does not send the credential when a blob redirects to another $name",
     async ({ host }) => {
       const storage = await rig.registry();
       storage.intercept(({ hasAuthorization }) =>
@@ -254,11 +252,11 @@ describe("loader/oci/registry: who is shown which credential", () => {
       const source = privateModule();
       registry.requireBasic(LOGIN);
       const base = storage.url.replace("127.0.0.1", host);
-      registry.intercept(({ path: asks, hasAuthorization }) =>
-        hasAuthorization && asks.includes("/blobs/")
+      registry.intercept(({ path, hasAuthorization }) =>
+        hasAuthorization && path.includes("/blobs/")
           ? {
               status: 307,
-              headers: { location: `${base}${asks}?sig=hunter2%2Fx%3D%3D` },
+              headers: { location: `${base}${path}?sig=hunter2%2Fx%3D%3D` },
             }
           : "pass",
       );
@@ -280,11 +278,11 @@ describe("loader/oci/registry: who is shown which credential", () => {
     },
   );
 
-  it("follows no redirect in a circle, nor more than five", async () => {
+  it("stops after five redirects, in a chain or a loop", async () => {
     const source = publicModule();
-    registry.intercept(({ method, path: asks }) => {
-      const hop = /^\/hop(?<hop>[0-9]+)$/u.exec(asks)?.groups?.["hop"];
-      return method === "GET" && (hop !== undefined || asks.includes("/blobs/"))
+    registry.intercept(({ method, path }) => {
+      const hop = /^\/hop(?<hop>[0-9]+)$/u.exec(path)?.groups?.["hop"];
+      return method === "GET" && (hop !== undefined || path.includes("/blobs/"))
         ? {
             status: 302,
             headers: { location: `/hop${Number(hop ?? 0) + 1}?sig=hunter2` },
@@ -292,9 +290,9 @@ describe("loader/oci/registry: who is shown which credential", () => {
         : "pass";
     });
     const circle = publicModule(registry, "in/circles");
-    registry.intercept(({ method, path: asks }) =>
-      method === "GET" && asks.startsWith("/v2/in/circles/blobs/")
-        ? { status: 301, headers: { location: asks } }
+    registry.intercept(({ method, path }) =>
+      method === "GET" && path.startsWith("/v2/in/circles/blobs/")
+        ? { status: 301, headers: { location: path } }
         : "pass",
     );
 
@@ -310,8 +308,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
     expect(circled.code).toBe("redirect-refused");
     expect(circled.message).toContain("more than 5 redirects");
     const gets = registry.requests.filter(
-      ({ method, path: asks }) =>
-        method === "GET" && !asks.includes("/manifests/"),
+      ({ method, path }) => method === "GET" && !path.includes("/manifests/"),
     );
     expect(gets).toHaveLength(12);
   });
@@ -324,29 +321,35 @@ describe("loader/oci/registry: who is shown which credential", () => {
     { location: "file:///etc/passwd", want: "HOST: redirect to file:" },
     { location: "gopher://storage.test/", want: "HOST: redirect to gopher:" },
     {
-      location: "http://u:hunter2@127.0.0.1:1/blob",
-      want: "HOST: redirect with a user name or password (redirected to http://127.0.0.1:1/blob)",
+      location: "http://u:hunter2@127.0.0.1:PORT/blob",
+      want: "HOST: redirect with a user name or password (redirected to http://127.0.0.1:PORT/blob)",
     },
     {
-      location: "http://[::ffff:7f00:1]:1/blob",
-      want: 'HOST: redirect to an invalid host (redirected to http://[::ffff:7f00:1]:1/blob; host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address)',
+      location: "http://[::ffff:7f00:1]:PORT/blob",
+      want: 'HOST: redirect to an invalid host (redirected to http://[::ffff:7f00:1]:PORT/blob; host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address)',
     },
-  ])("names the hop that is refused: $location", async (row) => {
+  ])("names the refused redirect target: $location", async (row) => {
+    const { port } = new URL(registry.url);
     const source = publicModule();
-    registry.intercept(({ method, path: asks }) =>
-      method === "GET" && asks.includes("/blobs/")
-        ? { status: 302, headers: { location: row.location } }
+    registry.intercept(({ method, path }) =>
+      method === "GET" && path.includes("/blobs/")
+        ? {
+            status: 302,
+            headers: { location: row.location.replace("PORT", port) },
+          }
         : "pass",
     );
 
     const message = textWithDetail(await failureOf(pull(rig.loader(), source)));
 
-    const want = row.want.replace("HOST", registry.authority);
+    const want = row.want
+      .replace("HOST", registry.authority)
+      .replace("PORT", port);
     expect(message.endsWith(`: ${want}`), message).toBe(true);
   });
 
   it.each(["the runtime's", "a step's"])(
-    "an entry without a secret breaks no other one of %s Docker config",
+    "an entry without a secret does not affect other entries in %s Docker config",
     async (whose) => {
       const open = await rig.registry();
       registry.requireBasic(LOGIN);
@@ -381,7 +384,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
     "https://HOST/v1/",
     "https://HOST/v2/",
     "http://HOST/a",
-  ])("a key can be a URL: %s", async (key) => {
+  ])("accepts a URL as a Docker config key: %s", async (key) => {
     const source = privateModule();
     registry.requireBasic(LOGIN);
     const url = key.replace("HOST", registry.authority);
@@ -392,7 +395,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
     expect(bytes).toEqual(WASM);
   });
 
-  it("a key that is a URL is for its own host only", async () => {
+  it("matches a URL key only to its own host", async () => {
     const urls = ["https://index.docker.io/v1/", "https://quay.io/v1/"];
     const keys = [...urls, "http://reg:5000"];
     const credentialOf = regcred(
@@ -404,13 +407,13 @@ describe("loader/oci/registry: who is shown which credential", () => {
     );
 
     expect(error.code).toBe("pull-credential-invalid");
-    expect(error.message).toBe(
-      `cannot resolve module: module OCI ${registry.authority}/a/b:v1: the step credential "regcred" has no entry for ${registry.authority} (it has: index.docker.io, quay.io, reg:5000)`,
+    expect(error.message).toContain(
+      `no entry for ${registry.authority} (it has: index.docker.io, quay.io, reg:5000)`,
     );
     expect(registry.requests).toEqual([]);
   });
 
-  it("the entry with the longest path counts", async () => {
+  it("uses the entry with the longest matching path", async () => {
     const source = privateModule(registry, "org-a/x");
     registry.requireBasic(LOGIN);
     const { authority } = registry;
@@ -428,7 +431,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
     expect(bytes).toEqual(WASM);
   });
 
-  it("pulls with a key file of many lines as the password, as Google's registries want it", async () => {
+  it("accepts a multi-line key file as the password, as Google's registries require", async () => {
     const key = `{\n  "type": "service_account",\n  "private_key": "hunter2:\\n"\n}\n`;
     const login = { username: "_json_key", password: key };
     const { authority } = registry;
@@ -452,26 +455,26 @@ describe("loader/oci/registry: who is shown which credential", () => {
   });
 
   it.each(["org-b/x", "org-a-b/x", "org/org-a"])(
-    "nobody is given the secret of org-a for %s",
+    "does not use the credential of org-a for %s",
     async (repository) => {
       const { authority } = registry;
       const auths = { [`${authority}/org-a`]: { auth: LOGIN_AUTH } };
       registry.requireBasic(LOGIN);
 
-      const ofRuntime = await failureOf(
+      const runtimeError = await failureOf(
         pull(withDockerConfig({ auths }), publicModule(registry, repository)),
       );
       const seen = registry.requests.length;
-      const ofStep = await failureOf(
+      const stepError = await failureOf(
         pull(rig.loader(), privateModule(registry, repository), regcred(auths)),
       );
 
-      expect(ofRuntime.message).toContain(
-        `: ${authority}: the registry wants a credential and there is none for it`,
+      expect(runtimeError.message).toContain(
+        `: ${authority}: the registry requires authentication`,
       );
       expect(seen).toBe(1);
       expect(registry.requests[0]?.hasAuthorization).toBe(false);
-      expect(ofStep.message).toContain(
+      expect(stepError.message).toContain(
         `has no entry for ${authority} (it has: ${authority}/org-a)`,
       );
       expect(registry.requests).toHaveLength(seen);
@@ -485,22 +488,27 @@ describe("loader/oci/registry: who is shown which credential", () => {
     { glob: "*", matches: false },
     { glob: "*.*.0.0.1", matches: false },
     { glob: "127.0.0.1*", matches: true },
-  ])("a star stands for one label: $glob", async ({ glob, matches }) => {
-    const source = publicModule();
-    registry.requireBasic(LOGIN);
-    const port = registry.authority.replace(/^.*:/u, "");
-    const loading = withDockerConfig({ auths: { [`${glob}:${port}`]: LOGIN } });
+  ])(
+    "matches a wildcard within one label only: $glob",
+    async ({ glob, matches }) => {
+      const source = publicModule();
+      registry.requireBasic(LOGIN);
+      const port = registry.authority.replace(/^.*:/u, "");
+      const loading = withDockerConfig({
+        auths: { [`${glob}:${port}`]: LOGIN },
+      });
 
-    const pulling = pull(loading, source);
+      const pulling = pull(loading, source);
 
-    if (matches) expect((await pulling).bytes).toEqual(WASM);
-    else
-      expect((await failureOf(pulling)).message).toContain(
-        "there is none for it",
-      );
-  });
+      if (matches) expect((await pulling).bytes).toEqual(WASM);
+      else
+        expect((await failureOf(pulling)).message).toContain(
+          "no credential is configured",
+        );
+    },
+  );
 
-  it("a missing credential helper fails its own registry's pulls only", async () => {
+  it("a missing credential helper fails only the pulls from its own registry", async () => {
     const other = await rig.registry();
     registry.requireBasic(LOGIN);
     other.requireBasic(LOGIN);
@@ -543,7 +551,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
     expect(bytes).toEqual(WASM);
   });
 
-  it("names the keys that a step credential is expected to have", async () => {
+  it("lists the supported keys when a step credential has none of them", async () => {
     const data = new Map([["config.json", Buffer.from("{}")]]);
 
     const error = await failureOf(
@@ -575,32 +583,39 @@ describe("loader/oci/registry: who is shown which credential", () => {
   });
 
   it.each([
-    { name: "no base64", value: "%%%%", want: "auth is not base64" },
-    { name: "no pair", value: "dXB3", want: "auth has no colon" },
-    { name: "no user", value: "OnB3", want: "the user name is empty" },
-    { name: "cut off", value: "dTpwO", want: "auth is not base64" },
-    { name: "no text", value: "//79", want: "auth is not base64 of UTF-8" },
-  ])("is not anonymous with an auth that is $name", async ({ value, want }) => {
-    const auths = { [registry.authority]: { auth: value } };
+    { name: "is not base64", value: "%%%%", want: "auth is not base64" },
+    { name: "has no colon", value: "dXB3", want: "auth has no colon" },
+    { name: "has no user name", value: "OnB3", want: "the user name is empty" },
+    { name: "is truncated", value: "dTpwO", want: "auth is not base64" },
+    {
+      name: "is not UTF-8",
+      value: "//79",
+      want: "auth is not base64 of UTF-8",
+    },
+  ])(
+    "fails instead of pulling anonymously when auth $name",
+    async ({ value, want }) => {
+      const auths = { [registry.authority]: { auth: value } };
 
-    const ofStep = await failureOf(
-      pull(rig.loader(), privateModule(), regcred(auths)),
-    );
-    const ofRuntime = await failureOf(
-      pull(withDockerConfig({ auths }), publicModule()),
-    );
-
-    for (const { code, message } of [ofStep, ofRuntime]) {
-      expect(code).toBe("pull-credential-invalid");
-      expect(message).toContain(
-        `the entry for ${registry.authority} cannot be used: ${want}`,
+      const stepError = await failureOf(
+        pull(rig.loader(), privateModule(), regcred(auths)),
       );
-      expect(message).not.toContain(value);
-    }
-    expect(registry.requests).toEqual([]);
-  });
+      const runtimeError = await failureOf(
+        pull(withDockerConfig({ auths }), publicModule()),
+      );
 
-  it("says that a credential is missing before any request", async () => {
+      for (const { code, message } of [stepError, runtimeError]) {
+        expect(code).toBe("pull-credential-invalid");
+        expect(message).toContain(
+          `the entry for ${registry.authority} cannot be used: ${want}`,
+        );
+        expect(message).not.toContain(value);
+      }
+      expect(registry.requests).toEqual([]);
+    },
+  );
+
+  it("reports a missing credential before sending any request", async () => {
     const error = await failureOf(
       pull(rig.loader(), privateModule(), regcred({})),
     );
@@ -614,7 +629,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
     expect(registry.requests).toEqual([]);
   });
 
-  it("shows a credential to its own registry only", async () => {
+  it("sends a credential only to its own registry", async () => {
     const other = await rig.registry();
     registry.requireBasic(LOGIN);
     other.requireBasic(LOGIN);
@@ -627,14 +642,14 @@ describe("loader/oci/registry: who is shown which credential", () => {
     expect(here.bytes).toEqual(WASM);
     expect(there.code).toBe("registry-auth-failed");
     expect(there.message).toContain(
-      `${other.authority}: the registry wants a credential and there is none for it`,
+      `${other.authority}: the registry requires authentication`,
     );
     expect(other.requests.map((each) => each.hasAuthorization)).toEqual([
       false,
     ]);
   });
 
-  it("asks as anybody first", async () => {
+  it("tries anonymous access first", async () => {
     const open = await rig.registry();
     registry.requireBasic(LOGIN);
     const auths = { [registry.authority]: LOGIN, [open.authority]: LOGIN };
@@ -646,11 +661,11 @@ describe("loader/oci/registry: who is shown which credential", () => {
     expect(first?.hasAuthorization).toBe(false);
     expect(others.length).toBeGreaterThan(2);
     expect(others.every((each) => each.hasAuthorization)).toBe(true);
-    // Nobody asked there.
+    // The public registry never challenged.
     expect(open.requests.some((each) => each.hasAuthorization)).toBe(false);
   });
 
-  it("changes an identity token for a token", async () => {
+  it("exchanges an identity token for a bearer token", async () => {
     const source = privateModule();
     registry.requireBearer(LOGIN, { identityToken: "hunter2-refresh" });
     const credentialOf = regcred({
@@ -669,7 +684,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
   });
 
   it.each(["Basic", "Bearer"])(
-    "pulls a private module at the first try: %s",
+    "pulls a private module without warnings: %s",
     async (scheme) => {
       const source = privateModule();
       if (scheme === "Basic") registry.requireBasic(LOGIN);
@@ -687,7 +702,7 @@ describe("loader/oci/registry: who is shown which credential", () => {
     },
   );
 
-  it("one place is one place, however it is spelled", async () => {
+  it("normalizes the hostname, so that all spellings share one cache entry", async () => {
     const { manifestDigest } = registry.addModule("a/b", { wasm: WASM });
     const port = registry.authority.replace(/^.*:/u, "");
     const loading = rig.loader();

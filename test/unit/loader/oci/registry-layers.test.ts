@@ -53,7 +53,7 @@ beforeEach(async () => {
 
 afterEach(() => rig.close());
 
-/** Publishes a module with a manifest as `a/b:v1`. */
+/** Publishes a module and its module manifest as `a/b:v1`. */
 function publish(at = registry) {
   const manifestBytes = imageOf(
     [
@@ -76,7 +76,7 @@ interface Layer {
   readonly bytes: Uint8Array;
 }
 
-/** An image manifest, whose blobs are published. */
+/** Publishes the blobs and returns their image manifest. */
 function imageOf(
   layers: readonly Layer[],
   {
@@ -98,7 +98,7 @@ function imageOf(
   return Buffer.from(JSON.stringify(image));
 }
 
-/** Publishes an artifact with these layers; pinned. */
+/** Publishes an artifact with these layers and returns a source pinned to it. */
 function artifact(layers: readonly Layer[], configType?: string) {
   const bytes = imageOf(layers, configType === undefined ? {} : { configType });
   const digest = registry.addManifest("a/b", bytes);
@@ -109,15 +109,15 @@ function packed(bytes: Uint8Array, type = TAR) {
   return artifact([{ type, bytes }]);
 }
 
-/** Answers the GETs of one kind with these, one after the other, then as usual. */
-function answerGets(
+/** Overrides the next GET responses of one kind, in order. */
+function overrideGets(
   kind: "manifests" | "blobs" | "token",
-  ...answers: readonly (Answer | "drop")[]
+  ...responses: readonly (Answer | "drop")[]
 ): void {
-  const left = [...answers];
+  const remaining = [...responses];
   registry.intercept(({ method, path }) => {
     const isWanted = method === "GET" && path.includes(`/${kind}`);
-    return (isWanted ? left.shift() : undefined) ?? "pass";
+    return (isWanted ? remaining.shift() : undefined) ?? "pass";
   });
 }
 
@@ -129,7 +129,7 @@ function digestOf(bytes: Uint8Array): Digest {
   return `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
 }
 
-/** Bytes without an end, and how many were taken. */
+/** An endless body that counts the bytes sent. */
 function endless(byte = " ") {
   const chunk = Buffer.alloc(64 * 1024, byte);
   const sent = { bytes: 0 };
@@ -142,20 +142,20 @@ function endless(byte = " ") {
   return { body, sent };
 }
 
-/** Names of what is stored of modules and manifests; other files have no content of theirs. */
+/** Lists the cached blobs and manifests. */
 async function stored(): Promise<readonly string[]> {
   const files = await filesIn(rig.cacheDir);
   return [...files.keys()].filter((name) => /^(?:blobs|manifests)/u.test(name));
 }
 
-function names(digest: Digest): string {
+function messagePrefix(digest: Digest): string {
   return `cannot resolve module: module OCI ${registry.authority}/a/b@${digest}: `;
 }
 
-describe("loader/oci/registry: the protocol", () => {
-  it("waits as long as a 429 asks, once", async () => {
+describe("loader/oci/registry: distribution protocol", () => {
+  it("retries a 429 after its Retry-After delay", async () => {
     const { pinned: source } = publish();
-    answerGets("manifests", { status: 429, headers: { "retry-after": 1 } });
+    overrideGets("manifests", { status: 429, headers: { "retry-after": 1 } });
     const startedAtMs = performance.now();
 
     const { bytes } = await pull(rig.loader(), source);
@@ -166,11 +166,11 @@ describe("loader/oci/registry: the protocol", () => {
   });
 
   it.each(["pinned", "tagged"] as const)(
-    "says when to come back where that is too late: %s",
+    "reports a Retry-After that exceeds the deadline: %s",
     async (kind) => {
       const source = publish()[kind];
       const later = { status: 429, headers: { "retry-after": 30 } };
-      answerGets("manifests", later, later);
+      overrideGets("manifests", later, later);
 
       const error = await failureOf(pull(rig.loader(), source));
 
@@ -182,9 +182,9 @@ describe("loader/oci/registry: the protocol", () => {
     },
   );
 
-  it("tries again after a 503 and a broken connection", async () => {
+  it("retries after a 503 and a dropped connection", async () => {
     const { pinned: source } = publish();
-    answerGets("manifests", { status: 503 }, "drop");
+    overrideGets("manifests", { status: 503 }, "drop");
 
     const { bytes } = await pull(rig.loader(), source);
 
@@ -192,13 +192,13 @@ describe("loader/oci/registry: the protocol", () => {
     expect(count("GET manifests")).toBe(3);
   });
 
-  it("gives up after three attempts, and says why", async () => {
+  it("gives up after three attempts and reports the last error", async () => {
     const { pinned: source } = publish();
     const busy = {
       status: 503,
       body: '{"errors":[{"code":"TOOMANYREQUESTS","message":"busy"}]}',
     };
-    answerGets("manifests", busy, busy, busy, busy);
+    overrideGets("manifests", busy, busy, busy, busy);
 
     const error = await failureOf(pull(rig.loader(), source));
 
@@ -208,12 +208,12 @@ describe("loader/oci/registry: the protocol", () => {
     expect(count("GET manifests")).toBe(3);
   });
 
-  describe("needs no Docker-Content-Digest", () => {
+  describe("pulls without a usable Docker-Content-Digest header", () => {
     it.each([
-      { name: "none", headers: {} },
-      { name: "an empty one", headers: { "docker-content-digest": "" } },
+      { name: "no header", headers: {} },
+      { name: "an empty header", headers: { "docker-content-digest": "" } },
       {
-        name: "one of another algorithm",
+        name: "a digest with another algorithm",
         headers: { "docker-content-digest": `sha512:${"0".repeat(128)}` },
       },
     ])("$name", async ({ headers }) => {
@@ -242,7 +242,7 @@ describe("loader/oci/registry: the protocol", () => {
     });
   });
 
-  it("keeps nothing of a manifest with other bytes", async () => {
+  it("does not cache a manifest that does not match the pinned digest", async () => {
     const { pinned: source, manifestDigest, manifestBytes } = publish();
     const body = Buffer.concat([manifestBytes, Buffer.from(" ")]);
     registry.intercept(({ path }) =>
@@ -261,13 +261,13 @@ describe("loader/oci/registry: the protocol", () => {
     const error = await failureOf(pull(rig.loader(), source));
 
     expect(error.code).toBe("digest-mismatch");
-    expect(error.message.startsWith(names(manifestDigest))).toBe(true);
+    expect(error.message.startsWith(messagePrefix(manifestDigest))).toBe(true);
     expect(textWithDetail(error)).toContain(digestOf(body));
     expect(await stored()).toEqual([]);
     expect(asked(registry)).toEqual(["GET manifests"]);
   });
 
-  it("keeps nothing of a manifest that its registry calls by another digest", async () => {
+  it("does not cache a manifest that does not match its digest header", async () => {
     const { tagged: source, manifestDigest, manifestBytes: body } = publish();
     const claimed = `sha256:${"1".repeat(64)}`;
     registry.intercept(({ path }) =>
@@ -285,26 +285,26 @@ describe("loader/oci/registry: the protocol", () => {
     expect(await stored()).toEqual([]);
   });
 
-  it("keeps nothing of a blob with other bytes", async () => {
+  it("does not cache a blob that does not match its digest", async () => {
     const { pinned: source, manifestDigest } = publish();
     const body = Buffer.from(WASM);
     body.write("A MODULE", 9);
-    answerGets("blobs", { status: 200, body });
+    overrideGets("blobs", { status: 200, body });
 
     const error = await failureOf(pull(rig.loader(), source));
 
     expect(error.code).toBe("digest-mismatch");
     expect(textWithDetail(error)).toBe(
-      `${names(manifestDigest)}digest mismatch, expected ${digestOf(WASM)} (got ${digestOf(body)}; received ${body.length} bytes)`,
+      `${messagePrefix(manifestDigest)}digest mismatch, expected ${digestOf(WASM)} (got ${digestOf(body)}; received ${body.length} bytes)`,
     );
     expect(count("GET blobs")).toBe(1);
     const files = await stored();
     expect(files.filter((name) => name.startsWith("blobs"))).toEqual([]);
   });
 
-  it("keeps nothing of a module's manifest with other bytes", async () => {
+  it("does not cache a module manifest that does not match its digest", async () => {
     const { pinned: source } = publish();
-    answerGets(
+    overrideGets(
       "blobs",
       { status: 200, body: WASM },
       { status: 200, body: "[]" },
@@ -323,36 +323,36 @@ describe("loader/oci/registry: the protocol", () => {
   it.each([
     {
       kind: "manifests" as const,
-      answer: { status: 200, body: "<html>" },
+      response: { status: 200, body: "<html>" },
       want: ": received a page of HTML or XML (got sha256:",
     },
     {
       kind: "manifests" as const,
-      answer: { status: 404, body: "<html>" },
+      response: { status: 404, body: "<html>" },
       want: ": HTTP 404 Not Found (a page of HTML or XML, so the server may not be a registry)",
     },
     {
       kind: "blobs" as const,
-      answer: { status: 200, body: "<html>" },
+      response: { status: 200, body: "<html>" },
       want: `: received a page of HTML or XML (got ${digestOf(Buffer.from("<html>"))}; received 6 of ${WASM.length} bytes)`,
     },
     {
       kind: "blobs" as const,
-      answer: { status: 200, body: WASM.subarray(0, 9) },
+      response: { status: 200, body: WASM.subarray(0, 9) },
       want: `; received 9 of ${WASM.length} bytes)`,
     },
-  ])("says what came in the stead of $kind$want", async (row) => {
+  ])("describes unexpected content from $kind: $want", async (row) => {
     const { pinned: source } = publish();
-    answerGets(row.kind, row.answer);
+    overrideGets(row.kind, row.response);
 
     const error = await failureOf(pull(rig.loader(), source));
 
     expect(textWithDetail(error)).toContain(row.want);
   });
 
-  it("says what came in the stead of a tag's manifest", async () => {
+  it("describes unexpected content in place of a tag's manifest", async () => {
     const { manifestDigest: expectedDigest } = publish();
-    answerGets("manifests", { status: 200, body: "<html>" });
+    overrideGets("manifests", { status: 200, body: "<html>" });
     const source = tagged(`${registry.authority}/a/b:v1`, { expectedDigest });
 
     const error = await failureOf(pull(rig.loader(), source));
@@ -362,9 +362,9 @@ describe("loader/oci/registry: the protocol", () => {
     );
   });
 
-  it("names a module's manifest that is not there", async () => {
+  it("names a missing module manifest", async () => {
     const { pinned: source } = publish();
-    answerGets("blobs", { status: 200, body: WASM }, { status: 404 });
+    overrideGets("blobs", { status: 200, body: WASM }, { status: 404 });
 
     const error = await failureOf(pull(rig.loader(), source));
 
@@ -374,11 +374,11 @@ describe("loader/oci/registry: the protocol", () => {
     );
   });
 
-  describe("reads nothing without end", () => {
+  describe("limits the response size of", () => {
     it.each(["pinned", "tagged"] as const)("a manifest, %s", async (kind) => {
       const source = publish()[kind];
       const { body, sent } = endless();
-      answerGets("manifests", { status: 200, body });
+      overrideGets("manifests", { status: 200, body });
 
       const error = await failureOf(pull(rig.loader(), source));
 
@@ -390,9 +390,9 @@ describe("loader/oci/registry: the protocol", () => {
       expect(await stored()).toEqual([]);
     });
 
-    it("a manifest that says how long it is", async () => {
+    it("a manifest with a large Content-Length", async () => {
       const { pinned: source } = publish();
-      answerGets("manifests", {
+      overrideGets("manifests", {
         status: 200,
         headers: { "content-length": 5 * MIB },
         body: "{",
@@ -406,10 +406,10 @@ describe("loader/oci/registry: the protocol", () => {
       );
     });
 
-    it("what a registry says of an error", async () => {
+    it("an error body", async () => {
       const { pinned: source } = publish();
       const { body, sent } = endless("x");
-      answerGets("manifests", { status: 400, body });
+      overrideGets("manifests", { status: 400, body });
 
       const error = await failureOf(pull(rig.loader(), source));
 
@@ -418,11 +418,11 @@ describe("loader/oci/registry: the protocol", () => {
       expect(sent.bytes).toBeLessThan(16 * MIB);
     });
 
-    it("a token", async () => {
+    it("a token response", async () => {
       const { pinned: source } = publish();
       registry.requireBearer(null);
       const { body, sent } = endless();
-      answerGets("token", { status: 200, body });
+      overrideGets("token", { status: 200, body });
 
       const error = await failureOf(pull(rig.loader(), source));
 
@@ -436,7 +436,7 @@ describe("loader/oci/registry: the protocol", () => {
     it("a blob", async () => {
       const { pinned: source } = publish();
       const { body, sent } = endless();
-      answerGets("blobs", { status: 200, body });
+      overrideGets("blobs", { status: 200, body });
 
       const error = await failureOf(pull(rig.loader(), source));
 
@@ -451,46 +451,54 @@ describe("loader/oci/registry: the protocol", () => {
   it.each([
     OCI_INDEX,
     "application/vnd.docker.distribution.manifest.list.v2+json",
-  ])("names an index and what is in it: %s", async (mediaType) => {
-    const { manifestDigest } = publish();
-    const platform = { os: "wasip1", architecture: "wasm" };
-    const index = registry.addManifest("a/b", {
-      schemaVersion: 2,
-      mediaType,
-      manifests: [
-        { mediaType: OCI_MANIFEST, digest: manifestDigest, size: 1, platform },
-        { mediaType: OCI_MANIFEST, digest: digestOf("other"), size: 1 },
-      ],
-    });
+  ])(
+    "refuses a multi-image index and lists its images: %s",
+    async (mediaType) => {
+      const { manifestDigest } = publish();
+      const platform = { os: "wasip1", architecture: "wasm" };
+      const index = registry.addManifest("a/b", {
+        schemaVersion: 2,
+        mediaType,
+        manifests: [
+          {
+            mediaType: OCI_MANIFEST,
+            digest: manifestDigest,
+            size: 1,
+            platform,
+          },
+          { mediaType: OCI_MANIFEST, digest: digestOf("other"), size: 1 },
+        ],
+      });
 
-    const error = await failureOf(
-      pull(rig.loader(), pinned(`${registry.authority}/a/b`, index)),
-    );
+      const error = await failureOf(
+        pull(rig.loader(), pinned(`${registry.authority}/a/b`, index)),
+      );
 
-    expect(error.code).toBe("artifact-invalid");
-    expect(error.message).toBe(
-      `${names(index)}the reference resolves to an image index (${mediaType}), expected an image manifest: pin the digest of one manifest in it: ${manifestDigest} (wasip1/wasm), ${digestOf("other")}`,
-    );
-  });
+      expect(error.code).toBe("artifact-invalid");
+      expect(error.message).toBe(
+        `${messagePrefix(index)}the reference resolves to an image index (${mediaType}), expected an image manifest: pin the digest of one manifest in it: ${manifestDigest} (wasip1/wasm), ${digestOf("other")}`,
+      );
+    },
+  );
 
-  it("says that a 204 is no manifest", async () => {
+  it("refuses HTTP 204 for a manifest", async () => {
     const { pinned: source, manifestDigest } = publish();
-    answerGets("manifests", { status: 204 });
+    overrideGets("manifests", { status: 204 });
 
     const error = await failureOf(pull(rig.loader(), source));
 
     expect(error.code).toBe("registry-refused");
     expect(error.message).toBe(
-      `${names(manifestDigest)}${registry.authority}: HTTP 204 No Content`,
+      `${messagePrefix(manifestDigest)}${registry.authority}: HTTP 204 No Content`,
     );
   });
 
-  describe("a blob that does not come whole", () => {
+  describe("an incomplete blob", () => {
     const part = WASM.subarray(0, WASM.length * 0.6);
-    const cuts: { name: string; answer: Answer }[] = [
+    const truncations: { name: string; response: Answer }[] = [
       {
-        name: "is cut",
-        answer: {
+        name: "with Content-Length",
+        response: {
           status: 200,
           headers: { "content-length": WASM.length },
           body: part,
@@ -498,34 +506,37 @@ describe("loader/oci/registry: the protocol", () => {
         },
       },
       {
-        name: "is cut and has no length",
-        answer: { status: 200, body: part, ending: "drop" },
+        name: "without Content-Length",
+        response: { status: 200, body: part, ending: "drop" },
       },
     ];
 
-    it.each(cuts)("that $name is fetched once more", async ({ answer }) => {
-      const { pinned: source } = publish();
-      answerGets("blobs", answer);
+    it.each(truncations)(
+      "is fetched again after a dropped connection, $name",
+      async ({ response }) => {
+        const { pinned: source } = publish();
+        overrideGets("blobs", response);
 
-      const { bytes } = await pull(rig.loader(), source);
+        const { bytes } = await pull(rig.loader(), source);
 
-      expect(bytes).toEqual(WASM);
-      // One of them of the module's manifest.
-      expect(count("GET blobs")).toBe(3);
-    });
+        expect(bytes).toEqual(WASM);
+        // One of the GETs is for the module manifest.
+        expect(count("GET blobs")).toBe(3);
+      },
+    );
 
-    it.each(cuts)(
-      "that $name twice is not there at all",
-      async ({ answer }) => {
+    it.each(truncations)(
+      "fails and is not cached after two dropped connections, $name",
+      async ({ response }) => {
         const { pinned: source, manifestDigest } = publish();
-        answerGets("blobs", answer, answer, answer);
+        overrideGets("blobs", response, response, response);
 
         const error = await failureOf(pull(rig.loader(), source));
 
         expect(error.code).toBe("registry-unreachable");
         expect(
           error.message.startsWith(
-            `${names(manifestDigest)}${registry.authority}: the response ended early`,
+            `${messagePrefix(manifestDigest)}${registry.authority}: the response ended early`,
           ),
           error.message,
         ).toBe(true);
@@ -535,15 +546,15 @@ describe("loader/oci/registry: the protocol", () => {
       },
     );
 
-    it.each<{ name: string; answer: Answer; code: string }>([
+    it.each<{ name: string; response: Answer; code: string }>([
       {
-        name: "that ends well, but too early",
-        answer: { status: 200, body: Readable.from([part]) },
+        name: "ends cleanly but early",
+        response: { status: 200, body: Readable.from([part]) },
         code: "digest-mismatch",
       },
       {
-        name: "cut off by its own length",
-        answer: {
+        name: "has a matching short Content-Length",
+        response: {
           status: 200,
           headers: { "content-length": part.length },
           body: part,
@@ -551,13 +562,13 @@ describe("loader/oci/registry: the protocol", () => {
         code: "digest-mismatch",
       },
       {
-        name: "longer than its descriptor says",
-        answer: { status: 200, body: Buffer.concat([WASM, WASM]) },
+        name: "is longer than its descriptor's size",
+        response: { status: 200, body: Buffer.concat([WASM, WASM]) },
         code: "answer-too-large",
       },
-    ])("$name is refused at once", async ({ answer, code }) => {
+    ])("is refused without a retry if it $name", async ({ response, code }) => {
       const { pinned: source } = publish();
-      answerGets("blobs", answer);
+      overrideGets("blobs", response);
 
       const error = await failureOf(pull(rig.loader(), source));
 
@@ -568,7 +579,7 @@ describe("loader/oci/registry: the protocol", () => {
     });
   });
 
-  it("a hundred requests pull once, and none does after a restart", async () => {
+  it("pulls once for 100 concurrent requests, and not again after a restart", async () => {
     const { pinned: source } = publish();
     const moduleDigest = digestOf(WASM);
     const loading = rig.loader();
@@ -598,7 +609,7 @@ describe("loader/oci/registry: the protocol", () => {
     expect(await pull(rig.loader(), source)).toEqual(pulled[0]);
   });
 
-  it("is asked for again where what was stored is damaged", async () => {
+  it("downloads a blob again if its cached file is corrupt", async () => {
     const { pinned: source } = publish();
     const { manifest, ...first } = await pull(rig.loader(), source);
     const blobs = (await stored()).filter((name) => name.startsWith("blobs"));
@@ -613,7 +624,7 @@ describe("loader/oci/registry: the protocol", () => {
 });
 
 describe("loader/oci/registry: layers", () => {
-  it("lists the types seen and those accepted", async () => {
+  it("lists the actual and accepted media types when no layer is a module", async () => {
     const source = artifact([
       { type: "application/octet-stream", bytes: WASM },
       { type: 'text/plain"\u202e', bytes: Buffer.from("x") },
@@ -631,7 +642,7 @@ describe("loader/oci/registry: layers", () => {
     expect(count("GET blobs") + count("HEAD blobs")).toBe(0);
   });
 
-  it("finds the module wherever it is", async () => {
+  it("selects the Wasm layer at any position", async () => {
     const source = artifact([
       { type: "application/octet-stream", bytes: Buffer.from("one") },
       { type: TAR, bytes: tar({ name: "fn.wasm", data: "two" }) },
@@ -647,7 +658,7 @@ describe("loader/oci/registry: layers", () => {
     "application/vnd.wasm.config.v1+json",
     "application/vnd.oci.image.config.v1+json",
     "application/vnd.anybody.config",
-  ])("takes an artifact with a config of type %s", async (config) => {
+  ])("accepts an artifact with a config of type %s", async (config) => {
     const source = artifact(
       [{ type: "application/wasm", bytes: WASM }],
       config,
@@ -680,14 +691,17 @@ describe("loader/oci/registry: layers", () => {
     { type: TAR, name: "gzip", bytes: gzipSync(tar(FN)) },
     { type: `${TAR}+zstd`, name: "gzip", bytes: gzipSync(tar(FN)) },
     { type: `${TAR}+gzip`, name: "zstd", bytes: storedZstd(tar(FN)) },
-  ])("goes by the bytes: $type, but $name", async ({ type, bytes }) => {
-    const pulled = await pull(rig.loader(), packed(bytes, type));
+  ])(
+    "detects compression from the content: $name labelled as $type",
+    async ({ type, bytes }) => {
+      const pulled = await pull(rig.loader(), packed(bytes, type));
 
-    expect(pulled.bytes).toEqual(WASM);
-    expect(pulled.digest).toBe(digestOf(WASM));
-  });
+      expect(pulled.bytes).toEqual(WASM);
+      expect(pulled.digest).toBe(digestOf(WASM));
+    },
+  );
 
-  it("names a bare module that is called a tar archive", async () => {
+  it("explains a raw module that is labelled as a tar archive", async () => {
     const error = await failureOf(pull(rig.loader(), packed(WASM)));
 
     expect(error.code).toBe("artifact-invalid");
@@ -697,7 +711,7 @@ describe("loader/oci/registry: layers", () => {
   });
 
   it.each(["fn.wasm", "./fn.wasm", "/fn.wasm"])(
-    "the module is %s",
+    "accepts the module name %s",
     async (name) => {
       const layer = tar({ name: "fn.wasm.txt", data: "no" }, { ...FN, name });
 
@@ -729,20 +743,23 @@ describe("loader/oci/registry: layers", () => {
     { name: "fn.wasm", typeflag: "5", want: "directory" },
     { name: "fn.wasm", typeflag: "3", want: "device" },
     { name: "fn.wasm", typeflag: "6", want: "FIFO" },
-  ])("the module is not $name ($typeflag)", async ({ want, ...entry }) => {
-    const layer = tar(entry);
+  ])(
+    "refuses the entry $name (typeflag $typeflag) as the module",
+    async ({ want, ...entry }) => {
+      const layer = tar(entry);
 
-    const error = await failureOf(pull(rig.loader(), packed(layer)));
+      const error = await failureOf(pull(rig.loader(), packed(layer)));
 
-    expect(error.code).toBe("artifact-invalid");
-    expect(error.message).toContain(
-      want === undefined
-        ? `: the layer has no module: expected a regular file fn.wasm or ./fn.wasm or /fn.wasm, got "${entry.name}"`
-        : `: "fn.wasm" in the layer is a ${want}`,
-    );
-    const blobs = (await stored()).filter((name) => name.startsWith("blobs"));
-    expect(blobs).toEqual([`blobs/${digestOf(layer).replace(":", "-")}`]);
-  });
+      expect(error.code).toBe("artifact-invalid");
+      expect(error.message).toContain(
+        want === undefined
+          ? `: the layer has no module: expected a regular file fn.wasm or ./fn.wasm or /fn.wasm, got "${entry.name}"`
+          : `: "fn.wasm" in the layer is a ${want}`,
+      );
+      const blobs = (await stored()).filter((name) => name.startsWith("blobs"));
+      expect(blobs).toEqual([`blobs/${digestOf(layer).replace(":", "-")}`]);
+    },
+  );
 
   it.each([
     { first: FN, second: { name: "fn.wasm", data: "\0asm hostile" } },
@@ -786,12 +803,12 @@ describe("loader/oci/registry: layers", () => {
       want: /"fn\.wasm" in the layer has 1048577 bytes, --max-module-size allows 1048576$/u,
     },
     {
-      name: "a header that claims 8 GiB",
+      name: "a header that declares 8 GiB",
       layer: () => tar({ ...FN, sizeField: "77777777777\0" }),
       want: /has an entry "fn\.wasm" of 8589934591 bytes, at most 8388608 are read$/u,
     },
     {
-      name: "a header that claims 8 GiB for another file",
+      name: "a header that declares 8 GiB for another file",
       layer: () => tar({ name: "other", sizeField: "77777777777\0" }, FN),
       want: /has an entry "other" of 8589934591 bytes, at most 8388608 are read$/u,
     },
@@ -801,16 +818,16 @@ describe("loader/oci/registry: layers", () => {
       want: /whose size is not written in octal digits$/u,
     },
     {
-      name: "a sparse file of GNU's",
+      name: "a GNU sparse file",
       layer: () => tar({ ...FN, typeflag: "S", magic: "ustar  \0" }),
       want: /has an entry "fn\.wasm" of type "S", a sparse file$/u,
     },
     {
-      name: "a layer that ends in the module",
+      name: "a layer truncated within the module",
       layer: () => tar(FN).subarray(0, 520),
-      want: /: the layer's tar archive is cut short$/u,
+      want: /: the layer's tar archive is truncated$/u,
     },
-  ])("bounds the work for $name", async ({ layer, want }) => {
+  ])("refuses $name without storing a module", async ({ layer, want }) => {
     const bytes = layer();
 
     const error = await failureOf(pull(rig.loader(), packed(bytes)));
@@ -821,7 +838,7 @@ describe("loader/oci/registry: layers", () => {
     expect(blobs).toEqual([`blobs/${digestOf(bytes).replace(":", "-")}`]);
   });
 
-  it("asks for no layer above --max-module-size", async () => {
+  it("does not download a layer above --max-module-size", async () => {
     const loading = rig.loader({ maxModuleBytes: WASM.length - 1 });
 
     const error = await failureOf(pull(loading, publish().pinned));
@@ -850,7 +867,7 @@ describe("loader/oci/registry: TLS", () => {
 
   afterAll(() => authorities.remove());
 
-  it("trusts a CA for its own host only, and speaks TLS there, loopback or not", async () => {
+  it("trusts a CA only for its own host, and uses TLS there even on loopback", async () => {
     const own = await rig.registry({ tls });
     const other = await rig.registry({ tls });
     const loading = rig.loader({
@@ -871,7 +888,7 @@ describe("loader/oci/registry: TLS", () => {
     expect(other.requests).toEqual([]);
   });
 
-  it("a CA for a host is for all its ports", async () => {
+  it("applies a host's CA to all its ports", async () => {
     const own = await rig.registry({ tls });
 
     const { bytes } = await pull(
@@ -884,9 +901,9 @@ describe("loader/oci/registry: TLS", () => {
 
   it.each([
     { name: "another registry", hosts: (): string[] => [registry.authority] },
-    { name: "this very registry", hosts: (own: string) => [own, "localhost"] },
+    { name: "the same registry", hosts: (own: string) => [own, "localhost"] },
   ])(
-    "no certificate is let pass because $name is insecure",
+    "still verifies the certificate when $name is in --insecure-registry",
     async ({ hosts }) => {
       const own = await rig.registry({ tls });
       const loading = rig.loader({
@@ -901,7 +918,7 @@ describe("loader/oci/registry: TLS", () => {
     },
   );
 
-  it("goes from https to no http", async () => {
+  it("refuses a redirect from https to http", async () => {
     const own = await rig.registry({ tls });
     const { pinned: source } = publish(own);
     own.intercept(({ method, path }) =>
@@ -927,11 +944,11 @@ describe("loader/oci/registry: TLS", () => {
   });
 
   it.each([
-    { name: "that the operator named", isNamed: true },
-    { name: "that nobody named", isNamed: false },
+    { name: "configured", isConfigured: true },
+    { name: "not configured", isConfigured: false },
   ])(
-    "gives the credential to a token server over https $name",
-    async ({ isNamed }) => {
+    "sends the credential to an https token server only if it is configured: $name",
+    async ({ isConfigured }) => {
       const tokens = await rig.registry({ tls });
       const login = { username: "u", password: "hunter2" };
       const source = { ...publish().pinned, credentials: "regcred" };
@@ -949,14 +966,14 @@ describe("loader/oci/registry: TLS", () => {
       const loading = rig.loader({
         registryCas: new Map([[tokens.authority, caPem]]),
         tokenServers: new Map(
-          isNamed ? [[registry.authority, tokens.authority]] : [],
+          isConfigured ? [[registry.authority, tokens.authority]] : [],
         ),
       });
       const credentialOf = regcred({ [registry.authority]: login });
 
       const pulling = pull(loading, source, credentialOf);
 
-      if (isNamed) {
+      if (isConfigured) {
         expect((await pulling).bytes).toEqual(WASM);
         expect(
           tokens.requests.map(({ headers }) => headers.authorization),

@@ -41,11 +41,11 @@ function privateModule() {
   return { ...publicModule(), credentials: "regcred" };
 }
 
-describe("loader/oci/registry: what is said", () => {
+describe("loader/oci/registry: error text from servers", () => {
   it.each([
     {
-      name: "no such tag",
-      answer: {
+      name: "an unknown tag",
+      response: {
         status: 404,
         body: '{"errors":[{"code":"MANIFEST_UNKNOWN","message":"manifest unknown","detail":{"Tag":"v1"}}]}',
       },
@@ -53,8 +53,8 @@ describe("loader/oci/registry: what is said", () => {
       want: "HOST: HTTP 404 Not Found (MANIFEST_UNKNOWN: manifest unknown)",
     },
     {
-      name: "no access",
-      answer: {
+      name: "access denied",
+      response: {
         status: 403,
         body: '{"errors":[{"code":"DENIED","message":"requested access\\nto the resource is denied"}]}',
       },
@@ -62,22 +62,22 @@ describe("loader/oci/registry: what is said", () => {
       want: "HOST: HTTP 403 Forbidden (DENIED: requested access to the resource is denied)",
     },
     {
-      name: "no login",
-      answer: {
+      name: "authentication required",
+      response: {
         status: 401,
         body: '{"errors":[{"code":"UNAUTHORIZED","message":"login"}]}',
       },
       code: "registry-auth-failed",
-      want: "HOST: the registry wants a credential and there is none for it (UNAUTHORIZED: login",
+      want: "HOST: the registry requires authentication, and no credential is configured for it (UNAUTHORIZED: login",
     },
     {
-      name: "none that are no registry's",
-      answer: { status: 410, body: 'moved\r\n"to" \u202e elsewhere' },
+      name: "a non-OCI body is omitted",
+      response: { status: 410, body: 'moved\r\n"to" \u202e elsewhere' },
       code: "registry-refused",
       want: "HOST: HTTP 410 Gone",
     },
-  ])("tells the registry's own words: $name", async (row) => {
-    registry.intercept(() => row.answer);
+  ])("quotes the registry's error: $name", async (row) => {
+    registry.intercept(() => row.response);
 
     const error = await failureOf(pull(rig.loader(), publicModule()));
 
@@ -88,34 +88,39 @@ describe("loader/oci/registry: what is said", () => {
   });
 
   it.each([
-    { name: "refuses the module", isToken: false },
+    { name: "denies access to the module", isToken: false },
     { name: "refuses the credential", isToken: true },
-  ])("tells why the registry $name of its user", async ({ isToken }) => {
-    const login = { username: "somebody", password: "hunter2:w" };
-    const source = privateModule();
-    registry.requireBasic(login);
-    registry.intercept(({ hasAuthorization }) =>
-      hasAuthorization
-        ? {
-            status: isToken ? 401 : 403,
-            body: '{"errors":[{"code":"DENIED","message":"somebody may not read somebody/greeter"}]}',
-          }
-        : "pass",
-    );
-    const credentialOf = regcred({ [registry.authority]: login });
+  ])(
+    "quotes an error that contains the user name when the registry $name",
+    async ({ isToken }) => {
+      const login = { username: "somebody", password: "hunter2:w" };
+      const source = privateModule();
+      registry.requireBasic(login);
+      registry.intercept(({ hasAuthorization }) =>
+        hasAuthorization
+          ? {
+              status: isToken ? 401 : 403,
+              body: '{"errors":[{"code":"DENIED","message":"somebody may not read somebody/greeter"}]}',
+            }
+          : "pass",
+      );
+      const credentialOf = regcred({ [registry.authority]: login });
 
-    const error = await failureOf(pull(rig.loader(), source, credentialOf));
+      const error = await failureOf(pull(rig.loader(), source, credentialOf));
 
-    expect(error.code).toBe("registry-auth-failed");
-    expect(error.detail).toBe("DENIED: somebody may not read somebody/greeter");
-  });
+      expect(error.code).toBe("registry-auth-failed");
+      expect(error.detail).toBe(
+        "DENIED: somebody may not read somebody/greeter",
+      );
+    },
+  );
 
   it.each([
     { status: 403, want: "HTTP 403 Forbidden" },
     { status: 404, want: "HTTP 404 Not Found" },
     { status: 418, want: "HTTP 418" },
   ])(
-    "tells nothing of what a redirect's target says with $status",
+    "does not quote the body of a redirect target's HTTP $status",
     async ({ status, want }) => {
       const internal = await rig.registry();
       internal.intercept(() => ({
@@ -123,9 +128,9 @@ describe("loader/oci/registry: what is said", () => {
         headers: { "content-type": "application/json" },
         body: '{"errors":[{"code":"INTERNAL","message":"the-crown-hunter2"}]}',
       }));
-      const sendOn = (part: string) =>
-        registry.intercept(({ method, path: asks }) =>
-          method === "GET" && asks.includes(part)
+      const redirect = (part: string) =>
+        registry.intercept(({ method, path }) =>
+          method === "GET" && path.includes(part)
             ? {
                 status: 307,
                 headers: { location: `${internal.url}/x?sig=hunter2-sig` },
@@ -133,21 +138,23 @@ describe("loader/oci/registry: what is said", () => {
             : "pass",
         );
 
-      sendOn("/blobs/");
-      const ofBlob = await failureOf(pull(rig.loader(), publicModule()));
-      sendOn("/manifests/");
-      const ofManifest = await failureOf(pull(rig.loader(), publicModule()));
+      redirect("/blobs/");
+      const blobError = await failureOf(pull(rig.loader(), publicModule()));
+      redirect("/manifests/");
+      const manifestError = await failureOf(pull(rig.loader(), publicModule()));
 
-      const sentOn = `${registry.authority} redirected to another server: ${want}`;
-      for (const error of [ofBlob, ofManifest]) {
-        expect(error.message.endsWith(`: ${sentOn}`), error.message).toBe(true);
+      const expected = `${registry.authority} redirected to another server: ${want}`;
+      for (const error of [blobError, manifestError]) {
+        expect(error.message.endsWith(`: ${expected}`), error.message).toBe(
+          true,
+        );
         expect(error.detail).toBe(`redirected to ${internal.authority}`);
-        expectNothingOf(["crown", "INTERNAL", "hunter2-sig"], error);
+        expectAbsent(["crown", "INTERNAL", "hunter2-sig"], error);
       }
     },
   );
 
-  it("tells nothing of a redirect's target that wants a credential", async () => {
+  it("does not reveal a redirect target's challenge or body", async () => {
     const internal = await rig.registry();
     internal.intercept(() => ({
       status: 401,
@@ -156,8 +163,8 @@ describe("loader/oci/registry: what is said", () => {
     }));
     const source = privateModule();
     registry.requireBasic(LOGIN);
-    registry.intercept(({ method, path: asks, hasAuthorization }) =>
-      method === "GET" && hasAuthorization && asks.includes("/blobs/")
+    registry.intercept(({ method, path, hasAuthorization }) =>
+      method === "GET" && hasAuthorization && path.includes("/blobs/")
         ? {
             status: 307,
             headers: { location: `${internal.url}/x?sig=hunter2` },
@@ -171,7 +178,7 @@ describe("loader/oci/registry: what is said", () => {
     expect(error.message).toContain(
       `: another server requires a credential, and those for ${registry.authority} are not sent to it`,
     );
-    expectNothingOf(["crown"], error);
+    expectAbsent(["crown"], error);
     expect(internal.requests.map((each) => each.hasAuthorization)).toEqual([
       false,
     ]);
@@ -181,11 +188,11 @@ describe("loader/oci/registry: what is said", () => {
     { name: "text", body: "the-crown-hunter2" },
     { name: "JSON", body: '{"mediaType":"the-crown-hunter2"}' },
     {
-      name: "JSON with a name twice",
+      name: "JSON with a duplicate key",
       body: '{"the-crown-hunter2":1,"the-crown-hunter2":2}',
     },
   ])(
-    "tells nothing of $name that a redirect's target gives instead of a tag's manifest",
+    "does not reveal $name that a redirect target returns for a tag",
     async ({ body }) => {
       const internal = await rig.registry();
       internal.intercept(() => ({ status: 200, body }));
@@ -197,7 +204,7 @@ describe("loader/oci/registry: what is said", () => {
       const error = await failureOf(pull(rig.loader(), publicModule()));
 
       expect(error.code).toBe("artifact-invalid");
-      expectNothingOf(["crown"], error);
+      expectAbsent(["crown"], error);
     },
   );
 });
@@ -219,26 +226,26 @@ describe("loader/oci/registry: secrets", () => {
   it.each<{
     name: string;
     entry: object;
-    arrange: () => void;
+    arrange: () => unknown;
     isPulled?: true;
   }>([
     {
-      name: "a pull that works, by Basic",
+      name: "a successful pull with Basic authentication",
       entry: login,
       arrange: () => registry.requireBasic(login),
       isPulled: true,
     },
     {
-      name: "a pull that works, by token",
+      name: "a successful pull with a token",
       entry: { identitytoken: SECRET },
       arrange() {
-        registry.intercept(({ path: asks, headers }) =>
-          asks === "/token" || headers.authorization === `Bearer ${SECRET}`
+        registry.intercept(({ path, headers }) =>
+          path === "/token" || headers.authorization === `Bearer ${SECRET}`
             ? "pass"
             : bearer(`${registry.url}/token?key=${SECRET}`),
         );
-        registry.intercept(({ path: asks }) =>
-          asks === "/token"
+        registry.intercept(({ path }) =>
+          path === "/token"
             ? { status: 200, body: JSON.stringify({ token: SECRET }) }
             : "pass",
         );
@@ -246,7 +253,7 @@ describe("loader/oci/registry: secrets", () => {
       isPulled: true,
     },
     {
-      name: "a registry that repeats what it was sent",
+      name: "a registry echoes the Authorization header",
       entry: login,
       arrange() {
         registry.intercept(({ headers }) =>
@@ -260,11 +267,11 @@ describe("loader/oci/registry: secrets", () => {
       },
     },
     {
-      name: "a registry that repeats a token",
+      name: "a registry echoes the token",
       entry: login,
       arrange() {
-        registry.intercept(({ path: asks, headers }) =>
-          asks === "/token"
+        registry.intercept(({ path, headers }) =>
+          path === "/token"
             ? { status: 200, body: JSON.stringify({ token: SECRET }) }
             : headers.authorization === undefined
               ? bearer(`${registry.url}/token`)
@@ -276,7 +283,7 @@ describe("loader/oci/registry: secrets", () => {
       },
     },
     {
-      name: "a registry that repeats the password in a 401",
+      name: "a registry echoes the password in a 401",
       entry: login,
       arrange() {
         registry.intercept(({ headers }) => ({
@@ -289,11 +296,11 @@ describe("loader/oci/registry: secrets", () => {
       },
     },
     {
-      name: "a token server that refuses",
+      name: "a token server echoes the credential in a 403",
       entry: login,
       arrange() {
-        registry.intercept(({ path: asks, headers }) =>
-          asks === "/token"
+        registry.intercept(({ path, headers }) =>
+          path === "/token"
             ? {
                 status: 403,
                 body: `{"errors":[{"message":"no: ${headers.authorization ?? ""}"}]}`,
@@ -303,22 +310,22 @@ describe("loader/oci/registry: secrets", () => {
       },
     },
     {
-      name: "a token server that gives no token",
+      name: "a token server echoes the request instead of a token",
       entry: { identitytoken: SECRET },
       arrange() {
-        registry.intercept(({ path: asks, body }) =>
-          asks === "/token"
+        registry.intercept(({ path, body }) =>
+          path === "/token"
             ? { status: 200, body }
             : bearer(`${registry.url}/token?key=${SECRET}`),
         );
       },
     },
     {
-      name: "a token that is refused and repeated",
+      name: "a registry refuses and echoes the token",
       entry: login,
       arrange() {
-        registry.intercept(({ path: asks, headers }) =>
-          asks === "/token"
+        registry.intercept(({ path, headers }) =>
+          path === "/token"
             ? { status: 200, body: JSON.stringify({ token: SECRET }) }
             : {
                 ...bearer(`${registry.url}/token`),
@@ -328,16 +335,17 @@ describe("loader/oci/registry: secrets", () => {
       },
     },
     {
-      name: "a realm that is not the registry's",
+      name: "a challenge with an unknown realm",
       entry: login,
-      arrange() {
+      async arrange() {
+        const other = await rig.registry();
         registry.intercept(() =>
-          bearer(`http://127.0.0.1:1/${SECRET}?key=${SECRET}`),
+          bearer(`${other.url}/${SECRET}?key=${SECRET}`),
         );
       },
     },
     {
-      name: "a connection that breaks at every try",
+      name: "a dropped connection on every attempt",
       entry: login,
       arrange() {
         registry.intercept(({ hasAuthorization }) =>
@@ -346,33 +354,38 @@ describe("loader/oci/registry: secrets", () => {
       },
     },
     {
-      name: "a signed URL where nobody answers",
+      name: "a redirect to a signed URL on a closed port",
       entry: login,
-      arrange: () => sendBlobsTo(`http://127.0.0.1:1/x?sig=${SECRET}`),
+      async arrange() {
+        const stopped = await rig.registry();
+        await stopped.stop();
+        redirectBlobsTo(`${stopped.url}/x?sig=${SECRET}`);
+      },
     },
     {
-      name: "a signed URL with user info",
+      name: "a redirect to a signed URL with user info",
       entry: login,
-      arrange: () => sendBlobsTo(`http://u:${SECRET}@127.0.0.1:1/x`),
+      arrange: () =>
+        redirectBlobsTo(`http://u:${SECRET}@${registry.authority}/x`),
     },
     {
-      name: "a signed URL that leads on and on",
+      name: "a redirect loop through a signed URL",
       entry: login,
-      arrange: () => sendBlobsTo(`/x/blobs/x?sig=${SECRET}`),
+      arrange: () => redirectBlobsTo(`/x/blobs/x?sig=${SECRET}`),
     },
     {
-      name: "an entry that cannot be used",
+      name: "an invalid Docker config entry",
       entry: { username: `u:${SECRET}`, password: SECRET },
       arrange: () => undefined,
     },
     {
-      name: "a token that no header can carry",
+      name: "a token with a line break",
       entry: { registrytoken: `${SECRET}\n` },
       arrange: () => undefined,
     },
-  ])("are in no message, log line or file after $name", async (row) => {
+  ])("appear in no message, log line or file after $name", async (row) => {
     const source = privateModule();
-    row.arrange();
+    await row.arrange();
     const credentialOf = regcred({ [registry.authority]: row.entry });
     const loading = rig.loader();
 
@@ -388,7 +401,7 @@ describe("loader/oci/registry: secrets", () => {
       expectNoSecretIn(`${name} ${content.toString("latin1")}`);
   });
 
-  it("a Docker config that is no JSON is not repeated", async () => {
+  it("do not leak from an invalid Docker config", async () => {
     const dockerConfigFile = rig.file("config.json", `{"auths": ${SECRET}`);
 
     const error = await failureOf(
@@ -409,74 +422,78 @@ describe("loader/oci/registry: secrets", () => {
     return { status: 401, headers: { "www-authenticate": 'Basic realm="r"' } };
   }
 
-  function sendBlobsTo(location: string): void {
-    registry.intercept(({ method, path: asks }) =>
-      method === "GET" && asks.includes("/blobs/")
+  function redirectBlobsTo(location: string): void {
+    registry.intercept(({ method, path }) =>
+      method === "GET" && path.includes("/blobs/")
         ? { status: 307, headers: { location } }
         : "pass",
     );
   }
 });
 
-function expectNothingOf(words: readonly string[], error: Error): void {
+function expectAbsent(texts: readonly string[], error: Error): void {
   const text = everythingIn(error);
-  expect(words.filter((word) => text.includes(word))).toEqual([]);
+  expect(texts.filter((each) => text.includes(each))).toEqual([]);
 }
 
-/** Message, stack, detail and properties, of the causes as well. */
+/** Serializes an error's message, stack and properties, including its causes. */
 function everythingIn(error: Error): string {
   return inspect(error, { depth: 9, showHidden: true });
 }
 
-describe("loader/oci/registry: other bytes where a registry sends on to", () => {
-  // Of sizes that are no time in ms.
+describe("loader/oci/registry: a redirect target returns unexpected content", () => {
+  // These sizes cannot be confused with a duration in ms in the log.
   const small = Buffer.from("crown of hunter2".repeat(625));
   const bodies = [
-    { name: "a few", bytes: small, isLengthTold: true },
+    { name: "a small body", bytes: small, hasContentLength: true },
     {
-      name: "a module's manifest",
+      name: "another OCI manifest",
       bytes: Buffer.from(imageOf(Buffer.from("another"), null).padEnd(12_345)),
-      isLengthTold: true,
+      hasContentLength: true,
     },
-    { name: "many", bytes: Buffer.alloc(307_201, "x"), isLengthTold: true },
     {
-      name: "many of unknown length",
+      name: "a large body",
       bytes: Buffer.alloc(307_201, "x"),
-      isLengthTold: false,
+      hasContentLength: true,
+    },
+    {
+      name: "a large body of unknown length",
+      bytes: Buffer.alloc(307_201, "x"),
+      hasContentLength: false,
     },
   ];
   const kinds: readonly {
-    what: string;
+    name: string;
     part: (published: Published) => string;
     source: (published: Published) => ModuleSource;
   }[] = [
     {
-      what: "a pinned manifest",
+      name: "a pinned manifest",
       part: () => "/manifests/",
       source: ({ manifestDigest, at }) => pinned(at, manifestDigest),
     },
     {
-      what: "the manifest of a tag with an expectation",
+      name: "the manifest of a tag with expectedDigest",
       part: () => "/manifests/",
       source: ({ manifestDigest, at }) =>
         tagged(`${at}:v1`, { expectedDigest: manifestDigest }),
     },
     {
-      what: "the layer of a module",
+      name: "the module layer",
       part: ({ layerDigest }) => `/blobs/${layerDigest}`,
       source: ({ manifestDigest, at }) => pinned(at, manifestDigest),
     },
     {
-      what: "the layer of a module's manifest",
+      name: "the module manifest layer",
       part: ({ manifestLayer }) => `/blobs/${manifestLayer}`,
       source: ({ manifestDigest, at }) => pinned(at, manifestDigest),
     },
   ];
 
-  describe.each(kinds)("instead of $what", ({ part, source }) => {
+  describe.each(kinds)("instead of $name", ({ part, source }) => {
     it.each(bodies)(
-      "$name: neither digest nor size is told",
-      async ({ bytes, isLengthTold }) => {
+      "reveals neither the digest nor the size of $name",
+      async ({ bytes, hasContentLength }) => {
         const inside = await rig.registry();
         inside.intercept(() => ({
           status: 200,
@@ -484,7 +501,7 @@ describe("loader/oci/registry: other bytes where a registry sends on to", () => 
             "content-type": MANIFEST_TYPE,
             "docker-content-digest": digestOf(bytes),
           },
-          body: isLengthTold ? bytes : oneChunk(bytes),
+          body: hasContentLength ? bytes : oneChunk(bytes),
         }));
         const published = publish();
         registry.intercept(({ method, path }) =>
@@ -496,11 +513,13 @@ describe("loader/oci/registry: other bytes where a registry sends on to", () => 
 
         const error = await failureOf(pull(loading, source(published)));
 
-        const said = [error.message, ...loading.lines.map(lineText)].join("\n");
+        const output = [error.message, ...loading.lines.map(lineText)].join(
+          "\n",
+        );
         expect(inside.requests).not.toEqual([]);
-        expect(said).not.toContain(digestOf(bytes).slice(-8));
-        expect(said).not.toMatch(new RegExp(`\\b${bytes.length}\\b`, "u"));
-        expect(said).not.toMatch(/crown|xxx/u);
+        expect(output).not.toContain(digestOf(bytes).slice(-8));
+        expect(output).not.toMatch(new RegExp(`\\b${bytes.length}\\b`, "u"));
+        expect(output).not.toMatch(/crown|xxx/u);
       },
     );
   });

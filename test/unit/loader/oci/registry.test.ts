@@ -22,9 +22,9 @@ beforeEach(async () => {
 
 afterEach(() => rig.close());
 
-describe("loader/oci/registry: what registries are asked for", () => {
+describe("loader/oci/registry: the Accept header", () => {
   it.each(["pinned", "tagged"] as const)(
-    "is a manifest or an index of OCI's or Docker's, for some say 404 to who does not accept what is there: %s",
+    "lists OCI and Docker manifests and indexes, because some registries otherwise return 404: %s",
     async (kind) => {
       const { manifestDigest } = registry.addModule("a/b", {
         wasm: WASM,
@@ -54,13 +54,13 @@ describe("loader/oci/registry: what registries are asked for", () => {
 });
 
 describe("loader/oci/registry: a large manifest", () => {
-  it("is taken up to 256 KiB", async () => {
+  it("is accepted up to 256 KiB", async () => {
     const source = padded(MAX_MANIFEST_BYTES);
 
     expect((await pull(rig.loader(), source)).bytes).toEqual(WASM);
   });
 
-  it("is not begun when it says that it is larger", async () => {
+  it("is refused when Content-Length exceeds the limit", async () => {
     const error = await failureOf(
       pull(rig.loader(), padded(MAX_MANIFEST_BYTES + 1)),
     );
@@ -71,7 +71,7 @@ describe("loader/oci/registry: a large manifest", () => {
     );
   });
 
-  it("is broken off when it does not say so, and has no end", async () => {
+  it("is aborted when an endless body exceeds the limit", async () => {
     const chunk = Buffer.alloc(64 * 1024, " ");
     const body = (async function* () {
       for (;;) yield await Promise.resolve(chunk);
@@ -86,7 +86,7 @@ describe("loader/oci/registry: a large manifest", () => {
     expect(error.message).toMatch(/at most 262144 bytes$/u);
   });
 
-  /** A module whose manifest has so many bytes. */
+  /** Publishes a module whose OCI manifest is padded to this size. */
   function padded(bytes: number) {
     const image = imageOf(WASM, registry);
     const missing = bytes - Buffer.byteLength(image);

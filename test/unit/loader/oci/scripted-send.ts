@@ -5,31 +5,30 @@ import type {
 } from "../../../../src/loader/transport/transport.js";
 import type { RequestScope } from "../../../../src/common/ports.js";
 
-/** What a server of the script answers. */
-export interface ScriptedAnswer {
+export interface ScriptedResponse {
   readonly status: number;
   readonly headers?: Readonly<Record<string, readonly string[]>>;
-  /** Text is sent as UTF-8; text that is not there is no body. */
+  /** A string is sent as UTF-8. Defaults to an empty body. */
   readonly body?: string | Uint8Array;
-  /** Where redirects led; the URL asked, when there were none. */
+  /** The final URL after redirects. Defaults to the request's URL. */
   readonly url?: string;
 }
 
-/** A `Send` that a test answers, and what it was asked. */
+/** A fake `Send` that records its requests. */
 export interface ScriptedSend {
   readonly send: Send;
   readonly requests: readonly HttpRequest[];
   readonly scopes: readonly RequestScope[];
-  /** Answers whose body nobody has read, broken off or discarded. */
+  /** The number of responses whose body was not read, aborted or discarded. */
   readonly unfinished: () => number;
 }
 
-/** @param answer is given each request, and how many came before it */
+/** @param respond called with each request and its zero-based index */
 export function scriptedSend(
-  answer: (
+  respond: (
     request: HttpRequest,
     index: number,
-  ) => ScriptedAnswer | Promise<ScriptedAnswer>,
+  ) => ScriptedResponse | Promise<ScriptedResponse>,
 ): ScriptedSend {
   const requests: HttpRequest[] = [];
   const scopes: RequestScope[] = [];
@@ -41,18 +40,18 @@ export function scriptedSend(
     async send(request, scope) {
       const index = requests.push(request) - 1;
       scopes.push(scope);
-      const answered = await answer(request, index);
-      return responseOf(request, answered, () => finished.add(index));
+      const scripted = await respond(request, index);
+      return responseOf(request, scripted, () => finished.add(index));
     },
   };
 }
 
 function responseOf(
   request: HttpRequest,
-  answer: ScriptedAnswer,
+  scripted: ScriptedResponse,
   finish: () => void,
 ): HttpResponse {
-  const { body = "", headers = {}, status, url = request.url } = answer;
+  const { body = "", headers = {}, status, url = request.url } = scripted;
   return {
     url: new URL(url),
     status,

@@ -30,46 +30,52 @@ import {
   type TestLoader,
 } from "../loading.js";
 
-/** What came of a whole load. */
+/** The result of a complete load. */
 export interface Loaded {
   readonly manifestDigest: Digest | null;
   readonly warning: string | null;
-  /** What the module's file held, as text. */
+  /** The content of the module file. */
   readonly content: string;
 }
 
-/** How {@link TagLoader.load} asks; by default for whatever the tag leads to, as anybody. */
-export interface Asking {
+/** Options of {@link TagLoader.load}. By default, it loads anonymously and accepts any digest. */
+export interface LoadOptions {
   readonly expectedDigest?: Digest;
   readonly scope?: RequestScope;
-  /** Whose step credential the module is pulled with. */
+  /** The user name of the step credential to pull with. */
   readonly user?: string;
 }
 
-/** A loader that loads modules whole. */
+/** A test loader with a helper for complete loads. */
 export interface TagLoader extends TestLoader {
-  /** Resolves and locates. @param ref default the world's */
-  load(asking?: Asking, ref?: string): Promise<Loaded>;
+  /**
+   * Resolves the reference and reads the module.
+   * @param ref defaults to {@link TagWorld.ref}
+   */
+  load(options?: LoadOptions, ref?: string): Promise<Loaded>;
 }
 
-/** A registry, a cache directory, and loaders on them; all is gone after the test. */
+/**
+ * A test fixture: a registry, a cache directory and loaders that use them. Cleaned up after the
+ * test.
+ */
 export interface TagWorld {
   readonly registry: ScriptedRegistry;
   readonly cacheDir: string;
   /** Tag v1 of the repository that {@link TagWorld.publish} publishes to. */
   readonly ref: string;
-  /** A module with that content under the tag v1. */
+  /** Publishes a module with this content under the tag v1. */
   publish(content: string): PublishedModule;
   open(options?: Partial<LoaderOptions>): TagLoader;
   /** The requests so far, without the repository: `GET manifests/v1`. */
   requests(): string[];
-  /** Every file of the cache with its content. */
+  /** The content of every cache file, by relative path. */
   cached(): Record<string, string>;
 }
 
 export const NOWHERE: Digest = `sha256:${"0".repeat(64)}`;
 
-/** @param tls as {@link startScriptedRegistry} takes it */
+/** @param tls passed to {@link startScriptedRegistry} */
 export async function openTagWorld(tls?: {
   key: string;
   cert: string;
@@ -103,13 +109,13 @@ export async function openTagWorld(tls?: {
               expectedDigest,
               credentials: user === undefined ? null : "pull",
             }),
-            user === undefined ? anybody : signedInAs(user),
+            user === undefined ? anonymous : authenticatedAs(user),
             scope ?? openScope(),
           );
           const file = await found.module.locate();
           return {
             manifestDigest: found.imageDigest,
-            warning: said(found.warning),
+            warning: reportWarning(found.warning),
             content: await readFile(file.filePath, "utf8"),
           };
         },
@@ -117,8 +123,8 @@ export async function openTagWorld(tls?: {
     },
     requests: () =>
       registry.requests.map(
-        ({ method, path: asked }) =>
-          `${method} ${asked.slice("/v2/a/b/".length)}`,
+        ({ method, path: requestPath }) =>
+          `${method} ${requestPath.slice("/v2/a/b/".length)}`,
       ),
     cached: () =>
       Object.fromEntries(
@@ -133,14 +139,14 @@ export async function openTagWorld(tls?: {
   };
 }
 
-/** What the tag led to is in the cache, and the loader was started afterwards. */
+/** A fixture whose cache already holds the tag's module, with a freshly started loader. */
 export interface WarmWorld {
   readonly world: TagWorld;
   readonly digest: Digest;
   readonly loader: TagLoader;
 }
 
-/** The content is `one`. */
+/** The cached module's content is `one`. */
 export async function openWarmWorld(): Promise<WarmWorld> {
   const world = await openTagWorld();
   const { manifestDigest: digest } = world.publish("one");
@@ -148,8 +154,8 @@ export async function openWarmWorld(): Promise<WarmWorld> {
   return { world, digest, loader: world.open() };
 }
 
-/** From now on that is what comes of a question about the world's tag. */
-export function answerTag(
+/** Overrides the registry's responses for the tag v1. */
+export function interceptTag(
   { registry }: TagWorld,
   react: (request: RegistryRequest) => Reaction | Promise<Reaction>,
 ): void {
@@ -158,12 +164,12 @@ export function answerTag(
   );
 }
 
-/** Asks for a longer pause than there is time, so that it is not tried again. */
+/** A response whose Retry-After exceeds the deadline, so that it is not retried. */
 export function status(code: number): Answer {
   return { status: code, headers: { "retry-after": "60" } };
 }
 
-/** The LoaderError that a load ends with. */
+/** Awaits a load that must fail, and returns its LoaderError. */
 export async function refusalOf(work: Promise<unknown>): Promise<LoaderError> {
   const outcome = await work.then(
     (value) => ({ value }),
@@ -176,11 +182,11 @@ export async function refusalOf(work: Promise<unknown>): Promise<LoaderError> {
   });
 }
 
-/** Somewhere to wait until it is opened. */
+/** Blocks callers until the test opens it. */
 export interface Gate {
   /** Waits until the gate is open. */
   pass(): Promise<void>;
-  /** Resolves when somebody waits at it. */
+  /** Resolves when the first caller waits at the gate. */
   readonly reached: Promise<void>;
   open(): void;
 }
@@ -200,9 +206,12 @@ export function createGate(): Gate {
   };
 }
 
-const anybody: PullContext = { credentialOf: () => null, redirectFence: null };
+const anonymous: PullContext = {
+  credentialOf: () => null,
+  redirectFence: null,
+};
 
-function signedInAs(user: string): PullContext {
+function authenticatedAs(user: string): PullContext {
   const data = new Map([
     ["username", Buffer.from(user)],
     ["password", Buffer.from("hunter2")],
@@ -210,8 +219,8 @@ function signedInAs(user: string): PullContext {
   return { credentialOf: () => data, redirectFence: null };
 }
 
-/** What an answer would have said. */
-function said(warning: Warning | null): string | null {
+/** Returns the warning's text and marks it as reported, as a response would. */
+function reportWarning(warning: Warning | null): string | null {
   warning?.said();
   return warning?.text ?? null;
 }

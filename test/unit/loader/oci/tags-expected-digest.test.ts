@@ -6,7 +6,7 @@ import type { Digest } from "../../../../src/common/ports.js";
 import { sourceParsers } from "../../../support/source-parsers.js";
 import { openScope } from "../loading.js";
 import {
-  answerTag,
+  interceptTag,
   createGate,
   NOWHERE,
   openTagWorld,
@@ -16,22 +16,22 @@ import {
   type TagLoader,
 } from "./tag-world.js";
 
-describe("loader/oci/tags: a tag and the digest it is expected to lead to", () => {
-  it("is loaded when it does", async () => {
+describe("loader/oci/tags: expectedDigest", () => {
+  it("loads the module when the tag resolves to the expected digest", async () => {
     const world = await openTagWorld();
     const { manifestDigest, layerDigest } = world.publish("one");
 
     const loaded = await world.open().load({ expectedDigest: manifestDigest });
 
     expect(loaded).toEqual({ manifestDigest, warning: null, content: "one" });
-    // One question about the tag, and what it brought is what counts.
+    // The tag is resolved once, and that manifest is used.
     expect(world.requests()).toEqual([
       "GET manifests/v1",
       `GET blobs/${layerDigest}`,
     ]);
   });
 
-  it("is refused when it does not, nothing is fetched or written down", async () => {
+  it("refuses a mismatch without downloading or caching anything", async () => {
     const world = await openTagWorld();
     const { manifestDigest } = world.publish("one");
     const loader = world.open();
@@ -41,28 +41,29 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
 
     expect(refusal.code).toBe("expected-digest-mismatch");
     expect(refusal.message).toBe(
-      `cannot resolve module: module OCI ${world.ref}: the tag leads to ${manifestDigest}, module.oci.expectedDigest is ${NOWHERE}`,
+      `cannot resolve module: module OCI ${world.ref}: the tag resolves to ${manifestDigest}, module.oci.expectedDigest is ${NOWHERE}`,
     );
     expect(world.requests()).toEqual(["GET manifests/v1"]);
     expect(world.cached()).toEqual(before);
-    // What was not written down is nothing to fall back to either.
-    answerTag(world, () => status(503));
+    // Nothing was cached, so there is no fallback during an outage.
+    interceptTag(world, () => status(503));
     expect((await refusalOf(loader.load())).detail).toMatch(
       /no earlier resolution of the tag is known$/u,
     );
   });
 
-  it("is named when it is that of something in the artifact", async () => {
+  it("explains an expected digest that names a layer or the config", async () => {
     const world = await openTagWorld();
     const { manifestDigest, layerDigest } = world.publish("one");
     const configDigest = world.registry.addBlob(Buffer.from("{}"));
     const messageFor = async (loader: TagLoader, expectedDigest: Digest) =>
       textWithDetail(await refusalOf(loader.load({ expectedDigest })));
     const wantFor = (digest: Digest, part: string) =>
-      `cannot resolve module: module OCI ${world.ref}: the tag leads to ${manifestDigest}, module.oci.expectedDigest is ${digest} (that is the digest of ${part} in that manifest: expected the manifest's own)`;
+      `cannot resolve module: module OCI ${world.ref}: the tag resolves to ${manifestDigest}, module.oci.expectedDigest is ${digest} (that is the digest of ${part} in that manifest: expected the digest of the manifest itself)`;
     const loader = world.open();
 
-    // By the manifest's bytes, by what was found in them, and by what is in the cache.
+    // The hint comes from the fetched manifest, then from the cached hint, and last from the cached
+    // image.
     const first = await messageFor(loader, layerDigest);
     const second = await messageFor(loader, layerDigest);
     const config = await messageFor(world.open(), configDigest);
@@ -74,7 +75,7 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
     expect(config).toBe(wantFor(configDigest, "the config"));
   });
 
-  it("is named when it is that of a manifest in the index", async () => {
+  it("explains an expected digest that names a manifest in the index", async () => {
     const world = await openTagWorld();
     const { manifestDigest } = world.publish("one");
     const index = world.registry.addManifest(
@@ -87,23 +88,23 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
       "v1",
     );
     const loader = world.open();
-    const ask = () =>
+    const loadExpecting = () =>
       refusalOf(loader.load({ expectedDigest: manifestDigest }));
 
-    const before = await ask();
+    const before = await loadExpecting();
     await loader.load();
-    const after = await ask();
+    const after = await loadExpecting();
 
     expect(textWithDetail(before)).toMatch(
       new RegExp(
-        `leads to ${index}, .* is ${manifestDigest} \\(that is the digest of a manifest in that index: expected the index's own\\)$`,
+        `resolves to ${index}, .* is ${manifestDigest} \\(that is the digest of a manifest in that index`,
         "u",
       ),
     );
     expect(textWithDetail(after)).toBe(textWithDetail(before));
   });
 
-  it("is refused though the expected module is in the cache and in the registry", async () => {
+  it("refuses a moved tag even if the expected module is cached and still in the registry", async () => {
     const { world, digest, loader } = await openWarmWorld();
     const second = world.publish("two").manifestDigest;
     const before = world.cached();
@@ -111,18 +112,18 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
     const refusal = await refusalOf(loader.load({ expectedDigest: digest }));
 
     expect(refusal.code).toBe("expected-digest-mismatch");
-    expect(refusal.message).toContain(`leads to ${second}`);
+    expect(refusal.message).toContain(`resolves to ${second}`);
     expect(world.requests().slice(2)).toEqual([
       "HEAD manifests/v1",
       "GET manifests/v1",
     ]);
     expect(world.cached()).toEqual(before);
-    // The pinned reference is another matter.
+    // A reference pinned to the digest still loads.
     const at = `${world.registry.authority}/a/b@${digest}`;
     expect((await loader.load({}, at)).content).toBe("one");
   });
 
-  it("is judged for each of several who ask at once", async () => {
+  it("checks each concurrent caller's expected digest separately", async () => {
     const world = await openTagWorld();
     const { manifestDigest } = world.publish("one");
     const loader = world.open();
@@ -138,7 +139,7 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
     expect(world.requests()).toHaveLength(2);
   });
 
-  it("an index of several is refused by name, also when its digest is expected", async () => {
+  it("refuses a multi-image index even when its digest is expected", async () => {
     const world = await openTagWorld();
     const other = world.publish("other").manifestDigest;
     const { manifestDigest } = world.publish("one");
@@ -176,42 +177,45 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
   it.each([
     { name: "sha512", text: `sha512:${"a".repeat(128)}` },
     { name: "sha384", text: `sha384:${"a".repeat(96)}` },
-  ])("$name can never match, and is no digest", ({ text }) => {
+  ])("rejects a $name digest, which could never match", ({ text }) => {
     expect(sourceParsers.parseDigest(text)).toEqual({
       kind: "error",
       message: `digest algorithm "${text.slice(0, 6)}" is not supported, expected sha256: and 64 lower-case hex digits`,
     });
   });
 
-  describe("a reference that is pinned to something in the artifact", () => {
+  describe("a reference pinned to a blob's digest", () => {
     it.each([
-      { name: "with a tag", tag: ":v1", leads: true },
-      { name: "without a tag", tag: "", leads: false },
-    ])("is told so, and where its tag leads, $name", async ({ tag, leads }) => {
-      const world = await openTagWorld();
-      const { layerDigest, manifestDigest } = world.publish("one");
-      const repository = `${world.registry.authority}/a/b${tag}`;
-      const load = (digest: Digest) =>
-        refusalOf(world.open().load({}, `${repository}@${digest}`));
+      { name: "with a tag", tag: ":v1", hasTag: true },
+      { name: "without a tag", tag: "", hasTag: false },
+    ])(
+      "is explained, including the tag's digest if there is a tag: $name",
+      async ({ tag, hasTag }) => {
+        const world = await openTagWorld();
+        const { layerDigest, manifestDigest } = world.publish("one");
+        const repository = `${world.registry.authority}/a/b${tag}`;
+        const load = (digest: Digest) =>
+          refusalOf(world.open().load({}, `${repository}@${digest}`));
 
-      const refusal = await load(layerDigest);
-      const unknown = await load(NOWHERE);
+        const refusal = await load(layerDigest);
+        const unknown = await load(NOWHERE);
 
-      const end = leads ? `; the tag v1 leads to ${manifestDigest}` : "";
-      expect(refusal.code).toBe("module-not-found");
-      expect(refusal.message).toMatch(
-        new RegExp(
-          `HTTP 404 .*; ${layerDigest} is there as a layer or a config: pin the digest of the manifest that names it${end}$`,
-          "u",
-        ),
-      );
-      expect(unknown.message).not.toContain("is there as");
-      expect(unknown.message.endsWith(end)).toBe(true);
-      // A GET by the tag would count as a pull.
-      expect(world.requests()).not.toContain("GET manifests/v1");
-    });
+        const end = hasTag ? `; the tag v1 resolves to ${manifestDigest}` : "";
+        expect(refusal.code).toBe("module-not-found");
+        expect(refusal.message).toMatch(
+          new RegExp(
+            `HTTP 404 .*; ${layerDigest} is a layer or config blob: pin the digest of the manifest that lists it${end}$`,
+            "u",
+          ),
+        );
+        expect(unknown.message).not.toContain("is a layer or config blob");
+        expect(unknown.message.endsWith(end)).toBe(true);
+        // A GET by the tag would count as a pull.
+        expect(world.requests()).not.toContain("GET manifests/v1");
+      },
+    );
 
-    it("hears which digest is right once the module was here", async () => {
+    it("gets a hint with the manifest's digest if the module is cached", async () => {
       const world = await openTagWorld();
       const { layerDigest, manifestDigest } = world.publish("one");
       const configDigest = world.registry.addBlob(Buffer.from("{}"));
@@ -226,20 +230,22 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
 
       expect(messages).toEqual([
         expect.stringMatching(
-          `${layerDigest} is the digest of a layer in the manifest ${manifestDigest}: pin that one's\\)$`,
+          `${layerDigest} is the digest of a layer in the manifest ${manifestDigest}: pin the manifest's digest instead\\)$`,
         ),
         expect.stringMatching(
-          `${configDigest} is the digest of the config in the manifest ${manifestDigest}: pin that one's\\)$`,
+          `${configDigest} is the digest of the config in the manifest ${manifestDigest}`,
         ),
       ]);
     });
 
-    it("hears nothing of a manifest that only another one was given", async () => {
+    it("gets no hint about a manifest that only another credential has pulled", async () => {
       const world = await openTagWorld();
       const { layerDigest, manifestDigest } = world.publish("one");
       world.registry.requireBasic({ username: "alice", password: "hunter2" });
-      world.registry.intercept(({ path: asked }) =>
-        asked.endsWith(`/manifests/${layerDigest}`) ? status(404) : "pass",
+      world.registry.intercept(({ path: requestPath }) =>
+        requestPath.endsWith(`/manifests/${layerDigest}`)
+          ? status(404)
+          : "pass",
       );
       const loader = world.open();
       await loader.load({ user: "alice" });
@@ -253,8 +259,8 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
     });
   });
 
-  describe("beside a digest in the reference", () => {
-    it("must be equal, without a question", async () => {
+  describe("with a digest in the reference", () => {
+    it("requires both digests to be equal, without contacting the registry", async () => {
       const { world, digest, loader } = await openWarmWorld();
       const at = `${world.ref}@${digest}`;
 
@@ -272,14 +278,14 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
     });
   });
 
-  describe("while the registry gives no answer", () => {
-    it("the expected module is served, wherever the pointer leads", async () => {
+  describe("while the registry is unreachable", () => {
+    it("serves the expected module from the cache, regardless of the pointer", async () => {
       const world = await openTagWorld();
       const first = world.publish("one").manifestDigest;
       await world.open().load({ expectedDigest: first });
       world.publish("two");
       await world.open().load();
-      answerTag(world, () => status(503));
+      interceptTag(world, () => status(503));
       const loader = world.open();
 
       expect((await loader.load({ expectedDigest: first })).content).toBe(
@@ -288,36 +294,36 @@ describe("loader/oci/tags: a tag and the digest it is expected to lead to", () =
       expect((await loader.load()).content).toBe("two");
     });
 
-    it("an expectation moves no pointer", async () => {
+    it("has no pointer to fall back to if only steps with expectedDigest loaded the tag", async () => {
       const world = await openTagWorld();
       const { manifestDigest } = world.publish("one");
       const loader = world.open();
       await loader.load({ expectedDigest: manifestDigest });
-      answerTag(world, () => status(503));
+      interceptTag(world, () => status(503));
 
       expect((await refusalOf(loader.load())).detail).toMatch(
         /no earlier resolution of the tag is known$/u,
       );
     });
 
-    it("what the pointer says is told, and so is the outage", async () => {
+    it("reports both the outage and the tag's last digest on a cache miss", async () => {
       const { world, digest, loader } = await openWarmWorld();
-      answerTag(world, () => status(503));
+      interceptTag(world, () => status(503));
       const outage = `${world.registry.authority}: HTTP 503 Service Unavailable`;
 
       const refusal = await refusalOf(loader.load({ expectedDigest: NOWHERE }));
 
       expect(refusal.code).toBe("registry-unreachable");
       expect(textWithDetail(refusal)).toBe(
-        `cannot resolve module: module OCI ${world.ref}: ${outage} (Retry-After: 60 s; module.oci.expectedDigest ${NOWHERE} is not in the cache for this step, and the tag led to ${digest} when it was last resolved)`,
+        `cannot resolve module: module OCI ${world.ref}: ${outage} (Retry-After: 60 s; module.oci.expectedDigest ${NOWHERE} is not in the cache for this step, and the tag last resolved to ${digest})`,
       );
       expect(refusal.cause).toMatchObject({ message: outage });
     });
   });
 });
 
-describe("loader/oci/tags: a tag that moves", () => {
-  it("is noticed by the same loader", async () => {
+describe("loader/oci/tags: tag updates", () => {
+  it("a running loader picks up a moved tag", async () => {
     const world = await openTagWorld();
     const first = world.publish("one").manifestDigest;
     const loader = world.open();
@@ -332,7 +338,7 @@ describe("loader/oci/tags: a tag that moves", () => {
     expect(loader.lines).toContainEqual({
       level: "info",
       fields: { ref: world.ref, digest: second, before: first },
-      message: "a tag was moved",
+      message: "tag resolves to a new digest",
     });
     expect(loader.counted.filter((line) => line.startsWith("tag"))).toEqual([
       "tag registry",
@@ -340,7 +346,7 @@ describe("loader/oci/tags: a tag that moves", () => {
     ]);
   });
 
-  it("a new loader goes on with what is in the cache", async () => {
+  it("a restarted loader serves the cached module during an outage", async () => {
     const { world, digest, loader } = await openWarmWorld();
     await world.registry.stop();
 
@@ -350,7 +356,7 @@ describe("loader/oci/tags: a tag that moves", () => {
     expect(loaded.warning).toContain("connection refused");
   });
 
-  it("gives the module that a file gives", async () => {
+  it("a tag and a file with the same content yield the same module digest", async () => {
     const { world } = await openWarmWorld();
     writeFileSync(path.join(world.cacheDir, "m.wasm"), "one");
     const { loader } = world.open({ moduleDir: world.cacheDir });
@@ -365,11 +371,11 @@ describe("loader/oci/tags: a tag that moves", () => {
     expect(module.digest).toBe(moduleDigest);
   });
 
-  it("in the middle of a load does not mix two modules", async () => {
+  it("a tag that moves during a load does not mix two modules", async () => {
     const world = await openTagWorld();
     const { manifestDigest } = world.publish("one");
-    world.registry.intercept(({ path: asked }) => {
-      if (asked.includes("/blobs/")) world.publish("two");
+    world.registry.intercept(({ path: requestPath }) => {
+      if (requestPath.includes("/blobs/")) world.publish("two");
       return "pass";
     });
 
@@ -380,14 +386,14 @@ describe("loader/oci/tags: a tag that moves", () => {
     });
   });
 
-  it("is not moved back by an answer that was asked for earlier", async () => {
+  it("a late response to an earlier lookup does not move the pointer back", async () => {
     const world = await openTagWorld();
     const first = world.publish("one").manifestDigest;
     const gate = createGate();
     let isHeld = true;
-    // The answer of then, which comes late.
-    world.registry.intercept(async ({ path: asked }) => {
-      if (!asked.endsWith("/manifests/v1") || !isHeld) return "pass";
+    // Delay the first response, which returns the old digest.
+    world.registry.intercept(async ({ path: requestPath }) => {
+      if (!requestPath.endsWith("/manifests/v1") || !isHeld) return "pass";
       isHeld = false;
       await gate.pass();
       return {
@@ -406,7 +412,7 @@ describe("loader/oci/tags: a tag that moves", () => {
     gate.open();
     expect((await load).manifestDigest).toBe(first);
 
-    answerTag(world, () => status(503));
+    interceptTag(world, () => status(503));
     const later = world.open();
     later.advance(2_000);
     expect((await later.load()).manifestDigest).toBe(second);

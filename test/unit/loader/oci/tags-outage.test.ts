@@ -5,7 +5,7 @@ import { createRequestScope } from "../../../../src/common/request-scope.js";
 import type { Answer, Reaction } from "../../../support/registry-exchange.js";
 import { createCertificateAuthorities } from "../transport/certificates.js";
 import {
-  answerTag,
+  interceptTag,
   createGate,
   openTagWorld,
   openWarmWorld,
@@ -15,19 +15,19 @@ import {
   type WarmWorld,
 } from "./tag-world.js";
 
-/** Sends on to where that is what comes, when there is time for nothing but a short wait. */
-function answerLate({ world, loader }: WarmWorld, reaction: Reaction): void {
-  answerTag(world, () => {
+/** Redirects the tag lookup just before its deadline to a path that responds with `reaction`. */
+function respondLate({ world, loader }: WarmWorld, reaction: Reaction): void {
+  interceptTag(world, () => {
     loader.advance(4_800);
     return { status: 307, headers: { location: "/slow" } };
   });
-  world.registry.intercept(({ path: asked }) =>
-    asked === "/slow" ? reaction : "pass",
+  world.registry.intercept(({ path }) =>
+    path === "/slow" ? reaction : "pass",
   );
 }
 
-describe("loader/oci/tags: when it falls back", () => {
-  describe("falls back when the registry gives no answer", () => {
+describe("loader/oci/tags: outage fallback", () => {
+  describe("falls back to the cache on", () => {
     it.each<{
       name: string;
       fail: (warm: WarmWorld) => void | Promise<void>;
@@ -41,42 +41,46 @@ describe("loader/oci/tags: when it falls back", () => {
       {
         name: "connection closed",
         fail: ({ world, loader }) =>
-          answerTag(world, () => {
+          interceptTag(world, () => {
             loader.advance(4_900);
             return "drop";
           }),
         want: /the connection was closed before a response arrived/u,
       },
       {
-        name: "answer broken off",
+        name: "truncated response",
         fail: ({ world }) =>
-          answerTag(world, () => ({ status: 200, body: "{", ending: "drop" })),
+          interceptTag(world, () => ({
+            status: 200,
+            body: "{",
+            ending: "drop",
+          })),
         want: /the response ended early/u,
       },
       {
-        name: "no answer within 5 s",
-        fail: (warm) => answerLate(warm, "hang"),
+        name: "no response within 5 s",
+        fail: (warm) => respondLate(warm, "hang"),
         want: /no response in time/u,
       },
       {
-        name: "answer stalls until 5 s are over",
+        name: "a response that stalls until the 5 s deadline",
         fail: (warm) =>
-          answerLate(warm, { status: 200, body: "{", ending: "hang" }),
+          respondLate(warm, { status: 200, body: "{", ending: "hang" }),
         want: /no response in time/u,
       },
       {
         name: "token service down",
         fail: ({ world: { registry } }) => {
           registry.requireBearer(null);
-          registry.intercept(({ path: asked }) =>
-            asked === "/token" ? status(503) : "pass",
+          registry.intercept(({ path }) =>
+            path === "/token" ? status(503) : "pass",
           );
         },
-        want: /answers 503 to the request for a token/u,
+        want: /token request failed with HTTP 503/u,
       },
       ...[408, 429, 500, 501, 502, 503, 504, 599].map((code) => ({
         name: `HTTP ${code}`,
-        fail: ({ world }: WarmWorld) => answerTag(world, () => status(code)),
+        fail: ({ world }: WarmWorld) => interceptTag(world, () => status(code)),
         want: new RegExp(`HTTP ${code}`, "u"),
       })),
     ])("$name", async ({ fail, want }) => {
@@ -95,11 +99,11 @@ describe("loader/oci/tags: when it falls back", () => {
       expect(expecting).toEqual({ ...found, warning: null });
       const tags = loader.counted.filter((line) => line.startsWith("tag"));
       expect(tags.toSorted()).toEqual(["tag cache", "tag pointer"]);
-      // Those of the first load.
-      expect(blobsAsked(world)).toBe(1);
+      // Only the initial load downloaded a blob.
+      expect(blobRequestCount(world)).toBe(1);
     });
 
-    it("name does not resolve", async () => {
+    it("DNS failure", async () => {
       const world = await openTagWorld();
       const { manifestDigest } = world.publish("one");
       const [, port] = world.registry.authority.split(":");
@@ -108,7 +112,7 @@ describe("loader/oci/tags: when it falls back", () => {
       const lookup = vi.spyOn(dns, "lookup");
       onTestFinished(() => lookup.mockRestore());
       lookup.mockImplementation((...args: unknown[]) => {
-        doneOf(args)(null, [{ address: "127.0.0.1", family: 4 }]);
+        callbackOf(args)(null, [{ address: "127.0.0.1", family: 4 }]);
       });
       await world.open(options).load({}, ref);
 
@@ -116,7 +120,7 @@ describe("loader/oci/tags: when it falls back", () => {
       lookup.mockImplementation((...args: unknown[]) => {
         loader.advance(4_900);
         const error = Object.assign(new Error("no"), { code: "ENOTFOUND" });
-        doneOf(args)(error, []);
+        callbackOf(args)(error, []);
       });
       const [unpinned, expecting] = await Promise.all([
         loader.load({}, ref),
@@ -128,13 +132,13 @@ describe("loader/oci/tags: when it falls back", () => {
     });
   });
 
-  describe("never falls back", () => {
+  describe("never falls back on", () => {
     const other = `sha256:${"1".repeat(64)}`;
     it.each<{
       name: string;
-      answer: () => Answer;
+      respond: () => Answer;
       want: LoaderErrorCode;
-      /** With an expectation; default the same. */
+      /** The code when expectedDigest is set. Defaults to `want`. */
       wantExpecting?: LoaderErrorCode;
     }>([
       ...[
@@ -152,20 +156,20 @@ describe("loader/oci/tags: when it falls back", () => {
         [451, "registry-refused"] as const,
       ].map(([code, want]) => ({
         name: `HTTP ${code}`,
-        answer: () => status(code),
+        respond: () => status(code),
         want,
       })),
       {
-        name: "redirects in a circle",
-        answer: () => ({
+        name: "a redirect loop",
+        respond: () => ({
           status: 307,
           headers: { location: "/v2/a/b/manifests/v1" },
         }),
         want: "redirect-refused",
       },
       {
-        name: "a manifest that its header calls by another digest",
-        answer: () => ({
+        name: "a manifest that does not match its digest header",
+        respond: () => ({
           status: 200,
           headers: { "docker-content-digest": other },
           body: "{}",
@@ -174,19 +178,19 @@ describe("loader/oci/tags: when it falls back", () => {
       },
       {
         name: "a body that is not JSON",
-        answer: () => ({ status: 200, body: "{" }),
+        respond: () => ({ status: 200, body: "{" }),
         want: "artifact-invalid",
         wantExpecting: "expected-digest-mismatch",
       },
       {
         name: "an empty body",
-        answer: () => ({ status: 200 }),
+        respond: () => ({ status: 200 }),
         want: "artifact-invalid",
         wantExpecting: "expected-digest-mismatch",
       },
       {
-        name: "a page of a proxy",
-        answer: () => ({
+        name: "a proxy's login page",
+        respond: () => ({
           status: 200,
           headers: { "content-type": "text/html" },
           body: "<html>sign in</html>",
@@ -195,13 +199,13 @@ describe("loader/oci/tags: when it falls back", () => {
         wantExpecting: "expected-digest-mismatch",
       },
       {
-        name: "a manifest without end",
-        answer: () => ({ status: 200, body: endless() }),
+        name: "an endless manifest",
+        respond: () => ({ status: 200, body: endless() }),
         want: "answer-too-large",
       },
-    ])("$name", async ({ answer, want, wantExpecting = want }) => {
+    ])("$name", async ({ respond, want, wantExpecting = want }) => {
       const { world, digest, loader } = await openWarmWorld();
-      answerTag(world, answer);
+      interceptTag(world, respond);
       const before = withoutRefusals(world);
 
       const [unpinned, expecting] = await Promise.all([
@@ -214,7 +218,7 @@ describe("loader/oci/tags: when it falls back", () => {
       expect(withoutRefusals(world)).toEqual(before);
     });
 
-    it("a certificate that does not verify", async () => {
+    it("an untrusted certificate", async () => {
       const authorities = createCertificateAuthorities();
       onTestFinished(() => authorities.remove());
       const trusted = authorities.authority("trusted");
@@ -241,35 +245,35 @@ describe("loader/oci/tags: when it falls back", () => {
       expect((await world.open(trusting).load()).content).toBe("one");
     });
 
-    it("a caller who went away or has no time left: the answer may still come", async () => {
+    it("a caller's cancellation or deadline, because the registry may still respond", async () => {
       const { world, digest, loader } = await openWarmWorld();
       const gate = createGate();
       world.registry.intercept(async () => {
         await gate.pass();
         return "pass" as const;
       });
-      const leaving = createRequestScope({ deadlineAtMs: Infinity });
+      const cancelledScope = createRequestScope({ deadlineAtMs: Infinity });
       const deadlineAtMs = performance.now() + 20;
 
-      const gone = refusalOf(loader.load({ scope: leaving }));
-      const goneToo = refusalOf(
-        loader.load({ scope: leaving, expectedDigest: digest }),
+      const cancelled = refusalOf(loader.load({ scope: cancelledScope }));
+      const cancelledExpecting = refusalOf(
+        loader.load({ scope: cancelledScope, expectedDigest: digest }),
       );
       const late = await refusalOf(
         loader.load({ scope: createRequestScope({ deadlineAtMs }) }),
       );
-      leaving.cancel();
-      expect((await gone).code).toBe("resolve-cancelled");
-      expect((await goneToo).code).toBe("resolve-cancelled");
+      cancelledScope.cancel();
+      expect((await cancelled).code).toBe("resolve-cancelled");
+      expect((await cancelledExpecting).code).toBe("resolve-cancelled");
       expect(late.code).toBe("still-resolving");
       expect(late.message).toContain(
         "the request's deadline passed, the download continues in the background",
       );
 
-      // One question, which none of those who left took with them.
-      const patient = loader.load();
+      // All callers shared one lookup, which survived their cancellation.
+      const next = loader.load();
       gate.open();
-      expect((await patient).content).toBe("one");
+      expect((await next).content).toBe("one");
       expect(world.requests().slice(2)).toEqual(["HEAD manifests/v1"]);
     });
   });
@@ -279,7 +283,7 @@ async function* endless(): AsyncGenerator<Uint8Array> {
   for (;;) yield await Promise.resolve(Buffer.alloc(256 * 1024, " "));
 }
 
-/** What is in the cache but the note that somebody was refused. */
+/** The cache's content without the access records, where refusals are stored. */
 function withoutRefusals(world: TagWorld): Record<string, string> {
   return Object.fromEntries(
     Object.entries(world.cached()).filter(
@@ -288,7 +292,7 @@ function withoutRefusals(world: TagWorld): Record<string, string> {
   );
 }
 
-function blobsAsked(world: TagWorld): number {
+function blobRequestCount(world: TagWorld): number {
   return world.requests().filter((line) => line.includes(" blobs/")).length;
 }
 
@@ -297,8 +301,8 @@ type LookupDone = (
   found: dns.LookupAddress[],
 ) => void;
 
-/** What a look-up is to be ended with: the last argument, as ever. */
-function doneOf(args: unknown[]): LookupDone {
+/** Returns the callback of a `dns.lookup` call, which is its last argument. */
+function callbackOf(args: unknown[]): LookupDone {
   const isDone = (value: unknown): value is LookupDone =>
     typeof value === "function";
   const done = args.at(-1);

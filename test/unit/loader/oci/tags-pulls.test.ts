@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import {
-  answerTag,
+  interceptTag,
   NOWHERE,
   openTagWorld,
   openWarmWorld,
@@ -10,8 +10,8 @@ import {
 const HEAD = "HEAD manifests/v1";
 const GET = "GET manifests/v1";
 
-describe("loader/oci/tags: what a registry counts as a pull", () => {
-  it("is not a tag that leads to what it has delivered before, a restart included", async () => {
+describe("loader/oci/tags: avoiding manifest GETs, which count against pull rate limits", () => {
+  it("sends only HEAD for an unchanged tag, even after a restart", async () => {
     const { world, digest, loader } = await openWarmWorld();
 
     await loader.load();
@@ -21,7 +21,7 @@ describe("loader/oci/tags: what a registry counts as a pull", () => {
     expect(world.requests().slice(2)).toEqual([HEAD, HEAD, HEAD]);
   });
 
-  it("is a tag that was moved, once", async () => {
+  it("sends one GET after the tag has moved", async () => {
     const { world, loader } = await openWarmWorld();
     world.publish("two");
 
@@ -39,10 +39,12 @@ describe("loader/oci/tags: what a registry counts as a pull", () => {
     ]);
   });
 
-  it("is a tag of which no digest is said, or that is refused to a HEAD", async () => {
+  it("falls back to GET when HEAD returns no digest or is refused", async () => {
     const { world, loader } = await openWarmWorld();
     let status = 200;
-    answerTag(world, ({ method }) => (method === "HEAD" ? { status } : "pass"));
+    interceptTag(world, ({ method }) =>
+      method === "HEAD" ? { status } : "pass",
+    );
 
     await loader.load();
     status = 405;
@@ -51,7 +53,7 @@ describe("loader/oci/tags: what a registry counts as a pull", () => {
     expect(world.requests().slice(2)).toEqual([HEAD, GET, HEAD, GET]);
   });
 
-  it("is what was delivered to somebody else only", async () => {
+  it("sends a GET when only another credential has pulled the manifest", async () => {
     const world = await openTagWorld();
     const { manifestDigest: expectedDigest } = world.publish("one");
     world.registry.intercept(({ headers }) =>
@@ -65,35 +67,35 @@ describe("loader/oci/tags: what a registry counts as a pull", () => {
 
     await loader.load({ user: "bob", expectedDigest });
 
-    // As anybody, and with the login.
+    // One anonymous GET, then one with the credential.
     expect(world.requests().slice(before, before + 2)).toEqual([GET, GET]);
   });
 
-  it("is another digest than the expected one once, and then its next", async () => {
+  it("sends one GET for each new digest that does not match expectedDigest", async () => {
     const { world, digest, loader } = await openWarmWorld();
     const second = world.publish("two").manifestDigest;
-    const asking = { expectedDigest: digest };
+    const expecting = { expectedDigest: digest };
 
-    const first = await refusalOf(loader.load(asking));
-    const again = await refusalOf(loader.load(asking));
+    const first = await refusalOf(loader.load(expecting));
+    const again = await refusalOf(loader.load(expecting));
     const others = await refusalOf(loader.load({ expectedDigest: NOWHERE }));
 
-    expect(first.message).toContain(`the tag leads to ${second}, `);
+    expect(first.message).toContain(`resolves to ${second}, `);
     expect(again.message).toBe(first.message);
-    expect(others.message).toContain(`the tag leads to ${second}, `);
+    expect(others.message).toContain(`resolves to ${second}, `);
     expect(world.requests().slice(2)).toEqual([HEAD, GET, HEAD, HEAD]);
 
     const third = world.publish("three").manifestDigest;
-    expect((await refusalOf(loader.load(asking))).message).toContain(third);
+    expect((await refusalOf(loader.load(expecting))).message).toContain(third);
     expect(world.requests().slice(6)).toEqual([HEAD, GET]);
-    // Who wants just that gets it.
+    // A step that expects the new digest can load it.
     expect((await loader.load({ expectedDigest: third })).content).toBe(
       "three",
     );
     expect((await loader.load()).content).toBe("three");
   });
 
-  it("is what holds no module, once", async () => {
+  it("sends only one GET for a manifest without a module", async () => {
     const world = await openTagWorld();
     world.registry.addManifest("a/b", Buffer.from("{}"), "v1");
     const loader = world.open();
@@ -106,10 +108,10 @@ describe("loader/oci/tags: what a registry counts as a pull", () => {
     expect(world.requests()).toEqual([GET, HEAD]);
   });
 
-  it("is not repeated when there were too many", async () => {
+  it("does not retry a 429 without Retry-After", async () => {
     const world = await openTagWorld();
     world.publish("one");
-    answerTag(world, () => ({ status: 429 }));
+    interceptTag(world, () => ({ status: 429 }));
 
     const refusal = await refusalOf(world.open().load());
 

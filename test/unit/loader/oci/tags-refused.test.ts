@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import {
-  answerTag,
+  interceptTag,
   NOWHERE,
   openTagWorld,
   openWarmWorld,
@@ -19,14 +19,14 @@ import {
   WASM,
 } from "../pulling.js";
 
-/** Failures are remembered for 5 s. */
-const FORGOTTEN_MS = 5_001;
+/** Just past the 5 s for which failures are cached. */
+const FAILURE_EXPIRY_MS = 5_001;
 const LOGIN = { username: "alice", password: "hunter2" };
 const user = LOGIN.username;
 
-describe("loader/oci/tags: a tag that its registry has just refused", () => {
+describe("loader/oci/tags: after the registry refuses a tag", () => {
   it.each([401, 403])(
-    "with %d: the credential must show anew that it may have the digest the tag led to",
+    "HTTP %d forces the credential to re-verify access to the tag's digest",
     async (code) => {
       const world = await openTagWorld();
       const { manifestDigest } = world.publish("one");
@@ -36,7 +36,7 @@ describe("loader/oci/tags: a tag that its registry has just refused", () => {
       await loader.load({ user });
       await loader.load({ user }, at);
       const before = world.requests().length;
-      answerTag(world, () => status(code));
+      interceptTag(world, () => status(code));
 
       await refusalOf(loader.load({ user }));
       const loaded = await loader.load({ user }, at);
@@ -49,25 +49,25 @@ describe("loader/oci/tags: a tag that its registry has just refused", () => {
   );
 
   it.each([
-    { name: "by a credential", login: LOGIN, asking: { user } },
-    { name: "by anybody", login: null, asking: {} },
+    { name: "with a credential", login: LOGIN, options: { user } },
+    { name: "anonymously", login: null, options: {} },
   ])(
-    "is not answered from --tag-resolve-interval when it was asked $name",
-    async ({ login, asking }) => {
+    "discards the --tag-resolve-interval entry that was resolved $name",
+    async ({ login, options }) => {
       const world = await openTagWorld();
       world.publish("one");
       if (login !== null) world.registry.requireBasic(login);
       const loader = world.open({
         tags: { resolveIntervalMs: 60_000, maxStalenessMs: 3_600_000 },
       });
-      await loader.load(asking);
-      answerTag(world, () => status(404));
+      await loader.load(options);
+      interceptTag(world, () => status(404));
 
-      // Another digest is expected than the one that is remembered, so the registry is asked.
-      const expecting = { ...asking, expectedDigest: NOWHERE };
+      // Expecting a different digest than the cached one forces a registry lookup.
+      const expecting = { ...options, expectedDigest: NOWHERE };
       const refusals = [
         await refusalOf(loader.load(expecting)),
-        await refusalOf(loader.load(asking)),
+        await refusalOf(loader.load(options)),
       ];
 
       expect(refusals.map(({ code }) => code)).toEqual([
@@ -78,11 +78,11 @@ describe("loader/oci/tags: a tag that its registry has just refused", () => {
   );
 });
 
-describe("loader/oci/tags: an outage, for a step that expects a digest", () => {
-  it("is logged once each time it begins", async () => {
+describe("loader/oci/tags: an outage for a step with expectedDigest", () => {
+  it("is logged once per outage", async () => {
     const { world, digest, loader } = await openWarmWorld();
     let isDown = true;
-    answerTag(world, () => (isDown ? status(503) : "pass"));
+    interceptTag(world, () => (isDown ? status(503) : "pass"));
     const expecting = { expectedDigest: digest };
     const load = async () => {
       loader.advance(5_001);
@@ -90,7 +90,7 @@ describe("loader/oci/tags: an outage, for a step that expects a digest", () => {
     };
     const logged = () =>
       loader.lines.filter(({ message }) =>
-        message.includes("the expected digest is in the cache"),
+        message.includes("using the cached expected digest"),
       ).length;
 
     await load();
@@ -106,7 +106,7 @@ describe("loader/oci/tags: an outage, for a step that expects a digest", () => {
   });
 });
 
-describe("loader/oci/tags: a tag that was refused", () => {
+describe("loader/oci/tags: a refused tag during an outage", () => {
   let rig: Rig;
   let registry: ScriptedRegistry;
 
@@ -124,7 +124,7 @@ describe("loader/oci/tags: a tag that was refused", () => {
     { status: 404, code: "module-not-found" },
     { status: 410, code: "registry-refused" },
   ])(
-    "with $status stays so in an outage, after a restart as well, until it is given again",
+    "stays unavailable after HTTP $status, even across a restart, until a pull succeeds",
     async ({ status, code }) => {
       registry.addModule("a/b", { wasm: WASM, tag: "v1" });
       const source = tagged(`${registry.authority}/a/b:v1`);
@@ -148,10 +148,12 @@ describe("loader/oci/tags: a tag that was refused", () => {
 
       for (const error of [ofFirst, ofSecond, ofExpecting]) {
         expect(error.code).toBe("registry-unreachable");
-        expect(error.detail).toMatch(/when it last answered, it refused$/u);
+        expect(error.detail).toMatch(
+          /the registry refused the last request before the outage$/u,
+        );
       }
       state = "up";
-      second.advance(FORGOTTEN_MS);
+      second.advance(FAILURE_EXPIRY_MS);
       await pull(second, source);
       state = "down";
       expect((await pull(second, source)).bytes).toEqual(WASM);
@@ -162,7 +164,7 @@ describe("loader/oci/tags: a tag that was refused", () => {
     },
   );
 
-  it("is refused to nobody but who was refused", async () => {
+  it("stays available to credentials that were not refused", async () => {
     registry.addModule("a/b", { wasm: WASM, tag: "v1" });
     const source = tagged(`${registry.authority}/a/b:v1`);
     const mine = { ...source, credentials: "regcred" };

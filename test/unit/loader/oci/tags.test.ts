@@ -3,7 +3,7 @@ import path from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { textWithDetail } from "../../../../src/loader/error.js";
 import {
-  answerTag,
+  interceptTag,
   NOWHERE,
   openTagWorld,
   openWarmWorld,
@@ -18,9 +18,9 @@ import { createRig, pull, type Rig, SILENCE, WASM } from "../pulling.js";
 
 const HOUR_MS = 3_600_000;
 
-describe("loader/oci/tags: what it falls back to", () => {
-  describe("without anything to fall back to", () => {
-    it("nothing is known of the tag", async () => {
+describe("loader/oci/tags: fallback to the last known digest", () => {
+  describe("fails during an outage when", () => {
+    it("the tag was never resolved", async () => {
       const world = await openTagWorld();
       await world.registry.stop();
       const loader = world.open();
@@ -42,11 +42,11 @@ describe("loader/oci/tags: what it falls back to", () => {
       );
     });
 
-    it("the pointer is here, what it points to is not", async () => {
+    it("the pointer exists but its manifest is not cached", async () => {
       const { world, digest } = await openWarmWorld();
       rmSync(path.join(world.cacheDir, "manifests"), { recursive: true });
       const loader = world.open();
-      answerTag(world, () => status(503));
+      interceptTag(world, () => status(503));
 
       const unpinned = await refusalOf(loader.load());
       const expecting = await refusalOf(
@@ -55,7 +55,7 @@ describe("loader/oci/tags: what it falls back to", () => {
 
       expect(unpinned.code).toBe("registry-unreachable");
       expect(unpinned.detail).toMatch(
-        new RegExp(`the tag led to ${digest} \\d s ago, which is not in`),
+        new RegExp(`resolved to ${digest} \\d s ago, which is not in`),
       );
       expect(expecting.code).toBe("registry-unreachable");
       expect(expecting.detail).toMatch(/ is not in the cache for this step$/u);
@@ -65,7 +65,7 @@ describe("loader/oci/tags: what it falls back to", () => {
       { name: "another repository", at: (host: string) => `${host}/a/c:v1` },
       { name: "another tag", at: (host: string) => `${host}/a/b:v2` },
       {
-        name: "a tag in another case",
+        name: "the tag in another letter case",
         at: (host: string) => `${host}/a/b:V1`,
       },
       {
@@ -73,7 +73,7 @@ describe("loader/oci/tags: what it falls back to", () => {
         at: (host: string) =>
           `${host.replace("127.0.0.1", "localhost")}/a/b:v1`,
       },
-    ])("the pointer is of $name", async ({ at }) => {
+    ])("the only pointer is for $name", async ({ at }) => {
       const { world, loader } = await openWarmWorld();
       world.registry.intercept(() => status(503));
 
@@ -87,10 +87,10 @@ describe("loader/oci/tags: what it falls back to", () => {
     });
   });
 
-  describe("staleness", () => {
-    it("is bounded without an expectation only", async () => {
+  describe("maxStalenessMs", () => {
+    it("limits only steps without expectedDigest", async () => {
       const { world, digest, loader } = await openWarmWorld();
-      answerTag(world, () => status(503));
+      interceptTag(world, () => status(503));
 
       loader.advance(HOUR_MS - 60_000);
       expect((await loader.load()).warning).toMatch(
@@ -103,19 +103,19 @@ describe("loader/oci/tags: what it falls back to", () => {
       expect(refusal.code).toBe("registry-unreachable");
       expect(refusal.detail).toMatch(
         new RegExp(
-          `; the tag led to ${digest} 360\\d s ago, --max-tag-staleness allows 3600 s$`,
+          `; the tag resolved to ${digest} 360\\d s ago, --max-tag-staleness allows 3600 s$`,
           "u",
         ),
       );
       expect(expecting.content).toBe("one");
     });
 
-    it("0 allows none", async () => {
+    it("disables the fallback when 0, and names the flag", async () => {
       const { world, digest } = await openWarmWorld();
       const loader = world.open({
         tags: { resolveIntervalMs: 0, maxStalenessMs: 0 },
       });
-      answerTag(world, () => status(503));
+      interceptTag(world, () => status(503));
 
       const refusal = await refusalOf(loader.load());
       const expecting = await loader.load({ expectedDigest: digest });
@@ -127,12 +127,12 @@ describe("loader/oci/tags: what it falls back to", () => {
       expect(expecting.content).toBe("one");
     });
 
-    it("null allows none, and is no flag's value", async () => {
+    it("disables the fallback when null, without naming the flag", async () => {
       const { world, digest } = await openWarmWorld();
       const loader = world.open({
         tags: { resolveIntervalMs: 0, maxStalenessMs: null },
       });
-      answerTag(world, () => status(503));
+      interceptTag(world, () => status(503));
 
       const refusal = await refusalOf(loader.load());
       const expecting = await loader.load({ expectedDigest: digest });
@@ -143,10 +143,10 @@ describe("loader/oci/tags: what it falls back to", () => {
     });
   });
 
-  it("warns once per change, and tells when the registry answers again", async () => {
+  it("warns once per outage and digest, and logs when the registry recovers", async () => {
     const { world, digest, loader } = await openWarmWorld();
     let isDown = true;
-    answerTag(world, () => (isDown ? status(503) : "pass"));
+    interceptTag(world, () => (isDown ? status(503) : "pass"));
     const warnings = async () => [
       (await loader.load()).warning,
       (await loader.load()).warning,
@@ -156,7 +156,7 @@ describe("loader/oci/tags: what it falls back to", () => {
       expect.stringContaining(`using ${digest}`),
       null,
     ]);
-    // Another process gets an answer: what the tag leads to here is something else now.
+    // Another process reaches the registry and moves the shared pointer.
     isDown = false;
     loader.advance(5_001);
     const second = world.publish("two").manifestDigest;
@@ -178,8 +178,7 @@ describe("loader/oci/tags: what it falls back to", () => {
     const key = world.ref;
     const stale = {
       level: "warn",
-      message:
-        "the registry gives no answer, a tag's last known digest is used",
+      message: "registry is unreachable; using the tag's last known digest",
     };
     const reason = `${world.registry.authority}: HTTP 503 Service Unavailable (Retry-After: 60 s)`;
     const ageMs = expect.any(Number) as number;
@@ -189,7 +188,7 @@ describe("loader/oci/tags: what it falls back to", () => {
       {
         level: "info",
         fields: { ref: key, digest: second },
-        message: "the registry answers again",
+        message: "registry is reachable again",
       },
       { ...stale, fields: { ref: key, digest: second, ageMs, reason } },
     ]);
@@ -201,7 +200,7 @@ describe("loader/oci/tags: what it falls back to", () => {
   });
 });
 
-describe("loader/oci/tags: a warning", () => {
+describe("loader/oci/tags: the outage warning", () => {
   let rig: Rig;
   let registry: ScriptedRegistry;
 
@@ -212,7 +211,7 @@ describe("loader/oci/tags: a warning", () => {
 
   afterEach(() => rig.close());
 
-  it("comes again until it was said, and then no more", async () => {
+  it("is repeated until one response has reported it", async () => {
     registry.addModule("a/b", { wasm: WASM, tag: "v1" });
     const source = tagged(`${registry.authority}/a/b:v1`);
     const loading = rig.loader();
@@ -222,7 +221,7 @@ describe("loader/oci/tags: a warning", () => {
     const first = await warningOf(loading, source);
     const second = await warningOf(loading, source);
     const third = await warningOf(loading, source);
-    // Whoever was told says it for all.
+    // One report is enough for all callers.
     second?.said();
     const after = await warningOf(loading, source);
 

@@ -1,23 +1,25 @@
-/** An entry as it is written, however wrong that is. */
+/**
+ * A tar entry to write. The fields are not validated, so that tests can build malformed archives.
+ */
 export interface WrittenEntry {
   readonly name: string;
   readonly data?: Uint8Array | string;
-  /** Default `0`, a regular file. */
+  /** Defaults to `0`, a regular file. */
   readonly typeflag?: string;
   readonly linkName?: string;
-  /** The twelve bytes of the size field, as Latin-1; default from the data. */
+  /** The 12 bytes of the size field, as Latin-1. Defaults to the size of `data`. */
   readonly sizeField?: string;
-  /** Eight bytes; default POSIX. */
+  /** Eight bytes. Defaults to the POSIX magic. */
   readonly magic?: string;
   readonly prefix?: string;
-  /** What is added to the right checksum. */
+  /** Added to the correct checksum. */
   readonly checksumError?: number;
 }
 
 /** The two blocks of zeros that end an archive. */
 export const END = Buffer.alloc(1024);
 
-/** A whole archive. */
+/** A complete archive with its end marker. */
 export function tar(...entries: readonly WrittenEntry[]): Buffer {
   return Buffer.concat([...entries.map(tarEntry), END]);
 }
@@ -41,7 +43,7 @@ export function tarEntry(entry: WrittenEntry): Buffer {
   return Buffer.concat([header, data, padding]);
 }
 
-/** An extended header for the entry after it. */
+/** A pax extended header for the next entry. */
 export function pax(
   records: Readonly<Record<string, string>>,
   typeflag: "x" | "g" = "x",
@@ -59,7 +61,7 @@ export function paxRecord(keyword: string, value: string): string {
   return `${length}${rest}`;
 }
 
-/** GNU's way to a long name. */
+/** A GNU long-name header for the next entry. */
 export function gnuLongName(name: string): WrittenEntry {
   return { name: "././@LongLink", typeflag: "L", data: `${name}\0` };
 }

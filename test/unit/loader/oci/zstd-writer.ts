@@ -1,6 +1,6 @@
 const MAGIC = Buffer.from([0x28, 0xb5, 0x2f, 0xfd]);
 
-/** @param windowDescriptor exponent - 10 in the upper five bits; 0x50 = 1 MiB, 0x68 = 8 MiB */
+/** @param windowDescriptor the upper five bits are log2(size) - 10; 0x50 = 1 MiB, 0x68 = 8 MiB */
 export function zstdFrame(
   blocks: readonly Buffer[],
   windowDescriptor = 0x50,
@@ -8,7 +8,7 @@ export function zstdFrame(
   return Buffer.concat([MAGIC, Buffer.from([0, windowDescriptor]), ...blocks]);
 }
 
-/** A frame whose window is its content. */
+/** A single-segment frame, whose window size equals its content size. */
 export function singleSegmentFrame(
   contentBytes: number,
   blocks: readonly Buffer[],
@@ -40,7 +40,7 @@ export function compressedBlock(
   ]);
 }
 
-/** What readers pass over. */
+/** A frame that decoders ignore. */
 export function skippableFrame(bytes: Uint8Array, nibble = 0): Buffer {
   const size = Buffer.alloc(4);
   size.writeUInt32LE(bytes.length);
@@ -51,7 +51,7 @@ export function skippableFrame(bytes: Uint8Array, nibble = 0): Buffer {
   ]);
 }
 
-/** `bytes` in raw blocks, as no encoder would do it. */
+/** Wraps `bytes` in a frame of uncompressed blocks. */
 export function storedZstd(bytes: Uint8Array): Buffer {
   const blocks: Buffer[] = [];
   for (let i = 0; i < bytes.length; i += 100_000)

@@ -6,62 +6,64 @@ const MAX_BYTES = 4 * 1024;
 const MAX_ERRORS = 2;
 const MAX_CODE_CHARS = 60;
 const MAX_MESSAGE_CHARS = 160;
-/** What of a secret is looked for: an answer that repeats a long one may have been cut in it. */
-const MAX_MARK_CHARS = 16;
+/** Only this prefix of a secret is searched for, because a response may echo a truncated secret. */
+const SECRET_PREFIX_CHARS = 16;
 
 /**
- * What the body of an error answer says, fit for an error's detail: the codes and messages of its first two
- * errors, as the OCI distribution specification has them, or what Docker Hub's token server calls
- * details. Looks at 4 KiB; "" for everything else: it may be any server that answers.
+ * Extracts text for an error's detail from the first 4 KiB of an error response: the code and
+ * message of the first two OCI distribution errors, or the `details` field of Docker Hub's token
+ * server. Returns "" for any other body, because the server may not be a registry.
  */
-export function registryWords(body: Uint8Array): string {
+export function registryErrorText(body: Uint8Array): string {
   const text = decode(body.subarray(0, MAX_BYTES));
-  return errorsIn(text);
+  return formatErrors(text);
 }
 
 /**
- * As {@link registryWords}; "" when the body repeats one of the secrets, or the beginning of one.
+ * Like {@link registryErrorText}, but returns "" if the body echoes one of the secrets or its
+ * prefix.
  */
-export function wordsWithout(
+export function safeErrorText(
   body: Uint8Array,
   secrets: readonly string[],
 ): string {
   const text = decode(body.subarray(0, MAX_BYTES));
-  const spellings = [text, withoutEscapes(text)];
-  return spellings.some((spelling) => repeatsOneOf(spelling, secrets))
+  const variants = [text, unescapeJson(text)];
+  return variants.some((variant) => containsAnySecret(variant, secrets))
     ? ""
-    : registryWords(body);
+    : registryErrorText(body);
 }
 
-/** As {@link wordsWithout}, of an answer, which is then done with. Never rejects. */
-export async function readRegistryWords(
+/** Consumes a response body and applies {@link safeErrorText}. Never rejects. */
+export async function readErrorText(
   response: HttpResponse,
   secrets: readonly string[],
 ): Promise<string> {
   try {
-    return wordsWithout(await readStart(response, MAX_BYTES), secrets);
+    return safeErrorText(await readStart(response, MAX_BYTES), secrets);
   } catch {
-    // The answer's status has been told; what else it says is a courtesy.
+    // The caller reports the status. The body's text is optional.
     return "";
   }
 }
 
-/** A form has a secret in its own spelling, too. */
-function repeatsOneOf(text: string, secrets: readonly string[]): boolean {
+/** Also checks the form-encoded version of each secret. */
+function containsAnySecret(text: string, secrets: readonly string[]): boolean {
   return secrets.some(
-    (secret) => repeats(text, secret) || repeats(text, inForm(secret)),
+    (secret) =>
+      containsSecret(text, secret) || containsSecret(text, formEncode(secret)),
   );
 }
 
-function repeats(text: string, secret: string): boolean {
-  return secret !== "" && text.includes(secret.slice(0, MAX_MARK_CHARS));
+function containsSecret(text: string, secret: string): boolean {
+  return secret !== "" && text.includes(secret.slice(0, SECRET_PREFIX_CHARS));
 }
 
-function inForm(secret: string): string {
+function formEncode(secret: string): string {
   return new URLSearchParams([["", secret]]).toString().slice("=".length);
 }
 
-/** What the letters after a backslash stand for in JSON; other characters are themselves. */
+/** JSON escape sequences. Any other escaped character stands for itself. */
 const ESCAPES: ReadonlyMap<string, string> = new Map([
   ["b", "\b"],
   ["f", "\f"],
@@ -70,8 +72,8 @@ const ESCAPES: ReadonlyMap<string, string> = new Map([
   ["t", "\t"],
 ]);
 
-/** What a reader of JSON makes of its strings. */
-function withoutEscapes(text: string): string {
+/** Decodes JSON string escapes, as a JSON parser would. */
+function unescapeJson(text: string): string {
   return text.replace(
     /\\(?:u(?<hex>[0-9a-f]{4})|(?<character>.))/gisu,
     (_, hex: string | undefined, character: string | undefined) =>
@@ -81,10 +83,10 @@ function withoutEscapes(text: string): string {
   );
 }
 
-/** "" for what is no text. */
+/** Returns "" for binary data. */
 function decode(bytes: Uint8Array): string {
   try {
-    // `stream` forgives a character cut in two at the end.
+    // `stream` tolerates a truncated character at the end.
     const decoder = new TextDecoder("utf-8", { fatal: true });
     const text = decoder.decode(bytes, { stream: true });
     return text.includes("\0") ? "" : text;
@@ -93,15 +95,19 @@ function decode(bytes: Uint8Array): string {
   }
 }
 
-function errorsIn(text: string): string {
+function formatErrors(text: string): string {
   const body = parse(text);
   const errors = fieldOf(body, "errors");
   if (!Array.isArray(errors))
     return lineOf(fieldOf(body, "details"), MAX_MESSAGE_CHARS);
-  return errors.slice(0, MAX_ERRORS).map(wordsOf).filter(Boolean).join("; ");
+  return errors
+    .slice(0, MAX_ERRORS)
+    .map(formatError)
+    .filter(Boolean)
+    .join("; ");
 }
 
-function wordsOf(error: unknown): string {
+function formatError(error: unknown): string {
   const code = lineOf(fieldOf(error, "code"), MAX_CODE_CHARS);
   const message = lineOf(fieldOf(error, "message"), MAX_MESSAGE_CHARS);
   return [code, message].filter(Boolean).join(": ");
@@ -111,7 +117,7 @@ function lineOf(value: unknown, maxChars: number): string {
   return typeof value === "string" ? escaped(oneLine(value), maxChars) : "";
 }
 
-/** Without a full stop at the end, for it goes into a message of ours. */
+/** Also drops a final full stop, because the text is embedded in another message. */
 function oneLine(text: string): string {
   return text.replace(/\s+/gu, " ").trim().replace(/\.$/u, "");
 }

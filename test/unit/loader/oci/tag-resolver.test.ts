@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
 import {
-  answerTag,
+  interceptTag,
   createGate,
   NOWHERE,
   openTagWorld,
@@ -12,8 +12,8 @@ import {
 import { tagged } from "../loading.js";
 import { asked, createRig, failureOf, pull, WASM } from "../pulling.js";
 
-describe("loader/oci/tag-questions: questions about tags", () => {
-  it("are shared by those who ask at once", async () => {
+describe("loader/oci/tag-resolver", () => {
+  it("shares one lookup between concurrent callers", async () => {
     const world = await openTagWorld();
     const { layerDigest } = world.publish("one");
     const loader = world.open();
@@ -29,7 +29,7 @@ describe("loader/oci/tag-questions: questions about tags", () => {
     ]);
   });
 
-  it("are not shared with somebody else's credential", async () => {
+  it("does not share a lookup between different credentials", async () => {
     const world = await openTagWorld();
     world.publish("one");
     const login = { username: "alice", password: "hunter2" };
@@ -47,7 +47,7 @@ describe("loader/oci/tag-questions: questions about tags", () => {
       expect(other).toMatchObject({ reason: { code: "registry-auth-failed" } });
   });
 
-  it("--tag-resolve-interval: an answer is used again for that long", async () => {
+  it("--tag-resolve-interval: reuses a resolution until the interval has passed", async () => {
     const world = await openTagWorld();
     const first = world.publish("one").manifestDigest;
     const loader = world.open({
@@ -75,7 +75,7 @@ describe("loader/oci/tag-questions: questions about tags", () => {
     ]);
   });
 
-  it("--tag-resolve-interval: no answer is used again for longer than access counts as proved", async () => {
+  it("--tag-resolve-interval: stops reusing a resolution when access must be re-verified", async () => {
     const world = await openTagWorld();
     world.publish("one");
     world.registry.requireBasic({ username: "alice", password: "hunter2" });
@@ -95,7 +95,7 @@ describe("loader/oci/tag-questions: questions about tags", () => {
     );
   });
 
-  it("--tag-resolve-interval: nobody else's answer is used", async () => {
+  it("--tag-resolve-interval: does not reuse another credential's resolution", async () => {
     const world = await openTagWorld();
     world.publish("one");
     world.registry.requireBasic({ username: "alice", password: "hunter2" });
@@ -113,29 +113,29 @@ describe("loader/oci/tag-questions: questions about tags", () => {
       "registry-auth-failed",
       "registry-auth-failed",
     ]);
-    // Nor is the pointer, which tells where tags lead and not who may have it.
+    // The pointer does not help either: it records the tag's digest, not who may access it.
     world.registry.intercept(() => status(503));
     const offline = await refusalOf(loader.load({ user: "mallory" }));
-    expect(offline.detail).toMatch(/; when it last answered, it refused$/u);
+    expect(offline.detail).toMatch(/refused the last request/u);
     const expectedDigest = manifestDigest ?? NOWHERE;
     expect(
       (await refusalOf(loader.load({ user: "mallory", expectedDigest })))
         .detail,
-    ).toMatch(/; when it last answered, it refused$/u);
+    ).toMatch(/refused the last request/u);
     expect((await loader.load({ user: "alice" })).content).toBe("one");
     expect((await loader.load({ user: "alice", expectedDigest })).content).toBe(
       "one",
     );
   });
 
-  it("are not put to a registry again that was silent in the last 5 s", async () => {
+  it("does not query a registry that was unreachable in the last 5 s", async () => {
     const world = await openTagWorld();
     world.publish("one");
     const loader = world.open();
     let isDown = true;
     world.registry.intercept(() => {
       if (!isDown) return "pass";
-      // There is no time left to try again.
+      // Leave no time for a retry.
       loader.advance(4_900);
       return "drop";
     });
@@ -152,11 +152,11 @@ describe("loader/oci/tag-questions: questions about tags", () => {
     expect((await loader.load()).content).toBe("one");
   });
 
-  it("are put to others while one gives no answer but a status, and to that in 5 s", async () => {
+  it("retries a registry 5 s after a 503, and keeps querying other registries", async () => {
     const { world, loader } = await openWarmWorld();
     const other = await openWarmWorld();
     let isDown = true;
-    answerTag(world, () => (isDown ? status(503) : "pass"));
+    interceptTag(world, () => (isDown ? status(503) : "pass"));
 
     expect((await loader.load()).warning).toContain("HTTP 503");
     expect((await loader.load({}, other.world.ref)).content).toBe("one");
@@ -172,7 +172,7 @@ describe("loader/oci/tag-questions: questions about tags", () => {
     ]);
   });
 
-  it("are asked with one token", async () => {
+  it("reuses one token across lookups", async () => {
     const world = await openTagWorld();
     world.publish("one");
     world.registry.requireBearer(null);
@@ -181,25 +181,25 @@ describe("loader/oci/tag-questions: questions about tags", () => {
     await loader.load();
     await loader.load();
 
-    const asked = world.registry.requests.map((request) => request.path);
-    expect(asked.filter((line) => line === "/token")).toHaveLength(1);
+    const paths = world.registry.requests.map((request) => request.path);
+    expect(paths.filter((line) => line === "/token")).toHaveLength(1);
   });
 
-  it("whose request ends first leave the fetch of the module to the next one", async () => {
+  it("continues a cancelled request's module download for the next request", async () => {
     const world = await openTagWorld();
     world.publish("one");
     const gate = createGate();
-    world.registry.intercept(async ({ path: asked }) => {
-      if (asked.includes("/blobs/")) await gate.pass();
+    world.registry.intercept(async ({ path }) => {
+      if (path.includes("/blobs/")) await gate.pass();
       return "pass" as const;
     });
     const loader = world.open();
-    const leaving = createRequestScope({ deadlineAtMs: Infinity });
+    const cancelledScope = createRequestScope({ deadlineAtMs: Infinity });
 
-    const left = refusalOf(loader.load({ scope: leaving }));
+    const cancelled = refusalOf(loader.load({ scope: cancelledScope }));
     await gate.reached;
-    leaving.cancel();
-    expect((await left).code).toBe("resolve-cancelled");
+    cancelledScope.cancel();
+    expect((await cancelled).code).toBe("resolve-cancelled");
     const next = loader.load();
     gate.open();
 
@@ -210,7 +210,7 @@ describe("loader/oci/tag-questions: questions about tags", () => {
   });
 });
 
-it("loader/oci/tag-questions: --tag-resolve-interval: an answer is not used again for a step that expects another digest", async () => {
+it("loader/oci/tag-resolver: --tag-resolve-interval: does not reuse a resolution for a step that expects another digest", async () => {
   const rig = createRig();
   onTestFinished(() => rig.close());
   const registry = await rig.registry();
