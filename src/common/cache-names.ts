@@ -1,2 +1,5 @@
-/** Ends the name of an incremental compilation cache file. The engine writes these; the sweeper evicts them first. */
+/**
+ * File name suffix of incremental compilation caches. The engine writes these files; the sweeper
+ * evicts them first.
+ */
 export const INCREMENTAL_SUFFIX = ".incremental";

@@ -1,6 +1,6 @@
 import type { Demand, RequestScope, Tenant } from "./ports.js";
 
-/** The demand of one request, which lasts until {@link end}. */
+/** The {@link Demand} of a single request. It lasts until {@link end} is called. */
 export class RequestDemand implements Demand {
   readonly tenant: Tenant;
   #endedAtMs = Infinity;
@@ -22,11 +22,13 @@ export class RequestDemand implements Demand {
   }
 }
 
-/** The demand for work that several requests share, such as one download or compile. */
+/**
+ * The combined {@link Demand} of all requests that share one job, such as a download or compile.
+ */
 export class SharedDemand implements Demand {
   readonly tenant: Tenant;
   readonly #members = new Set<Demand>();
-  /** What is kept of the requests that have ended. */
+  /** Requests that have ended are reduced to their tenants and their latest end time. */
   readonly #pastTenants = new Set<Tenant>();
   #pastUntilMs = -Infinity;
 
@@ -37,7 +39,7 @@ export class SharedDemand implements Demand {
 
   join(demand: Demand): void {
     for (const member of this.#members) {
-      // Other shared work can be needed again.
+      // Keep nested shared demands: a new request can join them later.
       if (member instanceof SharedDemand) continue;
       const untilMs = member.neededUntilMs();
       if (untilMs === Infinity) continue;
@@ -61,14 +63,16 @@ export class SharedDemand implements Demand {
   }
 }
 
-/** The demand of a command or of the server's own work. */
+/** Demand for work that belongs to no tenant: CLI commands and the server's own tasks. */
 export const PLATFORM_DEMAND: Demand = new RequestDemand(null);
 
 export function demandOf(scope: Pick<RequestScope, "demand">): Demand {
   return scope.demand ?? PLATFORM_DEMAND;
 }
 
-/** For background work that no request waits for, and that must not be dropped for that. */
+/**
+ * A demand that never ends, so that queues do not drop background work that no request waits for.
+ */
 export function lastingDemand({ tenant }: Demand): Demand {
   return new RequestDemand(tenant);
 }

@@ -1,28 +1,28 @@
 import { escaped } from "./errors.js";
 import type { ModuleSource } from "./ports.js";
 
-/** Every type of source, with the name of its field in an Input, which metrics call it by, too. */
+/** Maps each source type to its Input field name, which is also its metric label. */
 export const FIELD_OF_TYPE = {
   OCI: "oci",
   HTTP: "http",
   Path: "path",
 } as const satisfies { [T in ModuleSource["type"]]: Lowercase<T> };
 
-/** What messages call a source, for example `OCI ghcr.io/example/greeter:v1`; one line. */
+/** A one-line description of a source for messages, such as `OCI ghcr.io/example/greeter:v1`. */
 export function describeSource(source: ModuleSource): string {
   switch (source.type) {
     case "Path":
       return `Path ${escaped(source.path)}`;
     case "OCI":
-      // Canonical, and so without line breaks and user info.
+      // The canonical reference contains no line breaks or user info.
       return `OCI ${source.ref.text}`;
     case "HTTP":
-      // Without its query, which may be a secret.
+      // `location` omits the query string, which may contain a secret.
       return `HTTP ${source.url.location}`;
   }
 }
 
-/** Where a module is from, the same for all its versions: without tag, digest, user info and query. */
+/** A module's location, shared by all its versions: no tag, digest, user info or query string. */
 export function locationOf(source: ModuleSource): string {
   switch (source.type) {
     case "OCI":

@@ -24,11 +24,11 @@ export abstract class WasmFunctionError<C extends string> extends Error {
   }
 }
 
-/** Why a download or a compile is refused. */
+/** The error message for a download or compile that does not fit in the cache. */
 export const CACHE_FULL =
   "the module does not fit into the runtime's cache, and nothing more can be evicted: use a smaller module, or have the operator raise --max-cache-size";
 
-/** The text of anything that was thrown, on one line. Never throws. */
+/** Returns the message of any thrown value as one line. Never throws. */
 export function errorText(thrown: unknown): string {
   const text = thrown instanceof Error ? thrown.message : String(thrown);
   return text.replace(/\s*[\r\n]+\s*/g, " ");
@@ -42,7 +42,7 @@ export function appendDetail(
   return detail === undefined ? message : `${message} (${detail})`;
 }
 
-/** The operating system's name for a failure, such as `EACCES`; `unknown error` when it has none. */
+/** Returns the errno code of an error, such as `EACCES`, or `unknown error` if it has none. */
 export function errnoOf(error: unknown): string {
   const code =
     error instanceof Error && "code" in error ? error.code : undefined;
@@ -50,25 +50,25 @@ export function errnoOf(error: unknown): string {
 }
 
 /**
- * Text from outside, fit for a message: the first `maxChars` UTF-16 units (default 120), with
- * control, format and line-separator characters, odd blanks, quotes and backslashes escaped as in
- * JSON, so that it can neither forge a log line nor reorder or hide what surrounds it, and a no-break
- * space at its end is seen.
+ * Escapes untrusted text for use in a message, and truncates it to `maxChars` UTF-16 code units
+ * (default 120). Control, format and line-separator characters, unusual whitespace, quotes and
+ * backslashes are escaped as in JSON. The text then cannot forge a log line or reorder or hide the
+ * surrounding text, and a trailing no-break space is visible.
  */
 export function escaped(text: string, maxChars = 120): string {
   const head = text.length > maxChars ? `${text.slice(0, maxChars)}…` : text;
   return head.replace(/(?! )["\\\p{C}\p{Z}]/gu, escapeCharacter);
 }
 
-/** As {@link escaped}, in double quotes. */
+/** Like {@link escaped}, with double quotes around the result. */
 export function quoted(text: string, maxChars = 120): string {
   return `"${escaped(text, maxChars)}"`;
 }
 
 /**
- * Text from outside that is a value by itself: the first `maxChars` UTF-16 units, with control,
- * format and line-separator characters as `\u{…}`, as the sandbox writes them. Quotes, backslashes
- * and tabs stay.
+ * Sanitizes untrusted text that is a standalone value, and truncates it to `maxChars` UTF-16 code
+ * units. Control, format and line-separator characters become `\u{…}`, as in the sandbox's output.
+ * Quotes, backslashes and tabs are kept.
  */
 export function printable(text: string, maxChars: number): string {
   const head = text.length > maxChars ? `${text.slice(0, maxChars)}…` : text;
@@ -88,7 +88,10 @@ function escapeCharacter(character: string): string {
     .join("");
 }
 
-/** The first of many names, which are fit for a message already, and how many more there are. */
+/**
+ * Joins up to `maxNames` distinct names and appends "and N more". The names must already be
+ * escaped.
+ */
 export function listed(names: Iterable<string>, maxNames = 10): string {
   const all = [...new Set(names)];
   const more =

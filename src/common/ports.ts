@@ -1,15 +1,18 @@
 /**
- * Types that more than one folder needs, and the seams through which the outside world comes in.
- * A leaf: it imports nothing and holds no behaviour.
+ * Types shared between packages, and interfaces to external dependencies such as logs, clocks and
+ * metrics. This file imports nothing and contains no behaviour.
  */
 
-/** Structured log sink. Messages are static; what varies goes into `fields`. */
+/** Structured logger. Messages are static; variable data goes into `fields`. */
 export interface Logger {
   debug(fields: LogFields, message: string): void;
   info(fields: LogFields, message: string): void;
   warn(fields: LogFields, message: string): void;
   error(fields: LogFields, message: string): void;
-  /** A logger that adds `fields` to every line; a function is asked for them when there is one. */
+  /**
+   * Returns a logger that adds `fields` to every line. A function is called only when a line is
+   * logged.
+   */
   child(fields: LogFields | (() => LogFields)): Logger;
 }
 
@@ -25,86 +28,94 @@ export interface Clock {
 export type Digest = `sha256:${string}`;
 
 /**
- * A module whose bytes are known by digest and lie in a regular file on this machine. The loader
- * makes it, the engine compiles it. The file may change under us, so whoever reads it hashes what
- * it read and compares.
+ * A module in a local regular file, with its expected digest. The loader produces it and the engine
+ * compiles it. The file can change at any time, so every reader must verify the digest of the bytes
+ * that it read.
  */
 export interface ModuleFile {
   readonly digest: Digest;
   /** Absolute path of a regular file. */
   readonly filePath: string;
   readonly sizeBytes: number;
-  /** What messages call it, for example `Path greeter.wasm`. Already escaped, one line. */
+  /** Name for use in messages, such as `Path greeter.wasm`. Already escaped, one line. */
   readonly description: string;
 }
 
-/** What is compiled: `core` is ABI v1, `component` and `inner`, the core module inside one, are ABI v2. */
+/**
+ * The binary format to compile. `core` is ABI v1. `component` and `inner` (the core module inside a
+ * component) are ABI v2.
+ */
 export type ModuleKind = "core" | "component" | "inner";
 
-/** Machine code of a module that somebody whom the operator trusts has compiled. */
+/** A module's precompiled (AOT) code, signed with a key that the operator trusts. */
 export interface PublishedCode {
   readonly kind: ModuleKind;
-  /** The fingerprint of the public key by which it came. */
+  /** Fingerprint of the public key that verified the signature. */
   readonly signedBy: string;
-  /** What was signed: the code before it was packed. */
+  /** The signed digest, which covers the uncompressed code. */
   readonly digest: Digest;
   readonly sizeBytes: number;
-  /** Writes it to a new file as it was delivered, packed with zstd, and held to nothing but a bound. */
+  /**
+   * Writes the zstd-compressed download to a new file. Only its size is checked, not its digest.
+   */
   writeTo(filePath: string): Promise<void>;
 }
 
-/** What came of a search for published code. */
+/** The result of looking up precompiled code. */
 export type CodeSearch =
   | {
       readonly kind: "found";
       readonly plain: PublishedCode;
-      /** The module as it is when it has started; null = there is none. */
+      /** Code with a snapshot of the initialized module, or null if none was published. */
       readonly snapshot: PublishedCode | null;
     }
-  /** Nothing that this runtime could use. */
+  /** No code is compatible with this runtime. */
   | { readonly kind: "none"; readonly reason: string }
-  /** Something that would fit, and is not to be believed. */
+  /** Compatible code exists but failed verification. */
   | { readonly kind: "refused"; readonly reason: string };
 
-/** A module that is known by its digest; its bytes may still be elsewhere. */
+/** A module resolved to a digest. Its bytes may not have been downloaded yet. */
 export interface FoundModule {
   readonly digest: Digest;
-  /** As in {@link ModuleFile.description}. */
+  /** See {@link ModuleFile.description}. */
   readonly description: string;
   /**
-   * The OCI repository or HTTP location that it comes from; missing for a local file. Only modules with
-   * the same value share incrementally compiled code.
+   * The module's OCI repository or HTTP location; absent for a local file. Only modules with the
+   * same value share incrementally compiled code.
    */
   readonly repository?: string;
   /**
-   * The file of its bytes, fetched first where it must be, which may take minutes and has a time
-   * budget of its own. Rejects with an error whose message names the module.
+   * Returns the module's local file, downloading it first if necessary. A download can take minutes
+   * and has its own timeout. Rejects with an error whose message names the module.
    */
   locate(): Promise<ModuleFile>;
   /**
-   * Looks for code that is compatible with one of the hashes, the first one first. Never rejects; missing
-   * where nobody could have published any, or nobody's would be believed.
+   * Looks up precompiled code for the compatibility hashes, in order of preference. Never rejects.
+   * Absent if the source cannot have precompiled code or no signing key is trusted.
    */
   readonly findCode?: (
     compatibilityHashes: readonly string[],
   ) => Promise<CodeSearch>;
 }
 
-/** What one policy said to one question. */
+/** One policy's decision on one authorization request. */
 export interface PolicyDecision {
   readonly layer: "composition" | "operator";
   readonly question: { readonly action: string };
   readonly allowed: boolean;
-  /** Ids of the rules that decided; none = no rule matches. */
+  /** IDs of the determining rules; empty if no rule matched. */
   readonly rules: readonly string[];
 }
 
-/** Where a module's machine code was: the last two were in no cache. */
+/**
+ * Where a module's compiled code came from. `published` (precompiled) and `compiled` are cache
+ * misses.
+ */
 export type CacheTier = "memory" | "disk" | "published" | "compiled";
 
-/** Is told what is decided for a request that is to be explained. */
+/** Receives the decisions made for a request that is being explained. */
 export interface Witness {
-  /** Before any fence. */
+  /** Called with the selected source, before any policy check. */
   chose(source: ModuleSource): void;
   decided(decision: PolicyDecision): void;
   loaded(from: CacheTier): void;
@@ -113,102 +124,109 @@ export interface Witness {
 /** The unit of scheduling: `principal.namespace` of a `module.from` step. Null is the platform. */
 export type Tenant = string | null;
 
-/** Who needs a piece of work, and until when. */
+/** Tracks which tenants need a job and until when. Queues use it for fair scheduling. */
 export interface Demand {
-  /** Who needed it first. */
+  /** The first tenant that needed the job. */
   readonly tenant: Tenant;
-  /** Everyone who has needed it; may repeat. */
+  /** All tenants that have needed the job; may contain duplicates. */
   tenants(): Iterable<Tenant>;
-  /** When the last request that needed it ended, on `Clock.monotonicMs`; Infinity while one waits. */
+  /**
+   * When the last request that needed the job ended, on `Clock.monotonicMs`. Infinity while a
+   * request is still waiting.
+   */
   neededUntilMs(): number;
 }
 
 /** Keeps the cache directory within `--max-cache-size`. */
 export interface CacheQuota {
   /**
-   * Makes room for a file of the module `digest`, by evicting others. Never rejects.
-   * @returns a function to call once the file is written or abandoned; null = there is no room
+   * Reserves space for a file of the module `digest`, evicting other modules if necessary. Never
+   * rejects.
+   * @returns a function to call once the file is written or abandoned, or null if there is no space
    */
   reserve(
     bytes: number,
     digest: Digest,
     tenant: Tenant,
   ): Promise<(() => void) | null>;
-  /** How much can be written without evicting anything. Never rejects. */
+  /** Bytes that can be written without evicting anything. Never rejects. */
   freeBytes(): Promise<number>;
-  /** Counts a file that was written without a reservation. */
+  /** Accounts for a file that was written without a reservation. */
   wrote(bytes: number): void;
 }
 
-/** When work must have ended, whether its caller has gone, and who he is. */
+/** Per-request context, like Go's `context.Context`: deadline, cancellation and caller identity. */
 export interface RequestScope {
-  /** Whose work it is, for each line of the log about it. */
+  /** Fields that identify the request in every log line about it. */
   readonly logFields: LogFields;
-  /** Most requests have none. */
+  /** Set only when the request is being explained. */
   readonly witness?: Witness | undefined;
-  /** Absent for a command, and for the server's own work. */
+  /** Absent for CLI commands and the server's own tasks. */
   readonly demand?: Demand | undefined;
   /** On `Clock.monotonicMs`; `Infinity` when the caller set no deadline. */
   readonly deadlineAtMs: number;
-  /** Made when first asked for, which costs more than all the rest here. */
+  /** Created lazily, because an AbortSignal costs more than the rest of the scope. */
   readonly signal: AbortSignal;
   readonly cancelled: boolean;
   /**
-   * Calls `listener` once when the caller goes away; returns how to unsubscribe. A caller that has
-   * gone already does not go again: look at `cancelled` first.
+   * Calls `listener` once on cancellation, and returns an unsubscribe function. The listener is not
+   * called if the request is already cancelled, so check `cancelled` first.
    */
   onCancel(listener: () => void): () => void;
 }
 
-/** What a step may use, after the operator's ceilings were applied. */
+/** A step's resource limits, capped by the operator's maximums. */
 export interface RunLimits {
-  /** Guest compute, host waits not counted. */
+  /** Guest execution time, excluding time spent waiting for the host. */
   readonly timeoutMs: number;
-  /** All linear memories and tables of the run together. */
+  /** Total size of the run's linear memories and tables. */
   readonly memoryBytes: number;
-  /** Runs of this step at once; `null` = no bound of its own. */
+  /** Maximum concurrent runs of this step; `null` means no per-step limit. */
   readonly concurrency: number | null;
 }
 
-/** What a parser makes of text: ordinary bad input is no exception. */
+/** A parse result. Invalid input is returned as an error, not thrown. */
 export type Parsed<T> =
   | { readonly kind: "ok"; readonly value: T }
-  /** `message` says what was found and what was expected; the caller puts the field before it. */
+  /** `message` states what was found and what was expected. The caller prefixes the field name. */
   | { readonly kind: "error"; readonly message: string };
 
-/** An OCI reference in its canonical form; nothing downstream of the parser sees other text. */
+/** A canonical OCI reference. Code after the parser never sees the original text. */
 export interface OciReference {
   /** Lower case, without default port; `index.docker.io` for Docker Hub. */
   readonly registry: string;
   readonly repository: string;
   readonly tag: string | null;
   readonly digest: Digest | null;
-  /** `registry/repository`: what every fence sees. */
+  /** `registry/repository`, the value that every policy check evaluates. */
   readonly location: string;
   /** `registry/repository[:tag][@digest]`. */
   readonly text: string;
 }
 
-/** An http or https URL as a WHATWG parser normalises it, without user info and fragment. */
+/** An http or https URL, normalised by the WHATWG parser, without user info or fragment. */
 export interface HttpUrl {
-  /** What is fetched; it may have a query, which may be a secret. */
+  /** The URL to fetch. Its query string may contain a secret. */
   readonly href: string;
-  /** `scheme://host[:port]/path`: what every fence sees and every message shows. */
+  /** `scheme://host[:port]/path`, the value used in every policy check and message. */
   readonly location: string;
 }
 
-/** Where a step's module comes from, as the Input or the XR names it. */
+/** The source of a step's module, as specified in the Input or the XR. */
 export type ModuleSource =
   | {
       readonly type: "Path";
       readonly path: string;
-      /** From the Input only. */
+      /** Only the Input can set this. */
       readonly manifestPath: string | null;
     }
   | {
       readonly type: "OCI";
       readonly ref: OciReference;
-      /** What a tag must resolve to; equal to the digest of a pinned reference. Input only. */
+      /**
+       * The digest that the tag must resolve to; equals the digest of a pinned reference. Only the
+       * Input can set this.
+       */
       readonly expectedDigest: Digest | null;
       /** Name of the step credential to pull with; never reaches the module. */
       readonly credentials: string | null;
@@ -223,91 +241,97 @@ export type ModuleSource =
       } | null;
     };
 
-/** A source whose module comes over the network. */
+/** An OCI or HTTP source. */
 export type RemoteSource = Exclude<ModuleSource, { type: "Path" }>;
 
-/** Turns a source's text into what is fenced and fetched; `src/loader` has the only ones. */
+/**
+ * Parses source strings into the canonical values that are authorized and fetched. Implemented only
+ * in `src/loader`.
+ */
 export interface SourceParsers {
   parseReference(text: string): Parsed<OciReference>;
   parseHttpUrl(text: string): Parsed<HttpUrl>;
   parseDigest(text: string): Parsed<Digest>;
 }
 
-/** Where redirects of a module's URL may lead, when the composite resource chose that URL. */
+/** Restricts the redirect targets of a module URL that the XR chose. */
 export interface RedirectFence {
-  /** Equal for fences that judge alike. */
+  /** Cache key: policies with the same key make the same decisions. */
   readonly key: string;
-  /** Throws to refuse. */
+  /** Throws if the redirect target is not allowed. */
   admit(url: HttpUrl): Promise<void>;
 }
 
-/** Whose keyless signature it is, as his certificate says. */
+/** The OIDC issuer and identity in the certificate of a keyless signature. */
 export interface Signer {
   readonly issuer: string;
   readonly identity: string;
 }
 
-/** An operator's demand that a module be signed. */
+/** The operator's requirement that a module is signed. */
 export interface SignatureDemand {
-  /** Equal for demands that judge alike. */
+  /** Cache key: requirements with the same key make the same decisions. */
   readonly key: string;
-  /** The canonical repository that is to be signed for, whatever mirror the module comes from. */
+  /** The canonical repository that the signature must cover, even if a mirror serves the module. */
   readonly location: string;
-  /** Whether keyless signatures of his count there. */
+  /** Whether keyless signatures from this signer are trusted for `location`. */
   trusts(signer: Signer): Promise<boolean>;
 }
 
-/** Something to say beside an answer, once. */
+/** A warning that is reported once, alongside a response. */
 export interface Warning {
   /** One line, the same on every call and replica. */
   readonly text: string;
-  /** What varies, such as an age. For the CLI, never for a result. */
+  /** Variable details, such as an age. Shown by the CLI, never included in a result. */
   readonly detail?: string;
-  /** To be called when it was said; until then the next one who asks is told, too. */
+  /** Call this after reporting the warning. Until then, later callers receive it too. */
   said(): void;
 }
 
-/** A module's manifest as its source delivered it. */
+/** The raw bytes of a module manifest, as fetched from its source. */
 export interface ModuleManifestBytes {
-  /** A `wasmfn.yaml`, read strictly, or the JSON of an OCI layer, in which newer fields are ignored. */
+  /**
+   * `file` is a `wasmfn.yaml`, parsed strictly. `layer` is the JSON of an OCI layer, in which
+   * unknown fields are ignored.
+   */
   readonly form: "file" | "layer";
   readonly bytes: Uint8Array;
   readonly digest: Digest;
 }
 
-/** What a module may ask servers for over HTTP: one rule of its manifest's `requires.egress.http`. */
+/** One rule from `requires.egress.http` in a module manifest, describing allowed HTTP requests. */
 export interface EgressRule {
   /**
-   * As a URL parser writes it: a host in lower case without trailing dot, an IPv4 literal, an IPv6
-   * literal without brackets, or `*.domain`.
+   * Normalised as by a URL parser: a lower-case hostname without trailing dot, an IPv4 literal, an
+   * IPv6 literal without brackets, or `*.domain`.
    */
   readonly host: string;
   readonly methods: readonly string[];
-  /** "" when it has none. */
+  /** Empty if the rule has no path prefix. */
   readonly pathPrefix: string;
   readonly scheme: "http" | "https";
   readonly port: number;
 }
 
-/** A range of addresses, as `dialAddress` rules name them. */
+/** An IP address range from a `dialAddress` rule. */
 export interface AddressPrefix {
   /** CIDR notation, for example `10.0.0.0/8`. */
   readonly cidr: string;
-  /** Id of the rule that names it. */
+  /** ID of the rule that specifies the range. */
   readonly rule: string;
 }
 
-/** Which addresses an operator opens or closes for modules; `forbid` wins. */
+/** The address ranges that the operator allows or blocks for modules. `forbid` takes precedence. */
 export interface DialRules {
   readonly permit: readonly AddressPrefix[];
   readonly forbid: readonly AddressPrefix[];
 }
 
-/** A module's request to a server, as the module made it. */
+/** A module's outbound HTTP request, before validation. */
 export interface EgressRequest {
   readonly method: string;
   readonly url: string;
-  /** In order; a value's characters are its bytes. */
+  /** In the module's order. Each character of a value represents one byte. */
   readonly headers: readonly (readonly [name: string, value: string])[];
   /**
    * A function reads the body from the module: call it at most once, after the request is
@@ -329,12 +353,12 @@ export interface PhaseTimeouts {
 }
 
 /**
- * Counts bytes against the run's memory until the request is answered. False means that they do not
- * fit, and the run fails.
+ * Charges bytes to the run's memory limit until the request completes. Returns false if they exceed
+ * the limit, which fails the run.
  */
 export type ChargeMemory = (bytes: number) => boolean;
 
-/** What a module is told of its request. */
+/** The result of an HTTP request, as returned to the module. */
 export type EgressAnswer =
   | {
       readonly kind: "answer";
@@ -348,7 +372,10 @@ export type EgressAnswer =
 
 /** Why a module's HTTP request has no response. */
 export interface RequestFailure {
-  /** What the module receives: one line that begins with `sandbox.egress: ` and has no address in it. */
+  /**
+   * The error returned to the module: one line that starts with `sandbox.egress: ` and contains no
+   * IP address.
+   */
   readonly error: string;
   /** `error` without any text that the module or a server chose. */
   readonly summary: string;
@@ -358,9 +385,9 @@ export interface RequestFailure {
   readonly timeout?: "connect" | "read";
 }
 
-/** One run's way to servers: its requests share budgets. */
+/** The HTTP client of one run. All of its requests share the run's budgets. */
 export interface RunEgress {
-  /** Never rejects. `signal` is aborted when the run is over: the connection is closed then. */
+  /** Never rejects. `signal` is aborted when the run ends, which closes the connection. */
   ask(
     request: EgressRequest,
     signal: AbortSignal,
@@ -369,57 +396,64 @@ export interface RunEgress {
 }
 
 /**
- * What came of a module's request to a server: `refused` by a rule or for what it asks, `budget` when
- * it or its run used up what they have, `error` when the server or the way to it failed.
+ * The outcome of a module's HTTP request. `refused`: a rule denied it or it was invalid. `budget`:
+ * it exceeded a per-request or per-run limit. `error`: the server or the network failed.
  */
 export type EgressOutcome = "ok" | "refused" | "budget" | "error";
 
-/** What makes a run repeatable. */
+/** The fixed clock and random seed that make a run deterministic. */
 export interface Replay {
-  /** What its clock says, from its start to its end. */
+  /** The time that the module's clock returns throughout the run. */
   readonly atUnixMs: number;
-  /** Of its random numbers; 32 bits. */
+  /** 32-bit seed for the module's random numbers. */
   readonly seed: number;
 }
 
-/** A variable of a run's environment. */
+/** An environment variable for a run. */
 export interface EnvVariable {
   readonly name: string;
-  /** Often a secret. */
+  /** May be a secret. */
   readonly value: string;
 }
 
 /**
- * How a request ended: `refused` by admission, `error` for everything else that is no answer, and
- * `fatal` with a fatal result of the module's own.
+ * The outcome of a request. `refused`: admission denied it. `fatal`: the module returned a fatal
+ * result. `error`: any other failure.
  */
 export type RequestOutcome = "ok" | "refused" | "error" | "fatal" | "skipped";
 
-/** How a run ended: `timeout` when it was cut, for its time was up or its caller had gone. */
+/** The outcome of a run. `timeout` covers both an expired time limit and cancellation. */
 export type RunOutcome = "ok" | "error" | "timeout";
 
 /**
- * What said which digest a tag leads to: the registry; what it led to last, because nobody answered;
- * the step's expectation in such a case, or an answer that was used again.
+ * How a tag was resolved to a digest. `registry`: by the registry. `pointer`: from the last known
+ * digest, because the registry was unavailable. `cache`: from the step's expected digest during an
+ * outage, or from a reused response.
  */
 export type TagResolutionSource = "registry" | "pointer" | "cache";
 
-/** How a look into a cache ended, and that what was there, `stale`, was not what its name says. */
+/** The result of a cache lookup. `stale` means that the entry existed but failed verification. */
 export type CacheEvent = "hit" | "miss" | "stale";
 
 /**
- * Where a module's code came from: it was published; or it was compiled here, because there was none, or
- * because what there was had to be refused.
+ * The origin of a module's code. `published`: precompiled. `compiled`: compiled locally because no
+ * precompiled code exists. `refused`: compiled locally because the precompiled code failed
+ * verification.
  */
 export type CodeOutcome = "published" | "compiled" | "refused";
 
-/** What refused memory: the run's own limit, or the bound on all runs together. */
+/** The limit that denied an allocation: the run's own limit, or the pool shared by all runs. */
 export type MemoryDenialReason = "limit" | "pool";
 
 /**
- * What a client was refused for: it showed no certificate; one that no authority vouches for with a
- * key and signature worth something, one out of its dates, or one that is not for clients; it does not accept the server's; it does not
- * offer HTTP/2; or the TLS handshake failed in another way.
+ * Why a client's TLS connection was refused:
+ * - `no-certificate`: it sent no certificate.
+ * - `untrusted`: no trusted CA signed its certificate, or a key or signature is too weak.
+ * - `expired`: its certificate is outside its validity period.
+ * - `not-for-clients`: its certificate is not valid for client authentication.
+ * - `distrusts-us`: it rejected the server's certificate.
+ * - `no-http2`: it does not offer HTTP/2.
+ * - `handshake`: the handshake failed for another reason.
  */
 export type ClientRefusal =
   | "no-certificate"
@@ -430,7 +464,7 @@ export type ClientRefusal =
   | "no-http2"
   | "handshake";
 
-/** What happened to a request that was to be recorded; `docs/metrics.md` describes each. */
+/** The outcomes of recording a request; `docs/metrics.md` describes each. */
 export const RECORD_OUTCOMES = [
   "written",
   "skipped",
@@ -441,62 +475,65 @@ export const RECORD_OUTCOMES = [
 ] as const;
 export type RecordOutcome = (typeof RECORD_OUTCOMES)[number];
 
-/** What is counted. Labels are constants: no host or digest, and no module unless the operator wants it. */
+/**
+ * Metrics recorder. Label values are constants: never a host or digest, and a module only if the
+ * operator opts in.
+ */
 export interface Metrics {
   requestEnded(outcome: RequestOutcome): void;
-  /** The bytes of a module came from `source`; those of a file were read and hashed. */
+  /** Records a module download or, for a Path source, the time to read and hash the file. */
   moduleFetched(source: Lowercase<ModuleSource["type"]>, seconds: number): void;
   tagResolved(source: TagResolutionSource): void;
   blobLookedUp(event: CacheEvent): void;
-  /** Somebody looked for a compiled module in memory. */
+  /** Records a lookup in the in-memory cache of compiled modules. */
   compiledLookedUp(event: "hit" | "miss"): void;
-  /** Somebody looked for a compiled module on disk. */
+  /** Records a lookup in the on-disk cache of compiled modules. */
   artifactLookedUp(event: CacheEvent): void;
-  /** What lies on disk, after the sweep that looked. */
+  /** Records a cache's size on disk after a sweep. */
   cacheSwept(cache: "blob" | "compiled-disk", bytes: number): void;
-  /** The compiler is done with a module, whether it compiled or not. */
+  /** Records the duration of a compile, whether or not it succeeded. */
   compileEnded(seconds: number): void;
-  /** A snapshot of a module was taken, or there is none. */
+  /** Records whether an attempt to snapshot a module succeeded. */
   snapshotEnded(outcome: "taken" | "none"): void;
   /** A Go module ran without a snapshot. */
   snapshotMissed(reason: SnapshotMiss): void;
-  /** What came of the search for published code; counted only where somebody's would be believed. */
+  /** Records the outcome of a precompiled code lookup. Called only if a signing key is trusted. */
   codeObtained(outcome: CodeOutcome): void;
-  /** A peer offered the code of a module that this process lacks. */
+  /** Records the outcome of copying compiled code that a peer offered and this process lacks. */
   peerCopyEnded(outcome: "copied" | "failed" | "skipped"): void;
-  /** A compiled module was brought into memory. */
+  /** Records that a compiled module was loaded into memory. */
   moduleLoaded(abi: 1 | 2): void;
-  /** A run has its slot, or has given up waiting for one. */
+  /** Records how long a run waited for a slot, whether or not it got one. */
   runQueued(seconds: number): void;
-  /** How many runs hold a slot now. */
+  /** Sets the number of runs that currently hold a slot. */
   runsInFlight(count: number): void;
-  /** The sandbox is done with a run. */
+  /** Records the outcome and duration of a sandbox run. */
   runEnded(outcome: RunOutcome, seconds: number, source: ModuleSource): void;
-  /** Runs were refused memory `count` times. */
+  /** Records `count` denied memory allocations. */
   memoryDenied(reason: MemoryDenialReason, count: number): void;
-  /** A module was answered that asked for something over HTTP. */
+  /** Records the outcome of a module's HTTP request. */
   egressEnded(outcome: EgressOutcome): void;
-  /** The operator policy was read again. */
+  /** Records a reload of the operator policy. */
   policyReloaded(result: "ok" | "error"): void;
-  /** The server's certificates were read again. */
+  /** Records a reload of the server's TLS certificates. */
   certificatesReloaded(result: "ok" | "error"): void;
-  /** A module was held to the signed module manifests. */
+  /** Records the result of checking a module against the signed module manifests. */
   presenceDecided(
-    answer:
+    outcome:
       "authority-refused" | "module-absent" | "module-ambiguous" | "present",
   ): void;
-  /** How many bindings are in a state, or how many delivered files are refused. */
+  /** Sets the number of bindings in a state or, for `refused`, the number of refused files. */
   signedManifests(
     state: "live" | "refused" | "untrusted" | "unusable" | "withdrawn",
     count: number,
   ): void;
-  /** A connection was closed before it came to a call. */
+  /** Records a connection that was refused before its first call. */
   clientRefused(refusal: ClientRefusal): void;
-  /** What came of a request that was to be recorded. */
+  /** Records the outcome of recording a request. */
   requestRecorded(outcome: RecordOutcome): void;
-  /** A call of a step with `responseCache` was looked up. */
+  /** Records a response cache lookup for a step that sets `responseCache`. */
   responseLookedUp(result: "hit" | "miss"): void;
-  /** After a miss, the response was not stored. */
+  /** Records why a response was not stored after a cache miss. */
   responseNotCached(reason: UncacheableReason): void;
   responseCacheBytes(bytes: number): void;
   /** A call, download or compile was refused in order to protect other tenants. */
@@ -513,7 +550,7 @@ export const THROTTLE_REASONS = [
 ] as const;
 export type ThrottleReason = (typeof THROTTLE_REASONS)[number];
 
-/** Why a run did not begin with a snapshot; `docs/sandbox.md` describes each. */
+/** Why a run did not start from a snapshot; `docs/sandbox.md` describes each. */
 export const SNAPSHOT_MISSES = [
   "unavailable",
   "disabled",
@@ -535,7 +572,7 @@ export type UncacheableReason = (typeof UNCACHEABLE_REASONS)[number];
 
 /** SHA-256 hashes of a request with its maps sorted, as opaque strings. */
 export interface RequestHashes {
-  /** Of the whole request except `meta.tag`, and of the caller's context. */
+  /** Covers the caller's context and the whole request except `meta.tag`. */
   readonly key: string;
   readonly observed: string;
   readonly input: string;

@@ -6,16 +6,18 @@ import type {
   Witness,
 } from "./ports.js";
 
-/** A scope, and how to say that its caller has gone. */
+/** A request scope that its creator can cancel. */
 export interface CancellableScope extends RequestScope {
-  /** A second call does nothing. */
+  /** Idempotent. */
   cancel(): void;
 }
 
-/** The scope of a request whose caller is there. Cheap: every request has one. */
+/**
+ * Creates a scope that is not yet cancelled. This runs for every request, so it must stay cheap.
+ */
 export function createRequestScope(options: {
   readonly deadlineAtMs: number;
-  /** None by default. */
+  /** Default: no fields. */
   readonly logFields?: LogFields;
   readonly demand?: Demand | undefined;
 }): CancellableScope {
@@ -26,19 +28,21 @@ export function createRequestScope(options: {
   );
 }
 
-/** `scope`, once it is known whose work it is; `logFields` is called when somebody wants to say so. */
+/**
+ * Wraps `scope` with the caller's identity. `logFields` is called only when the fields are read.
+ */
 export function withLogFields(
   scope: RequestScope,
   logFields: () => LogFields,
   witness?: Witness,
   demand?: Demand,
 ): RequestScope {
-  return new NamedScope(scope, logFields, witness, demand);
+  return new AnnotatedScope(scope, logFields, witness, demand);
 }
 
 /**
- * The scope of work that a request asked for and does not end: neither its deadline nor its caller does.
- * It keeps the request's log fields and demand. Only for work that has a time limit of its own.
+ * Returns a scope for work that outlives the request: it has no deadline and is never cancelled. It
+ * keeps the request's log fields and demand. Use it only for work that has its own timeout.
  */
 export function detachedScope({
   demand,
@@ -47,7 +51,7 @@ export function detachedScope({
   return createRequestScope({ deadlineAtMs: Infinity, logFields, demand });
 }
 
-/** The scope of work whose caller goes away when `signal` is aborted. */
+/** Returns a scope that is cancelled when `signal` is aborted. */
 export function scopeFromSignal(
   deadlineAtMs: number,
   signal: AbortSignal,
@@ -67,10 +71,10 @@ export function scopeFromSignal(
   };
 }
 
-/** Node's longest timer; what would fire later is as good as never. */
+/** Node's maximum timer delay. Longer delays are treated as infinite. */
 const MAX_TIMER_MS = 2_147_483_647;
 
-/** Calls `fire` after `delayMs`, unless the function it returns is called before. */
+/** Calls `fire` after `delayMs`. Returns a function that cancels the timer. */
 export function startTimer(delayMs: number, fire: () => void): () => void {
   if (delayMs > MAX_TIMER_MS) return () => undefined;
   const timer = setTimeout(fire, Math.max(0, delayMs));
@@ -79,18 +83,17 @@ export function startTimer(delayMs: number, fire: () => void): () => void {
   };
 }
 
-/** Why nobody waits for a request any more. */
+/** Why a request ended early. */
 type RequestEnd = "deadline" | "cancelled";
 
 /**
- * Calls `over` once, when the request's deadline passes or its caller goes away, unless the
- * function it returns is called before. When that has happened already it calls later, too, never
- * from inside.
+ * Calls `onEnd` once, when the request's deadline passes or it is cancelled. Returns an unsubscribe
+ * function. If the request has already ended, `onEnd` is called asynchronously.
  */
 export function whenOver(
   scope: RequestScope,
   clock: Pick<Clock, "monotonicMs">,
-  over: (why: RequestEnd) => void,
+  onEnd: (why: RequestEnd) => void,
 ): () => void {
   const stopTimer = startTimer(
     scope.cancelled ? 0 : scope.deadlineAtMs - clock.monotonicMs(),
@@ -110,25 +113,25 @@ export function whenOver(
 
   function end(why: RequestEnd): void {
     stop();
-    over(why);
+    onEnd(why);
   }
 }
 
 /**
- * Waits for work that others may wait for, too, but no longer than a request lasts.
- * @param over what the wait comes to when the request ends first: it is returned, or thrown
+ * Waits for `work`, which other requests may share, until this request ends.
+ * @param onEnd supplies the result, or throws, if the request ends first
  */
 export function untilOver<T>(
   work: Promise<T>,
   scope: RequestScope,
   clock: Pick<Clock, "monotonicMs">,
-  over: (why: RequestEnd) => T,
+  onEnd: (why: RequestEnd) => T,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const stopWatching = whenOver(scope, clock, (why) => {
       unsubscribe();
-      // What is thrown in there rejects it.
-      resolve(new Promise((settle) => settle(over(why))));
+      // The inner promise turns an exception from `onEnd` into a rejection.
+      resolve(new Promise((settle) => settle(onEnd(why))));
     });
     const unsubscribe = onSettled(work, () => {
       stopWatching();
@@ -139,7 +142,10 @@ export function untilOver<T>(
 
 const listenersOf = new WeakMap<Promise<unknown>, Set<() => void>>();
 
-/** Unlike `then`, it can be undone: a long download must not keep every request that has given up on it. */
+/**
+ * Like `then`, but can be unsubscribed, so that a long download does not retain every request that
+ * stopped waiting for it.
+ */
 function onSettled(work: Promise<unknown>, listener: () => void): () => void {
   const listeners = listenersOf.get(work) ?? listenTo(work);
   listeners.add(listener);
@@ -157,8 +163,11 @@ function listenTo(work: Promise<unknown>): Set<() => void> {
   return listeners;
 }
 
-/** A class, as are others that every request has: getters of an object literal cost a microsecond. */
-class NamedScope implements RequestScope {
+/**
+ * A class, like other per-request objects, because an object literal with getters takes a
+ * microsecond to create.
+ */
+class AnnotatedScope implements RequestScope {
   readonly witness: Witness | undefined;
   readonly demand: Demand | undefined;
   readonly #scope: RequestScope;
@@ -202,7 +211,7 @@ class Scope implements CancellableScope {
   readonly logFields: LogFields;
   readonly demand: Demand | undefined;
   cancelled = false;
-  /** One entry per subscription, so that a function subscribed twice is two. */
+  /** One entry per subscription, so that a function subscribed twice is called twice. */
   #subscriptions: Set<{ readonly listener: () => void }> | undefined;
   #controller: AbortController | undefined;
 
@@ -235,7 +244,7 @@ class Scope implements CancellableScope {
       try {
         listener();
       } catch (thrown) {
-        // As an AbortSignal does: a fault shows, and keeps nobody else from being told.
+        // Like AbortSignal: report the exception asynchronously and still call the other listeners.
         queueMicrotask(() => {
           throw thrown;
         });

@@ -1,14 +1,20 @@
-/** A slash, a backslash or a dot that not every server sees before it decodes. */
-const HIDDEN = /%(?:2f|5c|2e)/iu;
-/** With parameters or not: servlet containers drop them, and `/a/..;/b` is `/b`. */
-const DOTS = /^\.{1,2}(?:;|%3b|$)/iu;
+/**
+ * A percent-encoded slash, backslash or dot. Servers differ in whether they decode it before
+ * routing.
+ */
+const ENCODED_SEPARATOR = /%(?:2f|5c|2e)/iu;
+/**
+ * A dot segment with optional parameters. Servlet containers drop the parameters, so `/a/..;/b` is
+ * `/b`.
+ */
+const DOT_SEGMENT = /^\.{1,2}(?:;|%3b|$)/iu;
 
-/** Whether a URL's path has escapes that some servers take for its structure. */
+/** Whether a URL path contains escapes that some servers treat as separators or dot segments. */
 export function hidesStructure(path: string): boolean {
-  return HIDDEN.test(path);
+  return ENCODED_SEPARATOR.test(path);
 }
 
-/** Whether a URL's path has a segment that some servers take for `.` or `..`. */
+/** Whether a URL path has a segment that some servers treat as `.` or `..`. */
 export function hasDotSegment(path: string): boolean {
-  return path.split("/").some((segment) => DOTS.test(segment));
+  return path.split("/").some((segment) => DOT_SEGMENT.test(segment));
 }

@@ -7,12 +7,12 @@ import {
 } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 
-/** Never waits for a FIFO's writer. */
+/** O_NONBLOCK keeps `open` from blocking on a FIFO that has no writer. */
 const OPEN_FLAGS = constants.O_RDONLY | constants.O_NONBLOCK;
 
 /**
- * The whole of a regular file that somebody names, and not of a device, which has no end.
- * @throws Error that says what is wrong with it; whoever catches it names the file
+ * Reads a regular file of at most `maxBytes`. Devices are refused, because they can be endless.
+ * @throws Error whose message omits the file name; the caller adds it
  */
 export async function readBoundedFile(
   file: string,
@@ -26,7 +26,7 @@ export async function readBoundedFile(
     if (size > maxBytes)
       throw new Error(`expected at most ${maxBytes} bytes, got ${size}`);
     const bytes = await readUpTo(handle, size + 1);
-    // Half a policy may be a wider one: a `forbid` at its end would be missing.
+    // A truncated policy could allow more, because a trailing `forbid` would be missing.
     if (bytes.length !== size || (await handle.stat()).size !== size)
       throw new Error("the file changed while it was being read");
     return bytes;
@@ -36,8 +36,8 @@ export async function readBoundedFile(
 }
 
 /**
- * The same at once, for who reads flags.
- * @throws Error that says what is wrong with it, and names the file
+ * Blocking variant of {@link readBoundedFile}, for flag parsing.
+ * @throws Error whose message includes the file name
  */
 export function readBoundedFileSync(file: string, maxBytes: number): Buffer {
   const descriptor = openSync(file, OPEN_FLAGS);
@@ -56,7 +56,7 @@ export function readBoundedFileSync(file: string, maxBytes: number): Buffer {
   }
 }
 
-/** An open file from its beginning, and no more than `maxBytes` of it. */
+/** Reads up to `maxBytes` from the start of an open file. */
 export async function readUpTo(
   file: FileHandle,
   maxBytes: number,

@@ -1,15 +1,17 @@
 import { isJsonObject, type JsonValue, member } from "./json.js";
 
-/** Envelopes of signed bytes, as https://github.com/secure-systems-lab/dsse has them, with one signature. */
+/** DSSE envelopes (https://github.com/secure-systems-lab/dsse) with exactly one signature. */
 
-/** What an envelope has in it. */
+/** The decoded contents of an envelope. */
 export interface Envelope {
   readonly payloadType: string;
   readonly payload: Buffer;
   readonly signature: Buffer;
 }
 
-/** Null when it is none, has another type of payload, or more than one signature. */
+/**
+ * Returns null if `value` is not an envelope, has another payload type, or has several signatures.
+ */
 export function readEnvelope(
   value: JsonValue,
   payloadType: string,
@@ -27,7 +29,7 @@ export function readEnvelope(
     : null;
 }
 
-/** The JSON of an envelope. */
+/** Serializes an envelope as JSON. */
 export function writeEnvelope({
   payload,
   payloadType,
@@ -40,7 +42,7 @@ export function writeEnvelope({
   });
 }
 
-/** The bytes that are signed: the type and the payload, each with its length. */
+/** Returns the DSSE pre-authentication encoding (PAE), which is what the signature covers. */
 export function signedBytes({
   payload,
   payloadType,
@@ -50,7 +52,10 @@ export function signedBytes({
   return Buffer.concat([Buffer.from(head), payload]);
 }
 
-/** Null for what Node would read all the same: other text must not mean the same bytes. */
+/**
+ * Decodes canonical base64, or returns null. Node's decoder is lenient, which would let different
+ * strings decode to the same bytes.
+ */
 export function fromBase64(value: JsonValue): Buffer | null {
   if (typeof value !== "string") return null;
   const bytes = Buffer.from(value, "base64");

@@ -1,12 +1,12 @@
 import { quoted } from "../common/errors.js";
 
-/** Nanoseconds, or why the text is no duration. */
+/** A duration in nanoseconds, or a parse error. */
 export type DurationResult =
   | { readonly kind: "ok"; readonly nanos: bigint }
   | { readonly kind: "error"; readonly message: string };
 
 const MAX_CHARS = 128;
-/** Go keeps nanoseconds in 64 bits: -2^63 is the shortest duration, 2^63-1 the longest. */
+/** Go stores durations as int64 nanoseconds, so the range is -2^63 to 2^63-1. */
 const LIMIT_NANOS = 1n << 63n;
 
 const UNIT_NANOS = new Map([
@@ -22,17 +22,17 @@ const UNIT_NANOS = new Map([
 const PART = /(?<whole>[0-9]*)(?:\.(?<fraction>[0-9]*))?(?<unit>[^0-9.]*)/suy;
 
 /**
- * Reads a Go duration (`time.ParseDuration`): a sign, then one or more numbers with a unit, such as
- * `5s`, `1h30m` or `-1.5ms`. The same values as Go to the nanosecond, the rounding of fractions
- * included. Text longer than 128 characters is refused.
+ * Parses a Go duration (`time.ParseDuration`): an optional sign, then one or more numbers with a
+ * unit, such as `5s`, `1h30m` or `-1.5ms`. Results match Go to the nanosecond, including the
+ * rounding of fractions. Strings longer than 128 characters are refused.
  */
 export function parseGoDuration(text: string): DurationResult {
   if (text.length > MAX_CHARS)
-    return refused(text, `longer than ${String(MAX_CHARS)} characters`);
+    return parseError(text, `longer than ${String(MAX_CHARS)} characters`);
   const negative = text.startsWith("-");
   const unsigned = text.replace(/^[+-]/u, "");
   if (unsigned === "0") return { kind: "ok", nanos: 0n };
-  if (unsigned === "") return refused(text, "expected a number and a unit");
+  if (unsigned === "") return parseError(text, "expected a number and a unit");
 
   let nanos = 0n;
   for (let at = 0; at < unsigned.length; at = PART.lastIndex) {
@@ -43,12 +43,12 @@ export function parseGoDuration(text: string): DurationResult {
       unit = "",
     } = PART.exec(unsigned)?.groups ?? {};
     if (whole + fraction === "")
-      return refused(text, "expected a number before each unit");
+      return parseError(text, "expected a number before each unit");
     if (unit === "")
-      return refused(text, "missing unit, expected ns, us, ms, s, m or h");
+      return parseError(text, "missing unit, expected ns, us, ms, s, m or h");
     const unitNanos = UNIT_NANOS.get(unit);
     if (unitNanos === undefined) {
-      return refused(
+      return parseError(
         text,
         `unknown unit ${quoted(unit)}, expected ns, us, ms, s, m or h`,
       );
@@ -56,12 +56,12 @@ export function parseGoDuration(text: string): DurationResult {
     nanos += BigInt(whole) * unitNanos + fractionNanos(fraction, unitNanos);
   }
   if (nanos > (negative ? LIMIT_NANOS : LIMIT_NANOS - 1n)) {
-    return refused(text, "longer than the 292 years a duration can hold");
+    return parseError(text, "longer than the 292 years a duration can hold");
   }
   return { kind: "ok", nanos: negative ? -nanos : nanos };
 }
 
-/** In floating point and with the digits that fit 63 bits, because that is what Go does. */
+/** Matches Go's rounding: uses floating point, and only the digits that fit in 63 bits. */
 function fractionNanos(digits: string, unitNanos: bigint): bigint {
   let value = 0n;
   let scale = 1;
@@ -74,7 +74,7 @@ function fractionNanos(digits: string, unitNanos: bigint): bigint {
   return BigInt(Math.trunc(Number(value) * (Number(unitNanos) / scale)));
 }
 
-function refused(text: string, reason: string): DurationResult {
+function parseError(text: string, reason: string): DurationResult {
   return {
     kind: "error",
     message: `${quoted(text)} is not a Go duration such as 5s: ${reason}`,

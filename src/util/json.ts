@@ -2,7 +2,7 @@
 export type JsonValue =
   null | boolean | number | string | readonly JsonValue[] | JsonObject;
 
-/** Only own properties count. */
+/** Read its properties with {@link member}, which ignores inherited ones. */
 export interface JsonObject {
   readonly [name: string]: JsonValue;
 }

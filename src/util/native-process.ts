@@ -7,7 +7,7 @@ import { packageRoot } from "./package-root.js";
 const MAX_OUTPUT_BYTES = 64 * 1024;
 const HEAP_ARENAS = 2;
 
-/** Holds the addon and the compiler program. */
+/** The directory that contains the addon and the compiler program. */
 export const nativeDir: URL = new URL("build/native/", packageRoot);
 
 /** The program that compiles modules and decompresses zstd. It sets its own resource limits. */
@@ -15,7 +15,7 @@ export const compilerPath: string = fileURLToPath(
   new URL("wasmtime-compile", nativeDir),
 );
 
-/** How a process ended. */
+/** A process's exit code or terminating signal. */
 export interface Ending {
   readonly code: number | null;
   readonly signal: string | null;

@@ -1,6 +1,9 @@
 import { existsSync } from "node:fs";
 
-/** The folder with package.json and what else the program is made of, whichever file of it this ends up in. */
+/**
+ * The directory that contains package.json. It is found by searching upwards, so it does not depend
+ * on where the bundler puts this code.
+ */
 export const packageRoot = findPackageRoot(new URL(".", import.meta.url));
 
 function findPackageRoot(from: URL): URL {

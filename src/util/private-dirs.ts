@@ -2,8 +2,9 @@ import { existsSync, mkdirSync } from "node:fs";
 import { dirname } from "node:path";
 
 /**
- * Makes a directory that is missing, parents too, closed to others. Throws what the operating system says.
- * Node's own recursive mkdir never returns where the system will not make a directory, as in /proc.
+ * Creates a directory and its missing parents with mode 0700. Throws system errors. Node's
+ * recursive mkdir is not used because it loops forever where directories cannot be created, such as
+ * in /proc.
  */
 export function makePrivateDirs(directory: string): void {
   if (existsSync(directory)) return;
@@ -11,7 +12,7 @@ export function makePrivateDirs(directory: string): void {
   try {
     mkdirSync(directory, { mode: 0o700 });
   } catch (thrown) {
-    // Another process may have made it meanwhile.
+    // Another process may have created it concurrently.
     if (!existsSync(directory)) throw thrown;
   }
 }

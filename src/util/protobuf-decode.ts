@@ -11,5 +11,8 @@ configureTextEncoding({
   decodeUtf8: (bytes, isStrict) => (isStrict ? strict : lenient).decode(bytes),
 });
 
-/** Import it from here: by default, protobuf-es drops a byte order mark at the start of a string. */
+/**
+ * Import `fromBinary` from here: by default, protobuf-es drops a byte order mark at the start of a
+ * string.
+ */
 export { fromBinary } from "@bufbuild/protobuf";

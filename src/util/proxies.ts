@@ -2,43 +2,44 @@ import { BlockList, isIP } from "node:net";
 import { domainToASCII } from "node:url";
 import { isLoopbackHost } from "./canonical-host.js";
 
-/** A proxy that tunnels to servers. */
+/** An HTTP proxy that supports CONNECT tunnels. */
 export interface Proxy {
-  /** Its scheme, host and port; may be shown. */
+  /** The proxy's origin, without credentials. Safe to log. */
   readonly name: string;
   readonly url: URL;
-  /** The value of its `Proxy-Authorization` header, a secret; null = none. */
+  /** The secret value of the `Proxy-Authorization` header, or null. */
   readonly authorization: string | null;
 }
 
-/** How a server is reached. */
-export type Way =
+/** How to connect to a server. */
+export type ProxyRoute =
   | { readonly kind: "direct" }
   | { readonly kind: "proxy"; readonly proxy: Proxy }
-  /** The variable that names its proxy names none that can be used. */
+  /** The environment variable `variable` contains an invalid proxy URL. */
   | { readonly kind: "unusable"; readonly variable: string };
 
-/** The proxies that an environment names, and what goes through them. */
+/** The proxy configuration from the environment. */
 export interface Proxies {
-  readonly forHttps: Way;
-  readonly forHttp: Way;
-  /** What is asked directly, as it was written; "" = nothing but this very machine. */
+  readonly forHttps: ProxyRoute;
+  readonly forHttp: ProxyRoute;
+  /** The raw value of NO_PROXY. If it is empty, only loopback hosts bypass the proxy. */
   readonly noProxy: string;
-  wayTo(url: URL): Way;
+  wayTo(url: URL): ProxyRoute;
 }
 
 const DIRECT = { kind: "direct" } as const;
 const SCHEME = /^[a-z][a-z0-9+.-]*:\/\//iu;
 
 /**
- * Reads HTTPS_PROXY, HTTP_PROXY and NO_PROXY, also by their lower-case names, the way Go's programs do:
- * https://pkg.go.dev/golang.org/x/net/http/httpproxy#Config. This very machine is always asked directly.
+ * Reads HTTPS_PROXY, HTTP_PROXY and NO_PROXY, or their lower-case forms, as Go does:
+ * https://pkg.go.dev/golang.org/x/net/http/httpproxy#Config. Loopback hosts always bypass the
+ * proxy.
  */
 export function readProxies(
   env: Readonly<Record<string, string | undefined>>,
 ): Proxies {
-  const forHttps = wayNamedBy("HTTPS_PROXY", env);
-  const forHttp = wayNamedBy("HTTP_PROXY", env);
+  const forHttps = routeFromEnv("HTTPS_PROXY", env);
+  const forHttp = routeFromEnv("HTTP_PROXY", env);
   const noProxy = valueOf("NO_PROXY", env).text;
   const isBypassed = readProxyBypass(env);
   return {
@@ -57,13 +58,13 @@ export function readProxyBypass(
   env: Readonly<Record<string, string | undefined>>,
 ): (url: URL) => boolean {
   const { text } = valueOf("NO_PROXY", env);
-  const exceptions = text.split(",").map(parseException);
+  const matchers = text.split(",").map(parseNoProxyEntry);
   return (url) => {
     const host = url.hostname.replace(/^\[|\]$/gu, "");
     const port = url.port || (url.protocol === "http:" ? "80" : "443");
     return (
       isLoopbackHost(url.hostname) ||
-      exceptions.some((matches) => matches(host, port))
+      matchers.some((matches) => matches(host, port))
     );
   };
 }
@@ -78,15 +79,18 @@ export function parseProxy(text: string): Proxy | null {
   return { name: url.origin, url: new URL(url.origin), authorization };
 }
 
-/** Its value may have a password. */
+/**
+ * The error message for an invalid proxy variable. It omits the value, which may contain a
+ * password.
+ */
 export function unusableText(variable: string): string {
-  return `${variable} names no proxy that can be used, expected http://host:port or https://host:port`;
+  return `${variable} is not a valid proxy URL, expected http://host:port or https://host:port`;
 }
 
-function wayNamedBy(
+function routeFromEnv(
   name: string,
   env: Readonly<Record<string, string | undefined>>,
-): Way {
+): ProxyRoute {
   const { text, variable } = valueOf(name, env);
   if (text === "") return DIRECT;
   const proxy = parseProxy(text);
@@ -95,7 +99,7 @@ function wayNamedBy(
     : { kind: "proxy", proxy };
 }
 
-/** `undefined` when the user info cannot be decoded. */
+/** Returns `undefined` if the user info cannot be decoded. */
 function authorizationOf({
   username,
   password,
@@ -121,18 +125,18 @@ function valueOf(
     : { text: (env[variable] ?? "").trim(), variable };
 }
 
-/** @param host without brackets */
-type Exception = (host: string, port: string) => boolean;
+/** Matches one NO_PROXY entry. `host` has no brackets. */
+type NoProxyMatcher = (host: string, port: string) => boolean;
 
 const HOST_AND_PORT =
   /^(?:\[(?<ipv6>[^\]]*)\]|(?<host>[^:]*))(?::(?<port>[0-9]*))?$/u;
 
-/** An entry of NO_PROXY: `*`, a range, an address or a domain, the last two perhaps with a port. */
-function parseException(entry: string): Exception {
+/** Parses a NO_PROXY entry: `*`, a CIDR range, or an IP address or domain with an optional port. */
+function parseNoProxyEntry(entry: string): NoProxyMatcher {
   const text = entry.trim().toLowerCase();
   if (text === "*") return () => true;
   const range = parseRange(text);
-  if (range !== null) return (host) => isIn(range, host);
+  if (range !== null) return (host) => isInRange(range, host);
 
   const parts = HOST_AND_PORT.exec(text)?.groups;
   const name = parts?.["ipv6"] ?? parts?.["host"] ?? text;
@@ -140,15 +144,16 @@ function parseException(entry: string): Exception {
   const isPort = (port: string) => ownPort === "" || ownPort === port;
   const address = parseRange(`${name}/${isIP(name) === 6 ? 128 : 32}`);
   if (address !== null)
-    return (host, port) => isPort(port) && isIn(address, host);
+    return (host, port) => isPort(port) && isInRange(address, host);
 
   const domain = name.replace(/^\*?\./u, "");
   if (domain === "") return () => false;
   const ascii = domainToASCII(domain) || domain;
-  // `.example.com` and `*.example.com` are for what is below alone.
-  const isWhole = domain === name;
+  // `.example.com` and `*.example.com` match only subdomains.
+  const matchesApex = domain === name;
   return (host, port) =>
-    isPort(port) && (host.endsWith(`.${ascii}`) || (isWhole && host === ascii));
+    isPort(port) &&
+    (host.endsWith(`.${ascii}`) || (matchesApex && host === ascii));
 }
 
 function parseRange(text: string): BlockList | null {
@@ -161,8 +166,8 @@ function parseRange(text: string): BlockList | null {
   return range;
 }
 
-/** Names are not looked up for it. */
-function isIn(range: BlockList, host: string): boolean {
+/** Matches IP literals only; hostnames are not resolved. */
+function isInRange(range: BlockList, host: string): boolean {
   const family = isIP(host);
   return family !== 0 && range.check(host, family === 4 ? "ipv4" : "ipv6");
 }

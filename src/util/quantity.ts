@@ -1,17 +1,17 @@
 import { quoted } from "../common/errors.js";
 
-/** A whole number of bytes, or why the text is none. */
+/** A size in bytes, or a parse error. */
 export type QuantityResult =
   | { readonly kind: "ok"; readonly value: bigint }
   | { readonly kind: "error"; readonly message: string };
 
 const MAX_CHARS = 128;
-/** Far beyond any size; keeps `1e999999999` from building a number of a gigabyte. */
+/** Larger than any real size. Keeps `1e999999999` from allocating a gigabyte-sized BigInt. */
 const MAX_EXPONENT = 1000;
 
 const QUANTITY =
   /^(?<sign>[+-]?)(?<whole>[0-9]*)(?:\.(?<fraction>[0-9]*))?(?<suffix>.*)$/su;
-/** `1E` is exa, `1E3` an exponent: a suffix of one letter is looked up first. */
+/** `1E` is exa and `1E3` is an exponent, so single-letter suffixes are looked up first. */
 const EXPONENT = /^[eE](?<exponent>[+-]?[0-9]+)$/u;
 
 const DECIMAL_SUFFIXES = new Map([
@@ -36,14 +36,16 @@ const BINARY_SUFFIXES = new Map([
 ]);
 
 /**
- * Reads a Kubernetes quantity (k8s.io/apimachinery `resource.ParseQuantity`) as bytes: exact, and
- * rounded up (away from zero), so `100m` is 1. Stricter in two ways: there must be a digit (there,
- * `Ki`, `.` and `+` are zero), and the text is at most 128 characters with exponents within ±1000.
- * No cap at 2^63-1: what comes out is compared with a ceiling.
+ * Parses a Kubernetes quantity (k8s.io/apimachinery `resource.ParseQuantity`) as bytes, using exact
+ * arithmetic and rounding away from zero, so `100m` is 1.
+ *
+ * It is stricter than Kubernetes in two ways: a digit is required (Kubernetes parses `Ki`, `.` and
+ * `+` as zero), and the string is limited to 128 characters with an exponent within ±1000. The
+ * result is not capped at 2^63-1, because callers compare it with their own maximum.
  */
 export function parseQuantity(text: string): QuantityResult {
   if (text.length > MAX_CHARS)
-    return refused(text, `longer than ${String(MAX_CHARS)} characters`);
+    return parseError(text, `longer than ${String(MAX_CHARS)} characters`);
   const {
     sign,
     whole = "",
@@ -51,17 +53,17 @@ export function parseQuantity(text: string): QuantityResult {
     suffix = "",
   } = QUANTITY.exec(text)?.groups ?? {};
   const digits = whole + fraction;
-  if (digits === "") return refused(text, "expected digits first");
+  if (digits === "") return parseError(text, "expected digits first");
 
   const scale = parseSuffix(suffix);
   if (scale === undefined) {
-    return refused(
+    return parseError(
       text,
       `unknown suffix ${quoted(suffix)}, expected n, u, m, k, M, G, T, P, E, Ki, Mi, Gi, Ti, Pi, Ei or an exponent such as e3`,
     );
   }
   if (Math.abs(scale.decimal) > MAX_EXPONENT)
-    return refused(text, "exponent out of range");
+    return parseError(text, "exponent out of range");
 
   const power = scale.decimal - fraction.length;
   const unscaled = BigInt(digits) << scale.binary;
@@ -89,7 +91,7 @@ function divideRoundingUp(dividend: bigint, divisor: bigint): bigint {
   return (dividend + divisor - 1n) / divisor;
 }
 
-function refused(text: string, reason: string): QuantityResult {
+function parseError(text: string, reason: string): QuantityResult {
   return {
     kind: "error",
     message: `${quoted(text)} is not a Kubernetes quantity such as 128Mi: ${reason}`,

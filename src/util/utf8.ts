@@ -1,27 +1,27 @@
 /**
- * The bytes of a text file in UTF-8 and without a byte order mark, by which UTF-16 is told: Windows'
- * PowerShell writes that with `>`, and old editors do. Bytes that are neither come back as they are.
+ * Converts a text file to UTF-8 without a byte order mark (BOM). UTF-16 is detected by its BOM;
+ * Windows PowerShell's `>` and old editors write it. Other input is returned unchanged.
  */
 export function asUtf8(bytes: Uint8Array): Buffer {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  const mark = text.toString("hex", 0, 3);
-  if (mark === "efbbbf") return text.subarray(3);
-  if (mark.startsWith("fffe")) return converted(text, "utf-16le");
-  if (mark.startsWith("feff")) return converted(text, "utf-16be");
+  const bom = text.toString("hex", 0, 3);
+  if (bom === "efbbbf") return text.subarray(3);
+  if (bom.startsWith("fffe")) return transcode(text, "utf-16le");
+  if (bom.startsWith("feff")) return transcode(text, "utf-16be");
   return text;
 }
 
-function converted(text: Buffer, encoding: string): Buffer {
+function transcode(text: Buffer, encoding: string): Buffer {
   try {
     return Buffer.from(new TextDecoder(encoding, { fatal: true }).decode(text));
   } catch {
-    // Half a character: whoever reads it says that it is no text.
+    // Invalid UTF-16 is returned unchanged, and the caller reports the encoding error.
     return text;
   }
 }
 
-/** What other files begin with, in hexadecimal. */
-const BEGINNINGS = [
+/** Magic numbers of other file formats, in hexadecimal. */
+const MAGIC_NUMBERS = [
   { bytes: "1f8b", kind: "a gzip archive" },
   { bytes: "504b0304", kind: "a zip archive" },
   { bytes: "0061736d", kind: "a WebAssembly module" },
@@ -29,10 +29,10 @@ const BEGINNINGS = [
   { bytes: "feff", kind: "UTF-16, save it as UTF-8" },
 ] as const;
 
-/** What may be wrong with a text that is no UTF-8, as it came from {@link asUtf8}. */
+/** Explains why bytes returned by {@link asUtf8} are not valid UTF-8. */
 export function whyNotUtf8(bytes: Uint8Array): string {
   const head = Buffer.from(bytes.subarray(0, 4)).toString("hex");
-  const other = BEGINNINGS.find((each) => head.startsWith(each.bytes));
+  const other = MAGIC_NUMBERS.find((each) => head.startsWith(each.bytes));
   if (other !== undefined) return `it is ${other.kind}`;
   const [before = ""] = new TextDecoder().decode(bytes).split("\uFFFD", 1);
   let line = 1;

@@ -1,42 +1,44 @@
-/** What files say, and goes on to say when they change. */
+/** A value loaded from files and reloaded when they change. */
 export interface Followed<T> {
-  /** The last that could be used. */
+  /** The last valid value. */
   current(): T;
-  /** Reads again. Never rejects: what cannot be used is told and ignored. */
+  /**
+   * Reloads the files. Never rejects: a failure goes to `onFailure`, and the last valid value is
+   * kept.
+   */
   reload(): Promise<void>;
   /** Stops watching. */
   close(): void;
 }
 
-/** What {@link follow} works with. */
-export interface FollowOptions<T> {
-  /** Throws what is wrong with the files. */
+export interface WatchOptions<T> {
+  /** Loads the value. Throws if the files are unreadable or invalid. */
   readonly read: () => Promise<T>;
-  /** Calls `listener` when a file may have changed; returns how to stop. */
+  /** Calls `listener` when a file may have changed. Returns a function that stops watching. */
   readonly watch: (listener: () => void) => () => void;
   readonly isSame: (next: T, last: T) => boolean;
-  /** Is told before the next one counts; throws to refuse it. */
+  /** Called before a new value takes effect. Throw to reject the value. */
   readonly onNext: (next: T, last: T) => void;
   readonly onFailure: (thrown: unknown) => void;
-  /** When a reload that failed is tried again, later and later up to 5 minutes; default 5 s. */
+  /** Delay before a failed reload is retried; doubles each time, up to 5 minutes. Default: 5 s. */
   readonly retryAfterMs?: number | undefined;
 }
 
 const MAX_RETRY_MS = 300_000;
 
 /**
- * Reads files, then follows them.
- * @throws what `read` throws the first time
+ * Loads a value from files, then reloads it whenever they change.
+ * @throws any error from the first `read`
  */
 export async function follow<T>(
-  options: FollowOptions<T>,
+  options: WatchOptions<T>,
 ): Promise<Followed<T>> {
   const { isSame, onFailure, onNext, read, retryAfterMs = 5_000 } = options;
   let last = await read();
   let failures = 0;
   let retry: NodeJS.Timeout | undefined;
 
-  async function readAgain(): Promise<void> {
+  async function reloadNow(): Promise<void> {
     clearTimeout(retry);
     try {
       const next = await read();
@@ -46,18 +48,18 @@ export async function follow<T>(
       failures = 0;
     } catch (thrown) {
       onFailure(thrown);
-      // It may have failed for a passing reason, and the file does not change again for that.
+      // Retry, because a transient failure is not followed by another change event.
       const waitMs = Math.min(retryAfterMs * 2 ** failures, MAX_RETRY_MS);
       failures += 1;
       retry = setTimeout(() => void reload(), waitMs).unref();
     }
   }
 
-  // One at a time, so that an older text never replaces a newer one.
+  // Reloads are serialized, so that an older value never replaces a newer one.
   let reading = Promise.resolve();
-  const reload = () => (reading = reading.then(readAgain));
+  const reload = () => (reading = reading.then(reloadNow));
   const stopWatching = options.watch(() => void reload());
-  // What changed between the first look and the watch would be missed for ever.
+  // Catch changes made between the first read and the start of the watch.
   await reload();
   return {
     current: () => last,

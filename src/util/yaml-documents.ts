@@ -13,55 +13,57 @@ import {
 
 import { yamlLexemes } from "./yaml-lexemes.js";
 
-/** How a text is read. */
-export interface YamlReading {
-  /** What plain texts mean, and what keys are. */
+/** Parser options, limits and error factories. */
+export interface YamlParseOptions {
+  /** Controls how plain scalars and map keys are resolved. */
   readonly composer: DocumentOptions & ParseOptions & SchemaOptions;
-  /** Tokens of one document; each costs some microseconds. */
+  /** Maximum tokens per document. Each token takes a few microseconds. */
   readonly maxLexemes: number;
-  /** Objects and lists within each other. */
+  /** Maximum nesting depth of maps and sequences. */
   readonly maxLevels: number;
-  /** Makes the refusal of what is at an offset. */
+  /** Creates the error for a problem at an offset. */
   readonly refuse: (offset: number, problem: string) => Error;
   readonly tooLong: (offset: number) => Error;
   readonly tooDeep: (offset: number) => Error;
 }
 
 /**
- * The trees of a YAML stream's documents, each made when it is asked for: what a value means, and whether
- * a key may come twice, is for the caller to say. Whatever the text holds, this takes a bounded amount of
- * stack and time.
- * @throws what `reading` makes, for the first problem
+ * Lazily parses a YAML stream into document trees, using bounded stack and time for any input. The
+ * caller interprets the values and checks for duplicate keys.
+ * @throws an error from one of the factories in `options`, for the first problem
  */
 export function yamlDocuments(
   text: string,
-  reading: YamlReading,
+  options: YamlParseOptions,
 ): Iterable<Document.Parsed> {
   const composer = new Composer({
     merge: false,
     prettyErrors: false,
-    // Else binaries, dates and sets come out as what JSON does not have.
+    // Otherwise binary, timestamp and set tags would produce non-JSON values.
     resolveKnownTags: false,
     strict: true,
-    // Compares every key of a map with every other; whoever reads the tree looks them up.
+    // The library's duplicate check is quadratic. Callers check for duplicates with a lookup.
     uniqueKeys: false,
-    ...reading.composer,
+    ...options.composer,
   });
-  stopAtFirstProblem(composer, reading);
-  return composer.compose(tokens(text, reading), true, text.length);
+  stopAtFirstProblem(composer, options);
+  return composer.compose(tokens(text, options), true, text.length);
 }
 
-/** Where the composer says that a problem is. */
+/** The position of a problem, as the composer reports it. */
 type Source = number | readonly [number, ...number[]] | { offset: number };
 
 /**
- * The composer makes an Error of everything it does not like, errors and warnings, and goes on: tens
- * of thousands of them would hold up every other request for a third of a second.
+ * By default the composer creates an Error for every error and warning and continues. Tens of
+ * thousands of them would block the event loop for about 300 ms.
  */
-function stopAtFirstProblem(composer: Composer, { refuse }: YamlReading): void {
+function stopAtFirstProblem(
+  composer: Composer,
+  { refuse }: YamlParseOptions,
+): void {
   let first: Error | undefined;
   const onError = (source: Source, _code: string, message: string) => {
-    // What is thrown comes here again, from each level above.
+    // Each enclosing level catches the error and reports it again, so keep the first one.
     first ??= refuse(startOf(source), message);
     throw first;
   };
@@ -76,16 +78,18 @@ function startOf(source: Source): number {
 const collections = new Set(["block-map", "block-seq", "flow-collection"]);
 
 /**
- * What `new Parser().parse(text)` yields, cut off where the parser does not understand it, and where
- * it becomes too much for the composer, which calls itself for every level.
+ * Yields the same tokens as `new Parser().parse(text)`, but throws at the first syntax error or
+ * when a size or depth limit is exceeded. The composer recurses once per nesting level.
  */
-function* tokens(text: string, reading: YamlReading) {
-  const { maxLevels, maxLexemes, refuse, tooDeep, tooLong } = reading;
+function* tokens(text: string, options: YamlParseOptions) {
+  const { maxLevels, maxLexemes, refuse, tooDeep, tooLong } = options;
   const parser = new Parser();
-  const refusePasted = PASTED.test(text) ? pastedRefuser(parser, refuse) : null;
+  const checkPasted = PASTED.test(text)
+    ? createPasteCheck(parser, refuse)
+    : null;
   let lexemes = 0;
   for (const lexeme of yamlLexemes(text, refuse)) {
-    refusePasted?.(lexeme);
+    checkPasted?.(lexeme);
     for (const token of parser.next(lexeme)) {
       if (token.type === "error") throw refuse(token.offset, token.message);
       if (token.type === "document") lexemes = 0;
@@ -98,31 +102,31 @@ function* tokens(text: string, reading: YamlReading) {
   yield* parser.end();
 }
 
-/** A text with none of these has nothing that {@link pastedRefuser} refuses. */
+/** A fast pre-check: text that does not match can skip {@link createPasteCheck}. */
 const PASTED = /```|~~~|[^\P{Zs} ]|\u200b|\r(?!\n)/u;
 const LONE_RETURN = /\r(?!\n)/u;
 const FENCE = /^(?:```|~~~)/u;
-/** What the lexer puts between the parts of a text. */
+/** Marker lexemes that the lexer inserts; they are not part of the source text. */
 const LEXER_MARKS: readonly string[] = [CST.DOCUMENT, CST.SCALAR];
-/** Before a key or behind it: a no-break space, or another blank that only looks like one. */
-const ODD_BLANK = /^(?:[\w./-]+:|-)?(?<blank>[^\P{Zs} ]|\u200b)/u;
+/** A no-break space or other Unicode whitespace before or after a key. */
+const UNICODE_SPACE = /^(?:[\w./-]+:|-)?(?<blank>[^\P{Zs} ]|\u200b)/u;
 
 /**
- * Names what comes of pasting a text from a page, or of saving it on an old system: YAML takes it for a
- * part of a word, and would complain of something else further on, or of nothing. The result is called
- * with each lexeme before `parser` is.
+ * Detects Markdown fences, Unicode whitespace and lone carriage returns, which come from pasting or
+ * old line endings. YAML treats them as part of a scalar and reports a misleading error later, or
+ * none. Call the returned function with each lexeme before passing it to `parser`.
  */
-function pastedRefuser(parser: Parser, refuse: YamlReading["refuse"]) {
-  /** What is before the next lexeme on its line. */
+function createPasteCheck(parser: Parser, refuse: YamlParseOptions["refuse"]) {
+  /** What precedes the next lexeme on its line. */
   let before: "nothing" | "dash" | "more" = "nothing";
   return (lexeme: string): void => {
     const { offset, stack } = parser;
-    const place = before;
+    const precededBy = before;
     if (lexeme.endsWith("\n")) before = "nothing";
     else if (lexeme === "-") before = "dash";
     else if (!LEXER_MARKS.includes(lexeme) && /[^ ]/u.test(lexeme))
       before = "more";
-    // Whatever is in a text behind `|` is meant.
+    // Block scalars may contain any character.
     if (stack.at(-1)?.type === "block-scalar") return;
     const lone = LONE_RETURN.exec(lexeme);
     if (lone !== null) {
@@ -131,8 +135,11 @@ function pastedRefuser(parser: Parser, refuse: YamlReading["refuse"]) {
         "a carriage return without a line feed: save the text with line ends of LF or CRLF",
       );
     }
-    // An item of a list may be a text with a colon in it.
-    if (place === "more" || (place === "dash" && !lexeme.includes("\n")))
+    // A list item may be a string that contains a colon.
+    if (
+      precededBy === "more" ||
+      (precededBy === "dash" && !lexeme.includes("\n"))
+    )
       return;
     if (FENCE.test(lexeme)) {
       throw refuse(
@@ -140,7 +147,7 @@ function pastedRefuser(parser: Parser, refuse: YamlReading["refuse"]) {
         `a Markdown fence (${lexeme.slice(0, 3)}): leave out the lines that begin with it`,
       );
     }
-    const blank = ODD_BLANK.exec(lexeme)?.groups?.["blank"];
+    const blank = UNICODE_SPACE.exec(lexeme)?.groups?.["blank"];
     if (blank === undefined) return;
     const code = (blank.codePointAt(0) ?? 0).toString(16).toUpperCase();
     const name = code === "A0" ? "a no-break space" : "another kind of blank";
@@ -152,33 +159,39 @@ function pastedRefuser(parser: Parser, refuse: YamlReading["refuse"]) {
 }
 
 function levelsOf({ stack }: Parser, maxLevels: number): number {
-  // Counting takes as long as there are levels.
+  // Skip the count when it cannot exceed the limit, because it is linear in the depth.
   if (stack.length <= maxLevels) return 0;
   return stack.filter(({ type }) => collections.has(type)).length;
 }
 
-/** Whether a key asks for the fields of other objects. A text in quotes never does. */
+/** Whether a key is the merge key `<<`. A quoted `<<` is an ordinary key. */
 export function isMergeKey(key: ParsedNode): boolean {
   return isScalar(key) && key.type === "PLAIN" && key.value === "<<";
 }
 
-/** What the anchors of a document stand for, so that each node is read once, however often it is repeated. */
+/**
+ * Stores the values of a document's anchors, so that each node is converted once, however many
+ * aliases refer to it.
+ */
 export class Anchors<T> {
-  /** Values so far, repeated ones counted each time. */
+  /** The number of values so far, with aliases expanded. */
   valueCount = 0;
-  /** Those that have been read to their end. */
+  /** Anchors whose nodes have been converted completely. */
   readonly #anchored = new Map<string, Anchored<T>>();
 
-  /** What an alias stands for now; undefined = nothing before it. Its values are counted. */
+  /**
+   * Resolves an alias and adds its values to `valueCount`. Returns undefined if no earlier anchor
+   * matches.
+   */
   repeat({ source }: Alias.Parsed): Anchored<T> | undefined {
     const anchored = this.#anchored.get(source);
     this.valueCount += anchored?.valueCount ?? 0;
     return anchored;
   }
 
-  /** Reads a node that is no alias, and counts it. */
+  /** Converts a non-alias node and adds it to `valueCount`. */
   read({ anchor }: Exclude<ParsedNode, Alias.Parsed>, content: () => T): T {
-    // An alias inside would stand for the whole.
+    // Hide the anchor while converting its node, because an alias inside it would be circular.
     if (anchor !== undefined) this.#anchored.delete(anchor);
     const before = this.valueCount;
     this.valueCount += 1;

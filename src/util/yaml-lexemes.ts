@@ -1,13 +1,13 @@
 import { Lexer } from "yaml";
 
-/** What of the library's lexer this needs and its types keep to themselves. */
+/** The private members of the library's lexer that this file uses. */
 interface LexerState {
   readonly buffer: string;
-  /** Where it is in `buffer`. */
+  /** The current offset in `buffer`. */
   readonly pos: number;
-  /** Brackets and braces around `pos`. */
+  /** The number of brackets and braces that are open at `pos`. */
   readonly flowLevel: number;
-  /** Columns that the next line of a value must be indented. */
+  /** The indentation, in columns, required on a value's next line. */
   indentNext: number;
   parseNext: (this: LexerState, state: string) => Lexemes;
   parseQuotedScalar: (this: LexerState) => Lexemes;
@@ -16,9 +16,10 @@ interface LexerState {
 type Lexemes = Generator<string, string | null>;
 
 /**
- * What `new Lexer().lex(text)` yields, but for indentation: inside brackets, braces and quotes it counts for
- * nothing, tabs or none at all, as for the YAML library of Kubernetes. So JSON can be pasted anywhere.
- * @param refuse makes the refusal of a bracket or brace that nothing closes, and where it is
+ * Yields the same lexemes as `new Lexer().lex(text)`, but ignores indentation inside brackets,
+ * braces and quotes, as the Kubernetes YAML library does. JSON can then be pasted anywhere, with
+ * tabs or without indentation.
+ * @param refuse creates the error for an unclosed bracket or brace at an offset
  */
 export function* yamlLexemes(
   text: string,
@@ -27,7 +28,7 @@ export function* yamlLexemes(
   const lexer = new Lexer();
   const state = lexer as unknown as LexerState;
   const { parseNext, parseQuotedScalar } = state;
-  /** The outermost bracket that is open; null = none. */
+  /** Offset of the outermost open bracket, or null. */
   const outermost: { at: number | null } = { at: null };
   let indentOutside = 0;
 
@@ -48,9 +49,10 @@ export function* yamlLexemes(
   state.parseQuotedScalar = function* () {
     const { indentNext } = state;
     state.indentNext = 0;
-    // Where a quote is missing, the next one is somewhere else: then indentation tells where the value ends.
-    const [quotation = ""] = parseQuotedScalar.call(state);
-    if (!isWhole(quotation, state)) state.indentNext = indentNext;
+    // If the closing quote is missing, the lexer finds an unrelated one. Use indentation to end the
+    // value instead.
+    const [scalar = ""] = parseQuotedScalar.call(state);
+    if (!isTerminated(scalar, state)) state.indentNext = indentNext;
     const following = yield* parseQuotedScalar.call(state);
     state.indentNext = indentNext;
     return following;
@@ -64,7 +66,7 @@ export function* yamlLexemes(
         : "Flow sequence must end with a ]",
     );
   for (const lexeme of lexer.lex(text)) {
-    // The lexer has given up, because another document begins.
+    // The lexer reset its flow level, because a new document starts.
     if (outermost.at !== null && state.flowLevel === 0)
       throw unclosed(outermost.at);
     yield lexeme;
@@ -72,11 +74,11 @@ export function* yamlLexemes(
   if (outermost.at !== null) throw unclosed(outermost.at);
 }
 
-const AFTER_QUOTATION = /[ \t]*(?:[\r\n#:,\]}]|$)/y;
+const AFTER_QUOTED_SCALAR = /[ \t]*(?:[\r\n#:,\]}]|$)/y;
 
-/** Whether a quotation ends with its quote, and something follows that can follow a value. */
-function isWhole(quotation: string, { buffer, pos }: LexerState): boolean {
-  if (quotation.length < 2 || quotation.at(-1) !== quotation[0]) return false;
-  AFTER_QUOTATION.lastIndex = pos + quotation.length;
-  return AFTER_QUOTATION.test(buffer);
+/** Whether a quoted scalar has its closing quote and is followed by a valid delimiter. */
+function isTerminated(scalar: string, { buffer, pos }: LexerState): boolean {
+  if (scalar.length < 2 || scalar.at(-1) !== scalar[0]) return false;
+  AFTER_QUOTED_SCALAR.lastIndex = pos + scalar.length;
+  return AFTER_QUOTED_SCALAR.test(buffer);
 }

@@ -15,17 +15,17 @@ function urlOf(text: string) {
 describe("describe-source", () => {
   it.each([
     {
-      name: "a path, escaped",
+      name: "a path with special characters escaped",
       source: { type: "Path", path: "a\n\u202eb.wasm", manifestPath: "m.yaml" },
       want: "Path a\\u000a\\u202eb.wasm",
     },
     {
-      name: "a reference in its canonical form",
+      name: "an OCI reference in canonical form",
       source: tagged(`alpine:3@${digest}`, { credentials: "hunter2" }),
       want: `OCI index.docker.io/library/alpine:3@${digest}`,
     },
     {
-      name: "a URL without its query, which may be a secret",
+      name: "a URL without its query string, which may contain a secret",
       source: {
         type: "HTTP",
         url: urlOf("https://Files.example.com/m.wasm?sig=hunter2"),
@@ -38,7 +38,7 @@ describe("describe-source", () => {
     name: string;
     source: Parameters<typeof describeSource>[0];
     want: string;
-  }[])("calls it $name", ({ source, want }) => {
+  }[])("describes $name", ({ source, want }) => {
     expect(describeSource(source)).toBe(want);
   });
 });

@@ -22,12 +22,12 @@ describe("errors", () => {
       want: "\\u2028\\u2029",
     },
     {
-      name: "blanks that only look like one",
+      name: "Unicode whitespace",
       text: "a b\u00a0\u3000",
       want: "a b\\u00a0\\u3000",
     },
     {
-      name: "text that reorders its line",
+      name: "a bidirectional override",
       text: "\u202egnp",
       want: "\\u202egnp",
     },
@@ -37,13 +37,13 @@ describe("errors", () => {
       want: "a\\u200bb\\ufeff",
     },
     {
-      name: "invisible characters beyond 16 bits",
+      name: "invisible characters outside the BMP",
       text: "\u{e0041}",
       want: "\\udb40\\udc41",
     },
-    { name: "half a character", text: "\ud83d!", want: "\\ud83d!" },
+    { name: "a lone surrogate", text: "\ud83d!", want: "\\ud83d!" },
     { name: "quotes and backslashes", text: '"\\u000a', want: '\\"\\\\u000a' },
-    { name: "nothing", text: "", want: "" },
+    { name: "an empty string", text: "", want: "" },
   ])("escapes $name", ({ text, want }) => {
     expect(escaped(text)).toBe(want);
     expect(quoted(text)).toBe(`"${want}"`);
@@ -53,15 +53,15 @@ describe("errors", () => {
     { text: "abcdef", maxChars: 6, want: '"abcdef"' },
     { text: "abcdefg", maxChars: 6, want: '"abcdef\u2026"' },
     { text: "abcde\u{1f600}", maxChars: 6, want: '"abcde\\ud83d\u2026"' },
-  ])("cuts $text at $maxChars", ({ text, maxChars, want }) => {
+  ])("truncates $text to $maxChars characters", ({ text, maxChars, want }) => {
     expect(quoted(text, maxChars)).toBe(want);
   });
 
   it.each([
     { name: "an error", thrown: new Error("a\n  b\r\nc"), want: "a b c" },
-    { name: "text", thrown: "a", want: "a" },
-    { name: "nothing", thrown: undefined, want: "undefined" },
-  ])("puts $name on one line", ({ thrown, want }) => {
+    { name: "a string", thrown: "a", want: "a" },
+    { name: "undefined", thrown: undefined, want: "undefined" },
+  ])("errorText returns one line for $name", ({ thrown, want }) => {
     expect(errorText(thrown)).toBe(want);
   });
 });

@@ -18,51 +18,51 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-describe("request-scope whenOver", () => {
-  it("says deadline when it passes, not before", () => {
-    const over = vi.fn();
-    whenOver(scope(1_000), clock, over);
+describe("request-scope onRequestEnd", () => {
+  it('reports "deadline" when the deadline passes, and not earlier', () => {
+    const onEnd = vi.fn();
+    whenOver(scope(1_000), clock, onEnd);
 
     vi.advanceTimersByTime(999);
-    expect(over).not.toHaveBeenCalled();
+    expect(onEnd).not.toHaveBeenCalled();
     vi.advanceTimersByTime(1);
 
-    expect(over.mock.calls).toEqual([["deadline"]]);
+    expect(onEnd.mock.calls).toEqual([["deadline"]]);
   });
 
-  it("says cancelled as soon as the caller goes", () => {
+  it('reports "cancelled" as soon as the signal is aborted', () => {
     const caller = new AbortController();
-    const over = vi.fn();
-    whenOver(scope(1_000, caller.signal), clock, over);
+    const onEnd = vi.fn();
+    whenOver(scope(1_000, caller.signal), clock, onEnd);
 
     caller.abort();
 
-    expect(over.mock.calls).toEqual([["cancelled"]]);
+    expect(onEnd.mock.calls).toEqual([["cancelled"]]);
   });
 
-  it("says the same of a scope without a signal", () => {
+  it('reports "cancelled" for a scope from createRequestScope', () => {
     const caller = createRequestScope({
       deadlineAtMs: clock.monotonicMs() + 1_000,
     });
-    const over = vi.fn();
-    const overLater = vi.fn();
-    whenOver(caller, clock, over);
+    const onEnd = vi.fn();
+    const lateListener = vi.fn();
+    whenOver(caller, clock, onEnd);
 
     caller.cancel();
-    whenOver(caller, clock, overLater);
+    whenOver(caller, clock, lateListener);
 
-    expect(over.mock.calls).toEqual([["cancelled"]]);
-    expect(overLater).not.toHaveBeenCalled();
+    expect(onEnd.mock.calls).toEqual([["cancelled"]]);
+    expect(lateListener).not.toHaveBeenCalled();
     vi.advanceTimersByTime(5_000);
-    expect(over).toHaveBeenCalledTimes(1);
-    expect(overLater.mock.calls).toEqual([["cancelled"]]);
+    expect(onEnd).toHaveBeenCalledTimes(1);
+    expect(lateListener.mock.calls).toEqual([["cancelled"]]);
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it("never calls twice, whatever happens later", () => {
+  it("calls the listener only once when both the deadline and a cancellation occur", () => {
     const caller = new AbortController();
-    const over = vi.fn();
-    whenOver(scope(1_000, caller.signal), clock, over);
+    const onEnd = vi.fn();
+    whenOver(scope(1_000, caller.signal), clock, onEnd);
 
     caller.abort();
     vi.advanceTimersByTime(5_000);
@@ -72,18 +72,18 @@ describe("request-scope whenOver", () => {
     vi.advanceTimersByTime(10);
     late.abort();
 
-    expect(over).toHaveBeenCalledTimes(1);
+    expect(onEnd).toHaveBeenCalledTimes(1);
     expect(afterDeadline.mock.calls).toEqual([["deadline"]]);
   });
 
   it.each([
     {
-      name: "a caller that had gone before",
+      name: "an already cancelled request",
       make: () => scope(Infinity, AbortSignal.abort()),
       want: "cancelled",
     },
     {
-      name: "a caller that had gone, its deadline past as well",
+      name: "a cancelled request whose deadline has also passed",
       make: () => scope(-1, AbortSignal.abort()),
       want: "cancelled",
     },
@@ -92,66 +92,73 @@ describe("request-scope whenOver", () => {
       make: () => scope(-1_000),
       want: "deadline",
     },
-    { name: "a deadline now", make: () => scope(0), want: "deadline" },
     {
-      name: "a deadline infinitely long ago",
+      name: "a deadline equal to the current time",
+      make: () => scope(0),
+      want: "deadline",
+    },
+    {
+      name: "a deadline of -Infinity",
       make: () => scope(-Infinity),
       want: "deadline",
     },
-  ])("calls for $name, but not from inside", ({ make, want }) => {
-    const over = vi.fn();
+  ])("calls the listener asynchronously for $name", ({ make, want }) => {
+    const onEnd = vi.fn();
 
-    whenOver(make(), clock, over);
+    whenOver(make(), clock, onEnd);
 
-    expect(over).not.toHaveBeenCalled();
+    expect(onEnd).not.toHaveBeenCalled();
     vi.advanceTimersByTime(1);
-    expect(over.mock.calls).toEqual([[want]]);
+    expect(onEnd.mock.calls).toEqual([[want]]);
   });
 
-  it("says cancelled when the caller goes at its deadline", () => {
+  it('reports "cancelled" when the request is cancelled exactly at its deadline', () => {
     const caller = new AbortController();
-    const over = vi.fn();
-    whenOver(scope(0, caller.signal), clock, over);
+    const onEnd = vi.fn();
+    whenOver(scope(0, caller.signal), clock, onEnd);
 
     caller.abort();
     vi.advanceTimersByTime(1);
 
-    expect(over.mock.calls).toEqual([["cancelled"]]);
+    expect(onEnd.mock.calls).toEqual([["cancelled"]]);
   });
 
   it.each([
-    { name: "none", deadlineMs: Infinity },
-    { name: "one further than Node counts", deadlineMs: LONGEST_TIMER_MS + 1 },
-  ])("does not take a far deadline for a near one: $name", ({ deadlineMs }) => {
+    { name: "infinite", deadlineMs: Infinity },
+    {
+      name: "beyond Node's maximum timer delay",
+      deadlineMs: LONGEST_TIMER_MS + 1,
+    },
+  ])("does not fire early when the deadline is $name", ({ deadlineMs }) => {
     const caller = new AbortController();
-    const over = vi.fn();
-    whenOver(scope(deadlineMs, caller.signal), clock, over);
+    const onEnd = vi.fn();
+    whenOver(scope(deadlineMs, caller.signal), clock, onEnd);
 
     vi.advanceTimersByTime(60_000);
-    expect(over).not.toHaveBeenCalled();
+    expect(onEnd).not.toHaveBeenCalled();
     caller.abort();
 
-    expect(over.mock.calls).toEqual([["cancelled"]]);
+    expect(onEnd.mock.calls).toEqual([["cancelled"]]);
   });
 
-  it("is silent once stopped, and leaves nothing behind", () => {
+  it("does not call the listener or keep a timer after unsubscribing", () => {
     const caller = new AbortController();
-    const over = vi.fn();
-    const stop = whenOver(scope(1_000, caller.signal), clock, over);
+    const onEnd = vi.fn();
+    const stop = whenOver(scope(1_000, caller.signal), clock, onEnd);
 
     stop();
     stop();
     caller.abort();
     vi.advanceTimersByTime(5_000);
 
-    expect(over).not.toHaveBeenCalled();
+    expect(onEnd).not.toHaveBeenCalled();
     expect(vi.getTimerCount()).toBe(0);
   });
 
   it.each([
-    { name: "it was stopped", end: (stop: () => void) => stop() },
-    { name: "the deadline passed", end: () => vi.advanceTimersByTime(1_000) },
-  ])("listens to the caller no longer once $name", ({ end }) => {
+    { name: "unsubscribing", end: (stop: () => void) => stop() },
+    { name: "the deadline", end: () => vi.advanceTimersByTime(1_000) },
+  ])("removes its abort listener after $name", ({ end }) => {
     const caller = new AbortController();
     const stop = whenOver(scope(1_000, caller.signal), clock, vi.fn());
     expect(getEventListeners(caller.signal, "abort")).toHaveLength(1);
@@ -161,7 +168,7 @@ describe("request-scope whenOver", () => {
     expect(getEventListeners(caller.signal, "abort")).toHaveLength(0);
   });
 
-  it("holds no timer once the caller has gone", () => {
+  it("clears its timer on cancellation", () => {
     const caller = new AbortController();
     whenOver(scope(1_000, caller.signal), clock, vi.fn());
 
@@ -183,17 +190,20 @@ describe("request-scope startTimer", () => {
     expect(fire).toHaveBeenCalledTimes(1);
   });
 
-  it.each([0, -1, -Infinity])("fires at once for a delay of %d", (delayMs) => {
-    const fire = vi.fn();
+  it.each([0, -1, -Infinity])(
+    "fires on the next tick for a delay of %d",
+    (delayMs) => {
+      const fire = vi.fn();
 
-    startTimer(delayMs, fire);
+      startTimer(delayMs, fire);
 
-    expect(fire).not.toHaveBeenCalled();
-    vi.advanceTimersByTime(1);
-    expect(fire).toHaveBeenCalledTimes(1);
-  });
+      expect(fire).not.toHaveBeenCalled();
+      vi.advanceTimersByTime(1);
+      expect(fire).toHaveBeenCalledTimes(1);
+    },
+  );
 
-  it("counts as far as Node does, and starts no timer beyond", () => {
+  it("starts no timer for a delay above Node's maximum", () => {
     startTimer(LONGEST_TIMER_MS, vi.fn());
     expect(vi.getTimerCount()).toBe(1);
 
@@ -213,28 +223,28 @@ describe("request-scope startTimer", () => {
   });
 });
 
-describe("request-scope untilOver", () => {
+describe("request-scope awaitInScope", () => {
   const pending = new Promise<string>(() => undefined);
 
-  it("passes on what the work comes to, and watches no longer", async () => {
-    const over = vi.fn();
+  it("resolves with the work's result and stops watching the deadline", async () => {
+    const onEnd = vi.fn();
 
-    const done = untilOver(Promise.resolve("it"), scope(1_000), clock, over);
+    const done = untilOver(Promise.resolve("it"), scope(1_000), clock, onEnd);
 
     await expect(done).resolves.toBe("it");
     vi.advanceTimersByTime(1_000);
-    expect(over).not.toHaveBeenCalled();
+    expect(onEnd).not.toHaveBeenCalled();
   });
 
-  it("comes to what it is told when the request ends first", async () => {
-    const told = untilOver(pending, scope(1_000), clock, (why) => why);
+  it("settles with the callback's result or error when the request ends first", async () => {
+    const returned = untilOver(pending, scope(1_000), clock, (why) => why);
     const thrown = untilOver(pending, scope(1_000), clock, (why) => {
       throw new Error(why);
     });
 
     vi.advanceTimersByTime(1_000);
 
-    await expect(told).resolves.toBe("deadline");
+    await expect(returned).resolves.toBe("deadline");
     await expect(thrown).rejects.toThrow("deadline");
   });
 });

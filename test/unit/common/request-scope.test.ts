@@ -6,12 +6,12 @@ import {
   scopeFromSignal,
 } from "../../../src/common/request-scope.js";
 
-interface Made {
+interface TestScope {
   readonly scope: RequestScope;
   readonly cancel: () => void;
 }
 
-const makers: { name: string; make: () => Made }[] = [
+const factories: { name: string; make: () => TestScope }[] = [
   {
     name: "createRequestScope",
     make: () => {
@@ -34,8 +34,8 @@ describe("request-scope", () => {
     vi.unstubAllGlobals();
   });
 
-  describe.each(makers)("$name", ({ make }) => {
-    it("has the deadline it was given, and a caller that is there", () => {
+  describe.each(factories)("$name", ({ make }) => {
+    it("starts with the given deadline and is not cancelled", () => {
       const { scope } = make();
 
       expect(scope.deadlineAtMs).toBe(7);
@@ -43,61 +43,61 @@ describe("request-scope", () => {
       expect(scope.signal.aborted).toBe(false);
     });
 
-    it("tells every subscription once, in order, when the caller goes", () => {
+    it("notifies each subscription once, in order, on cancellation", () => {
       const { scope, cancel } = make();
-      const told: string[] = [];
-      const twice = () => told.push(`twice ${scope.cancelled}`);
-      scope.onCancel(() => told.push(`first ${scope.cancelled}`));
+      const notified: string[] = [];
+      const twice = () => notified.push(`twice ${scope.cancelled}`);
+      scope.onCancel(() => notified.push(`first ${scope.cancelled}`));
       scope.onCancel(twice);
       scope.onCancel(twice);
 
       cancel();
       cancel();
 
-      expect(told).toEqual(["first true", "twice true", "twice true"]);
+      expect(notified).toEqual(["first true", "twice true", "twice true"]);
     });
 
-    it("does not tell one who unsubscribed, and goes on telling the others", () => {
+    it("skips unsubscribed listeners and notifies the others", () => {
       const { scope, cancel } = make();
-      const told: string[] = [];
-      const listener = () => told.push("same");
-      const leave = scope.onCancel(listener);
+      const notified: string[] = [];
+      const listener = () => notified.push("same");
+      const unsubscribe = scope.onCancel(listener);
       scope.onCancel(listener);
-      const leaveLast = scope.onCancel(() => told.push("last"));
-      scope.onCancel(() => leaveLast());
+      const unsubscribeLast = scope.onCancel(() => notified.push("last"));
+      scope.onCancel(() => unsubscribeLast());
 
-      leave();
-      leave();
+      unsubscribe();
+      unsubscribe();
       cancel();
 
-      expect(told).toEqual(["same", "last"]);
+      expect(notified).toEqual(["same", "last"]);
     });
 
-    it("does not tell one whom another unsubscribed meanwhile", () => {
+    it("skips a listener that an earlier listener unsubscribes during cancellation", () => {
       const { scope, cancel } = make();
-      const told = vi.fn();
-      let leave: () => void = () => undefined;
-      scope.onCancel(() => leave());
-      leave = scope.onCancel(told);
+      const notified = vi.fn();
+      let unsubscribe: () => void = () => undefined;
+      scope.onCancel(() => unsubscribe());
+      unsubscribe = scope.onCancel(notified);
 
       cancel();
 
-      expect(told).not.toHaveBeenCalled();
+      expect(notified).not.toHaveBeenCalled();
     });
 
-    it("does not tell one who comes too late", () => {
+    it("does not notify a listener that subscribes after cancellation", () => {
       const { scope, cancel } = make();
-      const told = vi.fn();
+      const notified = vi.fn();
 
       cancel();
-      const leave = scope.onCancel(told);
-      leave();
+      const unsubscribe = scope.onCancel(notified);
+      unsubscribe();
 
       expect(scope.cancelled).toBe(true);
-      expect(told).not.toHaveBeenCalled();
+      expect(notified).not.toHaveBeenCalled();
     });
 
-    it("has one signal, aborted when the caller goes", () => {
+    it("aborts its signal on cancellation", () => {
       const { scope, cancel } = make();
       const aborted = vi.fn();
       scope.signal.addEventListener("abort", aborted);
@@ -108,7 +108,7 @@ describe("request-scope", () => {
       expect(scope.signal.aborted).toBe(true);
     });
 
-    it("has an aborted signal when it is first asked for afterwards", () => {
+    it("returns an aborted signal when the signal is first read after cancellation", () => {
       const { scope, cancel } = make();
 
       cancel();
@@ -117,41 +117,41 @@ describe("request-scope", () => {
     });
   });
 
-  it("makes no signal before one is asked for", () => {
-    const made = vi.fn();
+  it("creates the AbortController only when the signal is read", () => {
+    const onConstruct = vi.fn();
     vi.stubGlobal(
       "AbortController",
       class extends AbortController {
         constructor() {
           super();
-          made();
+          onConstruct();
         }
       },
     );
     const scope = createRequestScope({ deadlineAtMs: 0 });
     scope.onCancel(() => undefined);
     scope.cancel();
-    expect(made).not.toHaveBeenCalled();
+    expect(onConstruct).not.toHaveBeenCalled();
 
     expect(scope.signal).toBe(scope.signal);
 
-    expect(made).toHaveBeenCalledTimes(1);
+    expect(onConstruct).toHaveBeenCalledTimes(1);
   });
 
-  it("tells the others, and aborts the signal, when a listener throws", () => {
+  it("notifies the other listeners and aborts the signal when a listener throws", () => {
     const later: (() => void)[] = [];
     vi.stubGlobal("queueMicrotask", (task: () => void) => later.push(task));
     const scope = createRequestScope({ deadlineAtMs: 0 });
     const { signal } = scope;
-    const told = vi.fn();
+    const notified = vi.fn();
     scope.onCancel(() => {
       throw new Error("faulty");
     });
-    scope.onCancel(told);
+    scope.onCancel(notified);
 
     scope.cancel();
 
-    expect(told).toHaveBeenCalledTimes(1);
+    expect(notified).toHaveBeenCalledTimes(1);
     expect(signal.aborted).toBe(true);
     expect(later).toHaveLength(1);
     expect(later[0]).toThrow("faulty");

@@ -17,8 +17,8 @@ describe("util/duration", () => {
     { text: "1.5s", want: 1_500_000_000n },
     { text: "1.s", want: SECOND },
     { text: ".5s", want: 500_000_000n },
-    { text: "1s1s", want: 2n * SECOND, reason: "a unit may come twice" },
-    { text: "3m2h", want: 7380n * SECOND, reason: "in any order" },
+    { text: "1s1s", want: 2n * SECOND, reason: "a unit may repeat" },
+    { text: "3m2h", want: 7380n * SECOND, reason: "units may be in any order" },
     { text: "1ns", want: 1n },
     { text: "1us", want: 1000n },
     { text: "1\u00b5s", want: 1000n, reason: "micro sign" },
@@ -26,7 +26,11 @@ describe("util/duration", () => {
     { text: "1ms", want: 1_000_000n },
     { text: "39h9m14.425s", want: 140_954_425_000_000n },
     { text: "0.3333333333333333333h", want: 1200n * SECOND },
-    { text: "0.1ns", want: 0n, reason: "below a nanosecond is cut off" },
+    {
+      text: "0.1ns",
+      want: 0n,
+      reason: "fractions of a nanosecond are truncated",
+    },
     { text: "0.100000000000000000000h", want: 360n * SECOND },
     {
       text: "0.830103483285477580700h",
@@ -36,12 +40,12 @@ describe("util/duration", () => {
     {
       text: "9007199254740993ns",
       want: 9_007_199_254_740_993n,
-      reason: "not through a double",
+      reason: "no precision loss above 2^53",
     },
     { text: "9223372036854775807ns", want: 9_223_372_036_854_775_807n },
     { text: "9223372036.854775807s", want: 9_223_372_036_854_775_807n },
     { text: "-9223372036854775808ns", want: -9_223_372_036_854_775_808n },
-  ])("reads $text as $want ns", ({ text, want }) => {
+  ])("parses $text as $want ns", ({ text, want }) => {
     expect(parseGoDuration(text)).toEqual({ kind: "ok", nanos: want });
   });
 
@@ -81,7 +85,7 @@ describe("util/duration", () => {
     expect(message).toContain(`is not a Go duration such as 5s: ${want}`);
   });
 
-  it("reads back every duration that is written in whole units", () => {
+  it("round-trips any duration formatted with integer units", () => {
     const nanos = fc.bigInt({ min: -(1n << 63n), max: (1n << 63n) - 1n });
 
     fc.assert(
@@ -100,7 +104,7 @@ describe("util/duration", () => {
     );
   });
 
-  it("reads back seconds written with nine decimals, as Go prints them", () => {
+  it("round-trips seconds formatted with nine decimals, as Go prints them", () => {
     fc.assert(
       fc.property(fc.bigInt({ min: 0n, max: (1n << 63n) - 1n }), (want) => {
         const decimals = String(want % SECOND).padStart(9, "0");

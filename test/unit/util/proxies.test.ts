@@ -78,7 +78,7 @@ describe("util/proxies", () => {
     },
   );
 
-  it("has a variable for each scheme, and knows their lower-case names", () => {
+  it("selects the variable by URL scheme, and falls back to lower-case names", () => {
     const upper = readProxies({ HTTPS_PROXY, https_proxy: "http://other" });
     const lower = readProxies({
       HTTP_PROXY: "",
@@ -97,7 +97,7 @@ describe("util/proxies", () => {
     expect(lower.wayTo(new URL("https://b.test/")).kind).toBe("direct");
   });
 
-  it("keeps a user and password out of the proxy's name", () => {
+  it("moves credentials from the proxy URL into the authorization header", () => {
     const { forHttps } = readProxies({
       HTTPS_PROXY: "https://me:hunter%3A2@proxy.test",
     });
@@ -118,7 +118,7 @@ describe("util/proxies", () => {
     "http://",
     "http://a b",
     "http://u:%@p.test",
-  ])("cannot use %s", (text) => {
+  ])("marks the proxy URL %s as unusable", (text) => {
     const { forHttps, forHttp } = readProxies({ https_proxy: text });
 
     expect(forHttps).toEqual({ kind: "unusable", variable: "https_proxy" });

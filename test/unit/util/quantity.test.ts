@@ -36,7 +36,7 @@ describe("util/quantity", () => {
     { text: "1Pi", want: 1n << 50n },
     { text: "1Ei", want: 1n << 60n },
     { text: "1e3", want: 1000n },
-    { text: "1E3", want: 1000n, reason: "E and digits is an exponent" },
+    { text: "1E3", want: 1000n, reason: "E followed by digits is an exponent" },
     { text: "1e+3", want: 1000n },
     { text: "1E-3", want: 1n },
     { text: "1.25e1", want: 13n },
@@ -44,11 +44,11 @@ describe("util/quantity", () => {
     {
       text: "9007199254740993",
       want: 9007199254740993n,
-      reason: "not through a double",
+      reason: "no precision loss above 2^53",
     },
     { text: "0.00000000000000000000000001Ki", want: 1n },
     { text: "0.9999999999999999999999999999999999999Ei", want: 1n << 60n },
-  ])("reads $text as $want", ({ text, want }) => {
+  ])("parses $text as $want", ({ text, want }) => {
     expect(parseQuantity(text)).toEqual({ kind: "ok", value: want });
   });
 
@@ -133,7 +133,7 @@ describe("util/quantity", () => {
 
           const result = parseQuantity(text);
 
-          // The smallest whole number of bytes that is no less than the exact value.
+          // The result must be the exact value, rounded up to an integer.
           const magnitude =
             result.kind === "ok"
               ? result.value * (sign === "-" ? -1n : 1n)
@@ -145,7 +145,7 @@ describe("util/quantity", () => {
     );
   });
 
-  it("never throws and stays on one short line, whatever the text", () => {
+  it("never throws, and returns a short single-line error for any invalid input", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 200 }), (text) => {
         const result = parseQuantity(text);

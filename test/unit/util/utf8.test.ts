@@ -10,16 +10,16 @@ describe("utf8", () => {
     { name: "UTF-16, big-endian", bytes: Buffer.from(marked).swap16() },
     { name: "UTF-8 with a byte order mark", bytes: "\uFEFFa\né€𝄞" },
     { name: "UTF-8", bytes: "a\né€𝄞" },
-  ])("reads $name", ({ bytes }) => {
+  ])("decodes $name", ({ bytes }) => {
     expect(asUtf8(Buffer.from(bytes)).toString()).toBe("a\né€𝄞");
   });
 
   it.each([
-    { name: "nothing", bytes: [] },
-    { name: "half a character", bytes: [0xff, 0xfe, 0x61] },
-    { name: "half a pair", bytes: [0xff, 0xfe, 0x34, 0xd8] },
-    { name: "what is no text", bytes: [0x80, 0xff, 0xfe] },
-  ])("leaves $name as it is", ({ bytes }) => {
+    { name: "empty input", bytes: [] },
+    { name: "UTF-16 with an odd length", bytes: [0xff, 0xfe, 0x61] },
+    { name: "UTF-16 with a lone surrogate", bytes: [0xff, 0xfe, 0x34, 0xd8] },
+    { name: "binary data", bytes: [0x80, 0xff, 0xfe] },
+  ])("returns $name unchanged", ({ bytes }) => {
     expect([...asUtf8(Uint8Array.from(bytes))]).toEqual(bytes);
   });
 
@@ -39,7 +39,7 @@ describe("utf8", () => {
       text: Buffer.concat([Buffer.from("é\n\n"), Uint8Array.of(0xe4)]),
       want: "line 3 has a character in another encoding, save it as UTF-8",
     },
-  ])("says of what is no text: $want", ({ text, want }) => {
+  ])("explains invalid UTF-8 as: $want", ({ text, want }) => {
     expect(whyNotUtf8(text)).toBe(want);
   });
 });
