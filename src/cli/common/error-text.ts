@@ -7,21 +7,24 @@ import {
 import type { Warning } from "../../common/ports.js";
 
 /**
- * What a command says of an error: with what is not for the author of a composite resource, where a
- * registry or server is at fault.
- * @param message the error's, as it is to be shown
+ * Appends the error's detail, such as a registry's error text, which function results hide from XR
+ * authors.
+ * @param message the error message, already escaped for display
  */
 export function reasonText(message: string, thrown: unknown): string {
   return appendDetail(message, detailOf(thrown));
 }
 
-/** The detail that results omit. A failed run's is for the log: it may quote the module's output. */
+/**
+ * The detail that function results omit. A failed run's detail is only logged, because it may quote
+ * the module's output.
+ */
 export function detailOf(thrown: unknown): string | undefined {
   if (!(thrown instanceof WasmFunctionError)) return undefined;
   return String(thrown.code).startsWith("run-") ? undefined : thrown.detail;
 }
 
-/** What a command says of anything that was thrown, on one line. */
+/** Formats any thrown value as a one-line error message. */
 export function failureText(thrown: unknown): string {
   const text = errorText(thrown);
   return thrown instanceof WasmFunctionError
@@ -29,7 +32,7 @@ export function failureText(thrown: unknown): string {
     : escaped(text, 1000);
 }
 
-/** A loader's warning with the detail that results omit. */
+/** Formats a loader warning with the detail that function results omit. */
 export function warningText({ text, detail }: Warning): string {
   return appendDetail(text, detail);
 }

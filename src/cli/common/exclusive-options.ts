@@ -1,9 +1,9 @@
 import type { Command } from "commander";
 
 /**
- * Has a command refuse `--name` together with `--no-name`, in whichever order: the last one would
- * win, and what the other one asks for would be dropped without a word.
- * @param name of an option that the command declares in both forms, without its dashes
+ * Makes a command refuse `--name` together with `--no-name`, in either order. Commander would
+ * silently keep only the last one.
+ * @param name an option that the command declares in both forms, without dashes
  */
 export function refuseOptionWithItsNo(command: Command, name: string): void {
   const forms = [name, `no-${name}`];

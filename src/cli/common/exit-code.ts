@@ -3,41 +3,42 @@ import { EngineError } from "../../engine/index.js";
 import { LoaderError } from "../../loader/index.js";
 import { failureText } from "./error-text.js";
 
-/** What a command ends with: 1 = the module or its manifest is refused, 2 = anything else. */
+/** 0 = success, 1 = the module or its manifest is refused, 2 = any other error. */
 export type ExitCode = 0 | 1 | 2;
 
-/** What is said while a command is at work, a line on the standard error. */
+/** Prints one line of progress or diagnostics to stderr. */
 export type Say = (line: string) => void;
 
 /**
- * Does the work of a command, and says in one line on the standard error why it failed. Never
- * throws.
- * @param command what its lines begin with, such as `module push`
+ * Runs a command's work and prints any error as one line on stderr. Never throws.
+ * @param command the prefix of each line, such as `module push`
  */
 export async function attempt(
   command: string,
-  work: (say: Say) => Promise<void>,
+  work: (print: Say) => Promise<void>,
 ): Promise<ExitCode> {
-  const say: Say = (line) => {
+  const print: Say = (line) => {
     process.stderr.write(`${command}: ${line}\n`);
   };
   try {
-    await work(say);
+    await work(print);
     return 0;
   } catch (thrown) {
-    say(failureText(thrown));
+    print(failureText(thrown));
     return exitCodeOf(thrown);
   }
 }
 
-/** As {@link attempt}, for a command whose work says what it ends with; whatever is thrown is 2. */
+/**
+ * Like {@link withExitCode}, but `work` returns the exit code. Any thrown error gives exit code 2.
+ */
 export async function attemptVerdict(
   command: string,
-  work: (say: Say) => Promise<ExitCode>,
+  work: (print: Say) => Promise<ExitCode>,
 ): Promise<ExitCode> {
   let code: ExitCode = 2;
-  await attempt(command, async (say) => {
-    code = await work(say);
+  await attempt(command, async (print) => {
+    code = await work(print);
   });
   return code;
 }
@@ -46,7 +47,7 @@ export function exitCodeOf(thrown: unknown): ExitCode {
   return isRefusal(thrown) ? 1 : 2;
 }
 
-/** Whether a runtime with these flags would refuse the module, however often it is asked. */
+/** Whether a runtime with the same flags would always refuse the module. */
 function isRefusal(thrown: unknown): boolean {
   if (thrown instanceof AdmissionError) return true;
   if (thrown instanceof EngineError)

@@ -29,24 +29,24 @@ import { isFile, pinnedText, readSubject } from "./references.js";
 
 /** A module that the command line names. */
 export interface FoundModule {
-  /** As the command line names it, fit for a message. */
+  /** The command-line argument, escaped for messages. */
   readonly name: string;
-  /** Null = it is a file. */
+  /** Null for a file. */
   readonly ref: OciReference | null;
   readonly found: ResolvedModule;
   /** The `module` field that requests are admitted with. */
   readonly source: JsonObject;
   readonly manifest: ModuleManifest | null;
-  /** That its tag's digest may be stale, or its signature was not verified. */
+  /** Warnings: the tag's digest may be stale, or the signature was not verified. */
   readonly remarks: readonly string[];
 }
 
 interface ModuleArgument {
   /** A file or an OCI reference. */
   readonly text: string;
-  /** What messages call the argument. */
+  /** The argument's name in error messages. */
   readonly label: string;
-  /** A file's manifest; by default the `wasmfn.yaml` beside it. */
+  /** The manifest of a module file. Defaults to the `wasmfn.yaml` in the same directory. */
   readonly manifest?: {
     readonly flag: string;
     readonly file: string | undefined;
@@ -67,19 +67,22 @@ export async function findModule(
   const { admission, loader } = runtime;
   const ref = (await isFile(text))
     ? null
-    : await admissible(readSubject(text, settings), settings, runtime);
+    : await pinIfRequired(readSubject(text, settings), settings, runtime);
   if (ref !== null && option?.file !== undefined)
     throw new ConfigError(
       "flag-invalid",
-      `${option.flag} is for a file: an artifact has its own manifest`,
+      `${option.flag} applies only to a file: an OCI artifact has its own manifest`,
     );
   if (ref === null && settings.signedManifests === "enforce")
     throw new ConfigError(
       "flag-invalid",
       `--signed-manifests=enforce: expected ${label} to be a reference, got the file ${escaped(text, 1_000)}`,
     );
-  const { remarks, signature, source } =
-    ref === null ? UNCHECKED : await admitReference(ref, settings, runtime);
+  const {
+    remarks: warnings,
+    signature,
+    source,
+  } = ref === null ? UNCHECKED : await admitReference(ref, settings, runtime);
   const found = await (ref === null
     ? findFile(text, option?.file, settings)
     : resolve(ref, signature, loader()));
@@ -90,8 +93,8 @@ export async function findModule(
     source,
     remarks:
       found.warning === null
-        ? remarks
-        : [...remarks, warningText(found.warning)],
+        ? warnings
+        : [...warnings, warningText(found.warning)],
     found: {
       ...found,
       warning: null,
@@ -103,8 +106,10 @@ export async function findModule(
   };
 }
 
-/** The command line may name a bare tag, even where an Input may not. */
-async function admissible(
+/**
+ * Pins a bare tag to its digest. The command line accepts bare tags even if Inputs must be pinned.
+ */
+async function pinIfRequired(
   ref: OciReference,
   settings: Settings,
   { loader }: Runtime,
@@ -139,7 +144,10 @@ const UNCHECKED: Admitted = {
   remarks: [],
 };
 
-/** Admits a reference as the server would. A required signature without a key is only reported. */
+/**
+ * Admits a reference as the server would. If a signature is required and no key is configured, it
+ * only warns.
+ */
 async function admitReference(
   ref: OciReference,
   { signedManifests }: Settings,
@@ -161,8 +169,8 @@ async function admitReference(
       thrown instanceof AdmissionError &&
       thrown.code === "signature-unverifiable";
     if (!lacksKey || signedManifests === "enforce") throw thrown;
-    const remark = `the signature of ${ref.text} was not verified: the operator policy requires one; set --cosign-key or --cosign-trusted-root`;
-    return { ...UNCHECKED, remarks: [remark] };
+    const warning = `the signature of ${ref.text} was not verified: the operator policy requires one; set --cosign-key or --cosign-trusted-root`;
+    return { ...UNCHECKED, remarks: [warning] };
   }
 }
 
@@ -172,14 +180,17 @@ async function findFile(
   { maxModuleBytes }: Settings,
 ): Promise<ResolvedModule> {
   const file = await findModuleFile(wasmFile, maxModuleBytes, scope);
-  const beside = join(dirname(wasmFile), MANIFEST_NAME);
+  const defaultManifest = join(dirname(wasmFile), MANIFEST_NAME);
   return {
     module: { ...file, locate: () => Promise.resolve(file) },
     imageDigest: null,
     warning: null,
     async readModuleManifest(): Promise<ModuleManifestBytes | null> {
-      if (manifestFile === undefined && !(await exists(beside))) return null;
-      const bytes = Buffer.from(await readFileText(manifestFile ?? beside));
+      if (manifestFile === undefined && !(await exists(defaultManifest)))
+        return null;
+      const bytes = Buffer.from(
+        await readFileText(manifestFile ?? defaultManifest),
+      );
       const hex = createHash("sha256").update(bytes).digest("hex");
       return { form: "file", bytes, digest: `sha256:${hex}` };
     },

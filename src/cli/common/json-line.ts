@@ -1,16 +1,19 @@
 import type { JsonValue } from "../../admission/index.js";
 
-/** A value on one line. JSON leaves characters in texts that a terminal obeys or hides: here it does not. */
+/**
+ * Formats a value as one line of JSON. Also escapes the control and invisible characters that
+ * `JSON.stringify` keeps.
+ */
 export function jsonLine(value: object | JsonValue): string {
   return `${JSON.stringify(value).replace(INVISIBLE, escapeUnits)}\n`;
 }
 
-/** The same for people, on as many lines as it takes. */
+/** Like {@link jsonLine}, but indented. */
 export function jsonLines(value: JsonValue): string {
   return `${JSON.stringify(value, null, 2).replace(INVISIBLE, escapeUnits)}\n`;
 }
 
-/** A line break in a text is escaped already. */
+/** Excludes newlines: `JSON.stringify` has already escaped those inside strings. */
 const INVISIBLE = /(?!\n)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
 function escapeUnits(character: string): string {

@@ -6,11 +6,11 @@ import type { Say } from "./exit-code.js";
 const MAX_FIELDS_CHARS = 500;
 
 /** Prints only the progress of a long compile. */
-export function compileLogger(say: Say): Logger {
+export function compileLogger(print: Say): Logger {
   return loggerWith({
     info({ elapsedMs }, message) {
       if (message === "still compiling")
-        say(
+        print(
           `${message}, for ${Math.round(Number(elapsedMs) / 1_000)} s so far`,
         );
     },
@@ -18,13 +18,13 @@ export function compileLogger(say: Say): Logger {
 }
 
 /** Prints only warnings, such as those about the Docker config. */
-export function warningLogger(say: Say): Logger {
+export function warningLogger(print: Say): Logger {
   return loggerWith({
     warn(fields, message) {
       const text = Object.entries(fields)
         .map(([name, value]) => `${name} ${String(value)}`)
         .join(", ");
-      say(`${message} (${escaped(text, MAX_FIELDS_CHARS)})`);
+      print(`${message} (${escaped(text, MAX_FIELDS_CHARS)})`);
     },
   });
 }

@@ -9,13 +9,13 @@ import type { Say } from "./exit-code.js";
 import { warningLogger } from "./loggers.js";
 
 /**
- * Opens what speaks to registries, with this machine's Docker config.
- * @throws ConfigError flag-invalid when a file of --registry-ca cannot be used
+ * Creates a registry client that uses the local Docker config.
+ * @throws ConfigError flag-invalid if a --registry-ca file is unusable
  */
 export function openPublisher(
   config: Settings,
   { clock, env }: Pick<ModuleHost, "clock" | "env">,
-  say: Say,
+  print: Say,
 ): Publisher {
   return createPublisher(
     {
@@ -25,6 +25,6 @@ export function openPublisher(
       dockerConfigFile: dockerConfigFileOf(env),
       env,
     },
-    { clock, logger: warningLogger(say) },
+    { clock, logger: warningLogger(print) },
   );
 }

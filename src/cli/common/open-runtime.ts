@@ -10,7 +10,7 @@ import {
 } from "../../runtime/profiles.js";
 import type { Settings } from "../../runtime/settings.js";
 import { openPassingCache, openUserCache } from "../../runtime/user-cache.js";
-import { sayOnce } from "./say-once.js";
+import { printOnce } from "./print-once.js";
 import type { Say } from "./exit-code.js";
 import { logPrinter, moduleLogger } from "./guest-log.js";
 
@@ -39,16 +39,16 @@ export async function openRuntime(
 export function openRunRuntime(
   settings: Settings,
   host: RuntimeHost,
-  say: Say,
+  print: Say,
   options: Omit<CliOptions, "cache"> = {},
 ): Promise<Runtime> {
-  const once = sayOnce(say);
+  const printNew = printOnce(print);
   return openRuntime(settings, host, {
     cache: "user",
     engine: WORKLOADS.fewRuns,
-    logger: moduleLogger(logPrinter(say, settings)),
+    logger: moduleLogger(logPrinter(print, settings)),
     audit: ({ message }) =>
-      once(`--signed-manifests=enforce would refuse it: ${message}`),
+      printNew(`--signed-manifests=enforce would refuse it: ${message}`),
     ...options,
   });
 }

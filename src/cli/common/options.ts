@@ -1,23 +1,22 @@
 import { InvalidArgumentError, Option } from "commander";
 
 /**
- * The option `--output`, of commands that report for people or for programs.
- * @param forms what the formats are
- * @param others beside `text` and `json`
+ * The `--output` option, which selects human-readable or machine-readable output.
+ * @param others formats in addition to `text` and `json`
  */
 export function outputOption(
-  forms: string,
+  description: string,
   others: readonly string[] = [],
 ): Option {
-  return new Option("--output <format>", forms)
+  return new Option("--output <format>", description)
     .choices(["text", "json", ...others])
     .default("text");
 }
 
-/** What `key=value` says. */
+/** A parsed `key=value` argument. */
 export type Pair = readonly [string, string];
 
-/** Reads an option that may be given again: all its values. */
+/** Collects the values of a repeatable option. */
 export function append(
   text: string,
   previous: readonly string[] = [],
@@ -26,7 +25,7 @@ export function append(
 }
 
 /**
- * Reads an option of `key=value` that may be given again.
+ * Collects the values of a repeatable `key=value` option.
  * @throws InvalidArgumentError
  */
 export function appendPair(

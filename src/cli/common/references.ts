@@ -7,8 +7,8 @@ import type { OciReference } from "../../common/ports.js";
 import { schemeOptions, type Settings } from "../../runtime/settings.js";
 
 /**
- * The reference that an argument is.
- * @param form what messages say is expected
+ * Parses an argument as an OCI reference.
+ * @param form the expected form, for error messages
  * @throws ConfigError flag-invalid
  */
 export function readReference(
@@ -23,14 +23,14 @@ export function readReference(
     );
   const parsed = createSourceParsers(scheme, form).parseReference(text);
   if (parsed.kind === "ok") return parsed.value;
-  // The parser repeats nothing of what may be a password.
+  // The parser's message never quotes text that may be a password.
   throw new ConfigError("flag-invalid", `reference: ${parsed.message}`);
 }
 
 const FULL_FORM = "registry/repository with a tag or a digest";
 
 /**
- * A reference that leads to something.
+ * Parses a reference that must have a tag or a digest.
  * @throws ConfigError flag-invalid
  */
 export function readFullReference(
@@ -45,7 +45,7 @@ export function readFullReference(
   );
 }
 
-/** The reference that an Input pins: its tag is for people. */
+/** Formats a pinned reference. The tag is kept for readability. */
 export function pinnedText(
   { location, tag }: OciReference,
   digest: string,
@@ -53,29 +53,35 @@ export function pinnedText(
   return `${location}${tag === null ? "" : `:${tag}`}@${digest}`;
 }
 
-/** Whether an argument means a file and no reference. A directory may have the name of a repository. */
-export async function isFile(subject: string): Promise<boolean> {
-  if (/^\.{0,2}\//u.test(subject)) return true;
-  return await stat(subject).then(
+/**
+ * Whether an argument is a file path rather than a reference. A directory is ignored, because it
+ * may have a repository's name.
+ */
+export async function isFile(argument: string): Promise<boolean> {
+  if (/^\.{0,2}\//u.test(argument)) return true;
+  return await stat(argument).then(
     (stats) => !stats.isDirectory(),
     () => false,
   );
 }
 
-/** The reference of an argument that is no file. Whoever misspells a file is told about files, too. */
-export function readSubject(subject: string, config: Settings): OciReference {
-  if (subject === "")
+/**
+ * Parses an argument that is not a file as a reference. The error mentions files too, in case a
+ * file name is misspelled.
+ */
+export function readSubject(argument: string, config: Settings): OciReference {
+  if (argument === "")
     throw new ConfigError(
       "flag-invalid",
       'expected the path of a file or a reference, got ""',
     );
   const scheme = schemeOptions(config);
-  const parsed = createSourceParsers(scheme).parseReference(subject);
-  if (parsed.kind === "ok" && !/[:@]/u.test(subject)) {
+  const parsed = createSourceParsers(scheme).parseReference(argument);
+  if (parsed.kind === "ok" && !/[:@]/u.test(argument)) {
     throw new ConfigError(
       "flag-invalid",
-      `${quoted(subject, 1000)} is no file here, and as a reference it has no tag and no digest`,
+      `${quoted(argument, 1000)} is neither an existing file nor a reference with a tag or digest`,
     );
   }
-  return readFullReference(subject, scheme);
+  return readFullReference(argument, scheme);
 }

@@ -2,10 +2,9 @@ import { LoaderError } from "../../loader/index.js";
 import type { OciReference } from "../../common/ports.js";
 
 /**
- * Does what needs a registry. What it fails with names the place once: the loader's messages have the
- * reference in them, and most of its reasons begin with the registry all the same, for a log in which
- * it may be any.
- * @throws what `work` throws, a LoaderError in fewer words
+ * Runs a registry operation and shortens its error to name the registry only once. A loader message
+ * contains the reference, and its reason usually repeats the registry for the server's log.
+ * @throws the error of `work`, shortened if it is a LoaderError
  */
 export async function namingPlaceOnce<T>(
   ref: OciReference,
@@ -14,34 +13,35 @@ export async function namingPlaceOnce<T>(
   try {
     return await work();
   } catch (thrown) {
-    throw thrown instanceof LoaderError ? inFewerWords(thrown, ref) : thrown;
+    throw thrown instanceof LoaderError ? shorten(thrown, ref) : thrown;
   }
 }
 
-function inFewerWords(error: LoaderError, ref: OciReference): LoaderError {
+function shorten(error: LoaderError, ref: OciReference): LoaderError {
   const { code, detail, message } = error;
   const at = message.indexOf(ref.text);
-  // What a tag led to comes in between.
+  // The digest that a tag resolved to may stand between the reference and the colon.
   const colon = message.indexOf(": ", at + ref.text.length);
   if (at === -1 || colon === -1) return error;
   const reason = message.slice(colon + 2);
   return new LoaderError(
     code,
-    `${message.slice(0, colon)}: ${withoutPlace(reason, ref)}`,
+    `${message.slice(0, colon)}: ${stripRegistryPrefix(reason, ref)}`,
     { cause: error, ...(detail !== undefined && { detail }) },
   );
 }
 
-function withoutPlace(
+function stripRegistryPrefix(
   reason: string,
   { location, registry }: OciReference,
 ): string {
-  // A URL has no default port, which a host without a dot keeps in a reference.
+  // A URL omits the default port, but a reference keeps it for a hostname without a dot.
   const host = registry.replace(/:(?:80|443)$/u, "");
-  for (const place of [location, registry, host]) {
-    if (reason.startsWith(`${place}: `)) return reason.slice(place.length + 2);
-    if (reason.startsWith(`${place} `))
-      return `the registry${reason.slice(place.length)}`;
+  for (const prefix of [location, registry, host]) {
+    if (reason.startsWith(`${prefix}: `))
+      return reason.slice(prefix.length + 2);
+    if (reason.startsWith(`${prefix} `))
+      return `the registry${reason.slice(prefix.length)}`;
   }
   return reason;
 }

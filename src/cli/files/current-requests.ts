@@ -1,4 +1,4 @@
-/** Finds what is current among the recorded requests and gaps of several pods. */
+/** Selects the current entries among the recorded requests and gaps of several pods. */
 import { printable } from "../../common/errors.js";
 import type {
   GapReason,
@@ -8,7 +8,7 @@ import type {
 /** A recorded request or a gap. */
 export interface Entry extends Omit<RecordingGap, "kind" | "reason"> {
   readonly kind: "RecordedRequest" | "UnrecordedRequest";
-  /** What reports call it. */
+  /** The entry's name in reports. */
   readonly name: string;
 }
 
@@ -38,16 +38,16 @@ export function nameOf(
   );
 }
 
-/** By name, and then the newest first. */
+/** Sorts by name, then newest first. */
 export function byNameAndAge(a: Entry, b: Entry): number {
   if (a.name !== b.name) return a.name < b.name ? -1 : 1;
   return Date.parse(b.time) - Date.parse(a.time);
 }
 
 /**
- * One entry for each step of each composite resource's newest generation, in order of name and step. It
- * is a gap only where no pod recorded that step with the same generation and module version.
- * @param groupOf within a group, only the newest generation counts
+ * Returns one entry per step of each XR's newest generation, sorted by name and step. An entry is a
+ * gap only if no pod recorded that step with the same generation and module version.
+ * @param groupOf within a group, only the newest generation is kept
  */
 export function currentOf<T extends Entry>(
   entries: readonly T[],
@@ -74,12 +74,12 @@ export function currentOf<T extends Entry>(
   );
 }
 
-/** For {@link currentOf}, where the entries are of several modules. */
+/** A grouping for {@link currentOf} when the entries belong to several modules. */
 export function byXrAndModule({ module, name }: Entry): string {
   return JSON.stringify([name, module?.location]);
 }
 
-/** Without a generation, a new module version stands for a new one. */
+/** Entries without a generation are compared by module digest instead. */
 function isSameGeneration(a: Entry, b: Entry): boolean {
   return (
     a.generation === b.generation &&

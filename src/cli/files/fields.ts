@@ -1,52 +1,54 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
+import { listed, printable } from "../../common/errors.js";
 import { isJsonObject } from "../../util/json.js";
 import { FileError } from "./error.js";
 
-/** A value of a file, or its absence, with the place that messages name. */
+/** A possibly absent value from a file, with its location for error messages. */
 export interface Field {
   readonly value: JsonValue | undefined;
   /** For example `composition.yaml, line 1: spec.pipeline[0].step`. */
   readonly where: string;
 }
 
-/** A member of an object; absent when the object is. */
+/** Returns a member of an object. The member is absent if the object is absent. */
 export function member(object: Field, name: string): Field {
   const members = optionalObject(object) ?? {};
   return {
     value: Object.hasOwn(members, name) ? members[name] : undefined,
-    where: placeIn(object.where, name),
+    where: childPath(object.where, name),
   };
 }
 
-/** The place of a member or item: the `where` of its {@link Field}. */
-export function placeIn(where: string, key: string | number): string {
+/** Appends a member name or list index to the `where` of a {@link Field}. */
+export function childPath(where: string, key: string | number): string {
   if (typeof key === "number") return `${where}[${key}]`;
-  // A file's name may have any of this but a line.
+  // A file name may contain dots and colons, so only the line number shows that a field path has
+  // begun.
   const separator = /, line \d+: /u.test(where) ? "." : ": ";
   return where + separator + key;
 }
 
-/** A member of a member, and so on. */
+/** Returns a nested member. */
 export function path(object: Field, ...names: string[]): Field {
   return names.reduce(member, object);
 }
 
-/** Nothing counts as an absent one. */
+/** Reads an object. Returns null if the field is absent or null. */
 export function optionalObject({ value, where }: Field): JsonObject | null {
   if (value === undefined || value === null) return null;
   if (!isJsonObject(value)) throw unexpected("an object", value, where);
   return value;
 }
 
-/** Nothing counts as an empty one. */
+/** Reads a list. An absent or null field is an empty list. */
 export function list({ value, where }: Field): Field[] {
   if (value === undefined || value === null) return [];
   if (!Array.isArray(value)) throw unexpected("a list", value, where);
-  return value.map((item, i) => ({ value: item, where: placeIn(where, i) }));
+  return value.map((item, i) => ({ value: item, where: childPath(where, i) }));
 }
 
-/** Text that must be there. */
+/** Reads a required, non-empty string. */
 export function text({ value, where }: Field): string {
   if (typeof value !== "string" || value === "") {
     throw unexpected("text", value, where);
@@ -54,38 +56,48 @@ export function text({ value, where }: Field): string {
   return value;
 }
 
-/** Nothing counts as empty text. */
+/** Reads a string. An absent or null field is "". */
 export function optionalText({ value, where }: Field): string {
   if (value === undefined || value === null) return "";
   if (typeof value !== "string") throw unexpected("text", value, where);
   return value;
 }
 
-/** An object of texts; nothing counts as an empty one. */
+/** Reads a map of strings. An absent or null field is an empty map. */
 export function texts(field: Field): Map<string, string> {
   const names = Object.keys(optionalObject(field) ?? {});
-  return new Map(names.map((name) => [name, text0(member(field, name))]));
+  return new Map(
+    names.map((name) => [name, possiblyEmptyText(member(field, name))]),
+  );
 }
 
-/** The object, or an empty one where there is something else. */
+/** Returns the value if it is an object, otherwise `{}`. */
 export function objectOrEmpty(value: JsonValue | undefined): JsonObject {
   return isJsonObject(value) ? value : {};
 }
 
-/** The text, or an empty one where there is something else. */
+/** Returns the value if it is a string, otherwise "". */
 export function textOrEmpty(value: JsonValue | undefined): string {
   return typeof value === "string" ? value : "";
 }
 
-/** The object but for one member. */
+/** Formats field paths for a message. */
+export function fieldList(paths: readonly string[], maxPaths?: number): string {
+  return listed(
+    paths.map((one) => printable(one, 200)),
+    maxPaths,
+  );
+}
+
+/** Copies an object without one member. */
 export function without(object: JsonObject, name: string): JsonObject {
   return Object.fromEntries(
     Object.entries(object).filter(([key]) => key !== name),
   );
 }
 
-/** Text that must be there but may be empty. */
-function text0({ value, where }: Field): string {
+/** Reads a required string that may be empty. */
+function possiblyEmptyText({ value, where }: Field): string {
   if (typeof value !== "string") throw unexpected("text", value, where);
   return value;
 }
@@ -95,7 +107,7 @@ function unexpected(
   got: JsonValue | undefined,
   where: string,
 ): FileError {
-  // YAML takes yes, n, 1.10 and the like for something else.
+  // YAML parses unquoted yes, n and 1.10 as booleans or numbers.
   const isPlain = typeof got === "boolean" || typeof got === "number";
   const advice = want === "text" && isPlain ? ": put it in quotes" : "";
   return new FileError(

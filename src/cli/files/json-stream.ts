@@ -1,6 +1,6 @@
 /**
- * The texts of JSON values that follow each other with nothing but blanks between them, as `jq -c`
- * writes them, each with the blanks before it; null when the text is none or one such value.
+ * Splits whitespace-separated JSON values, as `jq -c` writes them. Each part keeps its leading
+ * whitespace. Returns null unless the text is a stream of at least two values.
  */
 export function splitJsonStream(text: string): string[] | null {
   if (!/^\s*\{/.test(text)) return null;
@@ -10,7 +10,7 @@ export function splitJsonStream(text: string): string[] | null {
   return isStream ? values : null;
 }
 
-/** Cuts after each bracket that closes an outermost one. */
+/** Splits after each top-level closing bracket. */
 function splitByBrackets(text: string): { values: string[]; rest: string } {
   const values: string[] = [];
   let start = 0;

@@ -21,33 +21,45 @@ import { readYaml, UNRENDERED } from "./yaml.js";
 export interface KubernetesObject {
   readonly apiVersion: string;
   readonly kind: string;
-  /** Empty when it has none, as an object with only a generateName. */
+  /** Empty if unset, as in an object with only a generateName. */
   readonly name: string;
-  /** Empty when it has none. */
+  /** Empty if unset. */
   readonly namespace: string;
   readonly labels: ReadonlyMap<string, string>;
   readonly annotations: ReadonlyMap<string, string>;
   readonly object: JsonObject;
-  /** The whole object as a field, for reading on. */
+  /** The whole object as a {@link Field}, for reading further members. */
   readonly root: Field;
-  /** Whole numbers of its file that are rounded in it, by their place, as they are written. */
+  /** The exact values of the file's integers that were rounded to fit a `number`, by field path. */
   readonly rounded: ReadonlyMap<string, bigint>;
 }
 
 /**
- * The objects in a YAML file, or in the `.yaml` and `.yml` files of a directory, in order of file
- * name; directories inside it are left out. Of a List they are its items.
+ * Reads the objects in a YAML file, or in a directory's `.yaml` and `.yml` files in name order.
+ * Subdirectories are skipped, and Lists are replaced by their items.
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readObjects(
   location: string,
 ): Promise<KubernetesObject[]> {
   const files = await yamlFiles(location);
+  return (await readFiles(files)).flat();
+}
+
+/**
+ * Reads the objects of each YAML file. Files are parsed in order, so the first error is stable.
+ * @throws FileError file-unreadable, file-invalid
+ */
+export async function readFiles(
+  files: readonly string[],
+): Promise<KubernetesObject[][]> {
   const streams = await Promise.all(files.map(readFileText));
-  return streams.flatMap((stream, i) => {
+  return streams.map((stream, i) => {
     const rounded = new Map<string, bigint>();
     const documents = readYaml(
-      ...[stream, files[i] ?? location, undefined],
+      stream,
+      files[i] ?? "",
+      undefined,
       (where, written) => rounded.set(where, written),
     );
     return documents.flatMap((document) =>
@@ -57,7 +69,7 @@ export async function readObjects(
 }
 
 /**
- * The only object in a YAML file.
+ * Reads a YAML file that must contain exactly one object.
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readObject(location: string): Promise<KubernetesObject> {
@@ -65,8 +77,8 @@ export async function readObject(location: string): Promise<KubernetesObject> {
 }
 
 /**
- * The only one of the objects in a file.
- * @throws FileError file-invalid
+ * Returns the single object of a file.
+ * @throws FileError file-invalid if there is not exactly one
  */
 export function onlyOne(
   objects: readonly KubernetesObject[],
@@ -81,7 +93,7 @@ export function onlyOne(
   );
 }
 
-/** A changed copy, whose messages still refer to the file. */
+/** Returns a copy with new content. Its error messages still point to the original file. */
 export function withObject(
   original: KubernetesObject,
   object: JsonObject,
@@ -89,7 +101,7 @@ export function withObject(
   return parseManifest({ ...original.root, value: object }, original.rounded);
 }
 
-/** @param namespace empty for none */
+/** @param namespace "" removes the namespace */
 export function withNamespace(
   original: KubernetesObject,
   namespace: string,
@@ -116,7 +128,7 @@ export function controllerOf({
 
 const MAX_NAMES = 10;
 
-/** What objects are called in a message. */
+/** Lists objects by kind and name for an error message. */
 export function namesOf(objects: readonly KubernetesObject[]): string {
   const names = objects.slice(0, MAX_NAMES).map(({ kind, namespace, name }) => {
     const path = namespace === "" ? name : `${namespace}/${name}`;

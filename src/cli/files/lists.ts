@@ -1,7 +1,10 @@
 import { isJsonObject } from "../../util/json.js";
 import { type Field, list, member, objectOrEmpty } from "./fields.js";
 
-/** The objects inside `List`s, `CompositionList`s and the like, as kubectl writes them; everything else as it is. */
+/**
+ * Yields the items of a `List`, `CompositionList` or similar kubectl output. Yields any other
+ * object unchanged.
+ */
 export function* unpackLists(object: Field): Generator<Field> {
   const { apiVersion, kind, items } = objectOrEmpty(object.value);
   const isList =
@@ -10,13 +13,13 @@ export function* unpackLists(object: Field): Generator<Field> {
     yield object;
     return;
   }
-  // The items of a typed list may leave it to the list to say what they are.
+  // The items of a typed list may omit apiVersion and kind.
   const type = {
     ...(apiVersion !== undefined && { apiVersion }),
     kind: kind.slice(0, -"List".length),
   };
   for (const { value, where } of list(member(object, "items"))) {
-    // One that says it itself stays the object that was read.
+    // An item that has both is not copied, because line numbers are looked up by object identity.
     const isBare =
       isJsonObject(value) &&
       !["apiVersion", "kind"].every((name) => name in value);

@@ -1,8 +1,8 @@
 import { FileError } from "./error.js";
 
 /**
- * Reads a file that a flag names; what is wrong with it begins with the flag.
- * @throws what `read` throws
+ * Runs `read` and prefixes any FileError with the flag that names the file.
+ * @throws the error of `read`
  */
 export async function namingFlag<T>(
   flag: string,

@@ -9,22 +9,24 @@ import {
 } from "../../util/atomic-file.js";
 import { FileError } from "./error.js";
 
-/** A file that is to be written. */
+/** A file that a command will write. */
 export interface OutputFile {
   readonly path: string;
   /** The flag that names it, for messages. */
   readonly flag: string;
-  /** Whether it may take the place of another. */
+  /** Whether an existing file may be overwritten. */
   readonly replaces: boolean;
-  /** What else could be done where it may not, such as `--force replaces it`. */
+  /**
+   * The hint to print if the file exists and may not be overwritten, such as `--force replaces it`.
+   */
   readonly advice: string;
 }
 
-/** What a file is to hold. */
+/** The content to write to a file. */
 export interface OutputContent {
   readonly file: OutputFile;
   readonly chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
-  /** Its permissions; by default those of any new file. */
+  /** File permissions. Defaults to those of any new file. */
   readonly mode?: number;
 }
 
@@ -33,8 +35,8 @@ const MAX_SHOWN_CHARS = 1_000;
 const DEFAULT_MODE = 0o666;
 
 /**
- * Looks whether a file could be written, and leaves nothing: its directory is there and can be written
- * to, and nothing is in its place that it may not replace.
+ * Checks that a file can be written, without leaving anything on disk: its directory must exist and
+ * be writable, and an existing file must be replaceable.
  * @throws FileError file-unreadable, file-invalid
  */
 export async function requireWritable(file: OutputFile): Promise<void> {
@@ -45,44 +47,44 @@ export async function requireWritable(file: OutputFile): Promise<void> {
       `${file.flag}: expected the path of a file, got ${quoted(path, MAX_SHOWN_CHARS)}`,
     );
   await requireDirectory(file);
-  const there = await lookAt(file);
-  if (there === null) return;
-  // A device would be replaced, too.
-  if (!there.isFile() && !there.isSymbolicLink())
+  const existing = await lstatOrNull(file);
+  if (existing === null) return;
+  // The rename would also replace a device file.
+  if (!existing.isFile() && !existing.isSymbolicLink())
     throw new FileError(
       "file-invalid",
-      `${nameOf(file)}: expected a file or nothing in that place, got ${there.isDirectory() ? "a directory" : "something else"}`,
+      `${nameOf(file)}: expected a regular file or an unused path, got ${existing.isDirectory() ? "a directory" : "a special file"}`,
     );
-  if (!file.replaces) throw isThere(file);
+  if (!file.replaces) throw alreadyExistsError(file);
 }
 
 /**
- * Whether writing to one would replace the other. What the last name of a path is a link to does not
- * matter: the link itself would be replaced.
+ * Whether writing one path would overwrite the other. A symlink in the last path component is not
+ * followed, because a write replaces the link itself.
  */
 export async function isSameOutputFile(a: string, b: string): Promise<boolean> {
-  return (await placeOf(a)) === (await placeOf(b));
+  return (await canonicalPath(a)) === (await canonicalPath(b));
 }
 
 /**
- * Writes files, each whole or not at all: all of them are complete beside their places before the
- * first one gets its name. So only what somebody else does in between can keep a later one out.
- * @param onWritten is told of each that has its name
- * @param beforeNaming the last look: when it throws, everything stays as it was
- * @throws FileError file-unreadable, file-invalid when one is there and may not be replaced; what the
- * chunks throw
+ * Writes each file atomically. All files are staged in their target directories before the first
+ * rename, so only a concurrent change can make a later rename fail.
+ * @param onWritten called after each rename
+ * @param beforeRename a final check; if it throws, no file is changed
+ * @throws FileError file-unreadable, file-invalid if a file exists and may not be replaced; any
+ * error from the chunks
  */
 export async function writeOutputFiles(
   contents: readonly OutputContent[],
   onWritten: (path: string, sizeBytes: number) => void,
-  beforeNaming: () => Promise<void> = () => Promise.resolve(),
+  beforeRename: () => Promise<void> = () => Promise.resolve(),
 ): Promise<void> {
   const staged: StagedFile[] = [];
   try {
     for (const content of contents) staged.push(await stage(content));
-    await beforeNaming();
+    await beforeRename();
     for (const each of staged) {
-      await giveName(each);
+      await publish(each);
       onWritten(each.file.path, each.sizeBytes);
     }
   } finally {
@@ -90,21 +92,21 @@ export async function writeOutputFiles(
   }
 }
 
-/** A file that is complete but for its name. */
+/** A fully written temporary file that has not been renamed yet. */
 interface StagedFile {
   readonly file: OutputFile;
   readonly temporary: TemporaryFile;
   readonly sizeBytes: number;
 }
 
-/** Leaves nothing when it fails. */
+/** Removes the temporary file on failure. */
 async function stage({
   chunks,
   file,
   mode,
 }: OutputContent): Promise<StagedFile> {
   const fail = (thrown: unknown): never => {
-    throw unwritable(file, thrown);
+    throw unwritableError(file, thrown);
   };
   const temporary = await createTemporaryFile(dirname(file.path), {
     mode: DEFAULT_MODE,
@@ -125,11 +127,11 @@ async function stage({
   return { file, temporary, sizeBytes };
 }
 
-async function giveName({ file, temporary }: StagedFile): Promise<void> {
+async function publish({ file, temporary }: StagedFile): Promise<void> {
   await temporary.publish(file.path).catch((thrown: unknown) => {
     throw errnoOf(thrown) === "EEXIST"
-      ? isThere(file)
-      : unwritable(file, thrown);
+      ? alreadyExistsError(file)
+      : unwritableError(file, thrown);
   });
 }
 
@@ -144,31 +146,31 @@ async function requireDirectory(file: OutputFile): Promise<void> {
     );
   try {
     const found = await stat(dir);
-    if (!found.isDirectory()) throw refuse(`${shown} is none`);
-    // Only trying tells: a mount may be read-only, a quota used up.
+    if (!found.isDirectory()) throw refuse(`${shown} is not a directory`);
+    // Only a real write detects a read-only mount or an exhausted quota.
     await (await createTemporaryFile(dir)).discard();
   } catch (thrown) {
     if (thrown instanceof FileError) throw thrown;
     const code = errnoOf(thrown);
     throw code === "ENOENT" || code === "ENOTDIR"
-      ? refuse(`there is no ${shown}`, thrown)
+      ? refuse(`${shown} does not exist`, thrown)
       : refuse(`${shown} cannot be written to (${code})`, thrown);
   }
 }
 
-/** What has the place of a file, a link as it is; null = nothing. */
-async function lookAt(file: OutputFile): Promise<Stats | null> {
+/** Returns the `lstat` of the target, or null if it does not exist. */
+async function lstatOrNull(file: OutputFile): Promise<Stats | null> {
   try {
     return await lstat(file.path);
   } catch (thrown) {
     if (errnoOf(thrown) === "ENOENT") return null;
-    throw unwritable(file, thrown);
+    throw unwritableError(file, thrown);
   }
 }
 
-async function placeOf(file: string): Promise<string> {
+async function canonicalPath(file: string): Promise<string> {
   const path = resolve(file);
-  // Where no directory is nothing can be written either.
+  // If the directory does not exist, the write fails later anyway.
   const dir = await realpath(dirname(path)).catch(() => dirname(path));
   return join(dir, basename(path));
 }
@@ -177,14 +179,17 @@ function nameOf({ flag, path }: OutputFile): string {
   return `${flag} ${quoted(path, MAX_SHOWN_CHARS)}`;
 }
 
-function isThere({ advice, path }: OutputFile): FileError {
+function alreadyExistsError({ advice, path }: OutputFile): FileError {
   return new FileError(
     "file-invalid",
-    `${quoted(path, MAX_SHOWN_CHARS)} is there already: ${advice}`,
+    `${quoted(path, MAX_SHOWN_CHARS)} already exists: ${advice}`,
   );
 }
 
-function unwritable({ flag, path }: OutputFile, thrown: unknown): FileError {
+function unwritableError(
+  { flag, path }: OutputFile,
+  thrown: unknown,
+): FileError {
   return new FileError(
     "file-unreadable",
     `${flag}: cannot write ${quoted(path, MAX_SHOWN_CHARS)}: ${escaped(errorText(thrown), 1000)}`,

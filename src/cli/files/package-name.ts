@@ -1,4 +1,4 @@
-/** A package's reference without tag and digest: what all its versions are called. */
+/** Strips the tag and digest from a package reference. */
 export function packageName(reference: string): string {
   return reference.replace(/(?::[^/:@]*)?(?:@.*)?$/u, "");
 }

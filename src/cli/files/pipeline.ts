@@ -1,6 +1,6 @@
 import { type Field, path } from "./fields.js";
 
-/** What holds the steps that a cluster runs. */
+/** The part of a Composition or Operation that contains its steps. */
 export interface Pipeline {
   /** Has `mode` and `pipeline`. */
   readonly spec: Field;
@@ -14,7 +14,7 @@ const OPERATION_TEMPLATE = {
   isOperation: true,
 };
 
-/** Where the kinds that have steps have them. */
+/** The path of the pipeline spec in each kind that has one. */
 const KINDS: ReadonlyMap<
   string,
   { readonly spec: readonly string[]; readonly isOperation: boolean }
@@ -30,8 +30,8 @@ const KINDS: ReadonlyMap<
 ]);
 
 /**
- * The steps of an object; null when it is of none of the kinds that have some.
- * @throws FileError file-invalid when something on the way there is no object
+ * Finds an object's pipeline. Returns null if its kind has none.
+ * @throws FileError file-invalid if a parent field of the pipeline is not an object
  */
 export function findPipeline(
   object: Field,

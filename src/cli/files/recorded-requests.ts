@@ -8,7 +8,6 @@ import {
   errorText,
   escaped,
   listed,
-  printable,
   quoted,
 } from "../../common/errors.js";
 import {
@@ -26,12 +25,12 @@ import {
 } from "../../function/recording/index.js";
 import { isJsonObject } from "../../util/json.js";
 import { FileError } from "./error.js";
-import { objectOrEmpty } from "./fields.js";
+import { fieldList, objectOrEmpty } from "./fields.js";
 import { byNameAndAge, type Gap, gapText, nameOf } from "./current-requests.js";
 import { packageName } from "./package-name.js";
 import { readRecordingBytes, recordingFilesBelow } from "./text.js";
 
-/** What stands at one place: a recorded request, or why it is none. */
+/** One entry of a recording file: a recorded request, a gap or a parse error. */
 export interface FoundRecording {
   readonly file: string;
   /** For example `recorded.jsonl, line 12`. */
@@ -40,16 +39,17 @@ export interface FoundRecording {
 }
 
 /**
- * The recorded requests in a file, as the server writes one or as `module recorded` prints many, or in the
- * `.json` and `.jsonl` files of a directory, at any depth and in order of path. Each is read when it is
- * asked for: together they may have hundreds of megabytes. A directory may have none.
+ * Yields the recorded requests in a file written by the server or by `module recorded`. For a
+ * directory, reads its `.json` and `.jsonl` files recursively in path order; it may have none.
+ * Files are read lazily, because they may total hundreds of megabytes.
  * @throws FileError file-unreadable, file-invalid
  */
 export async function* readRecordedRequests(
   location: string,
 ): AsyncGenerator<FoundRecording> {
   const read = new Set<string>();
-  // A running server replaces files meanwhile, and closes gaps by writing new ones.
+  // List the directory repeatedly: a running server replaces files, and fills gaps by writing new
+  // ones.
   for (let pass = 0; pass < MAX_PASSES; pass += 1) {
     const files = await recordingFilesBelow(location);
     for (const file of files.filter((one) => !read.has(one))) {
@@ -81,7 +81,7 @@ async function* readFile(file: string): AsyncGenerator<FoundRecording> {
     yield { file, where: `${name}, line ${line}`, recorded: parse(text) };
 }
 
-/** Whether the file was deleted after the listing. A dangling link was not. */
+/** Whether the file was deleted after the directory was listed. False for a dangling symlink. */
 async function isGone(file: string, thrown: unknown): Promise<boolean> {
   const cause = thrown instanceof FileError ? thrown.cause : thrown;
   const stats = await lstat(file).catch(() => null);
@@ -91,17 +91,17 @@ async function isGone(file: string, thrown: unknown): Promise<boolean> {
 /** A recorded request, and where it was found. */
 export interface Recording
   extends RecordedRequest, Omit<FoundRecording, "recorded"> {
-  /** What reports call it: its composite resource. */
+  /** The request's name in reports, which is that of its XR. */
   readonly name: string;
 }
 
-/** What the recordings of several pods have. */
+/** The merged recordings of several pods. */
 export interface Recordings {
-  /** At least one, in order of name and then the newest first. */
+  /** Never empty. Sorted by name, then newest first. */
   readonly requests: readonly Recording[];
-  /** In the same order. Another pod may have recorded the request: see `currentOf`. */
+  /** Sorted like `requests`. Another pod may have recorded the missing request: see `currentOf`. */
   readonly gaps: readonly Gap[];
-  /** What stands among them and is none. */
+  /** Entries that could not be parsed. */
   readonly unreadable: readonly {
     readonly where: string;
     readonly reason: string;
@@ -109,9 +109,8 @@ export interface Recordings {
 }
 
 /**
- * Reads files and directories, and keeps the newest request of each composite resource for each step and
- * version of each module.
- * @throws FileError file-unreadable, file-invalid also when there is none
+ * Reads files and directories, and keeps the newest request per XR, step and module version.
+ * @throws FileError file-unreadable, file-invalid (also if no request is found)
  */
 export async function readRecordings(
   locations: readonly string[],
@@ -120,9 +119,11 @@ export async function readRecordings(
   const gaps: Gap[] = [];
   const unreadable: { where: string; reason: string }[] = [];
   for (const location of locations)
-    for await (const { recorded, ...place } of readRecordedRequests(location)) {
+    for await (const { recorded, ...source } of readRecordedRequests(
+      location,
+    )) {
       if (recorded.kind === "error") {
-        unreadable.push({ where: place.where, reason: recorded.message });
+        unreadable.push({ where: source.where, reason: recorded.message });
         continue;
       }
       const name = nameOf(recorded.value);
@@ -131,7 +132,7 @@ export async function readRecordings(
         continue;
       }
       const { module, step } = recorded.value;
-      const found = { ...recorded.value, ...place, name };
+      const found = { ...recorded.value, ...source, name };
       const key = JSON.stringify([name, module.location, module.digest, step]);
       if (byNameAndAge(found, newest.get(key) ?? found) <= 0)
         newest.set(key, found);
@@ -143,7 +144,7 @@ export async function readRecordings(
   const [gap] = gaps;
   const expected = gap
     ? gapText(gap)
-    : "expected what `module recorded` prints of a server's --record-dir";
+    : "expected the output of `module recorded` for a server's --record-dir";
   throw new FileError(
     "file-invalid",
     first === undefined
@@ -153,8 +154,8 @@ export async function readRecordings(
 }
 
 /**
- * Those that ran the module of `--module`.
- * @throws FileError file-invalid when there are none
+ * Filters requests by `--module`.
+ * @throws FileError file-invalid if none matches
  */
 export function ofModule(
   requests: readonly Recording[],
@@ -169,8 +170,8 @@ export function ofModule(
 }
 
 /**
- * Those of `--step`; all without it.
- * @throws FileError file-invalid when there are none
+ * Filters entries by `--step`, if it is set.
+ * @throws FileError file-invalid if none matches
  */
 export function ofStep<T extends Pick<RecordingGap, "step">>(
   all: readonly T[],
@@ -185,7 +186,7 @@ export function ofStep<T extends Pick<RecordingGap, "step">>(
   );
 }
 
-/** The refusal of a `--module` that is none of those that were recorded. */
+/** The error for a `--module` that matches no recorded request. */
 export function noSuchModule(
   location: string,
   recorded: readonly string[],
@@ -197,9 +198,9 @@ export function noSuchModule(
 }
 
 /**
- * Those of the composite resources that `--only` names, in any letter case, as kubectl takes kinds; all
- * where it names none.
- * @throws FileError file-invalid when one of them is not there
+ * Filters entries by the XRs in `--only`, if it is set. Matching is case-insensitive, as kubectl's
+ * is for kinds.
+ * @throws FileError file-invalid if a name matches no entry
  */
 export function onlyOf<T extends { readonly name: string }>(
   all: readonly T[],
@@ -218,24 +219,27 @@ export function onlyOf<T extends { readonly name: string }>(
   );
 }
 
-/** Those of the paths that were left out that say how a step is set up: a secret's value stood there, too. */
-export function leftOutOfSettings(leftOut: readonly string[]): string[] {
-  return leftOut.filter(
+/**
+ * Returns the redacted paths in the Input or the XR's spec. They were redacted because they
+ * contained a secret's value.
+ */
+export function leftOutOfSettings(redacted: readonly string[]): string[] {
+  return redacted.filter(
     (path) =>
       /^(?:input|observed\.composite\.resource\.spec)\b/u.test(path) &&
       !path.includes(LAST_APPLIED),
   );
 }
 
-/** Paths that were left out, for a message. */
+/** Formats redacted paths for a message. */
 export function pathsText(paths: readonly string[]): string {
-  return listed(
-    paths.map((path) => printable(path, 200)),
-    5,
-  );
+  return fieldList(paths, 5);
 }
 
-/** Whether it ran the module of a location, which may have a tag or a digest. An unknown module may be any. */
+/**
+ * Whether an entry ran the module at `location`, ignoring any tag or digest. An entry with an
+ * unknown module always matches.
+ */
 export function isOfModule(
   { module }: Pick<RecordingGap, "module">,
   location: string,
@@ -247,8 +251,8 @@ export function isOfModule(
 }
 
 /**
- * The message that a request in protojson stands for; fields that only newer ones have are ignored. A
- * recorded Input has its config twice where `configFrom` names it: here it is where the module finds it.
+ * Parses a protojson request, ignoring unknown fields. A recorded Input has both `configFrom` and
+ * the resolved `config`; only `config`, which the module reads, is kept.
  * @throws FileError file-invalid
  */
 export function requestOf(
@@ -273,7 +277,7 @@ export function requestOf(
   }
 }
 
-/** The JSON values in a file: each begins with a line that begins with its bracket. */
+/** Splits a file into JSON values. Each value starts with `{` at the beginning of a line. */
 function* valuesIn(
   bytes: Buffer,
 ): Generator<{ readonly line: number; readonly text: string }> {

@@ -1,19 +1,18 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { isJsonObject } from "../../util/json.js";
-import { type Field, placeIn } from "./fields.js";
+import { type Field, childPath } from "./fields.js";
 import type { KubernetesObject } from "./kubernetes-object.js";
 
 /**
- * The object with each whole number as its file has it, for whoever writes it: where a `number` would round, there is
- * a bigint.
- * @param onRounded is told of each of these, and what the object has instead
+ * Returns the object with its rounded integers restored as exact bigints, for output.
+ * @param onRounded called with the field path and exact value of each restored integer
  */
-export function asWritten(
+export function withExactIntegers(
   { object, root, rounded }: KubernetesObject,
   onRounded: (where: string, written: bigint) => void = () => undefined,
 ): JsonObject {
-  // Nearly no file has one.
+  // Fast path: almost no file has such an integer.
   if (rounded.size === 0) return object;
   const restore = ({ value, where }: Field): unknown => {
     const written = rounded.get(where);
@@ -22,7 +21,7 @@ export function asWritten(
       return written;
     }
     const inner = (key: string | number, item: JsonValue) =>
-      restore({ value: item, where: placeIn(where, key) });
+      restore({ value: item, where: childPath(where, key) });
     if (Array.isArray(value)) return value.map((item, i) => inner(i, item));
     if (!isJsonObject(value)) return value;
     return Object.fromEntries(

@@ -1,12 +1,11 @@
-/** What a scalar of YAML stands for; a number may be infinite or none at all. */
+/** The value of a YAML scalar. A number may be infinite or NaN. */
 export type ScalarValue = boolean | number | string | null;
 
 /**
- * The value of unquoted text, as the YAML library of Kubernetes reads it: YAML 1.1 where that has
- * booleans and octal numbers, but no sexagesimal numbers, and dates are text.
+ * Parses an unquoted scalar as the Kubernetes YAML library does: YAML 1.1 booleans and octal
+ * numbers, no sexagesimal numbers, and dates stay strings.
  *
- * Whole numbers beyond 2^53 are rounded, as they are on their way through a
- * `google.protobuf.Struct`.
+ * Integers beyond 2^53 are rounded, as they are in a `google.protobuf.Struct`.
  */
 export function readPlainScalar(text: string): ScalarValue {
   const constant = CONSTANTS.get(text);
@@ -18,7 +17,7 @@ export function readPlainScalar(text: string): ScalarValue {
   return readDecimal(digits) ?? text;
 }
 
-/** The whole number that is written there, where {@link readPlainScalar} rounds it. */
+/** Returns the exact integer if {@link readPlainScalar} rounds it, otherwise null. */
 export function roundedInteger(text: string): bigint | null {
   const digits = text.replaceAll("_", "");
   const integer =
@@ -47,16 +46,19 @@ const CONSTANTS: ReadonlyMap<string, ScalarValue> = new Map([
 ]);
 
 const NUMBER_START = /^[-+.0-9]/;
-/** Elsewhere an underscore counts for nothing, wherever it is. */
+/**
+ * Underscores are ignored in numbers, except in one that starts with a dot, where they must be
+ * between digits.
+ */
 const STRAY_UNDERSCORE = /^\.(?:.*[^0-9])?_|^\..*_(?:[^0-9]|$)/;
-/** No more digits than 64 bits have. */
+/** Matches at most as many digits as a 64-bit integer has. */
 const INTEGER =
   /^(?<sign>[-+]?)(?:0x0*(?<hex>[0-9a-f]{1,16})|0b0*(?<binary>[01]{1,64})|0o?0*(?<octal>[0-7]{1,22})|(?<decimal>0|[1-9][0-9]{0,19}))$/i;
 const DECIMAL = /^[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:e[-+]?[0-9]+)?$/i;
 const MAX_UNSIGNED = 2n ** 64n - 1n;
 const MIN_SIGNED = -(2n ** 63n);
 
-/** A whole number in one of Go's notations, of 64 bits at most. */
+/** Parses an integer of at most 64 bits in any Go notation. */
 function readInteger(text: string): bigint | null {
   const parts = INTEGER.exec(text)?.groups;
   if (parts === undefined) return null;
@@ -75,7 +77,10 @@ function readInteger(text: string): bigint | null {
   return value >= MIN_SIGNED && value <= max ? value : null;
 }
 
-/** What is no integer to Go may still be a number in decimal: `08`, or one that is too large. */
+/**
+ * Parses a decimal number that Go does not accept as an integer, such as `08` or one that is too
+ * large.
+ */
 function readDecimal(text: string): number | null {
   if (!DECIMAL.test(text)) return null;
   const value = Number(text);

@@ -3,36 +3,36 @@ import type { JsonValue } from "@bufbuild/protobuf";
 import { guestfnHint } from "../../admission/index.js";
 import { escaped, quoted } from "../../common/errors.js";
 
-/** What an object says it is; texts are empty where it says nothing. */
+/** An object's apiVersion and kind. Each is "" if unset. */
 interface ObjectType {
   readonly apiVersion: string;
   readonly kind: string;
 }
 
-/** Counts what was left alone, so that nobody takes it for judged. */
-export interface PassedOver {
+/** Counts skipped documents and steps, so that the report cannot suggest that they were checked. */
+export interface SkipCounter {
   document(type: ObjectType): void;
-  /** A Composition, or what else has steps, of this mode. */
+  /** Counts a Composition or Operation whose mode is not Pipeline. */
   mode(kind: string, mode: JsonValue): void;
   withoutSteps(kind: string): void;
-  /** A step, told by what its input says it is. */
+  /** Counts a step by the type of its input. */
   stepWithInput(type: ObjectType): void;
-  /** A step, told by its function; "" when it names none. */
+  /** Counts a step by its function name, which is "" if unset. */
   stepThatCalls(functionName: string): void;
-  /** Whether there was any step. */
+  /** Whether any step was skipped. */
   hasSteps(): boolean;
-  /** What and how many, on one line and escaped; "" = nothing. */
+  /** An escaped one-line summary of the counts, or "" if nothing was skipped. */
   text(): string;
 }
 
-/** A line is read by people. */
+/** Keeps the summary readable. */
 const MAX_SHOWN = 10;
 
-export function createPassedOver(): PassedOver {
+export function createSkipCounter(): SkipCounter {
   const documents = new Map<string, number>();
   const steps = new Map<string, number>();
-  const countIn = (counts: Map<string, number>) => (what: string) => {
-    counts.set(what, (counts.get(what) ?? 0) + 1);
+  const countIn = (counts: Map<string, number>) => (label: string) => {
+    counts.set(label, (counts.get(label) ?? 0) + 1);
   };
   const count = countIn(documents);
   const countStep = countIn(steps);
@@ -73,11 +73,11 @@ export function createPassedOver(): PassedOver {
     },
     hasSteps: () => steps.size > 0,
     text() {
-      // A misspelt step is looked for among the steps.
+      // List steps first, so that a step with a misspelled input type is not cut off.
       const counts = [...steps, ...documents];
       const shown = counts.slice(0, MAX_SHOWN);
       const others = counts.length - shown.length;
-      const items = shown.map(([what, times]) => `${what}: ${times}`);
+      const items = shown.map(([label, times]) => `${label}: ${times}`);
       if (others > 0) items.push(`and ${others} other kinds`);
       return items.join(", ") + (hint === null ? "" : `; ${hint}`);
     },

@@ -14,39 +14,42 @@ import { packageName } from "./package-name.js";
 import { findPipeline, type Pipeline } from "./pipeline.js";
 import type { Recording } from "./recorded-requests.js";
 import type { YamlDocument } from "./yaml.js";
-import type { PassedOver } from "./skipped.js";
+import type { SkipCounter } from "./skipped.js";
 
-/** An Input to judge, and where it was found. */
-export interface Subject {
-  /** As the command line names it. */
+/** An Input to check, and where it was found. */
+export interface FoundInput {
+  /** The path as given on the command line. */
   readonly file: string;
-  /** From 0; empty documents do not count. */
+  /** Zero-based index among the file's non-empty documents. */
   readonly document: number;
-  /** The pipeline step that it is the Input of; null for an Input that is a document of its own. */
+  /** The pipeline step that has this Input, or null for a standalone Input. */
   readonly step: PipelineStep | null;
   /** `metadata.name` of the Input, "" when it has none. */
   readonly name: string;
-  /** null = the step has none. */
+  /** Null if the step has no input. */
   readonly input: JsonObject | null;
-  /** The Input as it was read from the file, or the step that has none. */
+  /** The parsed object used to look up line numbers: the Input, or the step if it has no input. */
   readonly written: JsonObject;
-  /** The request that it is judged with, of `--requests`. */
+  /** The request from `--requests` to check the Input with. */
   readonly recorded?: Recording;
 }
 
-/** One step of a Composition, or of what else has steps. */
+/** One step of a Composition or Operation. */
 export interface PipelineStep {
-  /** Of the object that has the step, as `Composition`. */
+  /** The kind of the object that has the step, such as `Composition`. */
   readonly kind: string;
-  /** The name of that object; "" when it has none. */
+  /** The name of the object that has the step, or "" if unset. */
   readonly composition: string;
-  /** What the Composition is for; texts may be empty. null = an Operation's step, which has no composite resource. */
+  /**
+   * The Composition's `compositeTypeRef`; its strings may be empty. Null for an Operation, which
+   * has no XR.
+   */
   readonly compositeType: CompositeType | null;
-  /** "" when it has none. */
+  /** "" if unset. */
   readonly name: string;
-  /** From 0. */
+  /** Zero-based. */
   readonly index: number;
-  /** Names of the credentials that the step hands to its function. */
+  /** Names of the credentials that the step passes to its function. */
   readonly credentials: ReadonlySet<string>;
 }
 
@@ -56,52 +59,60 @@ export interface CompositeType {
   readonly kind: string;
 }
 
-/** A document, or an item of a List, that has steps or is an Input of this function's group. */
-export interface Holder {
-  readonly place: Pick<Subject, "file" | "document">;
+/**
+ * A document or List item that has a pipeline or is a standalone Input of this function's API
+ * group.
+ */
+export interface InputContainer {
+  readonly location: Pick<FoundInput, "file" | "document">;
   readonly object: Field;
-  /** Its steps; null for an Input. */
+  /** Null for a standalone Input. */
   readonly pipeline: Pipeline | null;
 }
 
-/** Which steps are judged; Inputs that are documents always are. */
-export interface StepChoice {
-  /** Those that call one of these functions, whatever their Input is. */
+/** Selects the steps to check. Standalone Inputs are always checked. */
+export interface StepSelector {
+  /** Selects the steps that call one of these functions, regardless of their input. */
   readonly functionNames: ReadonlySet<string>;
-  /** And those whose Input is of this function's group, whatever they call. */
+  /**
+   * Also selects the steps whose input is in this function's API group, regardless of their
+   * function.
+   */
   readonly byInput: boolean;
 }
 
 /**
- * Finds what may have to be judged in the documents of a file, also inside Lists.
- * @param passedOver is told of everything else
+ * Finds the pipelines and standalone Inputs in a file's documents, including inside Lists.
+ * @param skipped counts all other documents
  */
-export function findHolders(
+export function findContainers(
   file: string,
   documents: readonly YamlDocument[],
-  passedOver: PassedOver,
-): Holder[] {
+  skipped: SkipCounter,
+): InputContainer[] {
   return documents.flatMap((root, document) =>
-    [...unpackLists(root)].flatMap((object): Holder[] => {
+    [...unpackLists(root)].flatMap((object): InputContainer[] => {
       const type = typeOf(object);
       const pipeline = findPipeline(object, type);
       if (pipeline !== null || isOurs(object.value))
-        return [{ place: { file, document }, object, pipeline }];
-      passedOver.document(type);
+        return [{ location: { file, document }, object, pipeline }];
+      skipped.document(type);
       return [];
     }),
   );
 }
 
 /**
- * The steps that are judged when nobody names a function: those with an Input of this function's group,
- * and all that call the same function as one of these, for their Input can only be misspelt or forgotten.
+ * The default selection: steps with an Input in this function's API group, and all other steps that
+ * call the same function, whose Input must be misspelled or missing.
  */
-export function chooseByInput(holders: readonly Holder[]): StepChoice {
+export function selectByInput(
+  containers: readonly InputContainer[],
+): StepSelector {
   const functionNames = new Set<string>();
-  for (const { pipeline } of holders) {
+  for (const { pipeline } of containers) {
     const { pipeline: steps } = objectOrEmpty(pipeline?.spec.value);
-    // What is no list is refused when its steps are read.
+    // A pipeline that is not a list is refused later, when its steps are read.
     for (const step of Array.isArray(steps) ? steps : []) {
       const name = functionOf(step);
       if (name !== "" && isOurs(objectOrEmpty(step)["input"]))
@@ -112,34 +123,34 @@ export function chooseByInput(holders: readonly Holder[]): StepChoice {
 }
 
 /**
- * What there is to judge in one of the holders.
- * @param passedOver is told of the steps that are left alone
- * @throws FileError file-invalid for a pipeline that is none
+ * Returns the Inputs to check in a container.
+ * @param skipped counts the steps that are not selected
+ * @throws FileError file-invalid if the pipeline is malformed
  */
-export function findSubjects(
-  holder: Holder,
-  choice: StepChoice,
-  passedOver: PassedOver,
-): Subject[] {
-  const { place, object, pipeline } = holder;
-  if (pipeline !== null) return stepsOf(holder, pipeline, choice, passedOver);
+export function findInputs(
+  container: InputContainer,
+  selector: StepSelector,
+  skipped: SkipCounter,
+): FoundInput[] {
+  const { location, object, pipeline } = container;
+  if (pipeline !== null) return stepsOf(container, pipeline, selector, skipped);
   const input = objectOrEmpty(object.value);
   const name = nameOf(object);
-  return [{ ...place, step: null, name, input, written: input }];
+  return [{ ...location, step: null, name, input, written: input }];
 }
 
 const INPUT_GROUP = "wasm.fn.crossplane.io";
 
 function stepsOf(
-  { place, object }: Holder,
+  { location, object }: InputContainer,
   { spec, isOperation }: Pipeline,
-  choice: StepChoice,
-  passedOver: PassedOver,
-): Subject[] {
+  selector: StepSelector,
+  skipped: SkipCounter,
+): FoundInput[] {
   const { kind } = typeOf(object);
   const mode = member(spec, "mode").value ?? "Pipeline";
   if (mode !== "Pipeline") {
-    passedOver.mode(kind, mode);
+    skipped.mode(kind, mode);
     return [];
   }
   const shared = {
@@ -148,22 +159,22 @@ function stepsOf(
     compositeType: isOperation ? null : compositeTypeOf(spec),
   };
   const steps = list(member(spec, "pipeline"));
-  if (steps.length === 0) passedOver.withoutSteps(kind);
-  return steps.flatMap((step, index): Subject[] => {
+  if (steps.length === 0) skipped.withoutSteps(kind);
+  return steps.flatMap((step, index): FoundInput[] => {
     const input = member(step, "input");
     const functionName = functionOf(step.value);
-    const isMeant =
-      choice.functionNames.has(functionName) ||
-      (choice.byInput && isOurs(input.value));
-    if (!isMeant) {
-      if (choice.byInput) passedOver.stepWithInput(typeOf(input));
-      else passedOver.stepThatCalls(functionName);
+    const isSelected =
+      selector.functionNames.has(functionName) ||
+      (selector.byInput && isOurs(input.value));
+    if (!isSelected) {
+      if (selector.byInput) skipped.stepWithInput(typeOf(input));
+      else skipped.stepThatCalls(functionName);
       return [];
     }
     const ownInput = optionalObject(input);
     return [
       {
-        ...place,
+        ...location,
         name: "",
         input: ownInput,
         written: ownInput ?? objectOrEmpty(step.value),
@@ -185,14 +196,17 @@ function compositeTypeOf(spec: Field): CompositeType {
   };
 }
 
-/** The function that a step calls, by its name or that of its package; "" when it names none. */
+/** Returns the name or package of the function that a step calls, or "" if unset. */
 function functionOf(step: JsonValue | undefined): string {
   const { functionRef, function: reference } = objectOrEmpty(step);
   const name = textOrEmpty(objectOrEmpty(functionRef)["name"]);
   return name === "" ? packageName(textOrEmpty(reference)) : name;
 }
 
-/** Of whatever version and kind: a wrong one is a mistake to point out, not somebody else's. */
+/**
+ * Whether an input is in this function's API group. Version and kind are ignored, so that a wrong
+ * one is reported instead of skipped.
+ */
 export function isOurs(input: JsonValue | undefined): boolean {
   const { apiVersion } = objectOrEmpty(input);
   return textOrEmpty(apiVersion).split("/")[0] === INPUT_GROUP;
@@ -207,7 +221,7 @@ function credentialsOf(step: Field): Set<string> {
   );
 }
 
-/** What an object says it is; texts are empty where it says nothing of use. */
+/** Returns an object's apiVersion and kind. Each is "" unless it is a string. */
 function typeOf({ value }: Field): CompositeType {
   const { apiVersion, kind } = objectOrEmpty(value);
   return { apiVersion: textOrEmpty(apiVersion), kind: textOrEmpty(kind) };

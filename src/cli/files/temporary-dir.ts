@@ -2,7 +2,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-/** Does work with a directory of its own, which is gone afterwards. */
+/** Runs `work` with a new temporary directory, then removes the directory. */
 export async function withTemporaryDir<T>(
   work: (dir: string) => Promise<T>,
 ): Promise<T> {

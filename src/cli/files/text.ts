@@ -6,15 +6,15 @@ import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
 import { asUtf8, whyNotUtf8 } from "../../util/utf8.js";
 import { FileError } from "./error.js";
 
-/** Bytes a file may have: ten times what a cluster stores of one object. */
+/** Maximum size of an input file: ten times the size limit of a Kubernetes object. */
 export const maxFileBytes = 16 * 1024 * 1024;
-/** The same for what `module recorded` printed; a server keeps a tenth of it. */
+/** Maximum size of a `module recorded` output file: ten times what a server keeps. */
 const maxRecordingBytes = 1024 * 1024 * 1024;
 
 /**
- * The files that a location stands for: itself, or the `.yaml` and `.yml` files of a directory in
- * order of name, directories inside it left out.
- * @throws FileError file-unreadable, file-invalid when a directory has none
+ * Returns the path itself, or a directory's `.yaml` and `.yml` files in name order. Subdirectories
+ * are skipped.
+ * @throws FileError file-unreadable, file-invalid if a directory has no such file
  */
 export async function yamlFiles(location: string): Promise<string[]> {
   return await filesAt(location, YAML, false);
@@ -25,9 +25,9 @@ const YAML = [".yaml", ".yml"];
 async function filesAt(
   location: string,
   extensions: readonly string[],
-  isDeep: boolean,
+  isRecursive: boolean,
 ): Promise<string[]> {
-  const files = await listAt(location, extensions, isDeep);
+  const files = await listAt(location, extensions, isRecursive);
   if (files.length > 0) return files;
   throw new FileError(
     "file-invalid",
@@ -38,38 +38,38 @@ async function filesAt(
 async function listAt(
   location: string,
   extensions: readonly string[],
-  isDeep: boolean,
+  isRecursive: boolean,
 ): Promise<string[]> {
   const read = async () =>
     (await stat(location)).isDirectory()
-      ? (await filesIn(location, extensions, isDeep)).sort()
+      ? (await filesIn(location, extensions, isRecursive)).sort()
       : [location];
   return await read().catch((thrown: unknown) => {
-    throw unreadable(location, thrown);
+    throw unreadableError(location, thrown);
   });
 }
 
 /**
- * The same with the files of the directories inside it, in order of path. Left out are directories that
- * begin with a dot or are a symbolic link, for they hold what is elsewhere too, and `node_modules`.
- * @throws FileError file-unreadable, file-invalid when there are none
+ * Like {@link yamlFiles}, but recursive and in path order. Skips `node_modules`, and hidden and
+ * symlinked directories, which usually duplicate other files.
+ * @throws FileError file-unreadable, file-invalid if there is no such file
  */
 export async function yamlFilesBelow(location: string): Promise<string[]> {
   return await filesAt(location, YAML, true);
 }
 
-/** The same for `.json` files. */
+/** Like {@link yamlFilesBelow}, for `.json` files. */
 export async function jsonFilesBelow(location: string): Promise<string[]> {
   return await filesAt(location, [".json"], true);
 }
 
-/** The same for files of recorded requests, `.json` and `.jsonl`, of which there may be none yet. */
+/** Like {@link yamlFilesBelow}, for `.json` and `.jsonl` recordings. The result may be empty. */
 export async function recordingFilesBelow(location: string): Promise<string[]> {
   return await listAt(location, [".json", ".jsonl"], true);
 }
 
 /**
- * The bytes of a text in UTF-8 whose file may be longer than others: that of many recorded requests.
+ * Reads a recording file as UTF-8 bytes. Its size limit is higher than that of other files.
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readRecordingBytes(location: string): Promise<Buffer> {
@@ -83,7 +83,7 @@ export async function readRecordingBytes(location: string): Promise<Buffer> {
 }
 
 /**
- * A file's text, in UTF-8, or in UTF-16 with a byte order mark. The file may be a pipe.
+ * Reads a file or pipe as UTF-8, or as UTF-16 if it has a byte order mark.
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readFileText(location: string): Promise<string> {
@@ -91,8 +91,8 @@ export async function readFileText(location: string): Promise<string> {
 }
 
 /**
- * The text of a stream, in the encodings of a file.
- * @param name what messages call it
+ * Reads a stream as text, with the same encodings as {@link readFileText}.
+ * @param name the stream's name in error messages
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readStreamText(
@@ -115,9 +115,9 @@ export async function readStreamText(
 }
 
 /**
- * The bytes of a stream, no further than the chunk with which they become more than `maxBytes`: that is
- * enough to say that it is too long.
- * @param name what messages call it
+ * Reads a stream and stops after the first chunk that exceeds `maxBytes`, so that the caller can
+ * detect oversized input.
+ * @param name the stream's name in error messages
  * @throws FileError file-unreadable
  */
 export async function readStreamBytes(
@@ -134,13 +134,13 @@ export async function readStreamBytes(
       if (bytes > maxBytes) break;
     }
   } catch (thrown) {
-    throw unreadable(name, thrown);
+    throw unreadableError(name, thrown);
   }
   return Buffer.concat(chunks);
 }
 
 /**
- * Refuses a second `-` among the locations a command was given: there would be nothing to read.
+ * Refuses a second `-` argument, because stdin can be read only once.
  * @throws FileError file-invalid
  */
 export function refuseSecondStdin(locations: readonly string[]): void {
@@ -151,7 +151,7 @@ export function refuseSecondStdin(locations: readonly string[]): void {
 async function filesIn(
   dir: string,
   extensions: readonly string[],
-  isDeep: boolean,
+  isRecursive: boolean,
 ): Promise<string[]> {
   const files: string[] = [];
   for (const entry of await readdir(dir, { withFileTypes: true })) {
@@ -159,14 +159,18 @@ async function filesIn(
     const path = join(dir, name);
     if (!entry.isDirectory()) {
       if (extensions.includes(extname(name))) files.push(path);
-    } else if (isDeep && !name.startsWith(".") && name !== "node_modules") {
-      files.push(...(await filesIn(path, extensions, isDeep)));
+    } else if (
+      isRecursive &&
+      !name.startsWith(".") &&
+      name !== "node_modules"
+    ) {
+      files.push(...(await filesIn(path, extensions, isRecursive)));
     }
   }
   return files;
 }
 
-function unreadable(location: string, thrown: unknown): FileError {
+function unreadableError(location: string, thrown: unknown): FileError {
   const reason =
     errnoOf(thrown) === "EISDIR"
       ? "expected a file, got a directory"

@@ -3,9 +3,9 @@ import { Document, visit } from "yaml";
 import type { JsonObject } from "../../admission/index.js";
 
 /**
- * Writes one document, keys in order and without anchors. Every reader gets the same values out of
- * it, YAML 1.1 ones such as kubectl too, and a terminal shows no more than text.
- * @param order of keys: the alphabet's, or that of the objects
+ * Formats one YAML document without anchors. The output is safe to print in a terminal, and YAML
+ * 1.1 parsers such as kubectl's read the same values from it.
+ * @param order whether keys are sorted or keep their order
  */
 export function writeYaml(
   value: JsonObject,
@@ -13,7 +13,7 @@ export function writeYaml(
 ): string {
   const document = new Document(value, {
     aliasDuplicateObjects: false,
-    // Quotes what a YAML 1.1 reader would take for a boolean, a date or another number.
+    // Quotes strings that a YAML 1.1 parser would read as a boolean, date or number.
     compat: "yaml-1.1",
     sortMapEntries: order === "sorted",
   });
@@ -29,11 +29,12 @@ export function writeYaml(
     .replace(INVISIBLE, escapeCharacter);
 }
 
-/** Control and format characters and line separators, but for the ordinary line break. */
+/** Control characters, format characters and line separators, except the newline. */
 const INVISIBLE = /(?!\n)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 /**
- * Merge keys, blanks alone, of which the library loses some, text that is not printed as it is, and
- * what a reader of pasted text would refuse: a Markdown fence, and blanks that only look like one.
+ * Matches merge keys, whitespace-only strings (which the library would alter), unprintable
+ * characters, and text that the YAML reader refuses as a paste error: a Markdown code fence or a
+ * Unicode space.
  */
 const NEEDS_QUOTES = /^(?:<<$|=$|\s+$|~~~)|(?![\n ])[\p{Cc}\p{Cf}\p{Z}]/u;
 

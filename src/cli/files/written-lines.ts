@@ -1,30 +1,30 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { isJsonObject } from "../../util/json.js";
-import type { OnWrittenObject, WrittenObject } from "./yaml.js";
+import type { OnObjectSource, ObjectSource } from "./yaml.js";
 
-/** Remembers in which lines of their files the fields of objects are. */
-export interface WrittenLines {
-  /** To be told of all objects, as `readYaml` makes them. */
-  readonly onObject: OnWrittenObject;
+/** Maps the fields of parsed objects to their line numbers. */
+export interface LineIndex {
+  /** Pass this callback to `readYaml`. */
+  readonly onObject: OnObjectSource;
   /**
-   * The line, from 1, of the field that `path` leads to from an object, or of the last field on the way that
-   * is there; null = it was not told of the object.
+   * Returns the one-based line of the field at `path`, or of its deepest existing parent. Returns
+   * null if the object is not indexed.
    */
   lineOf(object: JsonObject, path: readonly string[]): number | null;
 }
 
-/** Lines of objects for as long as somebody has these. */
-export function rememberLines(): WrittenLines {
-  // Of the tree nothing is kept: it takes many times the room of the values.
-  const objects = new WeakMap<JsonObject, Written>();
+/** Creates a line index. An entry lives as long as its object. */
+export function rememberLines(): LineIndex {
+  // The syntax tree is not kept, because it takes many times the memory of the values.
+  const objects = new WeakMap<JsonObject, IndexEntry>();
 
   function lineOfField(object: JsonObject, name: string): number | null {
-    const written = objects.get(object);
-    if (written === undefined) return null;
-    const { keys, lineOf } = written;
+    const entry = objects.get(object);
+    if (entry === undefined) return null;
+    const { keys, lineOf } = entry;
     if (Object.hasOwn(keys, name)) return lineOf(keys[name] ?? 0);
-    const source = written.merged.findLast((each) => Object.hasOwn(each, name));
+    const source = entry.merged.findLast((each) => Object.hasOwn(each, name));
     return source === undefined ? null : lineOfField(source, name);
   }
 
@@ -34,8 +34,8 @@ export function rememberLines(): WrittenLines {
     },
 
     lineOf(object, path) {
-      const written = objects.get(object);
-      let line = written === undefined ? null : written.lineOf(written.start);
+      const entry = objects.get(object);
+      let line = entry === undefined ? null : entry.lineOf(entry.start);
       let value: JsonValue | undefined = object;
       for (const name of path) {
         if (!isJsonObject(value)) break;
@@ -47,7 +47,7 @@ export function rememberLines(): WrittenLines {
   };
 }
 
-interface Written extends Pick<WrittenObject, "keys" | "lineOf" | "merged"> {
+interface IndexEntry extends Pick<ObjectSource, "keys" | "lineOf" | "merged"> {
   /** Offset of the object. */
   readonly start: number;
 }

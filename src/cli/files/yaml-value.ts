@@ -15,45 +15,47 @@ import { isJsonObject } from "../../util/json.js";
 import type { FileError } from "./error.js";
 import { readPlainScalar, roundedInteger, type ScalarValue } from "./scalar.js";
 
-/** Levels of objects and lists a document may have: an Input's `config` may have 128 of its own. */
+/** Maximum nesting depth of a document. An Input's `config` alone may be 128 levels deep. */
 export const maxLevels = 256;
 
-/** Values that the aliases of a file may repeat; all others take room in the file itself. */
+/**
+ * Maximum number of values that a file's aliases may expand to. The file size bounds all other
+ * values.
+ */
 const MAX_REPEATED_VALUES = 1_000_000;
 
-/** What the aliases of a file have repeated so far. */
+/** Counts the values that a file's aliases have expanded to so far. */
 export interface AliasBudget {
   repeatedValues: number;
 }
 
-/** What an object was read from. */
+/** The YAML source of an object. */
 export interface ObjectNode {
   readonly map: YAMLMap.Parsed;
-  /** The offset of each key that it has itself. */
+  /** The offset of each key, excluding merged keys. */
   readonly keys: Readonly<Record<string, number>>;
-  /** The objects whose fields it has by merge keys; the last one's count. */
+  /** The objects merged in by merge keys. The last one takes precedence. */
   readonly merged: readonly JsonObject[];
 }
 
-/** Is told of an object and what it was read from. */
+/** Receives each object with its YAML source. */
 export type OnObject = (object: JsonObject, node: ObjectNode) => void;
 
-/** Is told of a whole number that the value has rounded: where it is, from the outside in, and what is written. */
+/** Receives the path and exact value of each rounded integer. */
 export type OnRounded = (
   path: readonly (string | number)[],
   written: bigint,
 ) => void;
 
-/** Makes the refusal of what is at an offset. */
+/** Creates the error for a problem at an offset. */
 export type Refuse = (offset: number, problem: string) => FileError;
 
 /**
- * The value of a node, aliases and merge keys resolved. Of two equal keys none wins: that is
- * refused, whatever a lenient reader would make of it.
- * @param root nested no deeper than {@link maxLevels}
- * @param onObject is told of each object once, however many aliases repeat it
- * @param onRounded is told of each place
- * @throws what `refuse` makes
+ * Converts a YAML node to JSON, resolving aliases and merge keys. Duplicate keys are refused.
+ * @param root nested at most {@link maxLevels} deep
+ * @param onObject called once per object, even if aliases repeat it
+ * @param onRounded called for every occurrence of a rounded integer
+ * @throws the error that `refuse` creates
  */
 export function readYamlNode(
   root: ParsedNode | null,
@@ -62,22 +64,22 @@ export function readYamlNode(
   onObject: OnObject = () => undefined,
   onRounded: OnRounded = () => undefined,
 ): JsonValue {
-  const reading = {
+  const state = {
     ...{ refuse, budget, onObject, anchors: new Anchors<Value>() },
     hasLarge: false,
   };
-  const value = { root: read(reading, root) };
-  if (reading.hasLarge) round(value, onRounded);
+  const value = { root: read(state, root) };
+  if (state.hasLarge) round(value, onRounded);
   return value.root as JsonValue;
 }
 
-/** As JSON has it, but for whole numbers that are too large for a `number`. */
+/** A JSON value in which integers too large for a `number` are bigints. */
 type Value = ScalarValue | bigint | Value[] | ValueObject;
 interface ValueObject {
   [name: string]: Value;
 }
 
-interface Reading {
+interface ReadState {
   readonly refuse: Refuse;
   readonly budget: AliasBudget;
   readonly onObject: OnObject;
@@ -86,15 +88,18 @@ interface Reading {
   hasLarge: boolean;
 }
 
-/** Makes ordinary numbers of the large ones, when all are known: an alias may repeat them. */
+/**
+ * Rounds the bigints to numbers. It reports all of them first, because an alias may repeat an
+ * object at several paths.
+ */
 function round(value: { root: Value }, onRounded: OnRounded): void {
   const found: (() => void)[] = [];
-  const visit = (holder: ValueObject, path: readonly (string | number)[]) => {
-    for (const [key, item] of Object.entries(holder)) {
-      const at = [...path, Array.isArray(holder) ? Number(key) : key];
+  const visit = (parent: ValueObject, path: readonly (string | number)[]) => {
+    for (const [key, item] of Object.entries(parent)) {
+      const at = [...path, Array.isArray(parent) ? Number(key) : key];
       if (typeof item === "bigint") {
         onRounded(at.slice(1), item);
-        found.push(() => (holder[key] = Number(item)));
+        found.push(() => (parent[key] = Number(item)));
       } else if (typeof item === "object" && item !== null) {
         visit(item as ValueObject, at);
       }
@@ -104,36 +109,36 @@ function round(value: { root: Value }, onRounded: OnRounded): void {
   for (const replace of found) replace();
 }
 
-function read(reading: Reading, node: ParsedNode | null): Value {
+function read(state: ReadState, node: ParsedNode | null): Value {
   if (node === null) return null;
   if (isAlias(node)) {
-    const anchored = reading.anchors.repeat(node);
+    const anchored = state.anchors.repeat(node);
     if (anchored === undefined) {
-      throw reading.refuse(
+      throw state.refuse(
         node.range[0],
-        `the alias ${quoted(`*${node.source}`)} stands for nothing before it`,
+        `the alias ${quoted(`*${node.source}`)} has no preceding anchor`,
       );
     }
-    countRepeated(reading, anchored.valueCount, node.range[0]);
+    countRepeated(state, anchored.valueCount, node.range[0]);
     return anchored.value;
   }
-  return reading.anchors.read(node, () => readContent(reading, node));
+  return state.anchors.read(node, () => readContent(state, node));
 }
 
 function readContent(
-  reading: Reading,
+  state: ReadState,
   node: Exclude<ParsedNode, Alias.Parsed>,
 ): Value {
-  if (isMap(node)) return readMap(reading, node);
-  if (isSeq(node)) return node.items.map((item) => read(reading, item));
-  return readScalar(reading, node);
+  if (isMap(node)) return readMap(state, node);
+  if (isSeq(node)) return node.items.map((item) => read(state, item));
+  return readScalar(state, node);
 }
 
-/** A few bytes must not stand for gigabytes. */
-function countRepeated(reading: Reading, count: number, offset: number): void {
-  reading.budget.repeatedValues += count;
-  if (reading.budget.repeatedValues <= MAX_REPEATED_VALUES) return;
-  throw reading.refuse(
+/** Guards against alias bombs, where a few bytes expand to gigabytes. */
+function countRepeated(state: ReadState, count: number, offset: number): void {
+  state.budget.repeatedValues += count;
+  if (state.budget.repeatedValues <= MAX_REPEATED_VALUES) return;
+  throw state.refuse(
     offset,
     `the aliases repeat more than ${MAX_REPEATED_VALUES} values`,
   );
@@ -141,55 +146,55 @@ function countRepeated(reading: Reading, count: number, offset: number): void {
 
 const NOTHING: readonly JsonObject[] = [];
 
-function readMap(reading: Reading, map: YAMLMap.Parsed): ValueObject {
+function readMap(state: ReadState, map: YAMLMap.Parsed): ValueObject {
   const object: ValueObject = {};
-  // Takes less room than a Map.
+  // Uses less memory than a Map.
   const keys: Record<string, number> = {};
   let merged = NOTHING;
   for (const { key, value } of map.items) {
     if (key.tag === undefined && isMergeKey(key)) {
-      merged = [...merged, ...merge(reading, object, value ?? key)];
+      merged = [...merged, ...merge(state, object, value ?? key)];
       continue;
     }
-    const name = readKey(reading, key);
+    const name = readKey(state, key);
     const [offset] = key.range;
     if (Object.hasOwn(keys, name))
-      throw reading.refuse(offset, `the key ${quoted(name)} comes twice`);
+      throw state.refuse(offset, `duplicate key ${quoted(name)}`);
     keys[name] = offset;
-    object[name] = read(reading, value);
+    object[name] = read(state, value);
   }
-  reading.onObject(object as JsonObject, { map, keys, merged });
+  state.onObject(object as JsonObject, { map, keys, merged });
   return object;
 }
 
-/** A key is text in JSON; Kubernetes makes text of booleans and whole numbers. */
-function readKey(reading: Reading, node: ParsedNode): string {
+/** JSON keys are strings. Kubernetes converts boolean and integer keys to strings. */
+function readKey(state: ReadState, node: ParsedNode): string {
   const [offset] = node.range;
-  const key = read(reading, node);
+  const key = read(state, node);
   if (key === "__proto__")
-    throw reading.refuse(offset, "the name __proto__ is not supported");
+    throw state.refuse(offset, "the name __proto__ is not supported");
   if (typeof key === "string") return key;
   const isName =
     typeof key === "boolean" ||
     (typeof key === "number" && Number.isSafeInteger(key));
   if (isName) return String(key);
-  throw reading.refuse(offset, "expected text as key: write it in quotes");
+  throw state.refuse(offset, "expected text as key: write it in quotes");
 }
 
 /**
- * As in Kubernetes, in the order of the text: a merge replaces what was before it.
- * @returns what was merged, in that order
+ * Applies a merge key in document order, as Kubernetes does: it overwrites earlier keys.
+ * @returns the merged objects, in the order applied
  */
 function merge(
-  reading: Reading,
+  state: ReadState,
   target: ValueObject,
   node: ParsedNode,
 ): JsonObject[] {
-  const value = read(reading, node);
+  const value = read(state, node);
   const sources = Array.isArray(value) ? value : [value];
   return sources.toReversed().map((source) => {
     if (!isJsonObject(source)) {
-      throw reading.refuse(
+      throw state.refuse(
         node.range[0],
         "expected an object, or a list of objects, to merge",
       );
@@ -200,29 +205,29 @@ function merge(
 }
 
 function readScalar(
-  reading: Reading,
+  state: ReadState,
   node: Scalar.Parsed,
 ): ScalarValue | bigint {
   const [offset] = node.range;
   const text = String(node.value);
   const value = typedValue(node, text);
   if (value === undefined) {
-    throw reading.refuse(
+    throw state.refuse(
       offset,
       `${quoted(text)} is not a valid value for the tag ${quoted(node.tag ?? "")}`,
     );
   }
   if (typeof value === "number" && !Number.isFinite(value)) {
-    throw reading.refuse(offset, `${quoted(text)} is not a valid JSON number`);
+    throw state.refuse(offset, `${quoted(text)} is not a valid JSON number`);
   }
   if (typeof value !== "number" || Number.isSafeInteger(value)) return value;
   const large = roundedInteger(text);
   if (large === null) return value;
-  reading.hasLarge = true;
+  state.hasLarge = true;
   return large;
 }
 
-/** Undefined for a text that its explicit tag does not fit. */
+/** Returns undefined if the text is not valid for its explicit tag. */
 function typedValue(
   { tag, type }: Scalar.Parsed,
   text: string,

@@ -4,7 +4,7 @@ import { type Document, LineCounter } from "yaml";
 import { escaped, quoted } from "../../common/errors.js";
 import { yamlDocuments } from "../../util/yaml-documents.js";
 import { FileError } from "./error.js";
-import { placeIn } from "./fields.js";
+import { childPath } from "./fields.js";
 import { splitJsonStream } from "./json-stream.js";
 import {
   type AliasBudget,
@@ -13,57 +13,59 @@ import {
   readYamlNode,
 } from "./yaml-value.js";
 
-/** One document of a YAML stream, and where messages say it is. */
+/** One document of a YAML stream, with its location for error messages. */
 export interface YamlDocument {
   /** For example `functions.yaml, line 12`. */
   readonly where: string;
   readonly value: JsonValue;
 }
 
-/** Where an object is written, for whoever points at its text or changes it. */
-export interface WrittenObject extends ObjectNode {
+/** The source location of an object, for reporting or editing it. */
+export interface ObjectSource extends ObjectNode {
   readonly document: Document.Parsed;
-  /** The place in the whole text of an offset that the tree has. */
-  readonly placeOf: (offset: number) => number;
-  /** The line of such an offset, from 1. */
+  /** Converts a syntax tree offset to an offset in the whole text. */
+  readonly offsetOf: (offset: number) => number;
+  /** Converts a syntax tree offset to a one-based line number. */
   readonly lineOf: (offset: number) => number;
 }
 
 /**
- * Reads a YAML stream the way Kubernetes does, or a stream of JSON values, which may follow each
- * other as they are; empty documents are left out. Whatever the text holds, this takes a bounded
- * amount of stack and memory.
- * @param fileName what messages call it
- * @param onObject is told of each object, as it is in the values
- * @param onRounded is told of each whole number that the values have rounded
- * @throws FileError file-invalid, naming the line
+ * Parses a YAML stream as Kubernetes does, or a stream of concatenated JSON values. Empty documents
+ * are skipped. Stack and memory use are bounded for any input.
+ * @param fileName the file's name in error messages
+ * @param onObject called with each parsed object
+ * @param onRounded called with each integer that was rounded
+ * @throws FileError file-invalid, with the line number
  */
 export function readYaml(
   text: string,
   fileName: string,
-  onObject: OnWrittenObject = () => undefined,
+  onObject: OnObjectSource = () => undefined,
   onRounded: OnRoundedNumber = () => undefined,
 ): YamlDocument[] {
   return [...readStream(text, fileName, onObject, onRounded)];
 }
 
-/** Is told of an object and where it is written. */
-export type OnWrittenObject = (
+/** Receives each object with its source location. */
+export type OnObjectSource = (
   object: JsonObject,
-  written: WrittenObject,
+  written: ObjectSource,
 ) => void;
-/** @param where as that of a field */
+/** @param where in the format of `Field.where` */
 type OnRoundedNumber = (where: string, written: bigint) => void;
 
 /** Kubernetes drops a byte order mark before each document; the decoder has dropped the first. */
 const INNER_MARK = /^(?<separator>---.*\r?\n)\uFEFF/gmu;
 /** Kubernetes refuses these too. */
 const CONTROL_CHARACTER = /(?![\t\n\r\u0085])\p{Cc}/u;
-/** Lexemes of one document: a memory bound, about 20,000 pipeline steps. */
+/** Maximum lexemes per document, to bound memory. Enough for about 20,000 pipeline steps. */
 const MAX_LEXEMES = 2_000_000;
 
-/** What is saved in a file's stead, or above its text; YAML would take it for a text. */
-const STAND_INS = [
+/**
+ * Content that is often saved by accident instead of YAML, or above it. YAML would parse it as a
+ * string.
+ */
+const NON_YAML_CONTENT = [
   {
     beginning: /^\s*\/[/*]/u,
     problem: "a comment that begins with / (in YAML it is #, JSON has none)",
@@ -78,22 +80,24 @@ const STAND_INS = [
   },
 ] as const;
 
-/** What a chart has where YAML would have a value or a key; in quotes it is text. */
+/** Matches a line with an unquoted Helm template action. */
 const TEMPLATE = /^[^"'#]*\{\{/u;
 
-/** What is wrong with a chart that was given in the place of what comes of it. */
+/** The error text for a Helm template that was passed instead of its rendered output. */
 export const UNRENDERED =
   "a Helm chart template ({{ … }}), expected the output of `helm template`";
 
 function* readStream(
   text: string,
   fileName: string,
-  onObject: OnWrittenObject,
+  onObject: OnObjectSource,
   onRounded: OnRoundedNumber,
 ): Generator<YamlDocument> {
-  const standIn = STAND_INS.find(({ beginning }) => beginning.test(text));
-  if (standIn !== undefined)
-    throw refusal(`${escaped(fileName, 4096)}, line 1`, standIn.problem);
+  const nonYaml = NON_YAML_CONTENT.find(({ beginning }) =>
+    beginning.test(text),
+  );
+  if (nonYaml !== undefined)
+    throw refusal(`${escaped(fileName, 4096)}, line 1`, nonYaml.problem);
   const source = text.replace(INNER_MARK, "$<separator>");
   const budget: AliasBudget = { repeatedValues: 0 };
   const marks = innerMarks(text);
@@ -101,12 +105,12 @@ function* readStream(
   let start = 0;
   for (const part of splitJsonStream(source) ?? [source]) {
     const partStart = start;
-    const placeOf = (offset: number) => {
+    const offsetOf = (offset: number) => {
       const at = partStart + offset;
       return at + marks.filter((mark) => mark <= at).length;
     };
     yield* readPart(
-      ...[part, budget, fileName, firstLine, placeOf],
+      ...[part, budget, fileName, firstLine, offsetOf],
       ...[onObject, onRounded],
     );
     firstLine += part.split("\n").length - 1;
@@ -114,7 +118,10 @@ function* readStream(
   }
 }
 
-/** Where the marks were that {@link INNER_MARK} drops, in the text without them. */
+/**
+ * Returns the offsets of the byte order marks that {@link INNER_MARK} removes, in the text without
+ * them.
+ */
 function innerMarks(text: string): readonly number[] {
   return [...text.matchAll(INNER_MARK)].map(
     ({ index, groups }, before) =>
@@ -127,8 +134,8 @@ function* readPart(
   budget: AliasBudget,
   fileName: string,
   firstLine: number,
-  placeOf: WrittenObject["placeOf"],
-  onObject: OnWrittenObject,
+  offsetOf: ObjectSource["offsetOf"],
+  onObject: OnObjectSource,
   onRounded: OnRoundedNumber,
 ): Generator<YamlDocument> {
   const lines = new LineCounter();
@@ -157,7 +164,7 @@ function* readPart(
   }
   const documents = yamlDocuments(source, {
     composer: {
-      // What plain text means is decided in scalar.ts.
+      // scalar.ts resolves the types of plain scalars.
       schema: "failsafe",
       customTags: (tags) => [...tags, ...SCALAR_TAGS],
     },
@@ -166,15 +173,15 @@ function* readPart(
     tooLong: (offset) =>
       refuse(offset, `the document has more than ${MAX_LEXEMES} tokens`),
     tooDeep: (offset) =>
-      refuse(offset, `it nests deeper than ${maxLevels} levels`),
+      refuse(offset, `the document is nested deeper than ${maxLevels} levels`),
   });
   for (const document of documents) {
     const where = at(document.contents?.range[0] ?? 0);
     const value = readYamlNode(
       ...[document.contents, budget, refuse],
       (object, { map, keys, merged }) =>
-        onObject(object, { map, keys, merged, document, placeOf, lineOf }),
-      (path, written) => onRounded(path.reduce(placeIn, where), written),
+        onObject(object, { map, keys, merged, document, offsetOf, lineOf }),
+      (path, written) => onRounded(path.reduce(childPath, where), written),
     );
     if (value !== null) yield { where, value };
   }

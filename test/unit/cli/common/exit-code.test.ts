@@ -25,7 +25,7 @@ describe("cli/common/exit-code", () => {
     loader("artifact-invalid"),
     loader("module-empty"),
     loader("module-too-large"),
-  ])("$name $code is the module's fault", (error) => {
+  ])("returns 1 for $name $code", (error) => {
     expect(exitCodeOf(error)).toBe(1);
   });
 
@@ -39,7 +39,7 @@ describe("cli/common/exit-code", () => {
     new ConfigError("flag-invalid", ""),
     new FileError("file-invalid", ""),
     new Error(""),
-  ])("$name $code is not", (error) => {
+  ])("returns 2 for $name $code", (error) => {
     expect(exitCodeOf(error)).toBe(2);
   });
 });

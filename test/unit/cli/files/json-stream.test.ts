@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { splitJsonStream } from "../../../../src/cli/files/json-stream.js";
 
 describe("cli/files/json-stream", () => {
-  it("cuts a stream of objects apart, blanks before each kept", () => {
+  it("splits a stream of objects and keeps the whitespace before each", () => {
     expect(splitJsonStream('{"a": "}{"}\n\n {"b": [{}]}{"c": 1}\n')).toEqual([
       '{"a": "}{"}',
       '\n\n {"b": [{}]}',
@@ -12,32 +12,36 @@ describe("cli/files/json-stream", () => {
     ]);
   });
 
-  it("cuts at the same places as JSON does, whatever is in the strings", () => {
+  it("splits at JSON value boundaries, whatever the strings contain", () => {
     const objects = fc.array(fc.dictionary(fc.string(), fc.jsonValue()), {
       minLength: 2,
     });
     fc.assert(
-      fc.property(objects, fc.constantFrom("", " ", "\n"), (values, blank) => {
-        const texts = values.map((value) => JSON.stringify(value));
+      fc.property(
+        objects,
+        fc.constantFrom("", " ", "\n"),
+        (values, separator) => {
+          const texts = values.map((value) => JSON.stringify(value));
 
-        expect(splitJsonStream(texts.join(blank))).toEqual(
-          texts.map((text, i) => (i === 0 ? text : blank + text)),
-        );
-      }),
+          expect(splitJsonStream(texts.join(separator))).toEqual(
+            texts.map((text, i) => (i === 0 ? text : separator + text)),
+          );
+        },
+      ),
     );
   });
 
   it.each([
-    { name: "nothing", text: "" },
-    { name: "one object", text: '{"a": 1}' },
-    { name: "a list", text: "[1] [2]" },
-    { name: "YAML documents of JSON", text: '{"a": 1}\n---\n{"b": 1}' },
-    { name: "a flow map that is no JSON", text: "{a: 1}\n{b: 1}" },
-    { name: "something behind", text: '{"a": 1}{"b": 1} x' },
-    { name: "a bracket too many", text: '{"a": 1}}{"b": 1}' },
-    { name: "brackets that do not match", text: '{"a": 1]{"b": 1}' },
-    { name: "an unfinished string", text: '{"a": 1}{"b": "}' },
-  ])("leaves $name alone", ({ text }) => {
+    { name: "empty text", text: "" },
+    { name: "a single object", text: '{"a": 1}' },
+    { name: "a stream of lists", text: "[1] [2]" },
+    { name: "JSON objects separated by ---", text: '{"a": 1}\n---\n{"b": 1}' },
+    { name: "flow maps that are not valid JSON", text: "{a: 1}\n{b: 1}" },
+    { name: "trailing text", text: '{"a": 1}{"b": 1} x' },
+    { name: "an extra closing bracket", text: '{"a": 1}}{"b": 1}' },
+    { name: "mismatched brackets", text: '{"a": 1]{"b": 1}' },
+    { name: "an unterminated string", text: '{"a": 1}{"b": "}' },
+  ])("returns null for $name", ({ text }) => {
     expect(splitJsonStream(text)).toBeNull();
   });
 });

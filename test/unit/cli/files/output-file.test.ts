@@ -28,7 +28,7 @@ function output(path: string, options: Partial<OutputFile> = {}): OutputFile {
   return { path, flag: "--output-file", replaces: false, advice, ...options };
 }
 
-/** Writes them, and says which were. */
+/** Writes the files and returns the path and size of each. */
 async function write(...contents: readonly OutputContent[]) {
   const written: [string, number][] = [];
   await writeOutputFiles(contents, (path, sizeBytes) => {
@@ -38,7 +38,7 @@ async function write(...contents: readonly OutputContent[]) {
 }
 
 describe("cli/files/output-file writeOutputFiles", () => {
-  it("writes all chunks, and leaves nothing else", async () => {
+  it("writes all chunks and leaves no temporary file", async () => {
     const dir = await dirOf();
     const path = join(dir, "f");
 
@@ -49,7 +49,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
     expect(await readdir(dir)).toEqual(["f"]);
   });
 
-  it("replaces a file where it may", async () => {
+  it("replaces an existing file if that is allowed", async () => {
     const dir = await dirOf({ f: "old and longer" });
     const file = output(join(dir, "f"), { replaces: true });
 
@@ -59,7 +59,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
     expect(await readdir(dir)).toEqual(["f"]);
   });
 
-  it("leaves a file alone that came meanwhile", async () => {
+  it("does not overwrite a file that was created during the write", async () => {
     const dir = await dirOf();
     const path = join(dir, "f");
     async function* chunks() {
@@ -69,13 +69,13 @@ describe("cli/files/output-file writeOutputFiles", () => {
 
     await expect(
       write({ file: output(path), chunks: chunks() }),
-    ).rejects.toThrow(`"${path}" is there already: --force replaces it`);
+    ).rejects.toThrow(`"${path}" already exists`);
 
     expect(await readFile(path, "utf8")).toBe("came meanwhile");
     expect(await readdir(dir)).toEqual(["f"]);
   });
 
-  it("does not write through a link", async () => {
+  it("replaces a symlink instead of writing through it", async () => {
     const dir = await dirOf({ target: "target" });
     await symlink("target", join(dir, "f"));
     const file = output(join(dir, "f"), { replaces: true });
@@ -86,7 +86,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
     expect(await readFile(join(dir, "f"), "utf8")).toBe("one two");
   });
 
-  it("leaves nothing when the chunks fail", async () => {
+  it("keeps the old file and leaves no temporary file when the chunks throw", async () => {
     const dir = await dirOf({ f: "old" });
     const file = output(join(dir, "f"), { replaces: true });
     async function* chunks() {
@@ -100,7 +100,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
     expect(await readFile(join(dir, "f"), "utf8")).toBe("old");
   });
 
-  it("writes none of several when the last cannot be", async () => {
+  it("changes no file when the last of several cannot be written", async () => {
     const dir = await dirOf({ old: "old" });
     await mkdir(join(dir, "sub"));
     const first = output(join(dir, "new"));
@@ -128,7 +128,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
     expect(await readFile(join(dir, "old"), "utf8")).toBe("old");
   });
 
-  it("writes a file whose name is as long as names may be", async () => {
+  it("writes a file with a 255-character name", async () => {
     const dir = await dirOf();
     const name = "x".repeat(255);
 
@@ -139,7 +139,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
 });
 
 describe("cli/files/output-file requireWritable", () => {
-  it("takes a place in a directory, and one that it may replace, and writes nothing", async () => {
+  it("accepts a new path and a replaceable file without writing anything", async () => {
     const dir = await dirOf({ old: "old" });
 
     await requireWritable(output(join(dir, "new")));
@@ -150,39 +150,39 @@ describe("cli/files/output-file requireWritable", () => {
 
   it.each([
     {
-      name: "nothing",
+      name: "an empty path",
       path: () => "",
       want: () => '--output-file: expected the path of a file, got ""',
     },
     {
-      name: "what can only be a directory",
+      name: "a path with a trailing slash",
       path: (dir: string) => `${dir}/new/`,
       want: (dir: string) =>
         `--output-file: expected the path of a file, got "${dir}/new/"`,
     },
     {
-      name: "a directory, whatever it may replace",
+      name: "an existing directory",
       path: (dir: string) => dir,
       want: (dir: string) =>
-        `--output-file "${dir}": expected a file or nothing in that place, got a directory`,
+        `--output-file "${dir}": expected a regular file or an unused path, got a directory`,
     },
     {
-      name: "a directory that is not there",
+      name: "a path in a missing directory",
       path: (dir: string) => join(dir, "gone", "f"),
       want: (dir: string) =>
-        `--output-file "${dir}/gone/f": expected a directory to write to, there is no "${dir}/gone"`,
+        `--output-file "${dir}/gone/f": expected a directory to write to, "${dir}/gone" does not exist`,
     },
     {
-      name: "a directory below a file",
+      name: "a path with a file as an ancestor",
       path: (dir: string) => join(dir, "old", "sub", "f"),
       want: (dir: string) =>
-        `--output-file "${dir}/old/sub/f": expected a directory to write to, there is no "${dir}/old/sub"`,
+        `--output-file "${dir}/old/sub/f": expected a directory to write to, "${dir}/old/sub" does not exist`,
     },
     {
-      name: "a file for a directory",
+      name: "a path whose parent is a file",
       path: (dir: string) => join(dir, "old", "f"),
       want: (dir: string) =>
-        `--output-file "${dir}/old/f": expected a directory to write to, "${dir}/old" is none`,
+        `--output-file "${dir}/old/f": expected a directory to write to, "${dir}/old" is not a directory`,
     },
   ])("refuses $name", async ({ path, want }) => {
     const dir = await dirOf({ old: "old" });
@@ -192,18 +192,18 @@ describe("cli/files/output-file requireWritable", () => {
     ).rejects.toMatchObject({ name: "FileError", message: want(dir) });
   });
 
-  it("refuses the place of a pipe or device, whatever it may replace", async () => {
+  it("refuses to replace a named pipe", async () => {
     const pipe = join(await dirOf(), "pipe");
     execFileSync("mkfifo", [pipe]);
 
     await expect(
       requireWritable(output(pipe, { replaces: true })),
     ).rejects.toMatchObject({
-      message: `--output-file "${pipe}": expected a file or nothing in that place, got something else`,
+      message: expect.stringMatching(/pipe": .* got a special file$/) as string,
     });
   });
 
-  it("refuses a directory that this user may not write to", async () => {
+  it("refuses a directory without write permission", async () => {
     const dir = await dirOf();
     const closed = join(dir, "closed");
     await mkdir(closed, { mode: 0o555 });
@@ -216,7 +216,7 @@ describe("cli/files/output-file requireWritable", () => {
     );
   });
 
-  it("refuses a name that no file can have", async () => {
+  it("refuses a file name that is too long", async () => {
     const dir = await dirOf();
 
     await expect(
@@ -224,8 +224,8 @@ describe("cli/files/output-file requireWritable", () => {
     ).rejects.toThrow(/^--output-file: cannot write "[^"]*x": ENAMETOOLONG/);
   });
 
-  it.each(["a file", "a link that leads nowhere"])(
-    "refuses to replace %s unless it may",
+  it.each(["a file", "a dangling symlink"])(
+    "refuses to replace %s unless that is allowed",
     async (what) => {
       const dir = await dirOf();
       const path = join(dir, "f");
@@ -233,14 +233,14 @@ describe("cli/files/output-file requireWritable", () => {
       else await symlink("nowhere", path);
 
       await expect(requireWritable(output(path))).rejects.toThrow(
-        `"${path}" is there already: --force replaces it`,
+        `"${path}" already exists: --force replaces it`,
       );
       await requireWritable(output(path, { replaces: true }));
     },
   );
 });
 
-/** Root may write everywhere, so root becomes somebody else for a moment. */
+/** Runs `act` as an unprivileged user, because root can write anywhere. */
 async function asOrdinaryUser(act: () => Promise<void>): Promise<void> {
   if (process.geteuid?.() !== 0) {
     await act();

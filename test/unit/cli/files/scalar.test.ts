@@ -2,7 +2,10 @@ import { describe, expect, it } from "vitest";
 
 import { readPlainScalar } from "../../../../src/cli/files/scalar.js";
 
-/** What sigs.k8s.io/yaml 1.6.0 makes of each, which Crossplane and kubectl read files with. */
+/**
+ * The values that sigs.k8s.io/yaml 1.6.0, the parser of Crossplane and kubectl, returns for these
+ * scalars.
+ */
 const READINGS: readonly (readonly [unknown, string])[] = [
   [true, "y Y yes Yes YES true True TRUE on On ON"],
   [false, "n N no No NO false False FALSE off Off OFF"],
@@ -40,18 +43,18 @@ describe("cli/files/scalar", () => {
   )("reads $name as $want", ({ text, want }) => {
     const value = readPlainScalar(text);
 
-    // The sign of zero is nobody's business.
+    // Ignore the sign of zero.
     expect(value === 0 ? 0 : value).toBe(want);
   });
 
   it.each(TEXTS.split(" ").map((text) => ({ name: text, text })))(
-    "leaves $name text",
+    "keeps $name as a string",
     ({ text }) => {
       expect(readPlainScalar(text)).toBe(text);
     },
   );
 
-  it("reads nothing as null", () => {
+  it("reads an empty scalar as null", () => {
     expect(readPlainScalar("")).toBeNull();
   });
 
@@ -61,11 +64,11 @@ describe("cli/files/scalar", () => {
     { name: "hex digits", text: `0x${"f".repeat(1_000_000)}`, want: "text" },
     { name: "underscores", text: `1${"_".repeat(1_000_000)}`, want: 1 },
     {
-      name: "underscores behind a dot",
+      name: "underscores after a dot",
       text: `.${"_".repeat(1_000_000)}`,
       want: "text",
     },
-  ])("takes a million $name", ({ text, want }) => {
+  ])("handles a scalar with a million $name", ({ text, want }) => {
     const value = readPlainScalar(text);
 
     expect(value === text ? "text" : value).toBe(want);

@@ -31,7 +31,7 @@ async function* streamOf(...chunks: Uint8Array[]) {
 }
 
 describe("cli/files/text", () => {
-  it("reads UTF-8, a character in two chunks included, and drops the first byte order mark", async () => {
+  it("decodes UTF-8 across chunk boundaries and drops the leading byte order mark", async () => {
     const file = await write("a.yaml", "\uFEFFé\uFEFF");
     const bytes = Buffer.from("é€");
 
@@ -45,10 +45,10 @@ describe("cli/files/text", () => {
   });
 
   it.each([
-    { name: "an overlong form", bytes: [0xc0, 0xaf] },
-    { name: "half a character", bytes: [0x61, 0xe2, 0x82] },
-    { name: "half a character of UTF-16", bytes: [0xff, 0xfe, 0x61] },
-    { name: "a surrogate", bytes: [0xed, 0xa0, 0x80] },
+    { name: "an overlong UTF-8 encoding", bytes: [0xc0, 0xaf] },
+    { name: "a truncated UTF-8 character", bytes: [0x61, 0xe2, 0x82] },
+    { name: "a truncated UTF-16 character", bytes: [0xff, 0xfe, 0x61] },
+    { name: "a surrogate encoded in UTF-8", bytes: [0xed, 0xa0, 0x80] },
   ])("refuses $name", async ({ bytes }) => {
     const reading = readStreamText(streamOf(Uint8Array.from(bytes)), "<stdin>");
 
@@ -56,7 +56,7 @@ describe("cli/files/text", () => {
     await expect(reading).rejects.toThrow(FileError);
   });
 
-  it("reads UTF-16 that a byte order mark tells", async () => {
+  it("decodes UTF-16 with a byte order mark", async () => {
     const bytes = Buffer.from("\uFEFFa: é\r\n", "utf16le");
 
     expect(await readStreamText(streamOf(bytes), "f")).toBe("a: é\r\n");
@@ -65,7 +65,7 @@ describe("cli/files/text", () => {
     );
   });
 
-  it("reads 16 MiB and not a byte more", async () => {
+  it("accepts 16 MiB and refuses one byte more", async () => {
     const chunk = new Uint8Array(maxFileBytes / 4).fill(0x61);
     const four = [chunk, chunk, chunk, chunk];
 
@@ -77,7 +77,7 @@ describe("cli/files/text", () => {
     ).rejects.toThrow("f: expected at most 16777216 bytes (16 MiB), got more");
   });
 
-  it("stops reading a stream that does not end", async () => {
+  it("stops reading an endless stream at the size limit", async () => {
     let chunks = 0;
     async function* endless() {
       for (;;) {
@@ -90,7 +90,7 @@ describe("cli/files/text", () => {
     expect(chunks).toBe(17);
   });
 
-  it("lists the YAML files of a directory in order, and those alone", async () => {
+  it("lists only the YAML files of a directory, in name order", async () => {
     for (const name of ["b.yml", "a.yaml", "c.json", "notes.txt"])
       await write(name, "");
     await mkdir(join(dir, "d.yaml"));
@@ -102,7 +102,7 @@ describe("cli/files/text", () => {
     expect(await yamlFiles(join(dir, "c.json"))).toEqual([join(dir, "c.json")]);
   });
 
-  it("names what it cannot read, escaped", async () => {
+  it("reports an unreadable path with control characters escaped", async () => {
     const missing = join(dir, "gone\u001b.yaml");
 
     await expect(yamlFiles(missing)).rejects.toMatchObject({

@@ -8,7 +8,7 @@ import { writeYaml } from "../../../../src/cli/files/write-yaml.js";
 
 const values = (text: string) => readYaml(text, "f").map(({ value }) => value);
 
-/** The message of the FileError that reading throws, once. */
+/** Returns the message of the FileError that parsing throws. */
 function refusalOf(text: string): string {
   try {
     readYaml(text, "f");
@@ -22,17 +22,17 @@ function refusalOf(text: string): string {
 describe("cli/files/yaml", () => {
   it.each([
     {
-      name: "plain text as Kubernetes does, in keys too",
+      name: "plain scalars and keys as Kubernetes does",
       text: "on: yes\n0x10: 07\n1: 1:30\nday: 2001-01-01\n",
       want: { true: true, 16: 7, 1: "1:30", day: "2001-01-01" },
     },
     {
-      name: "quoted text as it is",
+      name: "quoted scalars as strings",
       text: "a: 'yes'\nb: \"07\"\n\"on\": '~'\n'': \"\"\n",
       want: { a: "yes", b: "07", on: "~", "": "" },
     },
     {
-      name: "nothing as null",
+      name: "empty values as null",
       text: "a:\nb: ~\nc: [~]\nd: {e}\n",
       want: { a: null, b: null, c: [null], d: { e: null } },
     },
@@ -42,42 +42,42 @@ describe("cli/files/yaml", () => {
       want: { a: "07", b: 7, c: 1, d: true, e: null, f: "12", g: {}, h: [] },
     },
     {
-      name: "block and folded text",
+      name: "literal and folded block scalars",
       text: "a: |\n  x\n  yes\nb: >-\n  on\n  off\nc: on\n  off\n",
       want: { a: "x\nyes\n", b: "on off", c: "on off" },
     },
     {
-      name: "aliases, each of what its anchor was last",
+      name: "an alias as the latest value of its anchor",
       text: "a: &x 1\nb: *x\nc: &x [yes]\nd: *x\n",
       want: { a: 1, b: 1, c: [true], d: [true] },
     },
     {
-      name: "an alias as key",
+      name: "an alias as a key",
       text: "a: &x yes\n*x : b\n",
       want: { a: true, true: "b" },
     },
     {
-      name: "a merge in its place: it replaces what is before it",
+      name: "a merge key as overriding earlier keys but not later ones",
       text: "x: &x {p: 1, q: 1}\nb: {p: 0, <<: *x}\nc: {<<: *x, p: 0}\n",
       want: { x: { p: 1, q: 1 }, b: { p: 1, q: 1 }, c: { p: 0, q: 1 } },
     },
     {
-      name: "a merge of several, the first of which wins",
+      name: "a merge of several maps, where the first takes precedence",
       text: "x: &x {p: 1}\nz: &z {p: 2, q: 2}\nb: {<<: [*x, *z, {r: 3}]}\n",
       want: { x: { p: 1 }, z: { p: 2, q: 2 }, b: { p: 1, q: 2, r: 3 } },
     },
     {
-      name: "a quoted or tagged << as any key",
+      name: "a quoted or tagged << as an ordinary key",
       text: "a: {'<<': {p: 1}}\nb: {!!str <<: 1}\n",
       want: { a: { "<<": { p: 1 } }, b: { "<<": 1 } },
     },
     {
-      name: "JSON in a value, indented with tabs or not at all",
+      name: "a JSON value with tab indentation or no indentation",
       text: 'config: {\n\t"a": [\n\t\t1\n\t]\n}\na:\n  b: {\n"c": 1\n  }\n  d: [\n1,\n2]\n  e: 3\n',
       want: { config: { a: [1] }, a: { b: { c: 1 }, d: [1, 2], e: 3 } },
     },
     {
-      name: "quoted text over lines of any indentation",
+      name: "multi-line quoted scalars with any indentation",
       text: 'a:\n  b: "first line\n  second line"\n  c: \'x\ny\n\tz\' # c\n  d: ["x\ny"]\n  e: 1\n',
       want: {
         a: { b: "first line second line", c: "x y z", d: ["x y"], e: 1 },
@@ -89,7 +89,7 @@ describe("cli/files/yaml", () => {
       want: { a: 1, b: [1, 2] },
     },
     {
-      name: "fences, odd blanks and returns where they are meant",
+      name: "code fences, Unicode spaces and carriage returns inside values",
       text: "a: |\n  ```\n  \u00a0x\ry\nb: x:\u00a0y\nc:\n  - Note:\u00a0z\n",
       want: {
         a: "```\n\u00a0x\ry\n",
@@ -101,7 +101,7 @@ describe("cli/files/yaml", () => {
     expect(values(text)[0]).toEqual(want);
   });
 
-  it("reads a document behind each mark, a second byte order mark included", () => {
+  it("splits documents at markers, skips empty ones and drops inner byte order marks", () => {
     const text = "---\n---\na: 1\n--- # two\n\uFEFFb: 2\n...\n# c\n---\n~\n";
 
     expect(readYaml(text, "f")).toEqual([
@@ -110,7 +110,7 @@ describe("cli/files/yaml", () => {
     ]);
   });
 
-  it("reads JSON objects that follow each other", () => {
+  it("reads concatenated JSON objects", () => {
     const text =
       '{"a":\t1}\n{"b": "\\u00e9\\/"}\n\n{"c":\n [9007199254740993]}';
 
@@ -130,7 +130,7 @@ describe("cli/files/yaml", () => {
     expect(values(text)).toHaveLength(50);
   });
 
-  it("reads every JSON value for what it is", () => {
+  it("parses any JSON object as JSON.parse does", () => {
     const json = fc.dictionary(fc.string(), fc.jsonValue());
     fc.assert(
       fc.property(json, fc.boolean(), (value, isPretty) => {
@@ -142,7 +142,7 @@ describe("cli/files/yaml", () => {
     );
   });
 
-  it("reads what the program writes for what it was", () => {
+  it("round-trips the output of writeYaml", () => {
     const text = fc.oneof(
       fc.string({ unit: "binary" }),
       fc.string({ unit: fc.constantFrom(...": -#~`?\n\r\u00a0\u3000\u200ba") }),
@@ -166,112 +166,112 @@ describe("cli/files/yaml", () => {
 
   it.each([
     {
-      name: "a key that comes twice",
+      name: "a duplicate key",
       text: "a: 1\nb: 2\na: 3\n",
-      want: 'line 3: the key "a" comes twice',
+      want: 'line 3: duplicate key "a"',
     },
     {
-      name: "a key that comes twice in other words",
+      name: "a duplicate key with a different spelling",
       text: "yes: 1\ntrue: 2\n",
-      want: 'line 2: the key "true" comes twice',
+      want: 'line 2: duplicate key "true"',
     },
     {
-      name: "one in a JSON stream",
+      name: "a duplicate key in a JSON stream",
       text: '{}\n{"a": 1,\n"a": 2}',
-      want: 'line 3: the key "a" comes twice',
+      want: 'line 3: duplicate key "a"',
     },
     {
-      name: "one in a later document",
+      name: "a duplicate key in a later document",
       text: "a: 1\n---\nb: 1\n\n'b': 1\n",
-      want: 'line 5: the key "b" comes twice',
+      want: 'line 5: duplicate key "b"',
     },
     {
-      name: "a number that JSON cannot hold",
+      name: "an infinite number",
       text: "a: [1,\n -.inf]",
       want: 'line 2: "-.inf" is not a valid JSON number',
     },
     {
-      name: "no number at all",
+      name: "NaN",
       text: "a: .NaN",
       want: 'line 1: ".NaN" is not a valid JSON number',
     },
     {
-      name: "a value that is not of its tag",
+      name: "an invalid !!int value",
       text: "a: !!int 1.5",
       want: 'line 1: "1.5" is not a valid value for the tag "tag:yaml.org,2002:int"',
     },
     {
-      name: "a boolean that is none",
+      name: "an invalid !!bool value",
       text: "a: !!bool maybe",
       want: 'line 1: "maybe" is not a valid value for',
     },
     {
-      name: "an empty value that is no null",
+      name: "an invalid !!null value",
       text: "a: !!null x",
       want: 'line 1: "x" is not a valid value for',
     },
     {
-      name: "text that is no number",
+      name: "an invalid !!float value",
       text: "a: !!float x",
       want: 'line 1: "x" is not a valid value for',
     },
     {
-      name: "a tag of one's own",
+      name: "a custom tag",
       text: "a: !mine 1",
       want: "line 1: Unresolved tag: !mine",
     },
     {
-      name: "a binary",
+      name: "a !!binary value",
       text: "a: !!binary aGk=",
       want: "line 1: Unresolved tag",
     },
     {
-      name: "a null as key",
+      name: "a null key",
       text: "a: 1\n~: 2",
       want: "line 2: expected text as key: write it in quotes",
     },
     {
-      name: "a fraction as key",
+      name: "a fractional key",
       text: "1.5: 2",
       want: "line 1: expected text as key",
     },
     {
-      name: "a rounded number as key",
+      name: "an integer key that would be rounded",
       text: "9007199254740993: 2",
       want: "line 1: expected text as key",
     },
     {
-      name: "a list as key",
+      name: "a list as a key",
       text: "[a]: b",
       want: "line 1: expected text as key",
     },
     {
-      name: "__proto__ as key",
+      name: "a __proto__ key",
       text: '{"a": {"__proto__": 1}}',
       want: "line 1: the name __proto__ is not supported",
     },
     {
-      name: "an alias of nothing",
+      name: "an alias without an anchor",
       text: "a: 1\nb: *a",
-      want: 'line 2: the alias "*a" stands for nothing before it',
+      want: 'line 2: the alias "*a" has no preceding anchor',
     },
     {
-      name: "an alias of itself",
+      name: "a recursive alias",
       text: "a: &x 1\nb: &x [*x]",
-      want: 'line 2: the alias "*x" stands for nothing before it',
+      want: 'line 2: the alias "*x"',
     },
     {
-      name: "an alias of another document",
+      name: "an alias to an anchor in another document",
       text: "a: &x 1\n---\nb: *x",
       want: 'line 3: the alias "*x"',
     },
     {
-      name: "a merge of no object",
+      name: "a merge of a non-object",
       text: "a: {<<: [1]}",
       want: "line 1: expected an object, or a list of objects, to merge",
     },
     {
-      name: "a merge of nothing",
+      name: "a merge key without a value",
       text: "a: {<<}",
       want: "line 1: expected an object, or a list of objects, to merge",
     },
@@ -281,17 +281,17 @@ describe("cli/files/yaml", () => {
       want: "line 2: Tabs are not allowed as indentation",
     },
     {
-      name: "an open bracket",
+      name: "an unclosed bracket",
       text: "a:\n  b: [1\n  c: [2]\n",
       want: "line 2: Flow sequence must end with a ]",
     },
     {
-      name: "an open brace before another document",
+      name: "an unclosed brace before another document",
       text: "a: 1\nb: {c: 1\n---\nd: }\n",
       want: "line 2: Flow map must end with a }",
     },
     {
-      name: "an open quote",
+      name: "an unclosed quote",
       text: 'a: "x\nb: 1\nc: "y"\n',
       want: "line 1: Missing closing",
     },
@@ -301,77 +301,77 @@ describe("cli/files/yaml", () => {
       want: 'line 2: the control character "\\u0007"',
     },
     {
-      name: "UTF-16 that nothing tells",
+      name: "UTF-16 without a byte order mark",
       text: "a\0:\0 \0b\0",
       want: /the control character "\\u0000": this may be UTF-16 without/,
     },
     {
-      name: "a page that was downloaded in its stead",
+      name: "an HTML page",
       text: "\n<!DOCTYPE html>\n<html></html>\n",
       want: "line 1: a page of HTML or XML, expected YAML or JSON",
     },
     {
-      name: "what Git LFS has not fetched",
+      name: "a Git LFS pointer",
       text: "version https://git-lfs.github.com/spec/v1\nsize 12\n",
       want: "line 1: a Git LFS pointer: fetch the content",
     },
     {
-      name: "a comment of another language above it",
+      name: "a leading // comment",
       text: '// of mine\n{"a": 1}\n',
       want: "line 1: a comment that begins with / (in YAML it is #, JSON has none)",
     },
     {
-      name: "a Markdown fence around it",
+      name: "YAML inside a Markdown code fence",
       text: "Here it is:\n\n```yaml\na: 1\n```\n",
-      want: "line 3: a Markdown fence (```): leave out the lines that begin with it",
+      want: "line 3: a Markdown fence (```)",
     },
     {
-      name: "a Markdown fence of the other kind",
+      name: "YAML inside a ~~~ Markdown fence",
       text: "~~~\na: 1\nb: 2\n~~~\n",
       want: "line 1: a Markdown fence (~~~)",
     },
     {
-      name: "a Markdown fence at the end alone",
+      name: "a trailing Markdown fence",
       text: "a:\n  b: 1\n```\n",
       want: "line 3: a Markdown fence (```)",
     },
     {
       name: "no-break spaces for indentation",
       text: "a:\n\u00a0\u00a0b: 1\n",
-      want: "line 2: a no-break space (U+00A0) where YAML needs an ordinary one: replace it",
+      want: "line 2: a no-break space (U+00A0)",
     },
     {
-      name: "a no-break space among others",
+      name: "a no-break space mixed with ordinary indentation",
       text: "a:\n  b: 1\n \u00a0c: 1\n",
       want: "line 3: a no-break space",
     },
     {
-      name: "a no-break space behind a key",
+      name: "a no-break space after a key",
       text: "a:\n  b:\u00a01\n",
       want: "line 2: a no-break space",
     },
     {
-      name: "a no-break space behind the first key of an item",
+      name: "a no-break space after the first key of a list item",
       text: "- a:\u00a01\n  b: 1\n",
       want: "line 1: a no-break space",
     },
     {
-      name: "a no-break space behind a dash",
+      name: "a no-break space after a dash",
       text: "-\u00a0a: 1\n",
       want: "line 1: a no-break space",
     },
     {
-      name: "wide blanks",
+      name: "an ideographic space for indentation",
       text: "a:\n\u3000b: 1\n",
-      want: "line 2: another kind of blank (U+3000) where YAML needs an ordinary one",
+      want: /line 2: .*\(U\+3000\)/,
     },
     {
-      name: "line ends of old systems",
+      name: "CR-only line endings",
       text: "a: 1\rb: 2\r",
-      want: "line 1: a carriage return without a line feed: save the text with line ends of LF or CRLF",
+      want: /line 1: a carriage return without a line feed: .*LF or CRLF/,
     },
     {
-      name: "line ends of old systems, behind a comment",
+      name: "CR-only line endings after a comment",
       text: "# a\rb: 2\r",
       want: "line 1: a carriage return without a line feed",
     },
@@ -381,29 +381,29 @@ describe("cli/files/yaml", () => {
       want: 'line 1: the control character "\\u007f"',
     },
     {
-      name: "deep flow lists",
+      name: "deeply nested flow lists",
       text: "[".repeat(5000),
-      want: "line 1: it nests deeper than 256 levels",
+      want: "line 1: the document is nested deeper than 256 levels",
     },
     {
-      name: "deep flow maps",
+      name: "deeply nested flow maps",
       text: "{a: ".repeat(5000),
-      want: "line 1: it nests deeper than 256 levels",
+      want: "deeper than 256 levels",
     },
     {
-      name: "deep block lists",
+      name: "deeply nested block lists",
       text: "- ".repeat(5000),
-      want: "line 1: it nests deeper than 256 levels",
+      want: "deeper than 256 levels",
     },
     {
-      name: "deep block maps",
+      name: "deeply nested block maps",
       text: Array.from({ length: 1000 }, (_, i) => `${" ".repeat(i)}a:\n`).join(
         "",
       ),
-      want: /line 25\d: it nests deeper than 256 levels/,
+      want: /line 25\d: .* deeper than 256 levels/,
     },
     {
-      name: "aliases of aliases",
+      name: "an alias bomb",
       text: `a: &a [x,x,x,x,x,x,x,x,x]\n${"bcdefghi"
         .split("")
         .map(
@@ -416,19 +416,19 @@ describe("cli/files/yaml", () => {
       want: /line \d: the aliases repeat more than 1000000 values/,
     },
     {
-      name: "merges of merges",
+      name: "merge keys that expand to too many values",
       text: `a: &a {${Array.from({ length: 1000 }, (_, i) => `k${i}: 1`).join(",")}}\nb: [${"{<<: *a},".repeat(1000)}]\n`,
       want: "line 2: the aliases repeat more than 1000000 values",
     },
     {
-      name: "aliases in many documents",
+      name: "aliases that expand to too many values across documents",
       text: `a: &a [${"x,".repeat(1000)}]\nb: [${"*a,".repeat(100)}]\n---\n`.repeat(
         20,
       ),
       want: /line \d\d: the aliases repeat more than 1000000 values/,
     },
     {
-      name: "too many tokens, counted for each document alone",
+      name: "a document with too many tokens, counting each document separately",
       text: `a: 1${"\n".repeat(1_000)}---\n[${"\n".repeat(2_000_000)}`,
       want: "line 2001000: the document has more than 2000000 tokens",
     },
@@ -439,13 +439,13 @@ describe("cli/files/yaml", () => {
     expect(refusal).toMatch(/^f, line [^\n]*$/);
   });
 
-  it("nests 256 levels", () => {
+  it("accepts 256 levels of nesting", () => {
     const text = "[".repeat(255) + "{a: 1}" + "]".repeat(255);
 
     expect(values(text)).toHaveLength(1);
   });
 
-  it("escapes the file's name", () => {
+  it("escapes the file name in errors", () => {
     expect(() => readYaml("a: [", "f\u001b[31m")).toThrow(
       /^f\\u001b\[31m, line/,
     );
