@@ -37,17 +37,17 @@ import { declare } from "./outline.js";
 import type { Say } from "./common/exit-code.js";
 import { appendPair, type Pair } from "./common/options.js";
 
-/** The outside world, as far as rendering needs it. */
+/** The process dependencies of `render`. */
 export interface RenderHost {
   readonly env: Environment;
   readonly clock: Clock;
-  /** What running modules here takes: it is slow to load. */
+  /** Loads the dependencies for running modules in this process. They are slow to import. */
   readonly openLocalHost: () => Promise<RuntimeHost>;
 }
 
 /**
- * Adds `render`, which runs a Composition's pipeline and prints what Crossplane would apply: against
- * functions that already run, or with modules that run here. Sets `process.exitCode`.
+ * Adds `render`, which runs a Composition's pipeline and prints the resources that Crossplane would
+ * apply. Functions run as external servers or as modules in this process. Sets `process.exitCode`.
  */
 export function addRenderCommand(program: Command, host: RenderHost): void {
   const command = declare(program, "render")
@@ -167,20 +167,20 @@ async function render(
   command: Command,
   host: RenderHost,
 ): Promise<void> {
-  const say: Say = options.quiet ? () => undefined : printError;
-  const { inputs, functions } = await readRender(files, options, say);
+  const print: Say = options.quiet ? () => undefined : printError;
+  const { inputs, functions } = await readRender(files, options, print);
   checkFunctionModules(inputs.steps, options.functionModule);
-  const routes = findRoutes(inputs.steps, { ...options, functions }, say);
+  const routes = findRoutes(inputs.steps, { ...options, functions }, print);
   for (const route of routes.values())
     if (route.kind === "unavailable")
       throw new FileError("file-invalid", route.reason);
   const idle = inputs.isOperation ? null : idleXr(inputs);
   if (idle !== null) {
     process.stdout.write(formatStream([idle.object]));
-    say(`${idle.reason}: Crossplane runs no pipeline for it`);
+    print(`${idle.reason}: Crossplane runs no pipeline for it`);
     return;
   }
-  const local = await openLocal(routes, options, command, host, say);
+  const local = await openLocal(routes, options, command, host, print);
   const client = createRoutedClient(routes, local, options.timeout, host.clock);
   try {
     const steps = inputs.steps.map((step) => local?.convert(step) ?? step);
@@ -201,12 +201,12 @@ async function openLocal(
   { functionModule = [] }: Options,
   command: Command,
   { openLocalHost }: RenderHost,
-  say: Say,
+  print: Say,
 ): Promise<LocalClient | null> {
   if ([...routes.values()].every(({ kind }) => kind === "remote")) return null;
   const { openLocalClient } = await import("./render/local-client.js");
   const host = await openLocalHost();
-  return await openLocalClient(routes, functionModule, command, host, say);
+  return await openLocalClient(routes, functionModule, command, host, print);
 }
 
 const EXIT = {
@@ -224,7 +224,7 @@ interface Options extends RenderFileOptions, OutputOptions {
   readonly timeout: Timeout;
 }
 
-/** Commas may part them, as for `crossplane render`. */
+/** Accepts comma-separated pairs, as `crossplane render` does. */
 function appendPairs(text: string, previous: readonly Pair[] = []): Pair[] {
   return text
     .split(",")

@@ -19,29 +19,29 @@ import type { SchemaSelector } from "./schemas.js";
 /** One step of a Composition's pipeline. */
 export interface Step {
   readonly name: string;
-  /** The name of a Function, or the reference of its package, which has a slash. */
+  /** A Function name, or a package reference, which contains a slash. */
   readonly functionName: string;
   readonly input: JsonObject | null;
   readonly credentials: readonly StepCredential[];
-  /** What the step is given without asking. */
+  /** The resources that the step declares up front, sent with its first request. */
   readonly requiredResources: ReadonlyMap<string, Selector>;
   readonly requiredSchemas: ReadonlyMap<string, SchemaSelector>;
 }
 
-/** The Secret behind a name that the function knows. */
+/** Maps a credential name to its Secret. */
 export interface StepCredential {
   readonly name: string;
   readonly secretNamespace: string;
   readonly secretName: string;
-  /** Whether the step does without it when there is no such Secret. */
+  /** Whether the step runs without the credential if the Secret is missing. */
   readonly isOptional: boolean;
 }
 
-/** Which objects are meant. */
+/** Selects required resources. */
 export interface Selector {
   readonly apiVersion: string;
   readonly kind: string;
-  /** Empty = any. */
+  /** Empty matches any namespace, except in a match by name. */
   readonly namespace: string;
   readonly match:
     | { readonly kind: "all" }
@@ -49,15 +49,18 @@ export interface Selector {
     | { readonly kind: "labels"; readonly labels: ReadonlyMap<string, string> };
 }
 
-/** The API server takes no others. */
+/** The API server accepts only package references with a digest. */
 const PINNED_PACKAGE = /^[^/@]+\/[^@]+@[a-z0-9]+:[a-f0-9]+$/u;
 
-/** By this name Crossplane gives each step of a WatchOperation what it watches. */
+/**
+ * The requirement name under which Crossplane passes the watched resource to each WatchOperation
+ * step.
+ */
 const WATCHED_RESOURCE = "ops.crossplane.io/watched-resource";
 
 /**
- * The Composition that a composite resource gets, of the objects in a file: the only one, or the only one for
- * its kind, reference and labels.
+ * Selects an XR's Composition from a file: the only object, or the only Composition that matches
+ * the XR's kind, compositionRef and label selector.
  * @throws FileError file-invalid
  */
 export function chooseComposition(
@@ -75,17 +78,17 @@ export function chooseComposition(
       `${escaped(location, 4096)}: expected a Composition, got ${found}`,
     );
   }
-  const fitting = compositions.filter((each) => fits(each, xr));
-  const [chosen] = fitting;
-  if (chosen !== undefined && fitting.length === 1) return chosen;
-  const found = fitting.length === 0 ? compositions : fitting;
+  const matching = compositions.filter((each) => fits(each, xr));
+  const [chosen] = matching;
+  if (chosen !== undefined && matching.length === 1) return chosen;
+  const found = matching.length === 0 ? compositions : matching;
   throw new FileError(
     "file-invalid",
-    `${escaped(location, 4096)}: ${fitting.length === 0 ? "no" : "more than one"} Composition fits ${escaped(`${xr.kind} ${xr.name}`)}, of ${namesOf(found)}: choose one by compositionRef.name in its spec.crossplane, or leave one in the file`,
+    `${escaped(location, 4096)}: ${matching.length === 0 ? "no" : "more than one"} Composition matches ${escaped(`${xr.kind} ${xr.name}`)}, of ${namesOf(found)}: choose one by compositionRef.name in its spec.crossplane, or leave one in the file`,
   );
 }
 
-/** Whether a composite resource may get a Composition: by its kind, reference and labels. */
+/** Whether a Composition matches an XR's kind, compositionRef and label selector. */
 export function fits(
   composition: KubernetesObject,
   xr: KubernetesObject,
@@ -106,7 +109,7 @@ export function fits(
 }
 
 /**
- * The pipeline of a Composition that fits the composite resource.
+ * Checks that a Composition matches the XR, and returns its steps.
  * @throws FileError file-invalid
  */
 export function readPipeline(
@@ -130,8 +133,8 @@ export function readPipeline(
 }
 
 /**
- * The steps of an Operation, or of those that a CronOperation or WatchOperation makes.
- * @param watched what a WatchOperation has seen change; null = nothing
+ * Returns the steps of an Operation, or of the template in a CronOperation or WatchOperation.
+ * @param watched the resource that triggered a WatchOperation, or null
  * @throws FileError file-invalid
  */
 export function readOperation(
@@ -156,12 +159,12 @@ export function readOperation(
   }));
 }
 
-/** The steps of an object whose `mode` and `pipeline` are in this field. */
+/** Returns the steps of a spec that has `mode` and `pipeline`. */
 export function readSteps(spec: Field): Step[] {
   const mode = member(spec, "mode");
   const pipeline = member(spec, "pipeline");
   const resources = member(spec, "resources");
-  // Crossplane 1 had it where nothing was said.
+  // Crossplane 1 defaulted to mode Resources.
   const isImplied = (mode.value ?? pipeline.value) === undefined;
   if (
     mode.value === "Resources" ||
@@ -178,9 +181,9 @@ export function readSteps(spec: Field): Step[] {
   const steps = list(pipeline).map(readStep);
   if (steps.length === 0) throw invalid(pipeline, "expected at least one step");
   const names = steps.map((step) => step.name);
-  const twice = names.find((name, i) => names.indexOf(name) !== i);
-  if (twice !== undefined) {
-    throw invalid(pipeline, `two steps are named ${quoted(twice)}`);
+  const duplicate = names.find((name, i) => names.indexOf(name) !== i);
+  if (duplicate !== undefined) {
+    throw invalid(pipeline, `two steps are named ${quoted(duplicate)}`);
   }
   return steps;
 }
@@ -198,7 +201,7 @@ function checkType(reference: Field, xr: KubernetesObject): void {
   }
 }
 
-/** A composite resource may say which labels its Composition must have. */
+/** Checks the Composition's labels against the XR's compositionSelector. */
 function checkLabels(
   composition: KubernetesObject,
   xr: KubernetesObject,

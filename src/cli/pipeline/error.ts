@@ -1,19 +1,22 @@
 import { WasmFunctionError } from "../../common/errors.js";
 
-/** Why nothing, or not everything, was rendered. */
+/** Why rendering failed. */
 export type RenderErrorCode =
-  /** A function that cannot be reached, did not answer in time, or answered with a gRPC error. */
+  /** A function is unreachable, timed out or returned a gRPC error. */
   | "function-failed"
-  /** A function whose answer is no RunFunctionResponse, or asks for what render cannot give. */
+  /**
+   * A function returned an invalid RunFunctionResponse, or a requirement that render does not
+   * support.
+   */
   | "answer-invalid"
-  /** A function that keeps changing what it requires. */
+  /** A function's requirements keep changing. */
   | "pipeline-unstable"
-  /** A function that returned a fatal result. */
+  /** A function returned a fatal result. */
   | "pipeline-fatal"
-  /** A desired state that Crossplane could not apply. */
+  /** Crossplane could not apply the desired state. */
   | "desired-invalid";
 
-/** Thrown by everything in `src/cli/render/`. */
+/** Thrown when a pipeline fails or its output cannot be applied. */
 export class RenderError extends WasmFunctionError<RenderErrorCode> {
   override readonly name = "RenderError";
 }

@@ -24,14 +24,15 @@ const PACKAGES = [
   "apiextensions.fn.proto.v1beta1",
 ] as const;
 
-/** What Crossplane can receive; it cannot be raised there, so it is not raised here. */
+/** Crossplane's fixed gRPC receive limit. */
 const MAX_RESPONSE_BYTES = 4 * 1024 * 1024;
 
 /**
- * A client for functions that already run, over plain gRPC: v1, and v1beta1 where they do not implement v1.
+ * Creates a plaintext gRPC client for running functions. It falls back to v1beta1 if a function
+ * does not implement v1.
  * @param targets gRPC targets by function name
- * @param deadline returns when a call that starts now must have ended
- * @param timeoutText what the caller was told about it, for messages
+ * @param deadline returns the deadline for a call that starts now
+ * @param timeoutText the value of --timeout, for error messages
  */
 export function createFunctionClient(
   targets: ReadonlyMap<string, string>,
@@ -46,7 +47,8 @@ export function createFunctionClient(
         "grpc.enable_http_proxy": 0,
         "grpc.max_receive_message_length": MAX_RESPONSE_BYTES,
         "grpc.service_config_disable_resolution": 1,
-        // What another client has learnt of a port says nothing of who listens there now.
+        // Do not inherit another client's connection state: a different server may listen on the
+        // port now.
         "grpc.use_local_subchannel_pool": 1,
       });
     clients.set(target, client);
@@ -56,17 +58,21 @@ export function createFunctionClient(
   return {
     async call(functionName, request) {
       const target = targets.get(functionName) ?? "";
-      const outcome = await callEither(clientFor(target), request, deadline());
-      const called = `the function ${quoted(functionName)} at ${escaped(target.replace(/^dns:\/\/\//, ""))}`;
+      const outcome = await callWithFallback(
+        clientFor(target),
+        request,
+        deadline(),
+      );
+      const functionText = `the function ${quoted(functionName)} at ${escaped(target.replace(/^dns:\/\/\//, ""))}`;
       if (outcome.kind === "error") {
-        throw failure(functionName, called, outcome, timeoutText);
+        throw failure(functionName, functionText, outcome, timeoutText);
       }
       try {
         return fromBinary(RunFunctionResponseSchema, outcome.response);
       } catch (thrown) {
         throw new RenderError(
           "answer-invalid",
-          `${called} returned an invalid RunFunctionResponse: ${errorText(thrown)}`,
+          `${functionText} returned an invalid RunFunctionResponse: ${errorText(thrown)}`,
           { cause: thrown },
         );
       }
@@ -86,7 +92,7 @@ type Outcome =
       readonly details: string;
     };
 
-async function callEither(
+async function callWithFallback(
   client: Client,
   request: Uint8Array,
   deadline: Date,
@@ -125,25 +131,25 @@ function callOne(
 
 function failure(
   functionName: string,
-  called: string,
+  functionText: string,
   { code, details }: { code: status; details: string },
   timeoutText: string,
 ): RenderError {
   const reason = escaped(details.replace(EMPTY_NOTE, ""), 400);
   if (code === status.UNAVAILABLE) {
     return failed(
-      `cannot reach ${called}: is it running with --insecure? (${reason}); or ${functionModuleHint(functionName)}`,
+      `cannot reach ${functionText}: is it running with --insecure? (${reason}); or ${functionModuleHint(functionName)}`,
     );
   }
   if (code === status.DEADLINE_EXCEEDED) {
     return failed(
-      `${called} did not answer within the --timeout of ${timeoutText}`,
+      `${functionText} did not respond within the --timeout of ${timeoutText}`,
     );
   }
-  return failed(`${called} failed: ${status[code]}: ${reason}`);
+  return failed(`${functionText} failed: ${status[code]}: ${reason}`);
 }
 
-/** What grpc-js ends its words with when it has no more to say. */
+/** The empty resolution note that grpc-js appends to its error details. */
 const EMPTY_NOTE = /\.? *Resolution note: *$/u;
 
 function failed(message: string): RenderError {

@@ -1,4 +1,4 @@
-/** `--function-module`: another function's steps, run with its converted module. */
+/** `--function-module` runs another function's steps with its converted module. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { ConfigError } from "../../config/config.js";
@@ -11,7 +11,7 @@ import type { Pair } from "../common/options.js";
 import type { Step } from "./composition.js";
 import type { Route } from "./functions.js";
 
-/** By the name in `--function-module`. */
+/** Modules keyed by the function name in `--function-module`. */
 export type FunctionModules = ReadonlyMap<string, FoundModule>;
 
 /** @throws ConfigError flag-invalid */
@@ -23,8 +23,8 @@ export async function findFunctionModules(
   const modules = new Map<string, FoundModule>();
   for (const [name, text] of given) {
     try {
-      const subject = { text, label: "the module" };
-      modules.set(name, await findModule(subject, settings, runtime));
+      const argument = { text, label: "the module" };
+      modules.set(name, await findModule(argument, settings, runtime));
     } catch (cause) {
       throw new ConfigError(
         "flag-invalid",
@@ -43,7 +43,10 @@ export function moduleOf(
   return route?.kind === "module" ? modules.get(route.name) : undefined;
 }
 
-/** The step after its migration: its `input` becomes the `config` of our Input. */
+/**
+ * Returns the step as it would be after migration: its `input` becomes the `config` of a
+ * function-wasm Input.
+ */
 export function convertStep(step: Step, module: FoundModule | undefined): Step {
   if (module === undefined) return step;
   const input = {

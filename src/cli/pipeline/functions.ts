@@ -15,7 +15,7 @@ const TARGET = "render.crossplane.io/runtime-development-target";
 const DEFAULT_TARGET = "localhost:9443";
 
 export type Route =
-  /** This function, in this process. */
+  /** function-wasm, running in this process. */
   | { readonly kind: "local" }
   /** Another function's converted module, by its name in `--function-module`. */
   | { readonly kind: "module"; readonly name: string }
@@ -24,14 +24,14 @@ export type Route =
   | { readonly kind: "unavailable"; readonly reason: string };
 
 export interface FunctionsFile {
-  /** It may be a directory. */
+  /** A file or directory. */
   readonly location: string;
   readonly manifests: readonly KubernetesObject[];
 }
 
 export interface RouteOptions {
   readonly functions: FunctionsFile | null;
-  /** Where every function without a module listens. */
+  /** The address of every function that has no `--function-module`. */
   readonly target?: string | undefined;
   readonly functionModule?: readonly Pair[] | undefined;
 }
@@ -64,18 +64,18 @@ export function functionsFile(
 }
 
 /**
- * The route of each function that the steps call.
+ * Returns the route of each function that the steps call.
  * @throws FileError file-invalid
  */
 export function findRoutes(
   steps: readonly Step[],
   options: RouteOptions,
-  say: Say,
+  print: Say,
 ): ReadonlyMap<string, Route> {
   const routes = new Map<string, Route>();
   for (const { functionName: name } of steps) {
     const own = steps.filter((step) => step.functionName === name);
-    if (!routes.has(name)) routes.set(name, routeOf(name, own, options, say));
+    if (!routes.has(name)) routes.set(name, routeOf(name, own, options, print));
   }
   return routes;
 }
@@ -88,21 +88,23 @@ export function checkFunctionModules(
   const refuse = (problem: string) =>
     new FileError("file-invalid", `--function-module: ${problem}`);
   for (const [index, [name]] of modules.entries()) {
-    const own = steps.filter((step) => names(name, step.functionName));
+    const own = steps.filter((step) =>
+      matchesFunction(name, step.functionName),
+    );
     if (modules.findIndex(([other]) => other === name) < index)
       throw refuse(`${quoted(name)} is given twice`);
     if (own.length === 0)
       throw refuse(
         `no step calls the function ${quoted(name)}, expected ${listed(steps.map((step) => quoted(step.functionName)))}`,
       );
-    if (own.some(hasOurInput))
+    if (own.some(hasWasmInput))
       throw refuse(
         `${quoted(name)} is function-wasm, whose steps name their modules in their Input; expected another function`,
       );
   }
 }
 
-/** How to run a function without a server, for error messages. */
+/** A hint for error messages on how to run a function without a server. */
 export function functionModuleHint(name: string): string {
   return `run its converted module with --function-module ${quoted(`${name}=<file or OCI reference>`, 1_000)}`;
 }
@@ -111,11 +113,11 @@ function routeOf(
   name: string,
   steps: readonly Step[],
   { functions, functionModule = [], target }: RouteOptions,
-  say: Say,
+  print: Say,
 ): Route {
-  const module = functionModule.find(([given]) => names(given, name));
+  const module = functionModule.find(([given]) => matchesFunction(given, name));
   if (module !== undefined) return { kind: "module", name: module[0] };
-  const isLocal = steps.some(hasOurInput);
+  const isLocal = steps.some(hasWasmInput);
   const unavailable = (problem: string): Route => {
     const hints = steps.map(({ input }) => guestfnHint(input ?? {}));
     const hint = hints.find((one) => one !== null);
@@ -128,7 +130,7 @@ function routeOf(
     if (target !== undefined) return { kind: "remote", target };
     if (isLocal) return { kind: "local" };
     return unavailable(
-      `the pipeline names the function ${quoted(name)}, which is not function-wasm: say where it runs, in a Functions file or with --target`,
+      `the pipeline names the function ${quoted(name)}, which is not function-wasm: specify where it runs, in a Functions file or with --target`,
     );
   }
   const found = findFunctions(functions.manifests, name);
@@ -138,7 +140,7 @@ function routeOf(
     if (found.length > 1 || target !== undefined)
       throw new FileError("file-invalid", problem);
     if (!isLocal) return unavailable(`${problem}: add it`);
-    say(`${problem}; its steps run in this process`);
+    print(`${problem}; its steps run in this process`);
     return { kind: "local" };
   }
   if (target !== undefined) return { kind: "remote", target };
@@ -151,12 +153,14 @@ function routeOf(
   );
 }
 
-function hasOurInput({ input }: Step): boolean {
+function hasWasmInput({ input }: Step): boolean {
   return isOurs(input ?? undefined);
 }
 
-/** A step that names a package is matched in any version. */
-function names(given: string, functionName: string): boolean {
+/**
+ * Whether a name from the command line matches a step's function. A package matches in any version.
+ */
+function matchesFunction(given: string, functionName: string): boolean {
   return given === functionName || given === packageName(functionName);
 }
 
@@ -182,7 +186,7 @@ function findFunctions(
     optionalText(path(root, "spec", "package"));
   const exact = manifests.filter((manifest) => referenceOf(manifest) === name);
   if (exact.length > 0) return exact;
-  // What runs here is of no version, whatever its file says.
+  // Fall back to any version of the package, because render does not run the packaged image.
   return manifests.filter(
     (manifest) => packageName(referenceOf(manifest)) === packageName(name),
   );

@@ -2,7 +2,6 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import type { Step, StepCredential } from "./composition.js";
-import { replacing } from "./object-store.js";
 import { byResourceName, composedOnly, observedBy } from "./observed.js";
 import type { FoundXr } from "./xr/read-xr.js";
 import type { RequestFiles } from "./request-files.js";
@@ -10,23 +9,26 @@ import type { Pool } from "./requirements.js";
 import { findCredentials, type SecretData } from "./secrets.js";
 import { observedXr, type XrInputs } from "./xr/stored-xr.js";
 
-/** Everything that goes into a pipeline's requests. */
+/** The data from which a pipeline's requests are built. */
 export interface RenderInputs extends XrInputs {
-  /** Then `xr` is the Operation. */
+  /** If true, `xr` is the Operation. */
   readonly isOperation: boolean;
+  /** The XR as functions see it. */
+  readonly observedXr: JsonObject;
   readonly definition: KubernetesObject | null;
   readonly steps: readonly Step[];
-  /** Where connection details are looked up, by `namespace/name`. */
+  /** The Secrets that hold connection details, by `namespace/name`. */
   readonly secrets: ReadonlyMap<string, KubernetesObject>;
   readonly pool: Pool;
   readonly context: JsonObject;
-  /** The data of the Secret that a step's credential refers to, where it was given. */
+  /** The Secret data of each step credential whose Secret was supplied. */
   readonly credentialData: ReadonlyMap<StepCredential, SecretData>;
 }
 
 /**
- * The inputs for one composite resource.
- * @param composed its composed resources; by default those in the files that Crossplane would observe
+ * Builds the inputs for one XR.
+ * @param composed the XR's composed resources; defaults to those in the files that Crossplane would
+ * observe
  * @throws FileError file-invalid
  */
 export function inputsOf(
@@ -51,14 +53,12 @@ export function inputsOf(
     composition,
     observed: byResourceName(composed),
   };
-  // A function can require the XR itself, for example in a list of its kind.
-  const resources = replacing(pool.resources, {
-    ...xr,
-    object: observedXr(state),
-  });
+  const object = observedXr(state);
   return {
     ...{ ...state, isOperation: false, definition, steps, secrets, context },
-    pool: { ...pool, resources },
+    observedXr: object,
+    // A function can require the XR itself, for example in a list of its kind.
+    pool: { ...pool, override: { ...xr, object } },
     credentialData: findCredentials(steps, secrets),
   };
 }

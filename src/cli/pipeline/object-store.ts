@@ -1,4 +1,4 @@
-/** The objects of all input files, as one cluster would hold them. */
+/** Merges the objects of all input files, as a cluster would store them. */
 import { isDeepStrictEqual } from "node:util";
 
 import type { Say } from "../common/exit-code.js";
@@ -6,17 +6,20 @@ import { objectOrEmpty, without } from "../files/fields.js";
 import { type KubernetesObject, namesOf } from "../files/kubernetes-object.js";
 import { isSecret } from "./secrets.js";
 
-/** One copy of each object. A later copy replaces an earlier one, with a warning if they differ. */
+/**
+ * Keeps one copy of each object. A later copy replaces an earlier one, with a warning if they
+ * differ.
+ */
 export function withoutDuplicates(
   objects: readonly KubernetesObject[],
-  say: Say,
+  print: Say,
 ): KubernetesObject[] {
   const stored = new Map<string, KubernetesObject>();
   for (const [index, object] of objects.entries()) {
     const key = object.name === "" ? String(index) : identityOf(object);
     const earlier = stored.get(key);
     if (earlier && !isDeepStrictEqual(earlier.object, object.object))
-      say(
+      print(
         `warning: ${object.root.where}: ${namesOf([object])} replaces the different copy in ${earlier.root.where}`,
       );
     stored.set(key, object);
@@ -24,8 +27,8 @@ export function withoutDuplicates(
   return [...stored.values()];
 }
 
-/** The objects with one more, which replaces any copy of it. */
-export function replacing(
+/** Adds an object to a list, replacing any copy of it. */
+export function upsert(
   objects: readonly KubernetesObject[],
   object: KubernetesObject,
 ): KubernetesObject[] {
@@ -57,7 +60,12 @@ export function asStored(given: KubernetesObject): KubernetesObject {
   };
 }
 
-function identityOf(object: KubernetesObject): string {
-  const { apiVersion, kind, name, namespace } = object;
+/** A key that is equal for two copies of the same object. */
+export function identityOf({
+  apiVersion,
+  kind,
+  name,
+  namespace,
+}: KubernetesObject): string {
   return JSON.stringify([apiVersion, kind, namespace, name]);
 }

@@ -8,35 +8,34 @@ import {
   namesOf,
   withNamespace,
 } from "../files/kubernetes-object.js";
+import { identityOf } from "./object-store.js";
 import { connectionSecretOf, isSecret } from "./secrets.js";
 
-/** The annotation that says which composed resource of the pipeline an object is. */
+/** The annotation that holds a composed resource's name in the pipeline. */
 export const RESOURCE_NAME_ANNOTATION =
   "crossplane.io/composition-resource-name";
 
-/** What `render` itself prints beside resources: results and the context. */
+/** The apiVersion of the results and context that `render` prints. */
 export const RENDER_API = "render.crossplane.io/v1beta1";
 
 /**
- * Without what else `render` or `kubectl get` prints: the XRs themselves, results, the context, and
- * connection Secrets that are not composed resources.
+ * Filters out the other objects that `render` or `kubectl get` prints: the XRs themselves, results,
+ * the context, and connection Secrets that are not composed resources.
  */
 export function composedOnly(
   objects: readonly KubernetesObject[],
   xrs: readonly KubernetesObject[],
 ): KubernetesObject[] {
-  const idOf = (
-    { apiVersion, kind, name }: KubernetesObject,
-    namespace: string,
-  ) => JSON.stringify([apiVersion, kind, namespace, name]);
-  const ids = new Set(xrs.map((xr) => idOf(xr, xr.namespace)));
+  const ids = new Set(xrs.map(identityOf));
   const connectionSecrets = new Set(
     [...objects, ...xrs].map(connectionSecretOf),
   );
   return objects.filter((object) => {
     const { annotations, apiVersion, name, namespace } = object;
-    // An XR's file may leave the namespace to kubectl.
-    const isXr = ids.has(idOf(object, namespace)) || ids.has(idOf(object, ""));
+    // An XR's file may omit the namespace, which kubectl supplies.
+    const isXr =
+      ids.has(identityOf(object)) ||
+      ids.has(identityOf({ ...object, namespace: "" }));
     const isConnectionSecret =
       isSecret(object) &&
       !annotations.has(RESOURCE_NAME_ANNOTATION) &&
@@ -45,27 +44,30 @@ export function composedOnly(
   });
 }
 
-/** The composed resources that Crossplane would observe for an XR. Warns about each other one. */
+/**
+ * Returns the composed resources that Crossplane would observe for an XR, and warns about the
+ * others.
+ */
 export function observedBy(
   xr: KubernetesObject,
   composed: readonly KubernetesObject[],
-  say: Say,
+  print: Say,
 ): KubernetesObject[] {
   return composed.flatMap((object) => {
-    const reason = whyIgnored(object, xr);
+    const reason = ignoreReason(object, xr);
     if (reason === null)
-      // A handwritten file may leave the namespace to Crossplane.
+      // A handwritten file may omit the namespace, which Crossplane sets.
       return object.namespace === "" && xr.namespace !== ""
         ? withNamespace(object, xr.namespace)
         : object;
-    say(
+    print(
       `warning: ${object.root.where}: ignoring ${namesOf([object])}, as Crossplane would: ${reason}`,
     );
     return [];
   });
 }
 
-function whyIgnored(
+function ignoreReason(
   object: KubernetesObject,
   xr: KubernetesObject,
 ): string | null {
@@ -83,7 +85,7 @@ function whyIgnored(
 }
 
 /**
- * Composed resources by their names in the pipeline.
+ * Indexes composed resources by their names in the pipeline.
  * @throws FileError file-invalid
  */
 export function byResourceName(

@@ -22,23 +22,22 @@ import type { RenderInputs } from "./inputs.js";
 import {
   callUntilStable,
   find,
-  sayRounded,
+  warnAboutRounding,
   schemaFor,
 } from "./requirements.js";
 import { connectionSecretOf, type SecretData, secretData } from "./secrets.js";
-import { observedXr } from "./xr/stored-xr.js";
 
-/** What a pipeline came to. */
+/** The result of running a pipeline. */
 export interface PipelineOutcome {
   readonly desired: State;
-  /** `undefined` when the last step returned none. */
+  /** Undefined if the last step returned no context. */
   readonly context: JsonObject | undefined;
-  /** Without the fatal one. */
+  /** Excludes the fatal result, which becomes `failure`. */
   readonly results: readonly StepResult[];
   readonly conditions: readonly Condition[];
-  /** What steps put out for the status of an Operation. */
+  /** The step outputs that go into an Operation's status. */
   readonly outputs: readonly StepOutput[];
-  /** Why the pipeline stopped before its end; `null` when it did not. */
+  /** Why the pipeline stopped early, or null if it completed. */
   readonly failure: RenderError | null;
 }
 
@@ -63,8 +62,8 @@ const CAPABILITIES = [
 ];
 
 /**
- * Runs the steps one after the other, each on what the one before returned, until the first fatal
- * result or failed call, which become the outcome's `failure`.
+ * Runs the steps in order, passing each the previous step's output. The first fatal result or
+ * failed call stops the pipeline and becomes the outcome's `failure`.
  */
 export async function runPipeline(
   inputs: RenderInputs,
@@ -87,13 +86,14 @@ export async function runPipeline(
         request,
         pool,
       );
-      // Whatever a step does not pass on is gone, desired state and context alike.
+      // Each response replaces the desired state and context: anything that a step omits is
+      // dropped.
       desired = response.desired;
       context = response.context;
       conditions.push(...response.conditions);
       const { output } = response;
       if (output !== undefined) outputs.push({ step: step.name, output });
-      failure = collect(step.name, response.results, results);
+      failure = collectResults(step.name, response.results, results);
     } catch (thrown) {
       failure = failedStep(step.name, thrown);
     }
@@ -105,7 +105,7 @@ export async function runPipeline(
   };
 }
 
-/** The request of a step that no other precedes. */
+/** Builds the request that a step would receive as the first step of a pipeline. */
 export function firstRequest(
   inputs: RenderInputs,
   step: Step,
@@ -122,7 +122,7 @@ export function firstRequest(
 function observedState(inputs: RenderInputs): State | undefined {
   const { composition, isOperation, observed, pool, secrets, xr } = inputs;
   for (const object of [xr, composition, ...observed.values()])
-    if (object !== null) sayRounded(object, pool.say);
+    if (object !== null) warnAboutRounding(object, pool.say);
   if (isOperation) return undefined;
   const detailsOf = (
     object: Pick<KubernetesObject, "namespace" | "object">,
@@ -130,7 +130,7 @@ function observedState(inputs: RenderInputs): State | undefined {
     const secret = secrets.get(connectionSecretOf(object) ?? "");
     return secret === undefined ? {} : secretData(secret);
   };
-  const resource = observedXr(inputs);
+  const resource = inputs.observedXr;
   return create(StateSchema, {
     composite: {
       resource,
@@ -183,7 +183,7 @@ function stepRequest(
       ]),
     ),
   });
-  // One tag for all calls of a step, over the request without its meta.
+  // All calls of a step share one tag, the hash of the request without its `meta`.
   const tag = createHash("sha256").update(encode(request)).digest("hex");
   request.meta = create(RequestMetaSchema, {
     tag,
@@ -192,7 +192,7 @@ function stepRequest(
   return request;
 }
 
-/** Map entries in order of key, so that equal requests are equal bytes. */
+/** Encodes with sorted map keys, so that equal requests produce equal bytes. */
 function encode(request: RunFunctionRequest): Uint8Array {
   return toBinary(RunFunctionRequestSchema, inKeyOrder(request));
 }
@@ -214,8 +214,8 @@ function inKeyOrder<T>(value: T): T {
   ) as T;
 }
 
-/** Takes results up to the first fatal one, which it returns. */
-function collect(
+/** Collects results up to the first fatal one, and returns that as an error. */
+function collectResults(
   step: string,
   from: readonly Result[],
   into: StepResult[],
@@ -224,7 +224,7 @@ function collect(
     if (result.severity === Severity.FATAL) {
       return new RenderError(
         "pipeline-fatal",
-        `pipeline step ${quoted(step)} returned a fatal result: ${escapeLines(result.message)}`,
+        `pipeline step ${quoted(step)} returned a fatal result: ${escapeMessage(result.message)}`,
       );
     }
     into.push({ step, result });
@@ -242,9 +242,9 @@ function failedStep(step: string, thrown: unknown): RenderError {
 }
 
 /**
- * The message as it is, except for what could move the cursor or hide text: it comes from a module.
+ * Escapes control and invisible characters in an untrusted message, but not quotes or backslashes.
  */
-function escapeLines(message: string): string {
+function escapeMessage(message: string): string {
   return message
     .split(/(["\\])/)
     .map((part, i) => (i % 2 === 0 ? escaped(part, 10_000) : part))

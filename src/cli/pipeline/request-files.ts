@@ -2,12 +2,12 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { escaped } from "../../common/errors.js";
 import type { Say } from "../common/exit-code.js";
-import { sayOnce } from "../common/say-once.js";
+import { printOnce } from "../common/print-once.js";
 import { FileError } from "../files/error.js";
 import {
   type KubernetesObject,
+  readFiles,
   readObject,
-  readObjects,
 } from "../files/kubernetes-object.js";
 import { namingFlag } from "../files/naming-flag.js";
 import { readFileText, yamlFiles } from "../files/text.js";
@@ -23,52 +23,52 @@ export interface RequestFiles {
   /** The XRD. */
   readonly definition: KubernetesObject | null;
   readonly observed: readonly KubernetesObject[];
-  /** Has the objects of all files. */
+  /** The objects of all files. */
   readonly pool: Pool;
   readonly context: JsonObject;
-  /** Of `--function-credentials`. */
+  /** The Secrets from `--function-credentials`. */
   readonly credentials: readonly KubernetesObject[];
   /** The Secrets in any of the files, by `namespace/name`. */
   readonly secrets: ReadonlyMap<string, KubernetesObject>;
 }
 
 /**
- * Reads each file once: it may be a pipe.
- * @param say receives warnings, also later while a function runs
+ * Reads the files that the options name. Each is read only once, because it may be a pipe.
+ * @param print receives warnings, including later ones while a function runs
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readRequestFiles(
   options: RequestOptions,
-  say: Say,
+  print: Say,
 ): Promise<RequestFiles> {
-  const once = sayOnce(say);
+  const printNew = printOnce(print);
   const read = (flag: string, locations: readonly string[] = []) =>
-    namingFlag(flag, () => readAll(flag, locations, once));
+    namingFlag(flag, () => readAll(flag, locations, printNew));
   const definition = await readDefinition(options);
   const observed = withoutDuplicates(
     [
       ...(await read("--observed-resources", options.observedResources)),
       ...(await read("--observed", options.observed)),
     ],
-    once,
+    printNew,
   );
   const required = [
     ...(await read("--required-resources", options.requiredResources)),
     ...(await read("--extra-resources", options.extraResources)),
   ];
   const findSchema = await readSchemas(options.requiredSchemas ?? null);
-  const context = await readContext(options, once);
+  const context = await readContext(options, printNew);
   const credentials = requireSecrets(
     await read("--function-credentials", options.functionCredentials),
   );
-  // In the order of `crossplane render`.
+  // Same precedence as in `crossplane render`.
   const resources = withoutDuplicates(
     [...observed, ...required, ...credentials],
-    once,
+    printNew,
   );
   return {
     ...{ definition, observed, context, credentials },
-    pool: { resources, findSchema, say: once },
+    pool: { resources, findSchema, say: printNew },
     secrets: secretsByName(resources),
   };
 }
@@ -84,29 +84,29 @@ export async function readDefinition({
 async function readAll(
   flag: string,
   locations: readonly string[],
-  say: Say,
+  print: Say,
 ): Promise<KubernetesObject[]> {
   const files = (await Promise.all(locations.map(yamlFiles))).flat();
-  const contents = await Promise.all(files.map(readObjects));
+  const contents = await readFiles(files);
   for (const [index, file] of files.entries())
-    if (contents[index]?.length === 0) warnEmpty(flag, file, say);
+    if (contents[index]?.length === 0) warnEmpty(flag, file, print);
   return contents.flat().map(asStored);
 }
 
-/** A failed export leaves an empty file. */
-function warnEmpty(flag: string, file: string, say: Say): void {
-  say(`warning: ${flag}: ${escaped(file, 4096)} is empty`);
+/** An empty file usually means that an export failed. */
+function warnEmpty(flag: string, file: string, print: Say): void {
+  print(`warning: ${flag}: ${escaped(file, 4096)} is empty`);
 }
 
-/** Of two values with one key the later counts, and a value overrides a file. */
+/** For a repeated key, the last value takes precedence, and values take precedence over files. */
 async function readContext(
   { context = [], contextFiles = [], contextValues = [] }: RequestOptions,
-  say: Say,
+  print: Say,
 ): Promise<JsonObject> {
   const entries: [string, JsonValue][] = [];
   for (const [key, file] of contextFiles) {
     const value = onlyValue(await readFileText(file), file);
-    if (value === null) warnEmpty("--context-files", file, say);
+    if (value === null) warnEmpty("--context-files", file, print);
     entries.push([key, value]);
   }
   for (const [key, value] of contextValues)

@@ -18,9 +18,10 @@ import { quoted } from "../../common/errors.js";
 import type { Selector } from "./composition.js";
 import { RenderError } from "./error.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
-import { asWritten } from "../files/rounded.js";
+import { withExactIntegers } from "../files/rounded.js";
 import type { Say } from "../common/exit-code.js";
 import { groupOf } from "./kinds.js";
+import { upsert } from "./object-store.js";
 import type { FindSchema, SchemaSelector } from "./schemas.js";
 
 /** Calls a function once. */
@@ -28,24 +29,32 @@ export type Call = (
   request: RunFunctionRequest,
 ) => Promise<RunFunctionResponse>;
 
-/** Crossplane calls a function this many times and once more. */
+/** Crossplane repeats a function call at most this many times. */
 const MAX_ITERATIONS = 5;
 
-/** Where what a function requires is looked for. */
+/** The objects and schemas that satisfy a function's requirements. */
 export interface Pool {
   readonly resources: readonly KubernetesObject[];
+  /**
+   * An object that replaces its copy in `resources`, or is added to them. It is kept apart so that
+   * many XRs can share one `resources` list.
+   */
+  readonly override?: KubernetesObject;
   readonly findSchema: FindSchema;
-  /** Whether what a request has under a name stays where nothing is found: a cluster put it there. */
+  /**
+   * Whether a requirement without a match keeps the request's existing entry, which a cluster
+   * supplied.
+   */
   readonly keepsGiven?: boolean;
-  /** Is told what is odd about what a function requires. */
+  /** Receives warnings about requirements. */
   readonly say: Say;
 }
 
 /**
- * Calls a function until it requires nothing that it was not given, as Crossplane does: at most six
- * times, ending early at a fatal result.
- * @param request carries what the step is given without asking; changed from call to call
- * @throws RenderError pipeline-unstable, answer-invalid, and what `call` throws
+ * Calls a function until its requirements are stable, as Crossplane does: at most six times,
+ * stopping at a fatal result.
+ * @param request initially has the step's declared requirements; mutated between calls
+ * @throws RenderError pipeline-unstable, answer-invalid; any error from `call`
  */
 export async function callUntilStable(
   call: Call,
@@ -70,7 +79,7 @@ export async function callUntilStable(
         ...givenResources,
         ...findAll(requirements?.resources, pool, kept.requiredResources),
       },
-      /* eslint-disable @typescript-eslint/no-deprecated -- functions still ask this way */
+      /* eslint-disable @typescript-eslint/no-deprecated -- functions still use extraResources */
       extraResources: findAll(
         requirements?.extraResources,
         pool,
@@ -85,7 +94,8 @@ export async function callUntilStable(
         ...kept.requiredSchemas,
       },
     };
-    // Skip a call with an identical request. A recorded request already is the last one.
+    // Skip a second call with an identical request. A recorded request is already the final
+    // iteration.
     const hasSameContext =
       pool.keepsGiven ?? isDeepStrictEqual(request.context, response.context);
     if (iteration === 0 && hasSameContext && alreadyGiven(request, next))
@@ -102,47 +112,52 @@ export async function callUntilStable(
   );
 }
 
-/** The objects of the pool that are meant, in order of namespace and name. */
+/** Returns the objects that match a selector, sorted by namespace and name. */
 export function find(selector: Selector, pool: Pool): Resources {
   const { apiVersion } = selector;
-  const similar = pool.resources.filter((object) => fits(selector, object));
+  const isSimilar = (object: KubernetesObject) =>
+    matchesLoosely(selector, object);
+  const stored = pool.resources.filter(isSimilar);
+  const similar = pool.override
+    ? upsert(stored, pool.override).filter(isSimilar)
+    : stored;
   const found = similar
     .filter((object) => object.apiVersion === apiVersion)
-    .filter((object) => isThere(selector, object))
+    .filter((object) => matchesNamespace(selector, object))
     .toSorted((a, b) => compare(sortKey(a), sortKey(b)));
-  if (found.length === 0) sayWhyNot(selector, similar, pool.say);
-  for (const object of found) sayRounded(object, pool.say);
+  if (found.length === 0) warnAboutNearMatch(selector, similar, pool.say);
+  for (const object of found) warnAboutRounding(object, pool.say);
   return create(ResourcesSchema, {
     items: found.map(({ object }) => ({ resource: object })),
   });
 }
 
-/** Says what is wrong with an object that nearly is the one that is meant. */
-function sayWhyNot(
+/** Warns about an object that matches the selector except for its version or namespace. */
+function warnAboutNearMatch(
   selector: Selector,
   similar: readonly KubernetesObject[],
-  say: Say,
+  print: Say,
 ): void {
   const { apiVersion, kind, match, namespace } = selector;
-  const other = similar.find((object) => isThere(selector, object));
+  const other = similar.find((object) => matchesNamespace(selector, object));
   const [elsewhere] = similar;
   if (other !== undefined) {
-    say(
-      `${other.root.where}: the pipeline asks for this ${kind} in version ${apiVersion}, and the file has it in ${other.apiVersion}: change its apiVersion`,
+    print(
+      `${other.root.where}: the pipeline requires this ${kind} in version ${apiVersion}, and the file has it in ${other.apiVersion}: change its apiVersion`,
     );
   } else if (elsewhere !== undefined && match.kind === "name") {
     const nameOf = (text: string) =>
       text === "" ? "no namespace" : `the namespace ${quoted(text)}`;
-    say(
-      `${elsewhere.root.where}: the pipeline asks for this ${kind} in ${nameOf(namespace)}, and it is in ${nameOf(elsewhere.namespace)}: a cluster would not find it either`,
+    print(
+      `${elsewhere.root.where}: the pipeline requires this ${kind} in ${nameOf(namespace)}, and it is in ${nameOf(elsewhere.namespace)}: a cluster would not find it either`,
     );
   }
 }
 
-/** Says which number of an object functions do not see as it is written: the protocol has no others. */
-export function sayRounded(object: KubernetesObject, say: Say): void {
+/** Warns about integers that functions see rounded, because the protocol has only 64-bit floats. */
+export function warnAboutRounding(object: KubernetesObject, print: Say): void {
   const numbers: string[] = [];
-  asWritten(object, (where, written) => {
+  withExactIntegers(object, (where, written) => {
     numbers.push(
       `${where}: functions see ${written} as ${BigInt(Number(written))}`,
     );
@@ -150,10 +165,12 @@ export function sayRounded(object: KubernetesObject, say: Say): void {
   const [first] = numbers;
   if (first === undefined) return;
   const others = numbers.length === 1 ? "" : `, and ${numbers.length - 1} more`;
-  say(`${first}${others}, in a cluster too: use a string to keep every digit`);
+  print(
+    `${first}${others}, in a cluster too: use a string to keep every digit`,
+  );
 }
 
-/** The schema of a kind; an empty message says that there is none. */
+/** Returns the schema of a kind, or an empty message if there is none. */
 export function schemaFor(
   selector: SchemaSelector,
   { findSchema }: Pool,
@@ -162,14 +179,14 @@ export function schemaFor(
   return create(SchemaSchema, openapiV3 === null ? {} : { openapiV3 });
 }
 
-/** Orders texts by UTF-16 code unit. */
+/** Compares strings by UTF-16 code unit. */
 export function compare(a: string, b: string): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;
 }
 
-/** Whether an object is meant, in whatever version and namespace. */
-function fits(
+/** Whether an object matches a selector, ignoring version and namespace. */
+function matchesLoosely(
   { apiVersion, kind, match }: Selector,
   manifest: KubernetesObject,
 ): boolean {
@@ -187,8 +204,10 @@ function fits(
   }
 }
 
-/** Who asks for a name without a namespace means an object that is in none; else that is any. */
-function isThere(
+/**
+ * An empty selector namespace means cluster-scoped in a match by name, and any namespace otherwise.
+ */
+function matchesNamespace(
   { namespace, match }: Selector,
   manifest: KubernetesObject,
 ): boolean {
@@ -255,7 +274,7 @@ function alreadyGiven(request: Given, next: Given): boolean {
   return (
     sameEntries(request.requiredResources, next.requiredResources, sameItems) &&
     sameEntries(request.requiredSchemas, next.requiredSchemas, () => true) &&
-    // eslint-disable-next-line @typescript-eslint/no-deprecated -- functions still ask this way
+    // eslint-disable-next-line @typescript-eslint/no-deprecated -- functions still use extraResources
     sameEntries(request.extraResources, next.extraResources, sameItems)
   );
 }

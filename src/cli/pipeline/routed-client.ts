@@ -12,7 +12,7 @@ export interface Timeout {
 
 /**
  * Calls running servers for remote routes, and `local` for the rest. Closing it closes `local`.
- * @param timeout for all remote calls together; compiling and running modules does not count
+ * @param timeout the total for all remote calls, excluding the time to compile and run modules
  */
 export function createRoutedClient(
   routes: ReadonlyMap<string, Route>,
@@ -23,10 +23,10 @@ export function createRoutedClient(
   const targets = new Map<string, string>();
   for (const [name, route] of routes)
     if (route.kind === "remote") targets.set(name, route.target);
-  let leftMs = timeout.ms;
+  let remainingMs = timeout.ms;
   const remote = createFunctionClient(
     targets,
-    () => new Date(clock.nowMs() + leftMs),
+    () => new Date(clock.nowMs() + remainingMs),
     timeout.text,
   );
   return {
@@ -35,7 +35,7 @@ export function createRoutedClient(
         return await local.call(functionName, request);
       const startedMs = clock.monotonicMs();
       const response = await remote.call(functionName, request);
-      leftMs -= clock.monotonicMs() - startedMs;
+      remainingMs -= clock.monotonicMs() - startedMs;
       return response;
     },
     async close() {

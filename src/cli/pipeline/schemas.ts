@@ -12,13 +12,13 @@ export interface SchemaSelector {
   readonly kind: string;
 }
 
-/** Finds the OpenAPI schema of a kind, with everything that it refers to written out; null = there is none. */
+/** Returns the OpenAPI schema of a kind with all references inlined, or null if there is none. */
 export type FindSchema = (selector: SchemaSelector) => JsonObject | null;
 
 /**
- * Reads the documents that `kubectl get --raw /openapi/v3/…` writes, from a file or from the `.json` files in a
- * directory and those inside it.
- * @param location null = there are none
+ * Reads the output of `kubectl get --raw /openapi/v3/…` from a file, or recursively from a
+ * directory's `.json` files.
+ * @param location null for no schemas
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readSchemas(
@@ -35,7 +35,7 @@ export async function readSchemas(
         isOfKind(schemas[name], selector),
       );
       if (found !== undefined)
-        return writeOut({ $ref: REFERENCE + found }, schemas, []);
+        return inlineReferences({ $ref: REFERENCE + found }, schemas, []);
     }
     return null;
   };
@@ -46,7 +46,7 @@ function parse(text: string, file: string): JsonObject {
   try {
     value = JSON.parse(text) as JsonValue;
   } catch {
-    // Told below.
+    // Reported below.
   }
   if (isJsonObject(value)) return value;
   throw new FileError(
@@ -60,11 +60,11 @@ function isOfKind(
   { apiVersion, kind }: SchemaSelector,
 ): boolean {
   const kinds = objectOrEmpty(schema)["x-kubernetes-group-version-kind"];
-  // Options of requests are of every group.
+  // Skip shared types such as DeleteOptions, which list every API group.
   if (!Array.isArray(kinds) || kinds.length !== 1) return false;
   const only = objectOrEmpty(kinds[0]);
   const { group, version } = only;
-  // The core group has no name, and no slash.
+  // The core group's apiVersion has no group name and no slash.
   const [wantedVersion, wantedGroup = ""] = apiVersion.split("/").toReversed();
   return (
     only["kind"] === kind && version === wantedVersion && group === wantedGroup
@@ -74,10 +74,10 @@ function isOfKind(
 const REFERENCE = "#/components/schemas/";
 
 /**
- * Puts what is referred to in the place of each reference.
- * @param within the references that this is part of: a schema inside itself is any object
+ * Replaces each `$ref` with the schema that it refers to.
+ * @param within the references being expanded; a recursive reference becomes `type: object`
  */
-function writeOut(
+function inlineReferences(
   value: JsonValue,
   schemas: JsonObject,
   within: readonly string[],
@@ -93,9 +93,12 @@ function writeOut(
         `--required-schemas: a schema refers to ${quoted(reference)}, which is not in its file`,
       );
     }
-    return writeOut(schemas[name] ?? null, schemas, [...within, reference]);
+    return inlineReferences(schemas[name] ?? null, schemas, [
+      ...within,
+      reference,
+    ]);
   }
-  const inner = (part: JsonValue) => writeOut(part, schemas, within);
+  const inner = (part: JsonValue) => inlineReferences(part, schemas, within);
   const { properties, items, additionalProperties } = schema;
   return {
     ...schema,
@@ -111,7 +114,7 @@ function writeOut(
   };
 }
 
-/** Kubernetes wraps a reference in `allOf` to put a description beside it. */
+/** Returns a schema's `$ref`. Kubernetes wraps it in `allOf` to add a description. */
 function referenceOf(schema: JsonObject): string | null {
   const { allOf } = schema;
   const wrapped = Array.isArray(allOf) ? allOf : [];

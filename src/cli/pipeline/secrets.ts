@@ -11,10 +11,10 @@ import {
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import type { Step, StepCredential } from "./composition.js";
 
-/** What a Secret holds. */
+/** The decoded data of a Secret. */
 export type SecretData = Readonly<Record<string, Uint8Array>>;
 
-/** @throws FileError file-invalid when one is not a Secret */
+/** @throws FileError file-invalid if an object is not a Secret */
 export function requireSecrets(
   objects: readonly KubernetesObject[],
 ): readonly KubernetesObject[] {
@@ -77,7 +77,7 @@ export function connectionSecretOf({
   return `${namespace || textOrEmpty(reference["namespace"])}/${name}`;
 }
 
-/** The Secrets among objects, by `namespace/name`. */
+/** Indexes the Secrets in a list of objects by `namespace/name`. */
 export function secretsByName(
   objects: readonly KubernetesObject[],
 ): ReadonlyMap<string, KubernetesObject> {
@@ -88,7 +88,10 @@ export function secretsByName(
   );
 }
 
-/** `stringData` goes before `data`, as in a cluster. Values never appear in messages. */
+/**
+ * Decodes a Secret. `stringData` takes precedence over `data`, as in a cluster. Values never appear
+ * in messages.
+ */
 export function secretData({ root }: KubernetesObject): SecretData {
   const data = member(root, "data");
   const entries = [...texts(data).keys()].map((key): [string, Uint8Array] => {

@@ -20,12 +20,12 @@ const CLAIM_LABELS = [
   "crossplane.io/claim-name",
 ];
 
-/** What is of this group may have colons in its name. */
+/** Objects in the RBAC group may have colons in their names. */
 const RBAC = /^rbac\.authorization\.k8s\.io\//u;
 
 /**
- * A desired composed resource as Crossplane applies it: with its name, labels and owner.
- * @param observed the same resource as it exists, whose names it keeps
+ * Returns a desired composed resource as Crossplane applies it: with its name, labels and owner.
+ * @param observed the existing resource, whose name and namespace are kept
  * @throws RenderError desired-invalid
  */
 export function composedResource(
@@ -54,7 +54,7 @@ export function composedResource(
   checkName(name, textOrEmpty(metadata["name"]), desired["apiVersion"]);
   if (xr.namespace !== "") metadata["namespace"] = xr.namespace;
   return {
-    // Its status is for others to write.
+    // Crossplane does not apply a composed resource's status.
     ...without(desired, "status"),
     metadata: {
       ...metadata,
@@ -90,7 +90,7 @@ function checkName(
   );
 }
 
-/** A resource that exists keeps the name it was given. */
+/** An existing resource keeps its name, namespace and generateName. */
 function keepNames(metadata: JsonObject, { root }: KubernetesObject): void {
   const observed = objectOrEmpty(objectOrEmpty(root.value)["metadata"]);
   for (const field of ["name", "namespace", "generateName"]) {
@@ -100,7 +100,7 @@ function keepNames(metadata: JsonObject, { root }: KubernetesObject): void {
   }
 }
 
-/** Which claim all this is for. */
+/** Copies the XR's claim labels, if it has both. */
 function claimLabels({ labels }: KubernetesObject): JsonObject {
   const found = CLAIM_LABELS.map((label) => labels.get(label) ?? "");
   if (found.includes("")) return {};

@@ -2,11 +2,11 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import { Ready, type State, Target } from "../../gen/run_function_pb.js";
 import { objectOrEmpty, without } from "../files/fields.js";
-import { asWritten } from "../files/rounded.js";
+import { withExactIntegers } from "../files/rounded.js";
 import {
   condition,
   functionConditions,
-  printed,
+  withFixedTimes,
   RECONCILED,
   storedConditions,
   withConditions,
@@ -18,9 +18,8 @@ import type { PipelineOutcome } from "../pipeline/pipeline.js";
 import { compare } from "../pipeline/requirements.js";
 
 /**
- * The composite resource with the status that the pipeline gave it and references to what it is composed of, which
- * is all that a pipeline decides about it.
- * @param full with everything else that the input holds, instead of just its name
+ * Returns the XR with the only fields that a pipeline determines: its status and `resourceRefs`.
+ * @param full include all fields of the input XR, not just its name
  */
 export function compositeResource(
   { xr, isLegacy }: RenderInputs,
@@ -29,7 +28,7 @@ export function compositeResource(
   full: boolean,
 ): JsonObject {
   const { apiVersion, kind, name, namespace } = xr;
-  const written = full ? asWritten(xr) : {};
+  const written = full ? withExactIntegers(xr) : {};
   return {
     ...written,
     ...{ apiVersion, kind },
@@ -43,27 +42,30 @@ export function compositeResource(
   };
 }
 
-/** What was there before is gone, but for the conditions, which Crossplane hands on. */
+/**
+ * The pipeline's status replaces the previous one, except for conditions, which Crossplane carries
+ * over.
+ */
 function newStatus(
   { desired, conditions }: PipelineOutcome,
   before: readonly JsonObject[],
   isLegacy: boolean,
 ): JsonObject {
   const status = objectOrEmpty(desired.composite?.resource?.["status"]);
-  const ours = functionConditions(conditions);
+  const returned = functionConditions(conditions);
   const forClaim = conditions
     .filter(({ target }) => target === Target.COMPOSITE_AND_CLAIM)
     .map(({ type }) => type)
-    .filter((type) => ours.some((each) => each["type"] === type));
+    .filter((type) => returned.some((each) => each["type"] === type));
   return {
     ...status,
-    // There are claims in Crossplane 1 alone.
+    // Only legacy XRs have claims.
     ...(isLegacy &&
       forClaim.length > 0 && { claimConditionTypes: [...new Set(forClaim)] }),
-    conditions: printed(
+    conditions: withFixedTimes(
       withConditions(status["conditions"], [
         ...before,
-        ...ours,
+        ...returned,
         ...[RECONCILED, readyCondition(desired)],
       ]),
     ),

@@ -43,9 +43,9 @@ export function warnAboutXr(inputs: RenderInputs): void {
 }
 
 /** @param spec has the `pipeline` of a Composition or Operation */
-export function warnAboutSteps(spec: Field, say: Say): void {
+export function warnAboutSteps(spec: Field, print: Say): void {
   const rejects = ({ where }: Field, reason: string): void => {
-    say(`warning: ${escaped(where, 4096)}: a cluster rejects ${reason}`);
+    print(`warning: ${escaped(where, 4096)}: a cluster rejects ${reason}`);
   };
   for (const step of list(member(spec, "pipeline"))) {
     for (const name of Object.keys(objectOrEmpty(step.value)))

@@ -16,19 +16,19 @@ import {
 } from "../pipeline/function-modules.js";
 import type { Route } from "../pipeline/functions.js";
 
-/** Runs this function, and the modules of `--function-module`, in this process. */
+/** Runs function-wasm steps and the modules of `--function-module` in this process. */
 export interface LocalClient extends FunctionClient {
-  /** The step as this client must get it. */
+  /** Converts a step that uses `--function-module`. Returns other steps unchanged. */
   convert(step: Step): Step;
 }
 
-/** @throws as createRuntime and findFunctionModules */
+/** @throws the errors of createRuntime and findFunctionModules */
 export async function openLocalClient(
   routes: ReadonlyMap<string, Route>,
   functionModules: readonly Pair[],
   command: Command,
   host: RuntimeHost,
-  say: Say,
+  print: Say,
 ): Promise<LocalClient> {
   const given = readSettings(command, host.env);
   // A file is admitted as a Path module, which needs a directory.
@@ -36,15 +36,15 @@ export async function openLocalClient(
     functionModules.length > 0
       ? { ...given, moduleDir: given.moduleDir ?? process.cwd() }
       : given;
-  const runtime = await openRunRuntime(settings, host, say);
+  const runtime = await openRunRuntime(settings, host, print);
   try {
     const modules = await findFunctionModules(
       functionModules,
       settings,
       runtime,
     );
-    for (const { remarks } of modules.values())
-      remarks.forEach((line) => say(line));
+    for (const { remarks: warnings } of modules.values())
+      warnings.forEach((line) => print(line));
     const run = runtime.createFunction();
     return {
       convert: (step) =>
@@ -55,7 +55,7 @@ export async function openLocalClient(
           resolve: () => Promise.resolve(module.found),
         };
         return sayingSo(
-          say,
+          print,
           callFunction(
             loader ? runtime.createFunction({ loader }) : run,
             request,

@@ -29,8 +29,7 @@ export function metadataErrors(metadata: JsonObject): string[] {
         errors.push(
           `${at}: expected a key with an optional DNS prefix and ${LABEL_RULE}`,
         );
-      if (value !== null && typeof value !== "string")
-        errors.push(`${at}: expected a string`);
+      if (!isStringOrNull(value)) errors.push(`${at}: expected a string`);
       else if (isLabel && text !== "" && !LABEL.test(text))
         errors.push(`${at}: expected ${LABEL_RULE}`);
       if (!isLabel) annotationBytes += Buffer.byteLength(key + text);
@@ -43,11 +42,16 @@ export function metadataErrors(metadata: JsonObject): string[] {
   return errors;
 }
 
-/** Null counts as an empty string. */
+/** Returns the keys whose values are not strings. */
 export function nonStringKeys(map: JsonValue | undefined): string[] {
   return Object.entries(objectOrEmpty(map))
-    .filter(([, value]) => value !== null && typeof value !== "string")
+    .filter(([, value]) => !isStringOrNull(value))
     .map(([key]) => key);
+}
+
+/** The API server treats null as an empty string. */
+function isStringOrNull(value: JsonValue): boolean {
+  return value === null || typeof value === "string";
 }
 
 function isKey(key: string): boolean {

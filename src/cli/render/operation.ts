@@ -10,7 +10,7 @@ import {
 } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { findPipeline } from "../files/pipeline.js";
-import { asWritten } from "../files/rounded.js";
+import { withExactIntegers } from "../files/rounded.js";
 import { condition, RECONCILED } from "../pipeline/xr/conditions.js";
 import { RenderError } from "../pipeline/error.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
@@ -19,9 +19,9 @@ import { compare } from "../pipeline/requirements.js";
 import { warnAboutResources } from "./warnings.js";
 
 /**
- * The Operation with what its steps put out, and the resources that Crossplane would apply, in order
- * of their names in the pipeline.
- * @param full with the Operation's spec and metadata, instead of just its name, labels and annotations
+ * Returns the Operation with its step outputs, followed by the resources that Crossplane would
+ * apply, sorted by their names in the pipeline.
+ * @param full include the Operation's spec and metadata, not just its name, labels and annotations
  * @throws RenderError desired-invalid
  */
 export function operationResources(
@@ -56,12 +56,15 @@ export function operationResources(
       pipeline: outputs.map(({ step, output }) => ({ step, output })),
     }),
   };
-  const written = { where: operation.root.where, value: asWritten(operation) };
+  const written = {
+    where: operation.root.where,
+    value: withExactIntegers(operation),
+  };
   const spec = findPipeline(written, operation)?.spec.value;
   return [
     {
       apiVersion: operation.apiVersion,
-      // That is what the other kinds make.
+      // A CronOperation or WatchOperation also creates an Operation.
       kind: "Operation",
       metadata: operationMetadata(operation, full),
       ...(full && { spec: objectOrEmpty(spec) }),
@@ -91,7 +94,7 @@ function sortKey(reference: JsonObject): string {
     .join("");
 }
 
-/** Crossplane applies it as it is: nobody gives it a name. */
+/** Validates a resource of an Operation. Crossplane applies it unchanged and generates no name. */
 function appliedResource(
   name: string,
   resource: JsonObject = {},

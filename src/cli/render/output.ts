@@ -12,7 +12,7 @@ import { compare } from "../pipeline/requirements.js";
 import { warnAboutComposite, warnAboutResources } from "./warnings.js";
 import { writeYaml } from "../files/write-yaml.js";
 
-/** What to print besides the composite and composed resources. */
+/** Flags that print more than the composite and composed resources. */
 export interface OutputOptions {
   readonly includeFunctionResults?: true;
   readonly includeFullXr?: true;
@@ -20,8 +20,8 @@ export interface OutputOptions {
 }
 
 /**
- * The YAML stream of a pipeline that came to its end: the composite resource or Operation, what it
- * makes in order of name, then results and context when asked for.
+ * Formats a completed pipeline as a YAML stream: the XR or Operation, its resources sorted by name,
+ * then results and context if requested.
  * @throws RenderError desired-invalid
  */
 export function formatOutput(
@@ -101,7 +101,7 @@ export function formatResults(
   );
 }
 
-/** A YAML stream. */
+/** Formats documents as a YAML stream. */
 export function formatStream(documents: readonly JsonObject[]): string {
   return documents
     .map((document) => {

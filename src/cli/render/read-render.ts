@@ -20,7 +20,7 @@ import { type FunctionsFile, functionsFile } from "../pipeline/functions.js";
 import { isName, NAME_RULE } from "../pipeline/xr/identity.js";
 import { warnAboutSteps, warnAboutXr } from "./input-warnings.js";
 import { inputsOf, type RenderInputs } from "../pipeline/inputs.js";
-import { asStored, replacing } from "../pipeline/object-store.js";
+import { asStored } from "../pipeline/object-store.js";
 import { readXr } from "../pipeline/xr/read-xr.js";
 import { readRequestFiles } from "../pipeline/request-files.js";
 import type { RequestOptions } from "../pipeline/request-options.js";
@@ -39,17 +39,17 @@ export interface RenderFileOptions extends RequestOptions {
 }
 
 /**
- * @param say receives warnings, also later while the pipeline runs
+ * @param print receives warnings, including later ones while the pipeline runs
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readRender(
   [first, second, third]: RenderArguments,
   options: RenderFileOptions,
-  say: Say,
+  print: Say,
 ): Promise<{ inputs: RenderInputs; functions: FunctionsFile | null }> {
-  // It may be a pipe, which can be read once.
+  // Read it only once, because it may be a pipe.
   const objects = second === undefined ? [] : await readObjects(second);
-  const files = await readRequestFiles(options, say);
+  const files = await readRequestFiles(options, print);
   const found = await readXr(
     first,
     options.xrName,
@@ -65,13 +65,11 @@ export async function readRender(
   let inputs: RenderInputs;
   if (pipeline?.isOperation) {
     const steps = readOperation(pipeline, watched);
-    const { resources: given } = files.pool;
-    const resources = watched ? replacing(given, asStored(watched)) : given;
-    warnAboutSteps(pipeline.spec, say);
+    warnAboutSteps(pipeline.spec, print);
     inputs = {
       ...inputsOf(found, { composition: null, steps }, files),
       isOperation,
-      pool: { ...files.pool, resources },
+      pool: { ...files.pool, ...(watched && { override: asStored(watched) }) },
     };
   } else if (second === undefined) {
     throw new FileError(
@@ -83,13 +81,13 @@ export async function readRender(
     const steps = readPipeline(composition, xr);
     inputs = inputsOf(found, { composition, steps }, files);
     warnAboutXr(inputs);
-    warnAboutSteps(path(composition.root, "spec"), say);
+    warnAboutSteps(path(composition.root, "spec"), print);
   }
   requireCredentials(inputs.steps, inputs.credentialData);
   for (const { input, name } of inputs.steps) {
     const warning = guestfnConfigWarning(input?.["config"]);
     if (warning !== null && isOurs(input))
-      say(`warning: step ${quoted(name)}: ${warning}`);
+      print(`warning: step ${quoted(name)}: ${warning}`);
   }
 
   const location = isOperation ? second : third;
@@ -111,7 +109,10 @@ function requireName(xr: KubernetesObject): void {
   );
 }
 
-/** What a WatchOperation watches; an Operation has no observed resources, and a Composition watches none. */
+/**
+ * Reads `--watched-resource`. Refuses that flag for an XR, and `--observed-resources` for an
+ * Operation.
+ */
 async function readWatched(
   { observed, observedResources, watchedResource }: RenderFileOptions,
   isOperation: boolean,
@@ -122,7 +123,7 @@ async function readWatched(
   if (stray !== undefined) {
     throw new FileError(
       "file-invalid",
-      `${flag} does not apply to ${subject}: leave it out`,
+      `${flag} does not apply to ${subject}: remove it`,
     );
   }
   return watchedResource === undefined

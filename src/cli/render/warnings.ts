@@ -4,8 +4,9 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { escaped, printable, quoted } from "../../common/errors.js";
 import type { State } from "../../gen/run_function_pb.js";
 import type { Say } from "../common/exit-code.js";
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import { checkStatus, fieldList } from "../pipeline/xr/definition.js";
+import { fieldList, objectOrEmpty, textOrEmpty } from "../files/fields.js";
+import { checkStatus } from "../pipeline/xr/definition.js";
+import type { Checked } from "../pipeline/xr/structural-schema.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
 import { groupOf, scopeOfKind } from "../pipeline/kinds.js";
 import { metadataErrors, nonStringKeys } from "./metadata.js";
@@ -14,7 +15,7 @@ import { compare } from "../pipeline/requirements.js";
 /** @param resources as Crossplane would apply them, by their names in the pipeline */
 export function warnAboutResources(
   resources: ReadonlyMap<string, JsonObject>,
-  { definition, isOperation, pool: { say } }: RenderInputs,
+  { definition, isOperation, pool: { say: print } }: RenderInputs,
 ): void {
   const firstNames = new Map<string, string>();
   for (const [name, resource] of resources) {
@@ -23,11 +24,11 @@ export function warnAboutResources(
     const kind = textOrEmpty(resource["kind"]);
     const namespace = textOrEmpty(metadata["namespace"]);
     if (namespace === "" && scopeOfKind(apiVersion, kind) === "namespaced")
-      say(
+      print(
         `warning: the resource ${quoted(name)} is a ${escaped(kind)} without metadata.namespace, so Crossplane cannot apply it: set the namespace${definition === null && !isOperation ? ", or pass --xrd if the XR is namespaced" : ""}`,
       );
     for (const error of [...metadataErrors(metadata), ...dataErrors(resource)])
-      say(
+      print(
         `warning: the API server rejects the resource ${quoted(name)}: ${error}`,
       );
     const path = [namespace, textOrEmpty(metadata["name"])]
@@ -37,7 +38,7 @@ export function warnAboutResources(
     const first = firstNames.get(identity);
     if (first === undefined) firstNames.set(identity, name);
     else
-      say(
+      print(
         `warning: the resources ${quoted(first)} and ${quoted(name)} are both ${escaped(`${kind} ${path}`, 600)}, and overwrite each other on every reconcile: give them different names`,
       );
   }
@@ -55,7 +56,7 @@ function dataErrors(resource: JsonObject): string[] {
   );
 }
 
-/** About what the pipeline desires for a composite resource. */
+/** Warns about the desired state of an XR and its composed resources. */
 export function warnAboutComposite(
   { composite, resources }: State,
   inputs: RenderInputs,
@@ -75,19 +76,16 @@ export function warnAboutComposite(
     );
 }
 
-function warnAboutStatus(
-  { errors, unknown }: ReturnType<typeof checkStatus>,
-  say: Say,
-): void {
+function warnAboutStatus({ errors, unknown }: Checked, print: Say): void {
   if (unknown.length > 0)
-    say(
+    print(
       `warning: the XRD does not declare ${fieldList(unknown)}, so the API server rejects the XR's status: add the missing fields to its schema`,
     );
   for (const error of errors)
-    say(`warning: the API server rejects the XR's ${printable(error, 600)}`);
+    print(`warning: the API server rejects the XR's ${printable(error, 600)}`);
 }
 
-/** @param desired as the pipeline returned it */
+/** @param desired the resource as the pipeline returned it */
 function warnAboutComposed(
   name: string,
   desired: JsonObject,

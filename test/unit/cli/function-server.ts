@@ -16,27 +16,27 @@ import {
 } from "../../../src/gen/run_function_pb.js";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 
-/** What a scripted function says to one request. */
+/** Returns a fake function's response to one request. */
 export type Script = (
   request: RunFunctionRequest,
   callNumber: number,
 ) =>
   MessageInitShape<typeof RunFunctionResponseSchema> | Uint8Array | GrpcError;
 
-/** A gRPC status instead of an answer. */
+/** A gRPC error status, returned instead of a response. */
 export interface GrpcError {
   readonly code: status;
   readonly details: string;
 }
 
-/** A function on a port of its own, and what it was asked. */
+/** A running fake function and the requests that it received. */
 export interface FunctionServer {
   readonly port: number;
   readonly requests: RunFunctionRequest[];
   close(): Promise<void>;
 }
 
-/** Serves a script over plain gRPC, as `v1` or as `v1beta1` only. */
+/** Serves a script over plaintext gRPC, as either `v1` or `v1beta1`. */
 export async function serveFunction(
   script: Script,
   version: "v1" | "v1beta1" = "v1",
@@ -50,9 +50,9 @@ export async function serveFunction(
     ) {
       const request = fromBinary(RunFunctionRequestSchema, call.request);
       requests.push(request);
-      const answer = script(request, requests.length);
-      if ("code" in answer) callback(answer);
-      else callback(null, encode(answer));
+      const response = script(request, requests.length);
+      if ("code" in response) callback(response);
+      else callback(null, encode(response));
     },
   });
   const port = await new Promise<number>((resolve, reject) => {
@@ -76,11 +76,11 @@ export async function serveFunction(
   };
 }
 
-function encode(answer: Exclude<ReturnType<Script>, GrpcError>): Uint8Array {
-  if (answer instanceof Uint8Array) return answer;
+function encode(response: Exclude<ReturnType<Script>, GrpcError>): Uint8Array {
+  if (response instanceof Uint8Array) return response;
   const message: RunFunctionResponse = create(
     RunFunctionResponseSchema,
-    answer,
+    response,
   );
   return toBinary(RunFunctionResponseSchema, message);
 }

@@ -24,7 +24,7 @@ const available = {
   ...{ type: "Ready", status: "True", reason: "Available", ...time },
 };
 
-/** A composite resource of \`kubectl get -o yaml\`. */
+/** An XR as `kubectl get -o yaml` prints it. */
 const storedYaml = `
 apiVersion: example.org/v1
 kind: XThing
@@ -43,32 +43,35 @@ status:
   - {type: Mine, status: "True", reason: M}
 `;
 
-/** What `crossplane render` prints from 2.3 on, which runs Crossplane's own reconciler. */
+/**
+ * The expected output is that of `crossplane render` 2.3 and later, which runs Crossplane's own
+ * reconciler.
+ */
 describe("cli/render as Crossplane", () => {
   useRig();
 
-  // UIDs by Python's uuid.uuid5, names by its hashlib.
+  // The expected UIDs come from Python's uuid.uuid5, and the names from its hashlib.
   it.each([
     {
-      name: "in a namespace",
+      name: "that is namespaced",
       xr: xrYaml,
       uid: "1f0a367a-a3b9-5c8d-956c-43970bcdebcc",
       want: "thing-efa26b8f087e",
     },
     {
-      name: "in a cluster",
+      name: "that is cluster-scoped",
       xr: xrYaml.replace("  namespace: team-a\n", ""),
       uid: "e5bd1d7b-6e0d-51ae-862b-0c5d2ad65789",
       want: "thing-79884d994f98",
     },
     {
-      name: "with a UID of its own",
+      name: "that has a UID",
       xr: xrYaml.replace("  name: thing", "  name: thing\n  uid: u-1"),
       uid: "u-1",
       want: "thing-9298914bcdeb",
     },
   ])(
-    "names and owns what belongs to a composite resource $name",
+    "generates the resource names and owner references for an XR $name",
     async ({ xr, uid, want }) => {
       await write("xr.yaml", xr);
       await serve(() => ({
@@ -95,18 +98,21 @@ describe("cli/render as Crossplane", () => {
     { prefix: `${"a".repeat(51)}-`, want: `${"a".repeat(50)}-efa26b8f087e` },
     { prefix: `${"a".repeat(49)}-b-`, want: `${"a".repeat(49)}--efa26b8f087e` },
     { prefix: "short", want: "short-efa26b8f087e" },
-  ])("cuts the generateName $prefix", async ({ prefix, want }) => {
-    const metadata = { generateName: prefix };
-    await serve(() => ({
-      desired: { resources: { b: { resource: { ...configMap, metadata } } } },
-    }));
+  ])(
+    "generates a name of at most 63 characters from the generateName $prefix",
+    async ({ prefix, want }) => {
+      const metadata = { generateName: prefix };
+      await serve(() => ({
+        desired: { resources: { b: { resource: { ...configMap, metadata } } } },
+      }));
 
-    const { documents } = await run();
+      const { documents } = await run();
 
-    expect(documents[1]).toMatchObject({ metadata: { name: want } });
-  });
+      expect(documents[1]).toMatchObject({ metadata: { name: want } });
+    },
+  );
 
-  it("refuses a name that Kubernetes would refuse, but for the colons of RBAC", async () => {
+  it("refuses a resource name with a colon, except for RBAC resources", async () => {
     const metadata = { name: "a:b" };
     const role = { apiVersion: "rbac.authorization.k8s.io/v1", kind: "Role" };
     await serve((_request, n) => ({
@@ -125,7 +131,7 @@ describe("cli/render as Crossplane", () => {
     });
   });
 
-  it("refers to what is composed in order of version, kind and name", async () => {
+  it("sorts resourceRefs by apiVersion, kind and name", async () => {
     const named = (apiVersion: string, kind: string, name: string) => ({
       resource: { apiVersion, kind, metadata: { name, namespace: "other" } },
     });
@@ -164,7 +170,7 @@ describe("cli/render as Crossplane", () => {
     });
   });
 
-  it("says so when nothing is composed", async () => {
+  it("prints empty resourceRefs when nothing is composed", async () => {
     await serve(identity);
 
     expect((await run()).documents).toEqual([
@@ -177,7 +183,7 @@ describe("cli/render as Crossplane", () => {
     ]);
   });
 
-  it("has the fields of Crossplane 1 where the definition is of it", async () => {
+  it("uses the legacy XR layout with a v1 XRD", async () => {
     const definition = await write(
       "xrd.yaml",
       `
@@ -208,7 +214,7 @@ spec: {group: example.org, names: {kind: XThing}, versions: [{name: v1}]}
     expect(documents[0]).not.toHaveProperty("spec.crossplane");
   });
 
-  it("hands on the conditions that were there, and nothing else of the old status", async () => {
+  it("carries over existing conditions and drops the rest of the old status", async () => {
     await write("xr.yaml", storedYaml);
     const requests = await serve(identity);
 
@@ -248,7 +254,7 @@ spec: {group: example.org, names: {kind: XThing}, versions: [{name: v1}]}
     ]);
   });
 
-  it("shows functions what is composed already", async () => {
+  it("lists the observed resources in the observed XR's resourceRefs", async () => {
     const observed = await write(
       "observed.yaml",
       `
@@ -272,7 +278,7 @@ metadata: {name: a-1, namespace: team-a, annotations: {crossplane.io/composition
     });
   });
 
-  it("leaves out what a module has copied from an existing resource and only others write", async () => {
+  it("drops the status and managedFields of a desired resource", async () => {
     const copied = {
       ...configMap,
       metadata: { name: "a", managedFields: [{ manager: "kubectl" }] },
@@ -303,7 +309,7 @@ metadata: {name: a-1, namespace: team-a, annotations: {crossplane.io/composition
           observedGeneration: 4,
         },
       ],
-      want: "is being deleted, as its metadata.deletionTimestamp says",
+      want: "is being deleted (metadata.deletionTimestamp is set)",
     },
     {
       name: "is paused",
@@ -323,7 +329,7 @@ metadata: {name: a-1, namespace: team-a, annotations: {crossplane.io/composition
       want: "is paused by its annotation crossplane.io/paused",
     },
   ])(
-    "runs no pipeline for a composite resource that $name",
+    "skips the pipeline for an XR that $name",
     async ({ field, conditions, want }) => {
       await write(
         "xr.yaml",

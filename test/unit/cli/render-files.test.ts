@@ -28,11 +28,10 @@ metadata: {name: xthings.example.org}
 spec:
   group: example.org
   names: {kind: XThing}
-  claimNames: {kind: Wish}
+  claimNames: {kind: Widget}
   versions: [{name: v1}, {name: v1beta1}]
 `;
 
-/** Files as people have them, and what they are told of the wrong ones. */
 describe("cli/render files", () => {
   useRig();
 
@@ -43,19 +42,19 @@ describe("cli/render files", () => {
 
     it.each([
       {
-        name: "the only one that the Composition is for",
+        name: "the only object of the Composition's type",
         objects: [namespace, claimYaml, elsewhere],
         flags: [],
         want: { name: "thing", namespace: "team-b" },
       },
       {
-        name: "the one of a name",
+        name: "the XR that --xr-name selects by name",
         objects: [xrYaml, other],
         flags: ["--xr-name", "other"],
         want: { name: "other", namespace: "team-a" },
       },
       {
-        name: "the one of a name in a namespace",
+        name: "the XR that --xr-name selects by namespace and name",
         objects: [xrYaml, other, elsewhere],
         flags: ["--xr-name", "team-b/thing"],
         want: { name: "thing", namespace: "team-b" },
@@ -70,7 +69,7 @@ describe("cli/render files", () => {
       expect(documents[0]).toMatchObject({ metadata: want });
     });
 
-    it("reads the items of a List of kubectl", async () => {
+    it("selects an XR from a kubectl List", async () => {
       const items = parseAllDocuments([xrYaml, other].join("---\n")).map(
         (document): unknown => document.toJS(),
       );
@@ -90,45 +89,48 @@ describe("cli/render files", () => {
       },
       {
         flags: ["--xr-name=thing"],
-        want: "expected one composite resource, got 2 (XThing team-a/thing, XThing team-b/thing): choose one with --xr-name\n",
+        want: "expected one composite resource, got 2 (XThing team-a/thing, XThing team-b/thing)",
       },
       {
         flags: ["--xr-name=none"],
         want: "is named none: it has XThing team-a/thing, XThing team-a/other, XThing team-b/thing\n",
       },
-    ])("says what is there with $flags", async ({ flags, want }) => {
-      await write("xr.yaml", [xrYaml, other, elsewhere].join("---\n"));
+    ])(
+      "lists the candidates when $flags selects no single XR",
+      async ({ flags, want }) => {
+        await write("xr.yaml", [xrYaml, other, elsewhere].join("---\n"));
 
-      const { code, stderr } = await run(...flags);
+        const { code, stderr } = await run(...flags);
 
-      expect(code).toBe(2);
-      expect(stderr).toContain(want);
-    });
+        expect(code).toBe(2);
+        expect(stderr).toContain(want);
+      },
+    );
   });
 
-  describe("of another kind", () => {
+  describe("with unexpected content", () => {
     it.each([
       {
-        name: "a claim that is called like its composite resource",
+        name: "a claim whose kind is the XR's without the X",
         claim: claimYaml,
         flags: () => [],
         want: "of kind Thing: `crossplane xr generate` converts a claim to one",
       },
       {
-        name: "a claim that has its composite resource",
+        name: "a claim whose resourceRef names the XR",
         claim: claimYaml
-          .replace("kind: Thing", "kind: Wish")
+          .replace("kind: Thing", "kind: Widget")
           .replace("size: 3", "resourceRef: {kind: XThing, name: thing-x7k2p}"),
         flags: () => [],
-        want: "of kind Wish: give the XThing thing-x7k2p that its spec.resourceRef names",
+        want: "of kind Widget: give the XThing thing-x7k2p that its spec.resourceRef names",
       },
       {
-        name: "a claim of the definition",
-        claim: claimYaml.replace("kind: Thing", "kind: Wish"),
+        name: "a claim whose kind is in the XRD's claimNames",
+        claim: claimYaml.replace("kind: Thing", "kind: Widget"),
         flags: async () => ["--xrd", await write("xrd.yaml", definitionYaml)],
-        want: "of kind Wish: `crossplane xr generate` converts a claim to one",
+        want: "of kind Widget: `crossplane xr generate` converts a claim to one",
       },
-    ])("knows $name", async ({ claim, flags, want }) => {
+    ])("refuses $name", async ({ claim, flags, want }) => {
       await write("xr.yaml", claim);
 
       const { code, stderr } = await run(...(await flags()));
@@ -139,7 +141,7 @@ describe("cli/render files", () => {
       );
     });
 
-    it("knows a Composition from before there were pipelines", async () => {
+    it("refuses a Composition in Resources mode and suggests converting it", async () => {
       await write(
         "composition.yaml",
         compositionYaml("").replace(/ {2}mode: [^]*/, "  resources: []\n"),
@@ -160,7 +162,7 @@ describe("cli/render files", () => {
         match: { case: "matchLabels", value: { labels: { env: "prod" } } },
       },
     ] as const)(
-      "says that an EnvironmentConfig is of another version, asked for $name",
+      "warns when an EnvironmentConfig required $name has another apiVersion",
       async ({ match }) => {
         const group = "apiextensions.crossplane.io";
         const kind = "EnvironmentConfig";
@@ -176,28 +178,35 @@ describe("cli/render files", () => {
 
         expect(await run("-e", file)).toMatchObject({
           code: 0,
-          stderr: `render: ${file}, line 1: the pipeline asks for this EnvironmentConfig in version ${group}/v1beta1, and the file has it in ${group}/v1alpha1: change its apiVersion\n`,
+          stderr: `render: ${file}, line 1: the pipeline requires this EnvironmentConfig in version ${group}/v1beta1, and the file has it in ${group}/v1alpha1: change its apiVersion\n`,
         });
       },
     );
 
     it.each([
       { name: "a value", text: "name: {{ .Release.Name }}", line: 5 },
-      { name: "a part of a value", text: "name: {{ .Values.a }}-b", line: 5 },
-      { name: "a value in quotes", text: 'name: "{{ .Values.a }}"', line: 2 },
-      { name: "a line", text: 'name: a\n  {{- include "x" . }}', line: 6 },
-    ])("knows a chart by $name", async ({ text, line }) => {
-      await write("xr.yaml", xrYaml.replace("name: thing", text));
+      { name: "part of a value", text: "name: {{ .Values.a }}-b", line: 5 },
+      { name: "a quoted value", text: 'name: "{{ .Values.a }}"', line: 2 },
+      {
+        name: "a whole line",
+        text: 'name: a\n  {{- include "x" . }}',
+        line: 6,
+      },
+    ])(
+      "refuses a Helm template with an action as $name",
+      async ({ text, line }) => {
+        await write("xr.yaml", xrYaml.replace("name: thing", text));
 
-      const { code, stderr } = await run();
+        const { code, stderr } = await run();
 
-      expect(code).toBe(2);
-      expect(stderr).toContain(
-        `xr.yaml, line ${line}: a Helm chart template ({{ … }}), expected the output of \`helm template\`\n`,
-      );
-    });
+        expect(code).toBe(2);
+        expect(stderr).toContain(
+          `xr.yaml, line ${line}: a Helm chart template ({{ … }}), expected the output of \`helm template\`\n`,
+        );
+      },
+    );
 
-    it("leaves templates alone that are for a function", async () => {
+    it("accepts template syntax in a function's input", async () => {
       await write(
         "composition.yaml",
         compositionYaml(
@@ -226,7 +235,7 @@ describe("cli/render files", () => {
   octal: "0755"
   exact: 9007199254740992`;
 
-    it("prints them as they are written", async () => {
+    it("prints the exact integers and warns that functions see them rounded", async () => {
       await write("xr.yaml", xrYaml.replace("  size: 3", numbers));
       await serve(identity);
 
@@ -252,7 +261,7 @@ spec:
       );
     });
 
-    it("names each file in which functions see another number", async () => {
+    it("warns once for each file with a rounded integer", async () => {
       await write(
         "composition.yaml",
         compositionYaml(
@@ -279,10 +288,10 @@ spec:
 
       const { stderr } = await run("-o", observed, "-e", required);
 
-      const places = stderr
+      const locations = stderr
         .split("\n")
         .map((line) => /^render: \S*\/(.*): functions see/u.exec(line)?.[1]);
-      expect(places).toEqual([
+      expect(locations).toEqual([
         "composition.yaml, line 2: spec.pipeline[0].input.size",
         "observed.yaml, line 1: size",
         "required.yaml, line 6: size",
@@ -290,7 +299,7 @@ spec:
       ]);
     });
 
-    it("keeps them through aliases, merges and defaults", async () => {
+    it("keeps exact integers through aliases, merge keys and XRD defaults", async () => {
       await write(
         "xr.yaml",
         xrYaml.replace(

@@ -16,7 +16,7 @@ import {
   serveFunction,
 } from "./function-server.js";
 
-/** The real time. */
+/** The system clock. */
 export const clock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),
@@ -42,7 +42,10 @@ metadata:
     render.crossplane.io/runtime: Development
 `;
 
-/** A Composition whose steps, all of the function \`fn\`, have these further fields. */
+/**
+ * A Composition with one step per argument. Each step calls `fn`, and the argument is its
+ * additional YAML.
+ */
 export function compositionYaml(...steps: string[]): string {
   const pipeline = steps.map(
     (fields, i) =>
@@ -76,13 +79,13 @@ export function xrdJson(properties = {}, fields = {}): string {
   });
 }
 
-/** Where a test's files are, and the function that answers it, if any. */
+/** The current test's directory and its fake function server, if any. */
 export const rig: { dir: string; server: FunctionServer | undefined } = {
   dir: "",
   server: undefined,
 };
 
-/** Files of a composite resource, its Composition and its Functions for each test of a file. */
+/** Creates an XR, a Composition and a Functions file before each test, and cleans up afterwards. */
 export function useRig(): void {
   beforeEach(async () => {
     rig.dir = await mkdtemp(join(tmpdir(), "render-test-"));
@@ -106,7 +109,7 @@ export async function write(name: string, content: string): Promise<string> {
   return file;
 }
 
-/** Answers with a script; every command is pointed to it. */
+/** Starts a fake function. Later commands use it as `--target`. */
 export async function serve(
   script: Script,
   version?: "v1" | "v1beta1",
@@ -115,7 +118,7 @@ export async function serve(
   return rig.server.requests;
 }
 
-/** What came of a command. */
+/** The exit code and output of a command. */
 interface Outcome {
   readonly code: unknown;
   readonly stdout: string;
@@ -123,7 +126,7 @@ interface Outcome {
   readonly documents: unknown[];
 }
 
-/** Runs the command as a shell would, against the server when there is one. */
+/** Runs `render` in-process on the default files, against the fake function if one is running. */
 export async function run(...flags: string[]): Promise<Outcome> {
   const files = ["xr.yaml", "composition.yaml", "functions.yaml"];
   return await runWith(
@@ -132,7 +135,7 @@ export async function run(...flags: string[]): Promise<Outcome> {
   );
 }
 
-/** The same with these files. */
+/** Like {@link run}, with the given files. */
 export async function runWith(
   files: readonly string[],
   flags: readonly string[] = [],

@@ -50,7 +50,7 @@ async function rendered(...flags) {
   };
 }
 
-describe("the request of render", () => {
+describe("cli/render request", () => {
   useRig();
 
   describe("observed resources", () => {
@@ -58,22 +58,25 @@ describe("the request of render", () => {
       [controlledBy("XChild", "child", "other"), "XChild child, not the XR"],
       [controlledBy("XThing", "thing", "other"), 'has the UID "other"'],
       [{ namespace: "team-b" }, "not in the XR's namespace"],
-    ])("exclude one with %j", async (metadata, reason) => {
-      await write("xr.yaml", xrYaml.replace("thing", `thing\n  uid: ${UID}`));
-      const own = composed(controlledBy("XThing", "thing", UID));
-      const other = composed({ ...metadata, name: "other" });
+    ])(
+      "exclude a foreign resource with metadata %j",
+      async (metadata, reason) => {
+        await write("xr.yaml", xrYaml.replace("thing", `thing\n  uid: ${UID}`));
+        const own = composed(controlledBy("XThing", "thing", UID));
+        const other = composed({ ...metadata, name: "other" });
 
-      const { request, stderr, xr } = await rendered(
-        ...["-o", await file("o.yaml", other, own)],
-      );
+        const { request, stderr, xr } = await rendered(
+          ...["-o", await file("o.yaml", other, own)],
+        );
 
-      expect(request.observed.resources.note.resource).toEqual(own);
-      expect(xr.spec.crossplane.resourceRefs).toHaveLength(1);
-      expect(stderr).toMatch(/^render: warning: .*ignoring ConfigMap.*\n$/u);
-      expect(stderr).toContain(reason);
-    });
+        expect(request.observed.resources.note.resource).toEqual(own);
+        expect(xr.spec.crossplane.resourceRefs).toHaveLength(1);
+        expect(stderr).toMatch(/^render: warning: .*ignoring ConfigMap.*\n$/u);
+        expect(stderr).toContain(reason);
+      },
+    );
 
-    it("match an XR without a UID by kind and name, and get its namespace", async () => {
+    it("are matched to an XR without a UID by kind and name, and inherit its namespace", async () => {
       const own = composed(controlledBy("XThing", "thing", UID));
       const written = composed({ ...own.metadata, namespace: undefined });
 
@@ -90,7 +93,7 @@ describe("the request of render", () => {
     const labels = { role: "settings" };
 
     it.each([{ name: "note" }, { matchLabels: labels }])(
-      "have only the later copy of an object, for %j",
+      "contain only the later copy of a duplicate object, selected by %j",
       async (match) => {
         await requiring({ ...configMap, namespace: "team-a", ...match });
         const [base, prod] = ["base", "prod"].map((tier) =>
@@ -125,7 +128,23 @@ describe("the request of render", () => {
       expect(required).toEqual([xr]);
     });
 
-    it("supply credentials, and have data in place of stringData", async () => {
+    it("replace a file's copy of the XR with the observed XR", async () => {
+      const type = { apiVersion: "example.org/v1", kind: "XThing" };
+      await requiring(type);
+      const [copy, other] = ["thing", "zebra"].map((name) => ({
+        ...type,
+        metadata: { name, namespace: "team-a" },
+      }));
+
+      const { required, xr } = await rendered(
+        "-e",
+        await file("e.yaml", copy, other),
+      );
+
+      expect(required).toEqual([xr, other]);
+    });
+
+    it("supply step credentials, and have stringData merged into data", async () => {
       const type = { apiVersion: "v1", kind: "Secret" };
       const metadata = { name: "s", namespace: "n" };
       await write(
@@ -154,7 +173,7 @@ requirements: {requiredResources: [{requirementName: r, apiVersion: v1, kind: Se
         ...flags,
       );
 
-    it("has no unknown fields", async () => {
+    it("prunes unknown fields from the XR and warns about them", async () => {
       const spec = "size: 3\n  sise: 4\n  crossplane: {compositionref: {}}";
       await write("xr.yaml", xrYaml.replace("size: 3", spec));
 
@@ -179,15 +198,18 @@ requirements: {requiredResources: [{requirementName: r, apiVersion: v1, kind: Se
       [{ required: ["a"], properties: { a: { default: 1 } } }, "{}", 0],
       [{ required: ["a"], properties: { a: {} } }, "{}", 1],
       [{ additionalProperties: { type: "string" } }, "{a: 1, b: 2}", 2],
-    ])("warns about %j for the value %s %i times", async (size, value, n) => {
-      await write("xr.yaml", xrYaml.replace("3", value));
+    ])(
+      "with the schema %j and the value %s, prints %i warnings",
+      async (size, value, n) => {
+        await write("xr.yaml", xrYaml.replace("3", value));
 
-      const { stderr } = await withXrd({ spec: { properties: { size } } });
+        const { stderr } = await withXrd({ spec: { properties: { size } } });
 
-      expect(stderr.split("\n").slice(0, -1)).toEqual(
-        Array(n).fill(expect.stringMatching(/server rejects spec\.size/u)),
-      );
-    });
+        expect(stderr.split("\n").slice(0, -1)).toEqual(
+          Array(n).fill(expect.stringMatching(/server rejects spec\.size/u)),
+        );
+      },
+    );
 
     it.each([
       ["default", []],
@@ -201,7 +223,7 @@ requirements: {requiredResources: [{requirementName: r, apiVersion: v1, kind: Se
       expect(xr.metadata.namespace).toBe(want);
     });
 
-    it("has no namespace for a cluster-scoped XR", async () => {
+    it("removes the namespace of a cluster-scoped XR", async () => {
       const { stderr, xr } = await withXrd({}, { scope: "Cluster" });
 
       expect(xr.metadata).not.toHaveProperty("namespace");
@@ -209,7 +231,7 @@ requirements: {requiredResources: [{requirementName: r, apiVersion: v1, kind: Se
     });
 
     it.each(["defaultCompositionRef", "enforcedCompositionRef"])(
-      "follows the XRD's %s and revision selector",
+      "applies the XRD's %s and default revision selector",
       async (field) => {
         const other = compositionYaml("").replace("things", "other");
         await write("composition.yaml", `${compositionYaml("")}---${other}`);

@@ -34,10 +34,10 @@ async function warningsOf(
     .filter((line) => line.startsWith("render: warning: "));
 }
 
-describe("render's warnings", () => {
+describe("cli/render warnings", () => {
   useRig();
 
-  it("name two resources with one identity, in any API version", async () => {
+  it("report two resources with the same identity, across API versions", async () => {
     const named = (apiVersion: string) => ({
       apiVersion,
       kind: "Thing",
@@ -58,7 +58,7 @@ describe("render's warnings", () => {
     ]);
   });
 
-  it("name a namespaced kind without a namespace", async () => {
+  it("report a namespaced kind without a namespace", async () => {
     await write("xr.yaml", xrYaml.replace("  namespace: team-a\n", ""));
 
     const warnings = await warningsOf({
@@ -75,7 +75,7 @@ describe("render's warnings", () => {
     ]);
   });
 
-  it("name an observed resource without a name, which the function still receives", async () => {
+  it("report an observed resource without a name, which the function still receives", async () => {
     const annotations = { "crossplane.io/composition-resource-name": "a" };
     const observed = await write(
       "observed.yaml",
@@ -99,21 +99,24 @@ describe("render's warnings", () => {
     [{ annotations: { a: "x".repeat(2 ** 18) } }, "at most 262144 bytes"],
     [{ labels: { a: 1, b: "c" } }, "discards all labels"],
     [{ annotations: { a: true } }, "discards all annotations"],
-  ])("name invalid metadata %#", async (metadata, want) => {
-    const valid = {
-      labels: { "a.b/C_d": "", e: "F.g" },
-      annotations: { "A.b/c": " " },
-    };
+  ])(
+    "report invalid labels or annotations (case %#)",
+    async (metadata, want) => {
+      const valid = {
+        labels: { "a.b/C_d": "", e: "F.g" },
+        annotations: { "A.b/c": " " },
+      };
 
-    const warnings = await warningsOf({
-      a: { ...configMap, metadata },
-      b: { ...configMap, metadata: valid },
-    });
+      const warnings = await warningsOf({
+        a: { ...configMap, metadata },
+        b: { ...configMap, metadata: valid },
+      });
 
-    expect(warnings).toEqual([expect.stringContaining(want)]);
-  });
+      expect(warnings).toEqual([expect.stringContaining(want)]);
+    },
+  );
 
-  it("name data that is not a string, without its value", async () => {
+  it("report non-string Secret data without printing the value", async () => {
     const secret = { apiVersion: "v1", kind: "Secret" };
 
     const warnings = await warningsOf({
@@ -125,7 +128,7 @@ describe("render's warnings", () => {
     ]);
   });
 
-  it("name a cluster-scoped resource of a namespaced XR", async () => {
+  it("report a cluster-scoped resource of a namespaced XR", async () => {
     const warnings = await warningsOf({
       a: { apiVersion: "v1", kind: "Namespace" },
       b: { apiVersion: "s3.aws.upbound.io/v1beta1", kind: "Bucket" },
@@ -138,7 +141,7 @@ describe("render's warnings", () => {
     ]);
   });
 
-  it("name a status value that the XRD rejects", async () => {
+  it("report a status value that the XRD rejects", async () => {
     const status = { properties: { count: { type: "integer" } } };
     const xrd = await write("xrd.yaml", xrdJson({ status }));
 
@@ -180,18 +183,21 @@ describe("render's warnings", () => {
       ),
       "both name and matchLabels",
     ],
-  ])("name what a cluster rejects in %s %#", async (file, content, want) => {
-    await write(file, content);
+  ])(
+    "report content of %s that a cluster would reject or ignore (case %#)",
+    async (file, content, want) => {
+      await write(file, content);
 
-    expect(await warningsOf({})).toEqual([expect.stringContaining(want)]);
-  });
+      expect(await warningsOf({})).toEqual([expect.stringContaining(want)]);
+    },
+  );
 
   it.each([
     "--observed-resources=",
     "--required-resources=",
     "--function-credentials=",
     "--context-files=key=",
-  ])("name an empty file in %s", async (flag) => {
+  ])("report an empty file in %s", async (flag) => {
     const file = await write("empty.yaml", "# nothing\n");
 
     expect(await warningsOf({}, {}, flag + file)).toEqual([
@@ -199,7 +205,7 @@ describe("render's warnings", () => {
     ]);
   });
 
-  it("name the status fields that the XRD lacks", async () => {
+  it("report status fields that the XRD does not declare", async () => {
     const open = { "x-kubernetes-preserve-unknown-fields": true };
     const status = {
       // Crossplane ignores this at the top of the status.

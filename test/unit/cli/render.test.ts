@@ -37,7 +37,7 @@ import {
 describe("cli/render", () => {
   useRig();
 
-  it("prints the composite resource and the composed ones as Crossplane would make them", async () => {
+  it("prints the XR and its composed resources as Crossplane would apply them", async () => {
     await serve(() => ({
       desired: {
         composite: {
@@ -139,7 +139,7 @@ metadata:
 `);
   });
 
-  it("sends what Crossplane sends", async () => {
+  it("sends the same request as Crossplane", async () => {
     const requests = await serve(identity);
     await write(
       "composition.yaml",
@@ -220,7 +220,7 @@ metadata:
     });
   });
 
-  it("gives equal requests one tag and different ones two", async () => {
+  it("gives equal requests the same tag and different requests different tags", async () => {
     const requests = await serve(identity);
     await write("composition.yaml", compositionYaml("input: {a: 1, b: 2}"));
     await run();
@@ -244,7 +244,7 @@ metadata:
     expect(requests).toHaveLength(1);
   });
 
-  it("hands desired state and context, unknown fields too, from step to step", async () => {
+  it("passes desired state and context, including unknown fields, to the next step", async () => {
     await write("composition.yaml", compositionYaml("", ""));
     // RunFunctionResponse{desired{resources["a"]{resource{}, field 1023}}, context{}}
     const unknown = [0xfa, 0x3f, 0x01, 0x07];
@@ -267,7 +267,7 @@ metadata:
     expect(requests[1]?.desired?.resources["a"]?.$unknown).toMatchObject([
       { no: 1023 },
     ]);
-    // The second step passed nothing on, so nothing is left.
+    // The second step returned no desired state, so no resource remains.
     expect(documents).toMatchObject([
       { kind: "XThing" },
       {
@@ -278,7 +278,7 @@ metadata:
     ]);
   });
 
-  it("starts with the context of the flags, values before files", async () => {
+  it("builds the initial context from flags, with values overriding files", async () => {
     const requests = await serve(identity);
     const file = await write("env.json", '{"from": "file"}');
 
@@ -297,7 +297,7 @@ metadata:
     });
   });
 
-  it("passes observed resources on and lets them keep their names", async () => {
+  it("sends observed resources to the function and keeps their names", async () => {
     const requests = await serve(() => ({
       desired: {
         resources: {
@@ -334,7 +334,7 @@ metadata:
     });
   });
 
-  it("reads its own output as observed resources", async () => {
+  it("accepts its own output as observed resources", async () => {
     const requests = await serve(() => ({
       desired: {
         composite: { resource: { status: { ready: "yes" } } },
@@ -355,7 +355,7 @@ metadata:
     });
   });
 
-  it("reads a List of kubectl as its items, without the composite resource", async () => {
+  it("reads observed resources from a kubectl List and ignores the XR in it", async () => {
     const requests = await serve(identity);
     const observed = await write(
       "observed.yaml",
@@ -389,7 +389,7 @@ items:
     });
   });
 
-  it("resolves credentials from the Secrets given", async () => {
+  it("resolves step credentials from --function-credentials", async () => {
     const requests = await serve(identity);
     await write(
       "composition.yaml",
@@ -421,7 +421,7 @@ stringData: {pass: hunter2}
     ]);
   });
 
-  it("leaves out an optional credential whose Secret is not there", async () => {
+  it("omits an optional credential whose Secret is missing", async () => {
     const requests = await serve(identity);
     await write(
       "composition.yaml",
@@ -434,7 +434,7 @@ stringData: {pass: hunter2}
     expect(requests[0]?.credentials).toEqual({});
   });
 
-  it("needs no file of Functions with --target", async () => {
+  it("needs no Functions file with --target", async () => {
     const requests = await serve(identity);
 
     const files = ["xr.yaml", "composition.yaml"].map((name) =>
@@ -445,7 +445,7 @@ stringData: {pass: hunter2}
     expect(requests).toHaveLength(1);
   });
 
-  it("asks where another function runs", async () => {
+  it("fails with a hint when another function has no target", async () => {
     await write(
       "composition.yaml",
       compositionYaml("").replace("name: fn}", "name: function-auto-ready}"),
@@ -473,17 +473,21 @@ stringData: {pass: hunter2}
     it.each([
       { by: "kind", spec: "size: 3", others: [named("b", "stable", "XOther")] },
       {
-        by: "its name",
+        by: "compositionRef",
         spec: "crossplane: {compositionRef: {name: a}}",
         others: [named("b", "stable")],
       },
       {
-        by: "its labels",
+        by: "compositionSelector",
         spec: "compositionSelector: {matchLabels: {channel: stable}}",
         others: [named("b", "beta")],
       },
-      { by: "being the only one", spec: "size: 3", others: [functionsYaml] },
-    ])("runs the one that is chosen by $by", async ({ spec, others }) => {
+      {
+        by: "being the only Composition",
+        spec: "size: 3",
+        others: [functionsYaml],
+      },
+    ])("runs the Composition selected by $by", async ({ spec, others }) => {
       const requests = await serve(identity);
       await write("xr.yaml", choosing(spec));
       await write(
@@ -498,24 +502,27 @@ stringData: {pass: hunter2}
     it.each([
       {
         spec: "size: 3",
-        want: "more than one Composition fits XThing thing, of Composition a, Composition b: choose one by compositionRef.name",
+        want: "more than one Composition matches XThing thing, of Composition a, Composition b: choose one by compositionRef.name",
       },
       {
         spec: "crossplane: {compositionRef: {name: c}}",
-        want: "no Composition fits XThing thing, of Composition a, Composition b: choose one by compositionRef.name",
+        want: "no Composition matches XThing thing",
       },
-    ])("says how to choose with $spec", async ({ spec, want }) => {
-      await write("xr.yaml", choosing(spec));
-      await write(
-        "composition.yaml",
-        [named("a", "stable"), named("b", "stable")].join("---"),
-      );
+    ])(
+      "fails and lists the Compositions when $spec selects no single one",
+      async ({ spec, want }) => {
+        await write("xr.yaml", choosing(spec));
+        await write(
+          "composition.yaml",
+          [named("a", "stable"), named("b", "stable")].join("---"),
+        );
 
-      const { code, stderr } = await run();
+        const { code, stderr } = await run();
 
-      expect(code).toBe(2);
-      expect(stderr).toContain(want);
-    });
+        expect(code).toBe(2);
+        expect(stderr).toContain(want);
+      },
+    );
   });
 
   describe("--xrd", () => {
@@ -575,7 +582,7 @@ stringData: {pass: hunter2}
       return requests[0]?.observed?.composite?.resource;
     };
 
-    it("fills in what the composite resource leaves out, as the cluster does", async () => {
+    it("applies schema defaults to the XR as the API server does", async () => {
       await write(
         "xr.yaml",
         xrYaml.replace(
@@ -603,7 +610,7 @@ stringData: {pass: hunter2}
       });
     });
 
-    it("gives a module the config that configFrom leads to, by default", async () => {
+    it("passes a defaulted configFrom field to the module as its config", async () => {
       const input = `input:
   apiVersion: wasm.fn.crossplane.io/v1
   kind: Input
@@ -615,7 +622,7 @@ stringData: {pass: hunter2}
       const engine = fakeEngine(() => Promise.resolve(new Uint8Array()));
 
       await run("--xrd", file);
-      // What render sends is all that the runtime goes by.
+      // Replay render's request through the runtime, which has no other input.
       for (const request of requests)
         await pipelineAround(engine)(
           toBinary(RunFunctionRequestSchema, request),
@@ -630,12 +637,12 @@ stringData: {pass: hunter2}
 
     it.each([
       {
-        name: "of v1",
+        name: "with apiVersion v1",
         definition: definitionOf({}, "v1"),
         want: "Automatic",
       },
       {
-        name: "of the scope LegacyCluster",
+        name: "with scope LegacyCluster",
         definition: definitionOf({
           scope: "LegacyCluster",
           defaultCompositionUpdatePolicy: "Manual",
@@ -643,7 +650,7 @@ stringData: {pass: hunter2}
         want: "Manual",
       },
     ])(
-      "knows the default that Crossplane adds to one $name",
+      "defaults spec.compositionUpdatePolicy for an XRD $name",
       async ({ definition, want }) => {
         await write("xr.yaml", xrYaml.replace("  namespace: team-a\n", ""));
 
@@ -655,14 +662,14 @@ stringData: {pass: hunter2}
 
     it.each([
       {
-        name: "something else",
+        name: "a file that is not an XRD",
         definition: functionsYaml,
         want: "xrd.yaml, line 2: expected an apiextensions.crossplane.io CompositeResourceDefinition, got pkg.crossplane.io/v1 Function\n",
       },
       {
-        name: "the definition of another kind",
+        name: "the XRD of another kind",
         definition: definitionOf({ names: { kind: "XOther" } }),
-        want: "xrd.yaml, line 1: spec: expected the definition of example.org/v1 XThing, which the composite resource is, got XOther of example.org\n",
+        want: "xrd.yaml, line 1: spec: expected the definition of the composite resource, example.org/v1 XThing, got XOther of example.org\n",
       },
     ])("refuses $name", async ({ definition, want }) => {
       const { code, stderr } = await run(
@@ -697,13 +704,13 @@ spec: {package: "${reference}"}
         references: ["example.org:5000/a/fn:v1", "example.org:5000/a/other:v1"],
       },
       {
-        name: "in that very version of several",
+        name: "in the exact version, if there are several",
         references: [
           "example.org:5000/a/fn@sha256:00",
           "example.org:5000/a/fn@sha256:01",
         ],
       },
-    ])("calls the Function that has it $name", async ({ references }) => {
+    ])("calls the Function with that package $name", async ({ references }) => {
       const requests = await serve(identity);
       await naming("example.org:5000/a/fn@sha256:00");
       await write(
@@ -715,7 +722,7 @@ spec: {package: "${reference}"}
       expect(requests).toHaveLength(1);
     });
 
-    it("needs a Function that has it", async () => {
+    it("fails when no Function has that package", async () => {
       await naming("example.org/a/fn@sha256:00");
 
       const { code, stderr } = await run();
@@ -730,34 +737,34 @@ spec: {package: "${reference}"}
     });
   });
 
-  it("gives every Function the annotations of -a", async () => {
+  it("applies the -a annotations to every Function", async () => {
     await serve(identity);
     await write(
       "functions.yaml",
       functionsYaml.replace("Development", "Docker"),
     );
     const runtime = "render.crossplane.io/runtime";
-    // Without it nothing is said about a target.
-    const held = rig.server;
-    const port = held?.port ?? 0;
+    // Hide the server from `runWith`, which would add --target.
+    const server = rig.server;
+    const port = server?.port ?? 0;
     const files = ["xr.yaml", "composition.yaml", "functions.yaml"].map(
       (name) => join(rig.dir, name),
     );
     rig.server = undefined;
 
-    const parted = await runWith(files, [
+    const separateFlags = await runWith(files, [
       "-a",
       `${runtime}=Development`,
       `--function-annotations=${runtime}-development-target=127.0.0.1:${port}`,
     ]);
-    const together = await runWith(files, [
+    const commaSeparated = await runWith(files, [
       "-a",
       `${runtime}=Development,${runtime}-development-target=127.0.0.1:${port}`,
     ]);
 
-    await held?.close();
-    expect(parted).toMatchObject({ code: 0, stderr: "" });
-    expect(together).toMatchObject({ code: 0, stderr: "" });
+    await server?.close();
+    expect(separateFlags).toMatchObject({ code: 0, stderr: "" });
+    expect(commaSeparated).toMatchObject({ code: 0, stderr: "" });
   });
 
   describe("--required-schemas", () => {
@@ -790,7 +797,7 @@ spec: {package: "${reference}"}
       },
     };
 
-    it("gives functions the schemas that they or their steps ask for", async () => {
+    it("supplies the schemas that functions or their steps require", async () => {
       await mkdir(join(rig.dir, "schemas", "apis"), { recursive: true });
       await write(
         "schemas/apis/example.json",
@@ -832,7 +839,7 @@ spec: {package: "${reference}"}
       });
     });
 
-    it("refuses what is no OpenAPI document", async () => {
+    it("refuses a file that is not an OpenAPI document", async () => {
       const file = await write("schemas.json", "[");
 
       const { code, stderr } = await run("--required-schemas", file);
@@ -910,7 +917,7 @@ spec: {package: "${reference}"}
       },
     );
 
-    it("prints its spec and metadata when asked", async () => {
+    it("prints its spec and metadata with -x", async () => {
       await serve(identity);
 
       const { documents } = await operate("CronOperation", "-x");
@@ -928,7 +935,7 @@ spec: {package: "${reference}"}
       ]);
     });
 
-    it("gives each step what is watched", async () => {
+    it("passes the watched resource to each step", async () => {
       const requests = await serve(identity);
       const watched = await write(
         "watched.yaml",
@@ -945,7 +952,7 @@ spec: {package: "${reference}"}
       });
     });
 
-    it("refuses a resource that nobody gives a name", async () => {
+    it("refuses a desired resource without a name", async () => {
       await serve(() => ({
         desired: { resources: { a: { resource: configMap } } },
       }));
@@ -958,7 +965,7 @@ spec: {package: "${reference}"}
       });
     });
 
-    it("is not what two files without a Composition are about", async () => {
+    it("is not assumed when an XR is passed without a Composition", async () => {
       const files = ["xr.yaml", "functions.yaml"].map((name) =>
         join(rig.dir, name),
       );
@@ -971,14 +978,14 @@ spec: {package: "${reference}"}
       );
     });
 
-    it("has no observed resources, and a composite resource watches nothing", async () => {
+    it("refuses --observed-resources, as an XR refuses --watched-resource", async () => {
       const file = join(rig.dir, "xr.yaml");
 
       expect((await operate("Operation", "-o", file)).stderr).toBe(
-        "render: --observed-resources does not apply to an Operation: leave it out\n",
+        "render: --observed-resources does not apply to an Operation: remove it\n",
       );
       expect((await run("-w", file)).stderr).toBe(
-        "render: --watched-resource does not apply to a composite resource: leave it out\n",
+        "render: --watched-resource does not apply to a composite resource: remove it\n",
       );
     });
   });
@@ -1020,7 +1027,7 @@ metadata: {name: top}
         ]),
       );
 
-    it("calls again with what is required until that is stable, carrying the context", async () => {
+    it("calls again with the required resources and the returned context until requirements are stable", async () => {
       const requirements = {
         resources: {
           byName: { ...base, match: { case: "matchName", value: "top" } },
@@ -1052,7 +1059,7 @@ metadata: {name: top}
 
       expect(code).toBe(0);
       expect(stderr).toBe(
-        `render: ${file}, line 2: the pipeline asks for this ConfigMap in no namespace, and it is in the namespace "b": a cluster would not find it either\n`,
+        `render: ${file}, line 2: the pipeline requires this ConfigMap in no namespace, and it is in the namespace "b": a cluster would not find it either\n`,
       );
       expect(requests).toHaveLength(2);
       const [first, second] = requests;
@@ -1071,7 +1078,7 @@ metadata: {name: top}
       expect(second?.meta?.tag).toBe(first?.meta?.tag);
     });
 
-    it("looks in --extra-resources too", async () => {
+    it("also reads required resources from --extra-resources", async () => {
       const requests = await serve(() => ({
         requirements: { resources: { all: base } },
       }));
@@ -1113,7 +1120,7 @@ metadata: {name: top}
       },
     );
 
-    it("keeps what a step is given beforehand", async () => {
+    it("keeps a step's declared requirements in later calls", async () => {
       const requests = await serve(() => ({
         requirements: { resources: { other: base } },
       }));
@@ -1134,7 +1141,7 @@ metadata: {name: top}
       expect(Object.keys(requests[1]?.requiredSchemas ?? {})).toEqual(["s"]);
     });
 
-    it("gives up after six calls that never agree", async () => {
+    it("fails after six calls with changing requirements", async () => {
       const requests = await serve((_request, n) => ({
         requirements: { resources: { [`r${n}`]: base } },
       }));
@@ -1150,7 +1157,7 @@ metadata: {name: top}
       });
     });
 
-    it("takes the sixth call when it agrees with the fifth", async () => {
+    it("succeeds when requirements stabilize on the sixth call", async () => {
       const requests = await serve((_request, n) => ({
         requirements: { resources: { [`r${Math.min(n, 5)}`]: base } },
       }));
@@ -1171,7 +1178,7 @@ metadata: {name: top}
       expect(requests).toHaveLength(1);
     });
 
-    it("refuses a selector it does not understand", async () => {
+    it("refuses a selector with unknown fields", async () => {
       const selector = [0x0a, 2, 0x76, 0x31, 0xfa, 0x3f, 1, 7];
       const entry = [0x0a, 1, 0x72, 0x12, selector.length, ...selector];
       const requirements = [0x12, entry.length, ...entry];
@@ -1229,7 +1236,7 @@ metadata: {name: top}
       ]);
     });
 
-    it("stops at a fatal one, printing those before it", async () => {
+    it("stops at a fatal result and prints the earlier results", async () => {
       await write("composition.yaml", compositionYaml("", "", ""));
       const requests = await serve((_request, n) =>
         n === 1
@@ -1263,13 +1270,13 @@ metadata: {name: top}
   describe("conditions", () => {
     it.each([
       {
-        name: "all ready",
+        name: "all resources are ready",
         composite: Ready.UNSPECIFIED,
         resources: { a: Ready.TRUE },
         want: { status: "True", reason: "Available" },
       },
       {
-        name: "one not ready",
+        name: "two resources are not ready",
         composite: Ready.UNSPECIFIED,
         resources: { b: Ready.FALSE, a: Ready.UNSPECIFIED, c: Ready.TRUE },
         want: {
@@ -1279,7 +1286,7 @@ metadata: {name: top}
         },
       },
       {
-        name: "three not ready",
+        name: "three resources are not ready",
         composite: Ready.UNSPECIFIED,
         resources: { b: 0, a: 0, c: 0 },
         want: {
@@ -1289,7 +1296,7 @@ metadata: {name: top}
         },
       },
       {
-        name: "five not ready",
+        name: "five resources are not ready",
         composite: Ready.UNSPECIFIED,
         resources: { b: 0, a: 0, c: 0, e: 0, d: 0 },
         want: {
@@ -1299,19 +1306,19 @@ metadata: {name: top}
         },
       },
       {
-        name: "said to be ready",
+        name: "the function marks the XR ready",
         composite: Ready.TRUE,
         resources: { a: Ready.FALSE },
         want: { status: "True", reason: "Available" },
       },
       {
-        name: "said not to be ready",
+        name: "the function marks the XR not ready",
         composite: Ready.FALSE,
         resources: { a: Ready.TRUE },
         want: { status: "False", reason: "Creating" },
       },
     ] as const)(
-      "derives Ready: $name",
+      "derives the Ready condition when $name",
       async ({ composite, resources, want }) => {
         await serve(() => ({
           desired: {
@@ -1335,7 +1342,7 @@ metadata: {name: top}
       },
     );
 
-    it("collects those of all steps, the last of a type, never a system one", async () => {
+    it("merges the conditions of all steps, keeps the last of each type and ignores system conditions", async () => {
       await write("composition.yaml", compositionYaml("", ""));
       await serve((_request, n) => ({
         desired: {
@@ -1393,7 +1400,7 @@ metadata: {name: top}
     });
   });
 
-  it("prints text that every reader of YAML takes for the same text", async () => {
+  it("prints strings that YAML 1.1 and 1.2 parsers read back unchanged", async () => {
     const data = Object.fromEntries(
       [
         "yes y NO off 1e3 0o17 017 1_000 0x1F 12:30 2024-01-01 << = ~ null .5",
@@ -1427,7 +1434,7 @@ metadata: {name: top}
     expect(stdout).not.toMatch(/(?!\n)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u);
   });
 
-  it("prints the whole composite resource with the new status when asked", async () => {
+  it("prints the whole XR with its new status with --include-full-xr", async () => {
     await serve(() => ({
       desired: { composite: { resource: { status: { new: 1 } } } },
     }));
@@ -1440,7 +1447,7 @@ metadata: {name: top}
     expect(documents[0]).not.toHaveProperty("status.old");
   });
 
-  it("labels what is composed by a nested composite resource with its root and claim", async () => {
+  it("labels the resources of a nested XR with its root XR and claim", async () => {
     await write(
       "xr.yaml",
       `
@@ -1482,12 +1489,12 @@ metadata:
       want: 'the pipeline desires a composed resource "a" without kind',
     },
     {
-      name: "a number that is none",
+      name: "a resource that contains NaN",
       resource: { ...configMap, n: NaN },
       want: "the pipeline returned the number NaN, which JSON cannot hold",
     },
     {
-      name: "a resource that something else controls",
+      name: "a resource with another controller",
       resource: {
         ...configMap,
         metadata: { ownerReferences: [{ uid: "u-2", controller: true }] },
@@ -1510,7 +1517,7 @@ metadata:
         name: "a duplicate key",
         file: "xr.yaml",
         content: "apiVersion: example.org/v1\nkind: XThing\nkind: Other\n",
-        want: 'xr.yaml, line 3: the key "kind" comes twice',
+        want: 'xr.yaml, line 3: duplicate key "kind"',
       },
       {
         name: "broken YAML",
@@ -1525,13 +1532,13 @@ metadata:
         want: "xr.yaml, line 1: Unresolved tag: !mine",
       },
       {
-        name: "a number JSON cannot hold",
+        name: "an infinite number",
         file: "xr.yaml",
         content: `${xrYaml}  ratio: .inf\n`,
         want: 'xr.yaml, line 11: ".inf" is not a valid JSON number',
       },
       {
-        name: "a billion laughs",
+        name: "an alias bomb (billion laughs)",
         file: "xr.yaml",
         content: `a: &a [x,x,x,x,x,x,x,x,x,x]\n${"bcdefgh"
           .split("")
@@ -1545,10 +1552,10 @@ metadata:
         want: "xr.yaml, line 6: the aliases repeat more than 1000000 values",
       },
       {
-        name: "two documents where one is meant",
+        name: "two XRs in one file",
         file: "xr.yaml",
         content: `${xrYaml}---${xrYaml}`,
-        want: "xr.yaml: expected one composite resource, got 2 (XThing team-a/thing, XThing team-a/thing): choose one with --xr-name",
+        want: "xr.yaml: expected one composite resource, got 2",
       },
       {
         name: "an empty file",
@@ -1563,25 +1570,25 @@ metadata:
         want: "xr.yaml, line 1: metadata.name: expected text, got nothing",
       },
       {
-        name: "a text that YAML takes for something else",
+        name: "an unquoted string that YAML parses as a boolean",
         file: "xr.yaml",
         content: xrYaml.replace("team-a", "no"),
         want: "xr.yaml, line 2: metadata.namespace: expected text, got a boolean: put it in quotes",
       },
       {
-        name: "a list for a document",
+        name: "a document that is a list",
         file: "xr.yaml",
         content: "- 1\n",
         want: "xr.yaml, line 1: expected an object, got a list",
       },
       {
-        name: "bytes that are no text",
+        name: "invalid UTF-8",
         file: "xr.yaml",
         content: Buffer.from([0xff, 0xfe, 0x00]),
         want: "xr.yaml: expected UTF-8 text",
       },
       {
-        name: "another kind than Composition",
+        name: "a Composition file with another kind",
         file: "composition.yaml",
         content: functionsYaml,
         want: "composition.yaml, line 2: expected an apiextensions.crossplane.io/v1 Composition, got pkg.crossplane.io/v1 Function",
@@ -1611,25 +1618,25 @@ metadata:
         want: 'xr.yaml, line 2: spec.crossplane.compositionSelector.matchLabels: the Composition has no label "channel" with the value "beta"',
       },
       {
-        name: "another mode",
+        name: "a Composition in Resources mode",
         file: "composition.yaml",
         content: compositionYaml("").replace("Pipeline", "Resources"),
-        want: "composition.yaml, line 2: spec.mode: Crossplane 2 has no mode Resources, and only mode Pipeline can be rendered: convert the Composition with `crossplane beta convert pipeline-composition` of Crossplane 1.20",
+        want: "composition.yaml, line 2: spec.mode: Crossplane 2 has no mode Resources",
       },
       {
-        name: "no steps",
+        name: "an empty pipeline",
         file: "composition.yaml",
         content: compositionYaml(),
         want: "composition.yaml, line 2: spec.pipeline: expected at least one step",
       },
       {
-        name: "two steps of one name",
+        name: "two steps with the same name",
         file: "composition.yaml",
         content: compositionYaml("", "").replace("step-2", "step-1"),
         want: 'composition.yaml, line 2: spec.pipeline: two steps are named "step-1"',
       },
       {
-        name: "an input that is no object",
+        name: "an input that is not an object",
         file: "composition.yaml",
         content: compositionYaml("input: text"),
         want: "composition.yaml, line 2: spec.pipeline[0].input: expected an object, got text",
@@ -1647,7 +1654,7 @@ metadata:
         want: "composition.yaml, line 2: spec.pipeline[0]: functionRef and function are both set, expected one of them",
       },
       {
-        name: "a function's name for a package",
+        name: "a Function name in the package field",
         file: "composition.yaml",
         content: compositionYaml("").replace(
           "functionRef: {name: fn}",
@@ -1679,31 +1686,31 @@ metadata:
         want: 'the step "step-1" needs the Secret "a/b", which is not in the files of --function-credentials',
       },
       {
-        name: "another kind than Function",
+        name: "a Functions file with another kind",
         file: "functions.yaml",
         content: xrYaml,
         want: "functions.yaml, line 2: expected a pkg.crossplane.io/v1 Function, got example.org/v1 XThing",
       },
       {
-        name: "a function that is not there",
+        name: "a function that is missing from the Functions file",
         file: "functions.yaml",
         content: functionsYaml.replace("name: fn", "name: other"),
         want: 'functions.yaml" holds none of that name, but Function other',
       },
       {
-        name: "a function that is there twice",
+        name: "a duplicate Function",
         file: "functions.yaml",
         content: `${functionsYaml}---${functionsYaml}`,
         want: 'functions.yaml" holds more than one of that name',
       },
       {
-        name: "a function to run in Docker",
+        name: "a function with the Docker runtime",
         file: "functions.yaml",
         content: functionsYaml.replace("Development", "Docker"),
         want: 'functions.yaml, line 2: the function "fn" has the render runtime "Docker", but render starts no containers: start the function and set the annotation render.crossplane.io/runtime to Development, or use --target; or run its converted module with --function-module "fn=<file or OCI reference>"',
       },
       {
-        name: "a target that is none",
+        name: "an invalid development target",
         file: "functions.yaml",
         content: `${functionsYaml}    render.crossplane.io/runtime-development-target: unix:/x\n`,
         want: 'functions.yaml, line 2: the annotation render.crossplane.io/runtime-development-target of the function "fn" is "unix:/x", expected host:port or dns:///host:port',
@@ -1720,13 +1727,13 @@ metadata:
 
     it.each([
       {
-        name: "an observed resource without its name in the pipeline",
+        name: "an observed resource without the resource name annotation",
         flag: "--observed-resources",
         content: "apiVersion: v1\nkind: X\nmetadata: {name: a}\n",
         want: "metadata.annotations.crossplane.io/composition-resource-name: expected text, got nothing",
       },
       {
-        name: "two observed resources of one name",
+        name: "two observed resources with the same resource name",
         flag: "--observed-resources",
         content: [1, 2]
           .map(
@@ -1737,13 +1744,13 @@ metadata:
         want: 'two observed resources are named "one"',
       },
       {
-        name: "credentials that are no Secrets",
+        name: "credentials that are not Secrets",
         flag: "--function-credentials",
         content: "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n",
         want: "expected a v1 Secret, got v1 ConfigMap",
       },
       {
-        name: "a context that is no YAML",
+        name: "a context value that is not valid YAML",
         flag: "--context-values",
         content: "k={",
         want: "--context-values k, line 1: Flow map must end with a }",
@@ -1758,7 +1765,7 @@ metadata:
       expect(stderr).toContain(want);
     });
 
-    it("never shows what is in a Secret", async () => {
+    it("does not print a Secret's value in an error", async () => {
       await write(
         "composition.yaml",
         compositionYaml(
@@ -1778,7 +1785,7 @@ metadata:
       );
     });
 
-    it("names a file that is not there", async () => {
+    it("reports a missing file with its flag", async () => {
       const { code, stderr } = await run("-e", join(rig.dir, "missing.yaml"));
 
       expect(code).toBe(2);
@@ -1787,7 +1794,7 @@ metadata:
       );
     });
 
-    it("names files by the paths that it was given", async () => {
+    it("reports files by the paths given on the command line", async () => {
       await mkdir(join(rig.dir, "a: b"));
       const broken = await write("a: b/brk.yaml", "a:\n  [");
       const typed = await write("a: b/xr.yaml", "kind: 1");
@@ -1820,7 +1827,7 @@ metadata:
       ]);
     });
 
-    it("names a directory without YAML", async () => {
+    it("refuses a directory without YAML files", async () => {
       await mkdir(join(rig.dir, "empty"));
 
       const { code, stderr } = await run("-o", join(rig.dir, "empty"));
@@ -1832,7 +1839,7 @@ metadata:
     });
   });
 
-  it("explains its exit codes", () => {
+  it("lists its exit codes in the help", () => {
     const program = new Command();
     addRenderCommand(program, {
       ...{ clock, env: {} },
@@ -1848,8 +1855,8 @@ metadata:
     );
   });
 
-  describe("functions that do not answer", () => {
-    it("says which function cannot be reached", async () => {
+  describe("function call failures", () => {
+    it("reports an unreachable function with its address", async () => {
       const port = await unusedPort();
 
       const { code, stdout, stderr } = await run(
@@ -1865,7 +1872,7 @@ metadata:
       );
     });
 
-    it("goes where the Function's annotation says", async () => {
+    it("connects to the target in the Function's annotation", async () => {
       const port = await unusedPort();
       await write(
         "functions.yaml",
@@ -1877,7 +1884,7 @@ metadata:
       expect(stderr).toContain(`at 127.0.0.1:${port}`);
     });
 
-    it("gives up after --timeout", async () => {
+    it("fails after --timeout", async () => {
       const silent = createServer();
       await new Promise<void>((resolve) => {
         silent.listen(0, "127.0.0.1", resolve);
@@ -1892,11 +1899,11 @@ metadata:
 
       expect(code).toBe(2);
       expect(stderr).toBe(
-        `render: cannot run pipeline step "step-1": the function "fn" at 127.0.0.1:${port} did not answer within the --timeout of 200ms\n`,
+        `render: cannot run pipeline step "step-1": the function "fn" at 127.0.0.1:${port} did not respond within the --timeout of 200ms\n`,
       );
     });
 
-    it("tells a gRPC error by its name", async () => {
+    it("reports a gRPC error by its status name", async () => {
       await serve(() => ({
         code: status.INVALID_ARGUMENT,
         details: "bad\nyou",
@@ -1910,7 +1917,7 @@ metadata:
       );
     });
 
-    it("refuses an answer that is no RunFunctionResponse", async () => {
+    it("refuses a response that is not a valid RunFunctionResponse", async () => {
       await serve(() => new Uint8Array([0x0a, 0x05, 0x01]));
 
       const { code, stderr } = await run();
@@ -1919,7 +1926,7 @@ metadata:
       expect(stderr).toMatch(/returned an invalid RunFunctionResponse: /);
     });
 
-    it("refuses an answer that Crossplane could not receive", async () => {
+    it("refuses a response above Crossplane's size limit", async () => {
       await serve(() => ({ context: { big: "x".repeat(5 * 1024 * 1024) } }));
 
       const { code, stderr } = await run();
@@ -1930,8 +1937,8 @@ metadata:
   });
 
   it.each([
-    { name: "a timeout that is no duration", flag: "--timeout=5" },
-    { name: "a timeout of nothing", flag: "--timeout=0s" },
+    { name: "a timeout without a unit", flag: "--timeout=5" },
+    { name: "a zero timeout", flag: "--timeout=0s" },
     { name: "a target without a port", flag: "--target=localhost" },
     { name: "a target with port 0", flag: "--target=localhost:0" },
     { name: "a context value without a key", flag: "--context-values==1" },

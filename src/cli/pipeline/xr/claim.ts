@@ -5,15 +5,15 @@ import { FileError } from "../../files/error.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
 
-/** What a Composition is for. */
+/** A Composition's `compositeTypeRef`. */
 export interface CompositeType {
   readonly apiVersion: string;
   readonly kind: string;
 }
 
 /**
- * Whether an object that no Composition is for is a claim of what one is for: it refers to such a composite
- * resource, or is called as they are without the X.
+ * Whether an object looks like a claim of an XR type: it is in the same group, and either its
+ * `resourceRef` has the XR's kind or its own kind is the XR's without the X prefix.
  */
 export function isClaimOf(
   { apiVersion, kind, object }: KubernetesObject,
@@ -27,8 +27,8 @@ export function isClaimOf(
 }
 
 /**
- * What to say of a claim where its composite resource is meant.
- * @param kind of the composite resource
+ * The error for a claim that was passed instead of its XR.
+ * @param kind the XR's kind
  */
 export function claimRefusal(claim: KubernetesObject, kind: string): FileError {
   const name = textOrEmpty(referenceOf(claim.object)["name"]);

@@ -4,8 +4,11 @@ import { type Condition, Status } from "../../../gen/run_function_pb.js";
 import { objectOrEmpty } from "../../files/fields.js";
 import { isJsonObject } from "../../../util/json.js";
 
-/** What stands for now: the field is required, and equal inputs must make equal requests and outputs. */
-const NOW = "2024-01-01T00:00:00Z";
+/**
+ * A fixed `lastTransitionTime`: the field is required, and requests and output must be
+ * deterministic.
+ */
+const FIXED_TIME = "2024-01-01T00:00:00Z";
 
 /** Conditions that only Crossplane sets. */
 const SYSTEM_CONDITIONS = new Set([
@@ -16,23 +19,29 @@ const SYSTEM_CONDITIONS = new Set([
   "UpToDate",
 ]);
 
-/** That Crossplane has not stopped listening to a composite resource that changes all the time. */
+/** Reports that Crossplane's watch circuit breaker is not throttling the XR. */
 const CLOSED_CIRCUIT = condition("Responsive", "True", "WatchCircuitClosed");
-/** That Crossplane has done with a composite resource what there was to do. */
+/** Reports a successful reconcile. */
 export const RECONCILED = condition("Synced", "True", "ReconcileSuccess");
 
-/** A condition of a composite resource. */
+/** Creates an XR condition. */
 export function condition(
   type: string,
   status: "True" | "False" | "Unknown",
   reason: string,
   message = "",
 ): JsonObject {
-  const told = message === "" ? {} : { message };
-  return { type, status, reason, ...told, lastTransitionTime: NOW };
+  const optionalMessage = message === "" ? {} : { message };
+  return {
+    type,
+    status,
+    reason,
+    ...optionalMessage,
+    lastTransitionTime: FIXED_TIME,
+  };
 }
 
-/** The conditions that functions returned, but for those that are not theirs. */
+/** Converts the conditions that functions returned, ignoring system conditions. */
 export function functionConditions(
   conditions: readonly Condition[],
 ): JsonObject[] {
@@ -43,7 +52,7 @@ export function functionConditions(
     );
 }
 
-/** The conditions that a composite resource has when Crossplane turns to it. */
+/** Returns the conditions that an XR has at the start of a reconcile. */
 export function storedConditions(xr: JsonObject): JsonObject[] {
   const { conditions } = objectOrEmpty(xr["status"]);
   const metadata = objectOrEmpty(xr["metadata"]);
@@ -51,15 +60,15 @@ export function storedConditions(xr: JsonObject): JsonObject[] {
 }
 
 /**
- * Puts each condition where the one of its type is, else at the end, as Crossplane does.
- * @param about the metadata of the object whose generation they are about; empty = of none
+ * Replaces the condition of each type or appends it, as Crossplane does.
+ * @param metadata supplies `observedGeneration`, if it has a generation
  */
 export function withConditions(
   existing: JsonValue | undefined,
   conditions: readonly JsonObject[],
-  about: JsonObject = {},
+  metadata: JsonObject = {},
 ): JsonObject[] {
-  const { generation } = about;
+  const { generation } = metadata;
   const merged = Array.isArray(existing)
     ? existing.filter((item) => isJsonObject(item))
     : [];
@@ -76,12 +85,17 @@ export function withConditions(
   return merged;
 }
 
-/** Conditions as they are printed: whenever they came about, it is noise in a comparison. */
-export function printed(conditions: readonly JsonObject[]): JsonObject[] {
-  return conditions.map((each) => ({ ...each, lastTransitionTime: NOW }));
+/** Normalizes transition times for output, because they would be noise in a diff. */
+export function withFixedTimes(
+  conditions: readonly JsonObject[],
+): JsonObject[] {
+  return conditions.map((each) => ({
+    ...each,
+    lastTransitionTime: FIXED_TIME,
+  }));
 }
 
-/** A condition that says nothing new stays as it is. */
+/** Whether two conditions are equal apart from their transition time. */
 function isSame(a: JsonObject, b: JsonObject): boolean {
   const generations = [a["observedGeneration"], b["observedGeneration"]];
   return (

@@ -1,10 +1,11 @@
 /** Applies an XRD to an XR, as kubectl, the API server and Crossplane do before the pipeline runs. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { listed, printable, quoted } from "../../../common/errors.js";
+import { printable, quoted } from "../../../common/errors.js";
 import type { Say } from "../../common/exit-code.js";
 import { FileError } from "../../files/error.js";
 import {
+  fieldList,
   list,
   member,
   objectOrEmpty,
@@ -20,7 +21,11 @@ import {
   withObject,
 } from "../../files/kubernetes-object.js";
 import { claimRefusal } from "./claim.js";
-import { ownFieldsOf, withOwnFields } from "./own-fields.js";
+import {
+  DEFAULT_UPDATE_POLICY,
+  ownFieldsOf,
+  withOwnFields,
+} from "./own-fields.js";
 import { check, type Checked, withDefaults } from "./structural-schema.js";
 
 const OPEN = { "x-kubernetes-preserve-unknown-fields": true };
@@ -36,29 +41,30 @@ const OWN_FIELDS = [
 const LEGACY_FIELDS = ["claimRef", "writeConnectionSecretToRef"];
 
 /**
- * The XR as a cluster stores it: with defaults, a namespace if it needs one, and no unknown fields.
- * @param namespace the one that kubectl would supply
- * @throws FileError file-invalid for the definition of something else
+ * Returns the XR as a cluster stores it: with defaults, a namespace if it needs one, and no unknown
+ * fields.
+ * @param namespace the namespace that kubectl would supply
+ * @throws FileError file-invalid if the XRD defines another type
  */
 export function applyDefinition(
   given: KubernetesObject,
   definition: KubernetesObject,
   namespace: string,
-  say: Say,
+  print: Say,
 ): KubernetesObject {
   const { spec: schema, status: statusSchema } = schemasOf(given, definition);
-  const xr = inScope(given, definition, namespace, say);
+  const xr = inScope(given, definition, namespace, print);
   const { spec: givenSpec = null, status } = xr.object;
   const { where } = xr.root;
   if (givenSpec === null)
-    say(`warning: ${where}: the API server rejects an XR without spec`);
+    print(`warning: ${where}: the API server rejects an XR without spec`);
   const checked = check(withDefaults(givenSpec ?? {}, schema), schema, "spec");
   if (checked.unknown.length > 0)
-    say(
+    print(
       `warning: ${where}: the XRD does not declare ${fieldList(checked.unknown)}, so kubectl rejects the XR, and functions never see those fields`,
     );
   for (const error of checked.errors)
-    say(`warning: ${where}: the API server rejects ${printable(error, 600)}`);
+    print(`warning: ${where}: the API server rejects ${printable(error, 600)}`);
   return withObject(xr, {
     ...xr.object,
     spec: withSelection(objectOrEmpty(checked.pruned), definition),
@@ -66,7 +72,7 @@ export function applyDefinition(
   });
 }
 
-/** Whether it defines XRs as Crossplane 1 had them, which may have claims. */
+/** Whether the XRD defines Crossplane 1 style XRs, which may have claims. */
 export function isLegacyDefinition(definition: KubernetesObject): boolean {
   return scopeOf(definition) === "LegacyCluster";
 }
@@ -85,10 +91,6 @@ export function checkStatus(
   return check(filled, schema, "status");
 }
 
-export function fieldList(paths: readonly string[]): string {
-  return listed(paths.map((name) => printable(name, 200)));
-}
-
 function scopeOf({ apiVersion, root }: KubernetesObject): string {
   const implied = apiVersion.endsWith("/v1") ? "LegacyCluster" : "Namespaced";
   return optionalText(path(root, "spec", "scope")) || implied;
@@ -98,11 +100,11 @@ function inScope(
   xr: KubernetesObject,
   definition: KubernetesObject,
   namespace: string,
-  say: Say,
+  print: Say,
 ): KubernetesObject {
   const isNamespaced = scopeOf(definition) === "Namespaced";
   if (isNamespaced === (xr.namespace !== "")) return xr;
-  say(
+  print(
     isNamespaced
       ? `${xr.root.where}: the XR has no metadata.namespace, which kubectl supplies: using ${quoted(namespace)}`
       : `warning: ${xr.root.where}: the XRD is cluster-scoped, so the API server ignores metadata.namespace`,
@@ -130,7 +132,8 @@ function withSelection(
   return withOwnFields(spec, isLegacy, {
     compositionUpdatePolicy:
       own["compositionUpdatePolicy"] ??
-      (optionalText(field("defaultCompositionUpdatePolicy")) || "Automatic"),
+      (optionalText(field("defaultCompositionUpdatePolicy")) ||
+        DEFAULT_UPDATE_POLICY),
     ...(compositionRef && { compositionRef }),
     ...(compositionRevisionSelector && { compositionRevisionSelector }),
   });
@@ -187,6 +190,6 @@ function versionOf(xr: KubernetesObject, definition: KubernetesObject) {
   if (version !== undefined && wantedKind === xr.kind) return version;
   throw new FileError(
     "file-invalid",
-    `${spec.where}: expected the definition of ${xr.apiVersion} ${xr.kind}, which the composite resource is, got ${wantedKind} of ${group}`,
+    `${spec.where}: expected the definition of the composite resource, ${xr.apiVersion} ${xr.kind}, got ${wantedKind} of ${group}`,
   );
 }

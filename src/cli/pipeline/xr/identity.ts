@@ -9,18 +9,18 @@ import { compare } from "../requirements.js";
 
 const NAME =
   /^(?=.{1,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/u;
-/** What {@link isName} wants, for messages. */
+/** Describes {@link isName} in error messages. */
 export const NAME_RULE =
   "at most 253 lowercase letters, digits, hyphens and dots, starting and ending with a letter or digit";
 
-/** Whether Kubernetes takes it as the name of any object. */
+/** Whether a string is a valid Kubernetes object name (a DNS subdomain). */
 export function isName(text: string): boolean {
   return NAME.test(text);
 }
 
 /**
- * The UID of a composite resource. To one whose file has none `crossplane render` gives a UUID version 5 of kind,
- * namespace and name, in the namespace of zeros.
+ * Returns an XR's UID. If it has none, derives one as `crossplane render` does: a version 5 UUID of
+ * kind, namespace and name in the nil UUID namespace.
  */
 export function uidOf(xr: KubernetesObject): string {
   const { apiVersion, kind, namespace, name, object } = xr;
@@ -44,7 +44,7 @@ export function rootNameOf({ labels, name }: KubernetesObject): string {
   return label === "" ? name : label;
 }
 
-/** What a composite resource notes of the resources that it has, in Crossplane's order. */
+/** Builds an XR's `resourceRefs`, in Crossplane's order. */
 export function referencesTo(
   resources: readonly JsonObject[],
   xr: KubernetesObject,
@@ -53,9 +53,9 @@ export function referencesTo(
     .map(({ apiVersion, kind, metadata }) => {
       const { name, namespace } = objectOrEmpty(metadata);
       const reference = { apiVersion, kind, name } as JsonObject;
-      // Those of a composite resource with a namespace are in the same one.
-      const isElsewhere = xr.namespace === "" && namespace !== undefined;
-      return isElsewhere ? { ...reference, namespace } : reference;
+      // A namespaced XR's references omit the namespace, because it is always the XR's own.
+      const needsNamespace = xr.namespace === "" && namespace !== undefined;
+      return needsNamespace ? { ...reference, namespace } : reference;
     })
     .toSorted((a, b) => compare(sortKey(a), sortKey(b)));
 }

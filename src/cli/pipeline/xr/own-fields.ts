@@ -3,6 +3,9 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { objectOrEmpty } from "../../files/fields.js";
 
+/** Crossplane's default `compositionUpdatePolicy`. */
+export const DEFAULT_UPDATE_POLICY = "Automatic";
+
 export function ownFieldsOf(
   spec: JsonValue | undefined,
   isLegacy: boolean,

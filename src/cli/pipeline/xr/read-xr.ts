@@ -1,5 +1,4 @@
 import { escaped } from "../../../common/errors.js";
-import type { Say } from "../../common/exit-code.js";
 import { FileError } from "../../files/error.js";
 import {
   member,
@@ -13,28 +12,29 @@ import {
   onlyOne,
   readObjects,
 } from "../../files/kubernetes-object.js";
+import type { Pool } from "../requirements.js";
 import { claimRefusal, isClaimOf } from "./claim.js";
 import { applyDefinition, isLegacyDefinition } from "./definition.js";
 
-/** A composite resource as a cluster stores it; or an Operation. */
+/** An XR as a cluster stores it, or an Operation. */
 export interface FoundXr {
   readonly xr: KubernetesObject;
-  /** Whether Crossplane's own fields are among the others of its spec, as in Crossplane 1. */
+  /** Whether Crossplane's own fields are directly in `spec`, as in Crossplane 1. */
   readonly isLegacy: boolean;
 }
 
 /** The other inputs that determine how a cluster would store an XR. */
 export interface XrContext {
   readonly definition: KubernetesObject | null;
-  /** An XR without a namespace gets theirs, if they have only one. */
+  /** If these share one namespace, an XR without a namespace gets it. */
   readonly observed: readonly KubernetesObject[];
-  readonly pool: { readonly say: Say };
+  readonly pool: Pick<Pool, "say">;
 }
 
 /**
- * Reads one composite resource, or an Operation.
- * @param xrName which of the objects in the file: `name` or `namespace/name`
- * @param compositions what it may be for
+ * Reads one XR or Operation.
+ * @param xrName selects an object in the file by `name` or `namespace/name`
+ * @param compositions used to recognize the XR among other objects
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readXr(
@@ -50,7 +50,7 @@ export async function readXr(
 
 /**
  * Applies the XRD. Without an XRD, a legacy XR is recognized by its `spec.compositionRef`.
- * @throws FileError file-invalid for the definition of something else
+ * @throws FileError file-invalid if the XRD defines another type
  */
 export function withDefinition(
   xr: KubernetesObject,
@@ -74,7 +74,7 @@ export function withDefinition(
   };
 }
 
-/** The object that is chosen by name, or the only one that a Composition is for. */
+/** Selects the object with the given name, or the only object that matches a Composition's type. */
 function chooseXr(
   objects: readonly KubernetesObject[],
   location: string,
@@ -95,10 +95,10 @@ function chooseXr(
       kind: optionalText(member(type, "kind")),
     };
   });
-  const fitting = named.filter(({ apiVersion, kind }) =>
+  const matching = named.filter(({ apiVersion, kind }) =>
     types.some((type) => type.apiVersion === apiVersion && type.kind === kind),
   );
-  const found = fitting.length === 0 ? named : fitting;
+  const found = matching.length === 0 ? named : matching;
   if (found.length > 1) {
     throw new FileError(
       "file-invalid",
@@ -107,7 +107,7 @@ function chooseXr(
   }
   const xr = onlyOne(found, location);
   const claimed = types.find((type) => isClaimOf(xr, type));
-  if (claimed === undefined || fitting.length > 0) return xr;
+  if (claimed === undefined || matching.length > 0) return xr;
   throw claimRefusal(xr, claimed.kind);
 }
 

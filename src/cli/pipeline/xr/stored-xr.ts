@@ -7,17 +7,21 @@ import {
   without,
 } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
-import { asWritten } from "../../files/rounded.js";
+import { withExactIntegers } from "../../files/rounded.js";
 import {
   condition,
-  printed,
+  withFixedTimes,
   RECONCILED,
   storedConditions,
   withConditions,
 } from "./conditions.js";
 import { COMPOSITE_LABEL } from "../../../function/index.js";
 import { referencesTo, rootNameOf, uidOf } from "./identity.js";
-import { ownFieldsOf, withOwnFields } from "./own-fields.js";
+import {
+  DEFAULT_UPDATE_POLICY,
+  ownFieldsOf,
+  withOwnFields,
+} from "./own-fields.js";
 import type { FoundXr } from "./read-xr.js";
 
 const FINALIZER = "composite.apiextensions.crossplane.io";
@@ -30,14 +34,16 @@ export interface XrInputs extends FoundXr {
   readonly observed: ReadonlyMap<string, KubernetesObject>;
 }
 
-/** Why Crossplane runs no pipeline for a composite resource; null = it does. */
+/** Returns why Crossplane skips an XR's pipeline, or null if it runs the pipeline. */
 export function idleState(xr: JsonObject): "paused" | "deleting" | null {
   const { annotations, deletionTimestamp } = objectOrEmpty(xr["metadata"]);
   if (objectOrEmpty(annotations)[PAUSED_ANNOTATION] === "true") return "paused";
   return (deletionTimestamp ?? null) === null ? null : "deleting";
 }
 
-/** The composite resource as functions see it, with what a cluster and Crossplane have added by then. */
+/**
+ * Returns the XR as functions see it, with the fields that the API server and Crossplane add first.
+ */
 export function observedXr(inputs: XrInputs): JsonObject {
   const { xr, composition, isLegacy } = inputs;
   const stored = storedXr(inputs);
@@ -79,36 +85,43 @@ function withComposition(
     isLegacy && namespace !== "" && !own["writeConnectionSecretToRef"];
   return withOwnFields(spec, isLegacy, {
     compositionRef: { name },
-    compositionUpdatePolicy: own["compositionUpdatePolicy"] ?? "Automatic",
+    compositionUpdatePolicy:
+      own["compositionUpdatePolicy"] ?? DEFAULT_UPDATE_POLICY,
     ...(needsSecret && {
       writeConnectionSecretToRef: { name: uid, namespace },
     }),
   });
 }
 
-/** A composite resource whose pipeline Crossplane does not run. */
+/** An XR whose pipeline Crossplane skips. */
 export interface IdleXr {
-  /** What Crossplane leaves it as. */
+  /** The XR after the reconcile. */
   readonly object: JsonObject;
   readonly reason: string;
 }
 
-/** What comes of a composite resource that is being deleted, or paused; null = Crossplane runs its pipeline. */
+/**
+ * Returns the result of reconciling a paused or deleted XR, or null if Crossplane runs its
+ * pipeline.
+ */
 export function idleXr(inputs: XrInputs): IdleXr | null {
   const { xr } = inputs;
   const state = idleState(xr.object);
   if (state === null) return null;
-  const written = { ...xr, object: asWritten(xr) };
+  const written = { ...xr, object: withExactIntegers(xr) };
   const stored = storedXr({ ...inputs, xr: written });
   const metadata = objectOrEmpty(stored["metadata"]);
   const status = objectOrEmpty(stored["status"]);
-  const left = (reason: string, conditions: readonly JsonObject[]): IdleXr => ({
+  const reconciled = (
+    reason: string,
+    conditions: readonly JsonObject[],
+  ): IdleXr => ({
     object: {
       ...stored,
       metadata: without(metadata, "managedFields"),
       status: {
         ...status,
-        conditions: printed(
+        conditions: withFixedTimes(
           withConditions(status["conditions"], conditions, metadata),
         ),
       },
@@ -118,17 +131,17 @@ export function idleXr(inputs: XrInputs): IdleXr | null {
   if (state === "paused") {
     const message =
       "Reconciliation (including deletion) is paused via the pause annotation";
-    return left(`is paused by its annotation ${PAUSED_ANNOTATION}`, [
+    return reconciled(`is paused by its annotation ${PAUSED_ANNOTATION}`, [
       condition("Synced", "False", "ReconcilePaused", message),
     ]);
   }
-  return left("is being deleted, as its metadata.deletionTimestamp says", [
+  return reconciled("is being deleted (metadata.deletionTimestamp is set)", [
     condition("Ready", "False", "Deleting"),
     RECONCILED,
   ]);
 }
 
-/** The composite resource as a cluster has it when Crossplane turns to it. */
+/** Returns the XR as a cluster stores it at the start of a reconcile. */
 function storedXr({ xr, isLegacy, observed }: XrInputs): JsonObject {
   const { object } = xr;
   const metadata = objectOrEmpty(object["metadata"]);
@@ -138,7 +151,7 @@ function storedXr({ xr, isLegacy, observed }: XrInputs): JsonObject {
     .map((resource) => resource.object);
   return {
     ...object,
-    // The version is what `crossplane render` has, which knows no cluster either.
+    // `crossplane render` uses the same placeholder resourceVersion.
     metadata: { ...metadata, uid: uidOf(xr), resourceVersion: "999" },
     ...(existing.length > 0 && {
       spec: withOwnFields(object["spec"], isLegacy, {

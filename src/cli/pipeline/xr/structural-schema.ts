@@ -1,4 +1,4 @@
-/** What the API server does with a custom resource's schema: defaulting, pruning and validation. */
+/** Defaulting, pruning and validation of a custom resource, as the API server does them. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import {
@@ -33,7 +33,7 @@ export function withDefaults(value: JsonValue, schema: JsonObject): JsonValue {
   );
 }
 
-/** Null counts as absent, unless the schema is nullable. */
+/** Null is treated as absent, unless the schema is nullable. */
 function valueOrDefault(
   value: JsonValue | undefined,
   schema: JsonObject,
