@@ -1,5 +1,8 @@
 #!/usr/bin/env node
-/** Loads the program, and says in one sentence when there are too few file descriptors for its files. */
+/**
+ * Loads the program. Prints a one-line error if the process runs out of file descriptors while
+ * loading.
+ */
 try {
   await import("./cli/program.js");
 } catch (thrown) {

@@ -1,32 +1,34 @@
 import type { Command } from "commander";
 
-import { outline } from "./outline.js";
-import type { Start } from "./process.js";
+import { addPlaceholderCommands } from "./outline.js";
+import type { ProcessContext } from "./process.js";
 
 type AddCommand = (
   program: Command,
-  start: Start,
+  start: ProcessContext,
   argv: readonly string[],
 ) => Promise<void>;
 
-/** Each loads what it needs, and no other's: half the time of a quick command would go there. */
+/**
+ * Each command imports only its own code: loading all commands would double the run time of a short
+ * one.
+ */
 const commands: Readonly<Record<string, AddCommand>> = {
   async serve(program, start, argv) {
-    const { createPolicyEngineAhead } =
-      await import("./serve/policy-preload.js");
-    const policies = createPolicyEngineAhead(argv, start.env, start.clock);
+    const { preloadPolicyEngine } = await import("./serve/policy-preload.js");
+    const policies = preloadPolicyEngine(argv, start.env, start.clock);
     const { addServeCommand } = await import("./serve.js");
-    const host = await hostOf(start);
+    const host = await loadHost(start);
     addServeCommand(program, { ...host, createPolicyEngine: () => policies });
   },
   async render(program, start) {
     const { addRenderCommand } = await import("./render.js");
-    const openLocalHost = () => hostOf(start);
+    const openLocalHost = () => loadHost(start);
     addRenderCommand(program, { ...start, openLocalHost });
   },
   async validate(program, start) {
     const { addValidateCommand } = await import("./validate.js");
-    addValidateCommand(program, { ...(await hostOf(start)), stdin });
+    addValidateCommand(program, { ...(await loadHost(start)), stdin });
   },
   async pin(program, { clock, env }) {
     const { addPinCommand } = await import("./pin.js");
@@ -34,7 +36,7 @@ const commands: Readonly<Record<string, AddCommand>> = {
   },
   async module(program, start) {
     const { addModuleCommand } = await import("./module.js");
-    addModuleCommand(program, { ...(await hostOf(start)), stdin });
+    addModuleCommand(program, { ...(await loadHost(start)), stdin });
   },
   async manifest(program, { env }) {
     const { addManifestCommand } = await import("./manifest.js");
@@ -43,31 +45,31 @@ const commands: Readonly<Record<string, AddCommand>> = {
 };
 
 /**
- * Adds the command that `argv` names; all of them where it names none. Whoever asks for help without
- * naming one gets their outlines.
+ * Adds the command that `argv` names, or all commands if the name is unknown. Top-level help gets
+ * only placeholders.
  */
 export async function addCommands(
   program: Command,
   argv: readonly string[],
-  start: Start,
+  start: ProcessContext,
 ): Promise<void> {
-  if (asksForHelp(argv)) {
-    outline(program);
+  if (isTopLevelHelp(argv)) {
+    addPlaceholderCommands(program);
     return;
   }
-  for (const name of namesIn(argv))
+  for (const name of commandsToLoad(argv))
     await commands[name]?.(program, start, argv);
 }
 
 /** Adds every command, for tools that document them. */
 export async function addAllCommands(
   program: Command,
-  start: Start,
+  start: ProcessContext,
 ): Promise<void> {
   for (const add of Object.values(commands)) await add(program, start, []);
 }
 
-function asksForHelp([word = "--", ...others]: readonly string[]): boolean {
+function isTopLevelHelp([word = "--", ...others]: readonly string[]): boolean {
   if (word === "help") return others.length === 0;
   return (
     word.startsWith("-") &&
@@ -75,16 +77,16 @@ function asksForHelp([word = "--", ...others]: readonly string[]): boolean {
   );
 }
 
-function namesIn([word = "--"]: readonly string[]): string[] {
+function commandsToLoad([word = "--"]: readonly string[]): string[] {
   if (Object.hasOwn(commands, word)) return [word];
   if (word === "-V" || word === "--version") return [];
-  // Flags alone are those of serve.
+  // Flags without a command belong to `serve`.
   return word.startsWith("-") ? ["serve"] : Object.keys(commands);
 }
 
 const stdin = () => process.stdin;
 
-async function hostOf(start: Start) {
+async function loadHost(start: ProcessContext) {
   const { createHost } = await import("./process.js");
   return createHost(start);
 }

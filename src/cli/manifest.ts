@@ -21,7 +21,7 @@ import {
   addVerify,
   type HostCommandsHost,
 } from "./manifest/host-commands.js";
-import { fail, judgeFiles, nothingKnown } from "./manifest/judge.js";
+import { fail, checkFiles, emptyFields } from "./manifest/check-files.js";
 import type { Format } from "./manifest/report.js";
 import { declare } from "./outline.js";
 
@@ -30,8 +30,8 @@ const files = "YAML or JSON files, or - for stdin";
 const carriers = "files written by `manifest sign`, or - for stdin";
 
 /**
- * Adds `manifest`, the commands for signed module manifests. Each sets `process.exitCode`: 0 all good, 1
- * one is refused, 2 anything else.
+ * Adds the `manifest` commands for signed module manifests. Exit codes: 0 success, 1 a manifest is
+ * refused, 2 any other error.
  */
 export function addManifestCommand(
   program: Command,
@@ -59,20 +59,20 @@ export function addManifestCommand(
       "validate standalone frontend files instead of manifests",
     )
     .action(async (locations: string[], options: ValidateOptions) => {
-      process.exitCode = await judgeFiles(
+      process.exitCode = await checkFiles(
         ...(["validate", locations, options.output, stdin] as const),
-        options.frontend === true ? judgeFrontend : judgeManifest,
+        options.frontend === true ? validateFrontend : validateManifest,
       );
     });
   add("canonical")
     .argument("<file>", file)
     .action(async (location: string) => {
-      await write("canonical", location, host, canonicalBytes);
+      await printDerived("canonical", location, host, canonicalBytes);
     });
   add("digest")
     .argument("<file>", file)
     .action(async (location: string) => {
-      await write("digest", location, host, (manifest) =>
+      await printDerived("digest", location, host, (manifest) =>
         Buffer.from(`${digestOf(canonicalBytes(manifest))}\n`),
       );
     });
@@ -87,7 +87,7 @@ export function addManifestCommand(
       "ID of the key in the servers' --signed-manifest-keys file",
     )
     .action(async (location: string, options: SignOptions) => {
-      await write("sign", location, host, async (manifest) => {
+      await printDerived("sign", location, host, async (manifest) => {
         const id = checkKeyId(options.keyId);
         const key = await readPrivateKey(options.key, host);
         return Buffer.from(`${signManifest(manifest, key, id)}\n`);
@@ -108,23 +108,23 @@ interface SignOptions {
   readonly keyId: string;
 }
 
-function judgeManifest(bytes: Uint8Array) {
+function validateManifest(bytes: Uint8Array) {
   const manifest = readSignedManifest(bytes);
   const { binding, generation } = manifest;
   const digest = digestOf(canonicalBytes(manifest));
   return {
-    ...{ ...nothingKnown, binding, generation, digest },
+    ...{ ...emptyFields, binding, generation, digest },
     verdict: "valid" as const,
   };
 }
 
-function judgeFrontend(bytes: Uint8Array) {
+function validateFrontend(bytes: Uint8Array) {
   readFrontendFile(bytes);
-  return { ...nothingKnown, verdict: "valid" as const };
+  return { ...emptyFields, verdict: "valid" as const };
 }
 
-/** Writes what is made of a manifest, or one line that says why there is nothing. */
-async function write(
+/** Reads a manifest and prints the output of `make`, or a one-line error. */
+async function printDerived(
   command: string,
   location: string,
   { stdin }: HostCommandsHost,
@@ -153,7 +153,7 @@ async function readPrivateKey(
   try {
     key = createPrivateKey(pem);
   } catch {
-    // What the library says may quote the file.
+    // The library's error message may quote the key file.
     throw invalid("an unreadable key");
   }
   if (isSupportedKey(key)) return key;

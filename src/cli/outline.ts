@@ -67,7 +67,7 @@ export function declare(
 }
 
 /** Adds placeholders for the top-level help, because the real commands are slow to load. */
-export function outline(program: Command): void {
+export function addPlaceholderCommands(program: Command): void {
   // The hidden option makes the command list show "[options]".
   for (const name of ["serve", "render", "validate", "pin"] as const)
     declare(program, name).addOption(new Option("--some").hideHelp());

@@ -15,7 +15,11 @@ import {
   readCompositions,
   writeDigests,
 } from "./pin/compositions.js";
-import { type Answer, lookUpTags, tagText } from "./pin/look-up.js";
+import {
+  type TagResolution,
+  resolveTags,
+  tagText,
+} from "./pin/resolve-tags.js";
 import { hasTag, type NamedModule, placeText } from "./pin/named-modules.js";
 import {
   conflictText,
@@ -28,7 +32,7 @@ import { reportLine } from "./pin/report.js";
 import { failureText } from "./common/error-text.js";
 import { readSettings, schemeOptions } from "../runtime/settings.js";
 
-/** The outside world, as far as pinning needs it. */
+/** The process dependencies of `pin`. */
 export interface PinHost {
   readonly env: Environment;
   readonly clock: Clock;
@@ -36,8 +40,8 @@ export interface PinHost {
 }
 
 /**
- * Adds `pin`, which writes into Compositions where their tags lead. Sets `process.exitCode`: 0 done,
- * 1 with --check something would change, 2 anything else.
+ * Adds `pin`, which writes the current digest of each module tag into Compositions. Exit codes: 0
+ * success, 1 `--check` found a change, 2 any other error.
  */
 export function addPinCommand(program: Command, host: PinHost): void {
   const command = declare(program, "pin")
@@ -107,19 +111,19 @@ async function pin(
       "registry/repository:tag",
     );
     const found = await readCompositions(locations, parsers, host.stdin);
-    sayPassedOver(found);
+    printSkipped(found);
     if (found.problems.length > 0) return fail(...found.problems);
     if (found.modules.length + found.others.length === 0)
-      throw nothingFound(found);
-    const publisher = openPublisher(settings, host, say);
+      throw noInputError(found);
+    const publisher = openPublisher(settings, host, printError);
     const refs = found.modules.map(({ ref }) => ref).filter(hasTag);
     const scope = createRequestScope({ deadlineAtMs: Infinity });
-    const answers = await lookUpTags(refs, publisher, scope).finally(() =>
+    const resolutions = await resolveTags(refs, publisher, scope).finally(() =>
       publisher.close(),
     );
-    if (sayFailures(found.modules, answers) > 0) return 2;
-    const pins = pinsOf(found.modules, answers);
-    const conflicts = sayPatches(
+    if (printFailures(found.modules, resolutions) > 0) return 2;
+    const pins = pinsOf(found.modules, resolutions);
+    const conflicts = printPatches(
       await findPatchedModules(found, locations),
       pins,
       inRef,
@@ -144,24 +148,33 @@ async function pin(
   }
 }
 
-/** Says of each tag that could not be looked up where it is written first; returns how many there are. */
-function sayFailures(
+/**
+ * Prints each tag that could not be resolved, with its first location. Returns the number of such
+ * tags.
+ */
+function printFailures(
   modules: readonly NamedModule[],
-  answers: ReadonlyMap<string, Answer>,
+  resolutions: ReadonlyMap<string, TagResolution>,
 ): number {
   const failures = new Map<string, string>();
-  for (const { place, ref } of modules) {
+  for (const { place: location, ref } of modules) {
     const text = hasTag(ref) ? tagText(ref) : "";
-    const answer = answers.get(text);
-    if (answer?.kind !== "failure" || failures.has(text)) continue;
-    failures.set(text, `${placeText(place)}: ${failureText(answer.thrown)}`);
+    const resolution = resolutions.get(text);
+    if (resolution?.kind !== "failure" || failures.has(text)) continue;
+    failures.set(
+      text,
+      `${placeText(location)}: ${failureText(resolution.thrown)}`,
+    );
   }
-  for (const line of failures.values()) say(line);
+  for (const line of failures.values()) printError(line);
   return failures.size;
 }
 
-/** Names each Kustomize patch of a `ref`; returns how many conflict with an `expectedDigest`. */
-function sayPatches(
+/**
+ * Prints each Kustomize patch of a `ref`. Returns the number of patches that conflict with an
+ * `expectedDigest`.
+ */
+function printPatches(
   patched: readonly PatchedModule[],
   pins: ReadonlyMap<NamedModule, Pin>,
   inRef: boolean,
@@ -175,22 +188,25 @@ function sayPatches(
         )
       : `${one.patch}: the ref in this patch was not checked: pipe the output of kustomize build to pin --check -`,
   );
-  for (const line of new Set(lines)) say(line);
+  for (const line of new Set(lines)) printError(line);
   return conflicts.length;
 }
 
-function sayPassedOver({ modules, others, passedOver }: Compositions): void {
+function printSkipped({ modules, others, passedOver }: Compositions): void {
   const pinned = modules
     .filter(({ ref }) => !hasTag(ref))
-    .map(({ place }) => ({ place, reason: "it is pinned and has no tag" }));
-  for (const { place, reason } of [...others, ...pinned])
-    say(`${placeText(place)}: passed over: ${reason}`);
-  if (passedOver !== "") say(`passed over: ${passedOver}`);
+    .map(({ place: location }) => ({
+      place: location,
+      reason: "it is pinned and has no tag",
+    }));
+  for (const { place: location, reason } of [...others, ...pinned])
+    printError(`${placeText(location)}: skipped: ${reason}`);
+  if (passedOver !== "") printError(`skipped: ${passedOver}`);
 }
 
-/** A check that checked nothing must not look like one that passed. */
-function nothingFound({ passedOver }: Compositions): FileError {
-  const others = passedOver === "" ? "" : `; passed over: ${passedOver}`;
+/** Finding no Input is an error, so that a wrong path cannot pass a CI check. */
+function noInputError({ passedOver }: Compositions): FileError {
+  const others = passedOver === "" ? "" : `; skipped: ${passedOver}`;
   return new FileError(
     "file-invalid",
     `nothing to pin: found no pipeline step with an Input of wasm.fn.crossplane.io, and no Input${others}`,
@@ -198,10 +214,10 @@ function nothingFound({ passedOver }: Compositions): FileError {
 }
 
 function fail(...thrown: readonly unknown[]): 2 {
-  for (const each of thrown) say(failureText(each));
+  for (const each of thrown) printError(failureText(each));
   return 2;
 }
 
-function say(line: string): void {
+function printError(line: string): void {
   process.stderr.write(`pin: ${line}\n`);
 }

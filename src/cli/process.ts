@@ -13,22 +13,22 @@ import {
   tuneGarbageCollector,
 } from "../engine/index.js";
 import { createLogger, openLogOutput } from "../function/index.js";
-import type { createHangUps } from "./sighup.js";
+import type { createSighupHandlers } from "./sighup.js";
 import type { Clock } from "../common/ports.js";
 
-/** What every command begins with. */
-export interface Start {
+/** The process state that every command receives. */
+export interface ProcessContext {
   readonly env: Environment;
   readonly clock: Clock;
-  readonly hangUps: ReturnType<typeof createHangUps>;
+  readonly hangUps: ReturnType<typeof createSighupHandlers>;
 }
 
-/** The outside world, for the commands that serve or judge as the server does. */
+/** Creates the process dependencies of the commands that use the server's runtime. */
 export function createHost({
   clock,
   env,
   hangUps,
-}: Start): ServeHost & ModuleHost {
+}: ProcessContext): ServeHost & ModuleHost {
   return {
     env,
     clock,
@@ -39,7 +39,7 @@ export function createHost({
       createPolicyEngine({ monotonicMs: () => clock.monotonicMs() }),
     createLogger(debug) {
       const output = openLogOutput(process.stderr.fd, ({ lines, errno }) => {
-        logger.warn({ lines, reason: errno }, "lines of the log were lost");
+        logger.warn({ lines, reason: errno }, "log lines were dropped");
       });
       process.on("exit", () => {
         output.end();
@@ -52,7 +52,8 @@ export function createHost({
       process.on("SIGINT", listener);
     },
     ...hangUps,
-    // Looks at the file itself, so it sees the swapped links of a Kubernetes volume, and any file system.
+    // Polls the file, so it detects the symlink swap of a Kubernetes volume and works on any file
+    // system.
     watchFile(file, listener) {
       watchFile(file, { interval: 1_000, persistent: false }, listener);
       return () => unwatchFile(file, listener);

@@ -7,7 +7,7 @@ import { addCommands } from "./commands.js";
 import { describeProgram } from "./outline.js";
 import { ConfigError } from "../config/config.js";
 import { errnoOf, errorText, WasmFunctionError } from "../common/errors.js";
-import { createHangUps } from "./sighup.js";
+import { createSighupHandlers } from "./sighup.js";
 import { packageRoot } from "../util/package-root.js";
 import type { Clock } from "../common/ports.js";
 
@@ -16,15 +16,16 @@ const clock: Clock = {
   monotonicMs: () => performance.now(),
 };
 
-// What cannot be said is no reason to end.
+// A failed write to stderr must not crash the process.
 process.stderr.on("error", () => undefined);
 
-const hangUps = createHangUps();
+const hangUps = createSighupHandlers();
 
 const program = describeProgram(new Command("function-wasm"))
   .version(readVersion())
   .exitOverride();
-// Output that nobody gets must not pass for success; a reader may have seen enough, as `head` has.
+// Lost output must not exit with 0. EPIPE prints no error, because a reader such as `head` may
+// close the pipe early.
 let isOutputLost = false;
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   if (isOutputLost) return;
@@ -40,12 +41,12 @@ try {
   refuseUnknownCommands(program);
   await program.parseAsync();
 } catch (thrown) {
-  // The engine may have started already; nothing else would end the process.
-  process.exit(refuseToStart(thrown));
+  // Exit explicitly: an engine that has already started would keep the process alive.
+  process.exit(reportStartupFailure(thrown));
 }
 
-function refuseToStart(thrown: unknown): number {
-  // Commander has already said what it has to say; help and version are no failures.
+function reportStartupFailure(thrown: unknown): number {
+  // Commander has already printed its message. Help and version are not failures.
   if (thrown instanceof CommanderError) return thrown.exitCode === 0 ? 0 : 2;
   process.stderr.write(`function-wasm: ${reasonOf(thrown)}\n`);
   return thrown instanceof ConfigError ? 2 : 1;
@@ -54,7 +55,7 @@ function refuseToStart(thrown: unknown): number {
 function reasonOf(thrown: unknown): string {
   if (thrown instanceof WasmFunctionError || !(thrown instanceof Error))
     return errorText(thrown);
-  // Whatever comes last gets no descriptor, or no thread.
+  // The process ran out of file descriptors or threads, which can surface in any component.
   return ["EMFILE", "ENFILE", "EAGAIN"].includes(errnoOf(thrown))
     ? `cannot start the sandbox: ${errorText(thrown)}`
     : (thrown.stack ?? thrown.message);

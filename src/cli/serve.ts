@@ -26,24 +26,27 @@ import {
   type Settings,
 } from "../runtime/settings.js";
 import { declare } from "./outline.js";
-import { pageAddressesOf, sharedCacheOf } from "./serve/outside-cluster.js";
+import { endpointAddressesOf, sharedCacheOf } from "./serve/outside-cluster.js";
 import { readPeerKey, startPeers } from "./serve/peers.js";
 import { sweepUserCache } from "../runtime/user-cache.js";
 
-/** The outside world, as far as serving needs it. */
+/** The process dependencies of `serve`. */
 export interface ServeHost extends RuntimeHost, Watcher {
   readonly createLogger: (debug: boolean) => Logger;
-  /** Calls `listener` each time somebody wants the process to end. */
+  /** Calls `listener` on each SIGTERM or SIGINT. */
   readonly onTermination: (listener: () => void) => void;
-  /** Calls `listener`, perhaps twice, when the terminal closed in which the process runs. */
+  /** Calls `listener`, possibly twice, when the controlling terminal closes. */
   readonly onTerminalClosed: (listener: () => void) => void;
-  /** Gives the system back what memory is free. */
+  /** Returns free memory to the operating system. */
   readonly returnMemory: () => void;
   readonly tuneGarbageCollector: () => void;
   readonly exit: (code: number) => void;
 }
 
-/** Adds `serve`, the default command, which ends when it listens; the host ends the process. */
+/**
+ * Adds `serve`, the default command. Its action resolves once the server listens; `host.exit` ends
+ * the process later.
+ */
 export function addServeCommand(program: Command, host: ServeHost): Command {
   const command = addUnsupportedFlags(addFlags(declare(program, "serve")));
   return command.addHelpText("after", HELP).action(async () => {
@@ -69,9 +72,9 @@ Exit codes:
   2  invalid flag or environment variable`;
 
 /**
- * Serves until told to stop, then finishes the calls being answered.
+ * Serves until the process is terminated, then drains the calls in flight.
  * @throws ConfigError flag-invalid; FunctionError start-refused; AdmissionError
- *   operator-policy-invalid; LoaderError signature-trust-invalid; what keeps the engine from starting
+ * operator-policy-invalid; LoaderError signature-trust-invalid; any engine startup error
  */
 async function serve(config: Settings, host: ServeHost): Promise<void> {
   const { clock } = host;
@@ -80,8 +83,8 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
   const peerKey = readPeerKey(config, host.env);
   host.tuneGarbageCollector();
   const logger = host.createLogger(config.debug);
-  // Now: a process with the number 1 is not ended by a signal that it does not listen to.
-  const beforeExit = followTermination(host, logger);
+  // Register early: PID 1 ignores a signal for which it has no handler.
+  const beforeExit = handleTermination(host, logger);
   const { metrics, grpc, exposition } = createMetrics({
     timesModules: config.metricsByModule,
     moduleDir: config.moduleDir,
@@ -116,14 +119,14 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
     ttlNanos: config.ttlNanos,
     minModuleTtlNanos: config.minModuleTtlNanos,
   });
-  const pages = pageAddressesOf(config, host.env);
+  const endpoints = endpointAddressesOf(config, host.env);
   const metricsServer =
-    pages.metrics &&
-    (await startMetricsServer(pages.metrics, exposition, logger));
+    endpoints.metrics &&
+    (await startMetricsServer(endpoints.metrics, exposition, logger));
   let isReady = false;
   const healthServer =
-    pages.health &&
-    (await startHealthServer(pages.health, () => isReady, logger));
+    endpoints.health &&
+    (await startHealthServer(endpoints.health, () => isReady, logger));
   const peers =
     peerKey && (await startPeers(peerKey, config, runtime, metrics));
   const server = await startServer(
@@ -158,7 +161,7 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
   if (config.cosignTrustedRoot !== null && config.sandboxPolicyFile === null)
     logger.warn(
       {},
-      "no keyless signature counts without trustSigner rules in --sandbox-policy-file",
+      "keyless signatures are not trusted without trustSigner rules in --sandbox-policy-file",
     );
   for (const reason of warm.unpinned)
     logger.warn({ reason }, "cannot load a module of --warm-modules");
@@ -178,12 +181,12 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
     isReady = true;
     server.setServing();
     logger.info({}, "ready");
-    // Not before: what is to be warm counts as used now.
+    // Start sweeping only after the warm-up, so that preloaded modules are marked as recently used.
     const { cacheDir, maxCacheBytes: maxBytes } = config;
     const used = runtime.cacheUse();
     sweepers.push(
       startSweeper({ ...used, cacheDir, maxBytes }, clock, logger, {
-        // The compiled modules in use lie elsewhere where the cache is shared.
+        // With a shared cache, the compiled modules in use are not stored in `cacheDir`.
         cacheSwept(cache, bytes) {
           if (cache === "blob" || sharedCache === null)
             metrics.cacheSwept(cache, bytes);
@@ -199,8 +202,8 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
     isReady = false;
     const startedMs = clock.monotonicMs();
     await server.drain(drainMs);
-    const leftMs = drainMs - (clock.monotonicMs() - startedMs);
-    await within(Math.max(leftMs, closeMs), async () => {
+    const remainingMs = drainMs - (clock.monotonicMs() - startedMs);
+    await withShutdownTimeout(Math.max(remainingMs, closeMs), async () => {
       await peers?.close();
       for (const sweeper of sweepers) await sweeper.close();
       await runtime.close();
@@ -211,29 +214,32 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
   });
 }
 
-/** @throws Error when it is not done in time: a file system that is dead holds up whoever reads it */
-async function within(ms: number, work: () => Promise<void>): Promise<void> {
+/** @throws Error if `work` takes longer than `ms`, as it does when a file system hangs */
+async function withShutdownTimeout(
+  ms: number,
+  work: () => Promise<void>,
+): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_resolve, reject) => {
+  const timeout = new Promise<never>((_resolve, reject) => {
     timer = setTimeout(() => {
       reject(
         new Error("shutdown timed out, possibly waiting for the cache volume"),
       );
     }, ms);
   });
-  await Promise.race([work(), late]).finally(() => clearTimeout(timer));
+  await Promise.race([work(), timeout]).finally(() => clearTimeout(timer));
 }
 
-/** Kubernetes kills 30 s after its SIGTERM. */
+/** Kubernetes sends SIGKILL 30 s after SIGTERM. */
 const drainMs = 25_000;
-/** What the rest has at least, when the calls took all of that. */
+/** Minimum time for the rest of the shutdown, even if draining used up `drainMs`. */
 const closeMs = 1_000;
 
 /**
- * Ends the process when somebody wants it to end, and at once when told again. The function returned
- * takes what is to be finished before; until then there is nothing.
+ * Shuts down gracefully on the first termination signal and exits immediately on the second. The
+ * returned function registers the cleanup to run before the exit.
  */
-function followTermination(
+function handleTermination(
   host: ServeHost,
   logger: Logger,
 ): (finish: () => Promise<void>) => void {
@@ -243,7 +249,7 @@ function followTermination(
     if (stopping) host.exit(1);
     else void stop();
   });
-  // Nobody is there any more to tell it again.
+  // A closed terminal may send SIGHUP twice, which must not force an exit.
   host.onTerminalClosed(() => {
     if (!stopping) void stop();
   });
@@ -257,7 +263,7 @@ function followTermination(
       logger.info({}, "stopped");
       host.exit(0);
     } catch (thrown) {
-      logger.error({ err: thrown }, "cannot stop cleanly");
+      logger.error({ err: thrown }, "graceful shutdown failed");
       host.exit(1);
     }
   }

@@ -3,22 +3,26 @@ import { isatty } from "node:tty";
 
 import { errnoOf } from "../common/errors.js";
 
-/** A shell that ends tells its programs before it closes its terminal. */
-const CLOSING_MS = 100;
+/**
+ * An exiting shell sends SIGHUP before it closes its terminal, so the terminal is checked after
+ * this delay.
+ */
+const TERMINAL_CLOSE_DELAY_MS = 100;
 
 /**
- * Tells the two meanings of SIGHUP apart: that the terminal closed in which the program runs, and,
- * for one that has none, that it is to read its files again. Called before the first signal can come.
+ * Distinguishes the two meanings of SIGHUP: the controlling terminal closed, or the process should
+ * reload its files. Call it before the first signal can arrive.
  */
-export function createHangUps(): {
+export function createSighupHandlers(): {
   readonly onTerminalClosed: (listener: () => void) => void;
   readonly onReload: (listener: () => void) => void;
 } {
   const terminals = [0, 1, 2].filter((fd) => isatty(fd));
-  // `nohup` leaves none of the three at the terminal, and `setsid` no terminal to be told of.
+  // Under `nohup` no standard stream is a terminal, and under `setsid` there is no controlling
+  // terminal.
   const hasTerminal = terminals.length > 0 && !isTerminalClosed();
 
-  // Node sets terminals back at its end, and aborts over one that is closed.
+  // Node restores terminal settings on exit and aborts if the terminal is closed.
   process.on("exit", () => {
     for (const fd of terminals) if (!isatty(fd)) closeSync(fd);
   });
@@ -28,7 +32,7 @@ export function createHangUps(): {
       setTimeout(() => {
         const isClosed = hasTerminal && isTerminalClosed();
         if (isClosed === wantsClosed) listener();
-      }, CLOSING_MS);
+      }, TERMINAL_CLOSE_DELAY_MS);
     });
   }
 
@@ -42,7 +46,7 @@ export function createHangUps(): {
   };
 }
 
-/** Also true when there never was one. */
+/** Also true if the process never had a controlling terminal. */
 function isTerminalClosed(): boolean {
   try {
     closeSync(openSync("/dev/tty", "r"));

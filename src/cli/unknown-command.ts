@@ -1,20 +1,20 @@
 import { Command } from "commander";
 
 /**
- * Has a program with a default command say that a command is unknown, as commander does without a
- * default, where the default command would complain of an argument it does not take.
+ * Reports an unknown command as commander does when there is no default command. Otherwise the
+ * default command would report it as an unexpected argument.
  */
 export function refuseUnknownCommands(program: Command): void {
   program.hook("preSubcommand", ({ args }, command) => {
     const [word] = args;
     const isOption = word !== undefined && /^-./u.test(word);
-    // Only the default command is dispatched to without being named.
+    // Commander dispatches to a command with a different name only if that command is the default.
     if (word === undefined || isOption || word === command.name()) return;
     withoutDefault(program).parse([word], { from: "user" });
   });
 }
 
-/** The same names, none of which the word is. */
+/** A copy of the program with the same command names and no default command. */
 function withoutDefault(program: Command): Command {
   const names = new Command(program.name()).copyInheritedSettings(program);
   for (const command of program.commands) names.command(command.name());

@@ -14,7 +14,7 @@ import { append, outputOption } from "./common/options.js";
 import { namingFlag } from "./files/naming-flag.js";
 import { readRecordings } from "./files/recorded-requests.js";
 import { refuseSecondStdin } from "./files/text.js";
-import { sayOnce } from "./common/say-once.js";
+import { printOnce } from "./common/print-once.js";
 import {
   inputCeilings,
   readSettings,
@@ -25,19 +25,23 @@ import { readDefinition } from "./pipeline/request-files.js";
 import { addXrOptions, type XrOptions } from "./pipeline/request-options.js";
 import { observedXr } from "./pipeline/xr/stored-xr.js";
 import { githubReport } from "./validate/github.js";
-import { type ExitCode, fail, judgeFiles } from "./validate/judge.js";
+import {
+  type ExitCode,
+  fail,
+  validateFiles,
+} from "./validate/validate-files.js";
 import type { ObservedXr } from "./validate/check.js";
 import { jsonReport, type Report, textReport } from "./validate/report.js";
 import { declare } from "./outline.js";
 
-/** The outside world, as far as validating needs it. */
+/** The process dependencies of `validate`. */
 export interface ValidateHost extends RuntimeHost {
   readonly stdin: () => AsyncIterable<Uint8Array>;
 }
 
 /**
- * Adds `validate`, which judges Inputs as the server would, without cluster. Sets
- * `process.exitCode`: 0 all admitted, 1 one refused, 2 the tool itself failed or found nothing.
+ * Adds `validate`, which checks Inputs as the server would, without a cluster. Exit codes: 0 all
+ * are admitted, 1 an Input is refused, 2 the command failed or found no Input.
  */
 export function addValidateCommand(program: Command, host: ValidateHost): void {
   const command = declare(program, "validate")
@@ -85,8 +89,8 @@ export function addValidateCommand(program: Command, host: ValidateHost): void {
 }
 
 /**
- * The other flags of `serve`, hidden, so that a runtime's whole command line can be given. Their
- * variables are not looked at: they may be meant for any program of this machine.
+ * Adds the remaining `serve` flags as hidden options, so that a server's whole command line is
+ * accepted. Their environment variables are ignored, because they may be set for another program.
  */
 function addOtherFlags(command: Command): void {
   const shown = new Set(command.options);
@@ -150,13 +154,15 @@ async function validate(
       audit: (refusal) => audited.push(refusal),
     });
     try {
-      return await judgeFiles(locations, {
+      return await validateFiles(locations, {
         parts: {
           admission: runtime.admission,
           ceilings: inputCeilings(config),
           xr: await readObservedXr(options),
           unknownXr: compositeFromJson(undefined),
-          resolve: resolves ? { runtime, onLoad: sayOnce(showProgress) } : null,
+          resolve: resolves
+            ? { runtime, onLoad: printOnce(showProgress) }
+            : null,
           logger: runtime.logger,
           takeAudited: () => audited.splice(0),
         },
@@ -173,7 +179,7 @@ async function validate(
   }
 }
 
-/** The XR as `render` sends it. */
+/** Reads `--xr` and builds the observed XR that `render` would send. */
 async function readObservedXr(options: Options): Promise<ObservedXr | null> {
   const { xr: file, xrName, xrd } = options;
   if (file === undefined) {
@@ -181,11 +187,11 @@ async function readObservedXr(options: Options): Promise<ObservedXr | null> {
     throw new ConfigError("flag-invalid", "--xr-name and --xrd need --xr");
   }
   const definition = await readDefinition(options);
-  const say = (line: string): void => {
+  const print = (line: string): void => {
     process.stderr.write(`validate: ${line}\n`);
   };
   const found = await namingFlag("--xr", () =>
-    readXr(file, xrName, { definition, observed: [], pool: { say } }),
+    readXr(file, xrName, { definition, observed: [], pool: { say: print } }),
   );
   const { apiVersion, kind } = found.xr;
   const object = observedXr({
@@ -207,7 +213,7 @@ function reportFor({ output }: Options, { env }: ValidateHost): Report {
   }
 }
 
-/** For those who wait and wonder; a log has no use for it. */
+/** Prints progress only in a terminal, to keep CI logs clean. */
 function showProgress(moduleDescription: string): void {
   if (!process.stderr.isTTY) return;
   process.stderr.write(`validate: loading module ${moduleDescription}\n`);

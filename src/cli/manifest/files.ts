@@ -3,19 +3,18 @@ import { createReadStream } from "node:fs";
 import { asUtf8 } from "../../util/utf8.js";
 import { readStreamBytes } from "../files/text.js";
 
-/** A carrier has 3 MiB at most. */
+/** Maximum size of a signed manifest file. */
 const maxBytes = 3 * 1024 * 1024;
 
-/** What messages and reports call the standard input. */
 const stdinName = "<stdin>";
 
-/** What a file is called: as the command line names it. */
+/** A file's name in messages and reports. */
 export function nameOf(location: string): string {
   return location === "-" ? stdinName : location;
 }
 
 /**
- * The text of a file, or of the standard input for `-`, as bytes of UTF-8.
+ * Reads a file, or stdin for `-`, as UTF-8 bytes.
  * @throws FileError file-unreadable
  */
 export async function readBytes(
@@ -24,6 +23,6 @@ export async function readBytes(
 ): Promise<Buffer> {
   const stream = location === "-" ? stdin() : createReadStream(location);
   const bytes = await readStreamBytes(stream, maxBytes, nameOf(location));
-  // Half of a text would have another fault than its length.
+  // Do not convert truncated input: it could fail with an encoding error instead of the size error.
   return bytes.length > maxBytes ? bytes : asUtf8(bytes);
 }

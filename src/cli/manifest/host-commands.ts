@@ -22,10 +22,10 @@ import { type FlagName } from "../../config/flags.js";
 import { escaped } from "../../common/errors.js";
 import { createSourceParsers } from "../../loader/reference/index.js";
 import { jsonLine } from "../common/json-line.js";
-import { fail, judgeFiles } from "./judge.js";
+import { fail, checkFiles } from "./check-files.js";
 import type { Format } from "./report.js";
 
-/** The outside world, as far as these need it. */
+/** The process dependencies of the `manifest` commands. */
 export interface HostCommandsHost {
   readonly env: Environment;
   readonly stdin: () => AsyncIterable<Uint8Array>;
@@ -35,7 +35,7 @@ interface Options {
   readonly output: Format;
 }
 
-/** Verifies carriers. Sets `process.exitCode`. */
+/** Adds `verify`, which checks the signatures of signed manifests. Sets `process.exitCode`. */
 export function addVerify(command: Command, { env, stdin }: HostCommandsHost) {
   const names = ["signed-manifest-keys"] as const;
   addFlags(command, { names }).action(
@@ -43,7 +43,7 @@ export function addVerify(command: Command, { env, stdin }: HostCommandsHost) {
       try {
         const config = configFrom(command, env);
         const keys = await readKeysFile(keysFileOf(config));
-        process.exitCode = await judgeFiles(
+        process.exitCode = await checkFiles(
           ...(["verify", locations, output, stdin] as const),
           (bytes) => {
             const { digest, keyId, manifest } = verifyCarrier(bytes, keys);
@@ -58,7 +58,10 @@ export function addVerify(command: Command, { env, stdin }: HostCommandsHost) {
   );
 }
 
-/** Decides carriers as a host would. Sets `process.exitCode`. */
+/**
+ * Adds `admit`, which accepts or refuses signed manifests as a server would. Sets
+ * `process.exitCode`.
+ */
 export function addAdmit(command: Command, { env, stdin }: HostCommandsHost) {
   const names = [
     "signed-manifest-keys",
@@ -79,7 +82,7 @@ export function addAdmit(command: Command, { env, stdin }: HostCommandsHost) {
           writes: true,
         });
         await applied.refresh(keys);
-        process.exitCode = await judgeFiles(
+        process.exitCode = await checkFiles(
           ...(["admit", locations, output, stdin] as const),
           async (bytes) => {
             const candidate = verifyCarrier(bytes, keys);
@@ -96,7 +99,7 @@ export function addAdmit(command: Command, { env, stdin }: HostCommandsHost) {
   );
 }
 
-/** Tells what is applied. Sets `process.exitCode`. */
+/** Adds `show`, which lists the applied manifests. Sets `process.exitCode`. */
 export function addShow(command: Command, { env }: HostCommandsHost) {
   const names = ["signed-manifest-keys", "signed-manifest-state-dir"] as const;
   addFlags(command, { names }).action(async ({ output }: Options) => {
@@ -117,12 +120,12 @@ export function addShow(command: Command, { env }: HostCommandsHost) {
         registryCas: new Map(),
         tokenServers: new Map(),
       });
-      const places = createPlaces(parsers, null);
+      const locations = createPlaces(parsers, null);
       const bindings = [...applied.all()].sort((a, b) =>
         a.binding < b.binding ? -1 : 1,
       );
       for (const binding of bindings)
-        process.stdout.write(bindingLines(binding, places, output));
+        process.stdout.write(bindingLines(binding, locations, output));
       process.exitCode = 0;
     } catch (thrown) {
       process.exitCode = fail("show", thrown);
@@ -132,12 +135,12 @@ export function addShow(command: Command, { env }: HostCommandsHost) {
 
 function bindingLines(
   { manifest, ...applied }: AppliedBinding,
-  places: Places,
+  locations: Places,
   format: Format,
 ): string {
   const { binding, digest, generation, keyId, message, state } = applied;
   const alias = manifest?.alias ?? null;
-  const sources = declaredPlaces(manifest?.endpoints ?? [], places);
+  const sources = declaredPlaces(manifest?.endpoints ?? [], locations);
   if (format === "json") {
     const fields = { alias, digest, keyId, sources, message, state };
     return jsonLine({ binding, generation: String(generation), ...fields });

@@ -1,17 +1,17 @@
 import { escaped } from "../../common/errors.js";
 import { jsonLine } from "../common/json-line.js";
 
-/** What is told of one file. */
+/** The reported result for one file. */
 export interface FileVerdict {
   readonly file: string;
   readonly verdict: "accept" | "refused" | "replay" | "valid";
-  /** Why it is refused; null otherwise. */
+  /** The error code if the file is refused, otherwise null. */
   readonly code: string | null;
   readonly message: string | null;
   readonly binding: string | null;
   readonly generation: bigint | null;
   readonly digest: string | null;
-  /** Whose signature holds; null where nobody looked. */
+  /** The key that verified the signature, or null if the signature was not checked. */
   readonly keyId: string | null;
 }
 
@@ -19,13 +19,16 @@ export type Format = "json" | "text";
 
 const maxNameChars = 4096;
 
-/** A line of a report; `docs/signed-module-manifests.md` promises the fields of JSON. */
+/**
+ * Formats one report line. The JSON fields are a public interface, documented in
+ * `docs/signed-module-manifests.md`.
+ */
 export function verdictLine(verdict: FileVerdict, format: Format): string {
   const { file, generation } = verdict;
   if (format === "json") {
     return jsonLine({
       ...verdict,
-      // It may be more than a number holds.
+      // A generation may exceed the safe integer range.
       generation: generation === null ? null : String(generation),
     });
   }

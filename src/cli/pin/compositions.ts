@@ -1,16 +1,16 @@
 import type { Digest, SourceParsers } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
 import { yamlFilesBelow } from "../files/text.js";
-import { createPassedOver } from "../files/skipped.js";
-import { chooseByInput, type StepChoice } from "../files/steps.js";
+import { createSkipCounter } from "../files/skipped.js";
+import { selectByInput, type StepSelector } from "../files/steps.js";
 import { applyEdits, digestEdits } from "./digest-edits.js";
 import {
   findModules,
-  type Found,
+  type FoundModules,
   type NamedModule,
   placeText,
   readCompositionText,
-  type ReadText,
+  type ParsedFile,
 } from "./named-modules.js";
 import {
   readStdin,
@@ -22,13 +22,13 @@ import {
 
 type Parsers = Pick<SourceParsers, "parseReference">;
 
-/** What files have that name modules. */
-export interface Compositions extends Found {
+/** The modules referenced in a set of files. */
+export interface Compositions extends FoundModules {
   readonly files: readonly CompositionFile[];
-  readonly choice: StepChoice;
-  /** Documents and steps that are not ours; "" = none. */
+  readonly selector: StepSelector;
+  /** A summary of the skipped documents and steps, or "" if there are none. */
   readonly passedOver: string;
-  /** Why some are missing here. */
+  /** Errors for the files that could not be read. */
   readonly problems: readonly FileError[];
 }
 
@@ -39,9 +39,9 @@ export interface CompositionFile {
 }
 
 /**
- * Reads files, and the YAML files in directories, as `validate` does.
- * @param stdin what the location `-` stands for
- * @throws nothing that is about one of the files
+ * Reads files and the YAML files in directories, as `validate` does. File errors are returned in
+ * `problems`, not thrown.
+ * @param stdin read for the location `-`
  */
 export async function readCompositions(
   locations: readonly string[],
@@ -49,7 +49,9 @@ export async function readCompositions(
   stdin?: () => AsyncIterable<Uint8Array>,
 ): Promise<Compositions> {
   const problems: FileError[] = [];
-  const attempt = async <T>(work: () => T[] | Promise<T[]>): Promise<T[]> => {
+  const collectErrors = async <T>(
+    work: () => T[] | Promise<T[]>,
+  ): Promise<T[]> => {
     try {
       return await work();
     } catch (thrown) {
@@ -58,53 +60,55 @@ export async function readCompositions(
       return [];
     }
   };
-  const passedOver = createPassedOver();
-  const read: { file: TextFile; content: ReadText }[] = [];
+  const skipped = createSkipCounter();
+  const read: { file: TextFile; content: ParsedFile }[] = [];
   const seen = new Set<string>();
   for (const location of locations) {
     const stream = location === "-" ? stdin?.() : undefined;
     for (const name of stream
       ? [location]
-      : await attempt(() => yamlFilesBelow(location))) {
+      : await collectErrors(() => yamlFilesBelow(location))) {
       const path = await realPathOf(name);
-      // A file that is named twice has one text.
+      // Read a file only once, even if several arguments name it.
       if (seen.has(path)) continue;
       seen.add(path);
       read.push(
-        ...(await attempt(async () => {
+        ...(await collectErrors(async () => {
           const file = await (stream ? readStdin(stream) : readTextFile(name));
-          const content = readCompositionText(file.name, file.text, passedOver);
+          const content = readCompositionText(file.name, file.text, skipped);
           return [{ file, content }];
         })),
       );
     }
   }
-  const choice = chooseByInput(read.flatMap(({ content }) => content.holders));
-  const found: (Found & CompositionFile)[] = [];
+  const selector = selectByInput(
+    read.flatMap(({ content }) => content.containers),
+  );
+  const found: (FoundModules & CompositionFile)[] = [];
   for (const { content, file } of read)
     found.push(
-      ...(await attempt(() => [
-        { file, ...findModules(content, choice, passedOver, parsers) },
+      ...(await collectErrors(() => [
+        { file, ...findModules(content, selector, skipped, parsers) },
       ])),
     );
   return {
     files: found,
     modules: found.flatMap(({ modules }) => modules),
     others: found.flatMap(({ others }) => others),
-    ...{ choice, problems },
-    passedOver: passedOver.text(),
+    ...{ selector, problems },
+    passedOver: skipped.text(),
   };
 }
 
 /**
- * Writes digests into the files, and changes nothing else in them.
- * @param digestOf null = the module stays as it is
- * @param flag what messages call the files
+ * Writes digests into the files and preserves everything else.
+ * @param digestOf returns null to leave a module unchanged
+ * @param flag the files' label in error messages
  * @param inRef whether a module without a digest gets it in `ref` rather than `expectedDigest`
- * @throws FileError file-unreadable, file-invalid; then no file is changed
+ * @throws FileError file-unreadable, file-invalid; no file is changed in that case
  */
 export async function writeDigests(
-  { choice, files }: Compositions,
+  { selector, files }: Compositions,
   digestOf: (module: NamedModule) => Digest | null,
   parsers: Parsers,
   flag: string,
@@ -113,7 +117,7 @@ export async function writeDigests(
   const changes = files
     .map(({ file, modules }) => {
       const wanted = modules.map((module) => digestOf(module));
-      const text = withDigests(file, modules, wanted, choice, parsers, inRef);
+      const text = withDigests(file, modules, wanted, selector, parsers, inRef);
       return { file, text };
     })
     .filter(({ file, text }) => text !== file.text);
@@ -121,14 +125,14 @@ export async function writeDigests(
 }
 
 /**
- * A text in which modules have these digests.
- * @throws FileError file-invalid when that cannot be written there
+ * Returns the file's text with the modules pinned to the given digests.
+ * @throws FileError file-invalid if an anchor or merge key prevents the edit
  */
 export function withDigests(
   { name, text }: Pick<TextFile, "name" | "text">,
   modules: readonly NamedModule[],
   digests: readonly (Digest | null)[],
-  choice: StepChoice,
+  selector: StepSelector,
   parsers: Parsers,
   inRef = false,
 ): string {
@@ -139,8 +143,9 @@ export function withDigests(
     digest === null ? [] : digestEdits(text, oci, digest, inRef),
   );
   const result = applyEdits(text, edits);
-  // Aliases and merge keys can have a change reach further than its place, or not as far.
-  const written = readAgain(name, result, choice, parsers);
+  // Parse the result again: through aliases and merge keys, an edit can affect other modules or
+  // miss its own.
+  const written = reparse(name, result, selector, parsers);
   for (const [i, module] of modules.entries()) {
     const digest = digests[i] ?? null;
     const wanted = new Set(digest === null ? module.digests : [digest]);
@@ -149,22 +154,22 @@ export function withDigests(
       continue;
     throw new FileError(
       "file-invalid",
-      `${placeText(module.place)}: its digest cannot be changed by itself, because an anchor or a merge key (<<) shares it: write module.oci with a ref of its own into the step`,
+      `${placeText(module.place)}: cannot change this digest alone, because an anchor or a merge key (<<) shares it: give the step its own module.oci with a ref`,
     );
   }
   return result;
 }
 
-function readAgain(
+function reparse(
   name: string,
   text: string,
-  choice: StepChoice,
+  selector: StepSelector,
   parsers: Parsers,
 ): readonly NamedModule[] {
-  const passedOver = createPassedOver();
+  const skipped = createSkipCounter();
   try {
-    const read = readCompositionText(name, text, passedOver);
-    return findModules(read, choice, passedOver, parsers).modules;
+    const read = readCompositionText(name, text, skipped);
+    return findModules(read, selector, skipped, parsers).modules;
   } catch (thrown) {
     if (thrown instanceof FileError) return [];
     throw thrown;

@@ -1,9 +1,9 @@
 import { isAlias, isScalar } from "yaml";
 
 import type { Digest } from "../../common/ports.js";
-import type { WrittenObject } from "../files/yaml.js";
+import type { ObjectSource } from "../files/yaml.js";
 
-/** A change of a text: what is between two places becomes something else. */
+/** Replaces the text between two offsets. */
 export interface Edit {
   readonly start: number;
   readonly end: number;
@@ -11,14 +11,14 @@ export interface Edit {
 }
 
 /**
- * The changes with which the `oci` object of a module expects a digest: in `expectedDigest`, in `ref` where
- * that has a digest, or as a new field beside it. None where the fields come from a merge key: whoever reads
- * the result sees that.
- * @param appendToRef whether `ref` gets the digest where neither field has one
+ * Returns the edits that pin a module's `oci` object to a digest: in `expectedDigest`, in `ref` if
+ * it has a digest, or in a new `expectedDigest` field. Returns no edit if `ref` comes from a merge
+ * key; the caller detects that by parsing the result.
+ * @param appendToRef whether `ref` gets the digest if neither field has one
  */
 export function digestEdits(
   text: string,
-  oci: WrittenObject,
+  oci: ObjectSource,
   digest: Digest,
   appendToRef = false,
 ): readonly Edit[] {
@@ -40,7 +40,7 @@ export function digestEdits(
   return (isFlow ? newFlowField : newLine)(text, ref, digest);
 }
 
-/** The text with all changes; of two that touch the same characters, the first. */
+/** Applies edits to a text. If two edits overlap, only the first is applied. */
 export function applyEdits(text: string, edits: readonly Edit[]): string {
   let result = "";
   let at = 0;
@@ -52,56 +52,56 @@ export function applyEdits(text: string, edits: readonly Edit[]): string {
   return result + text.slice(at);
 }
 
-interface Part {
+interface Span {
   readonly start: number;
   readonly end: number;
 }
 
-interface WrittenField {
-  readonly key: Part;
-  readonly value: Part;
-  /** What the value is an alias of, else the value. */
-  readonly source: Part;
+interface FieldSpans {
+  readonly key: Span;
+  readonly value: Span;
+  /** The anchored node if the value is an alias, otherwise the value. */
+  readonly source: Span;
 }
 
 const DIGEST = /sha256:[0-9a-f]{64}/u;
 
-/** null = the object has no such field of its own. */
+/** Returns null if the field is absent or comes from a merge key. */
 function fieldOf(
-  { document, map, placeOf }: WrittenObject,
+  { document, map, offsetOf }: ObjectSource,
   name: string,
-): WrittenField | null {
+): FieldSpans | null {
   const pair = map.items.find(({ key }) => isScalar(key) && key.value === name);
   if (pair === undefined) return null;
-  const partOf = (range: readonly [number, number, number]): Part => ({
-    start: placeOf(range[0]),
-    end: placeOf(range[1]),
+  const spanOf = (range: readonly [number, number, number]): Span => ({
+    start: offsetOf(range[0]),
+    end: offsetOf(range[1]),
   });
-  const key = partOf(pair.key.range);
+  const key = spanOf(pair.key.range);
   const value =
     pair.value === null
       ? { start: key.end, end: key.end }
-      : partOf(pair.value.range);
+      : spanOf(pair.value.range);
   const anchored = isAlias(pair.value) ? pair.value.resolve(document) : null;
   return {
     key,
     value,
-    source: anchored?.range ? partOf(anchored.range) : value,
+    source: anchored?.range ? spanOf(anchored.range) : value,
   };
 }
 
-/** Puts a digest in the place of the one that a value has. */
-function digestIn(text: string, { start, end }: Part, digest: Digest): Edit[] {
+/** Replaces the digest inside a value, if it has one. */
+function digestIn(text: string, { start, end }: Span, digest: Digest): Edit[] {
   const found = DIGEST.exec(text.slice(start, end));
   if (found === null) return [];
   const at = start + found.index;
   return [{ start: at, end: at + found[0].length, text: digest }];
 }
 
-/** Puts a digest in the place of any value, or of none. */
+/** Sets a field to a digest, whether its current value is a digest, other text or empty. */
 function newValue(
   text: string,
-  { key, source }: WrittenField,
+  { key, source }: FieldSpans,
   digest: Digest,
 ): Edit[] {
   const replaced = digestIn(text, source, digest);
@@ -117,8 +117,8 @@ function newValue(
   return [{ start: at, end: at, text: ` ${keyQuote}${digest}${keyQuote}` }];
 }
 
-/** A line of its own below that of `ref`, and as far to the right. */
-function newLine(text: string, ref: WrittenField, digest: Digest): Edit[] {
+/** Adds `expectedDigest` on a new line below `ref`, with the same indentation. */
+function newLine(text: string, ref: FieldSpans, digest: Digest): Edit[] {
   const { at, lineBreak } = lineEnd(text, ref.value.end);
   const line = `${lineBreak}${indentation(text, ref)}${fieldText(text, ref, digest)}`;
   return [{ start: at, end: at, text: line }];
@@ -126,16 +126,19 @@ function newLine(text: string, ref: WrittenField, digest: Digest): Edit[] {
 
 const REST_OF_LINE = /^[ \t]*(?<comma>,?)[ \t]*(?:#.*)?$/su;
 
-/** Inside braces: on a line of its own where `ref` has one, else behind it. */
-function newFlowField(text: string, ref: WrittenField, digest: Digest): Edit[] {
+/**
+ * Adds `expectedDigest` to a flow mapping: on a new line if `ref` has its own line, otherwise after
+ * `ref`.
+ */
+function newFlowField(text: string, ref: FieldSpans, digest: Digest): Edit[] {
   const { end } = ref.value;
   const field = fieldText(text, ref, digest);
   const { at, lineBreak } = lineEnd(text, end);
   const rest = REST_OF_LINE.exec(text.slice(end, at))?.groups;
   const indent = indentation(text, ref);
   if (rest === undefined || !isFirstOfLine(text, ref)) {
-    const blank = separatorOf(text, ref).endsWith(":") ? "" : " ";
-    return [{ start: end, end, text: `,${blank}${field}` }];
+    const space = separatorOf(text, ref).endsWith(":") ? "" : " ";
+    return [{ start: end, end, text: `,${space}${field}` }];
   }
   const comma = rest["comma"] ?? "";
   return [
@@ -144,15 +147,15 @@ function newFlowField(text: string, ref: WrittenField, digest: Digest): Edit[] {
   ];
 }
 
-/** The field `expectedDigest` in the style of another. */
-function fieldText(text: string, like: WrittenField, digest: Digest): string {
+/** Formats `expectedDigest` with the quoting and spacing of another field. */
+function fieldText(text: string, like: FieldSpans, digest: Digest): string {
   const keyQuote = quoteAt(text, like.key.start);
   const quote = quoteAt(text, like.value.start) || keyQuote;
   return `${keyQuote}expectedDigest${keyQuote}${separatorOf(text, like)}${quote}${digest}${quote}`;
 }
 
-/** What is between key and value, unless it is more than a colon and a blank. */
-function separatorOf(text: string, { key, value }: WrittenField): string {
+/** Returns ":" if the field has no space after its colon, otherwise ": ". */
+function separatorOf(text: string, { key, value }: FieldSpans): string {
   const between = text.slice(key.end, value.start);
   return between === ":" ? between : ": ";
 }
@@ -162,12 +165,15 @@ function quoteAt(text: string, at: number): string {
   return character === '"' || character === "'" ? character : "";
 }
 
-function isFirstOfLine(text: string, { key }: WrittenField): boolean {
+function isFirstOfLine(text: string, { key }: FieldSpans): boolean {
   return /^[ \t]*$/u.test(text.slice(lineStart(text, key.start), key.start));
 }
 
-/** What has a line begin in the column of a field, also where that is behind a dash. */
-function indentation(text: string, { key }: WrittenField): string {
+/**
+ * Returns the whitespace that aligns a new line with a field, even if the field follows a list
+ * dash.
+ */
+function indentation(text: string, { key }: FieldSpans): string {
   const before = text.slice(lineStart(text, key.start), key.start);
   return before.replace(/[^ \t]/gu, " ");
 }
@@ -176,7 +182,10 @@ function lineStart(text: string, at: number): number {
   return text.slice(0, at).lastIndexOf("\n") + 1;
 }
 
-/** Where the line ends that has the character before `at`, and how; the last line of a text may not end. */
+/**
+ * Returns the end offset and line break of the line that contains the character before `at`. The
+ * last line may have no line break.
+ */
 function lineEnd(
   text: string,
   at: number,

@@ -12,9 +12,9 @@ import { readFileText } from "../files/text.js";
 import { readYaml } from "../files/yaml.js";
 import { realPathOf } from "./text-file.js";
 
-/** A JSON patch, or a replacement in the form of one. */
+/** A JSON patch, or a Kustomize replacement converted to one. */
 export interface Patch {
-  /** The file that has it, for messages. */
+  /** The file that contains the patch, for messages. */
   readonly file: string;
   /** Which objects it applies to. */
   readonly target: JsonObject;
@@ -32,8 +32,9 @@ const NAMES = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 const MAX_DEPTH = 12;
 
 /**
- * The patches that may apply to each file. Overlays are searched for in the given directories, and in the
- * Git repository of a file that is part of a kustomization, or without Git in the parent directory.
+ * Returns the patches that may apply to each file. Searches for overlays in the given directories.
+ * For a file that is part of a kustomization, also searches its Git repository, or the parent
+ * directory if there is no repository.
  * @param files real paths
  */
 export async function findPatches(
@@ -56,7 +57,7 @@ export async function findPatches(
       const dirs = new Set(includers.get(file));
       for (const dir of dirs)
         for (const overlay of includers.get(dir) ?? []) dirs.add(overlay);
-      // A component patches what the kustomization that uses it includes.
+      // A component patches the resources of the kustomization that uses it.
       for (const dir of dirs)
         for (const component of all.get(dir)?.components ?? [])
           dirs.add(component);
@@ -105,7 +106,7 @@ async function readKustomization(file: string): Promise<Kustomization> {
         realPathOf(resolve(dir, textOrEmpty(item))),
       ),
     );
-  /** An entry's own file, or the kustomization. */
+  /** The file that an entry points to, or the kustomization file for an inline entry. */
   const fileOf = ({ path }: JsonObject) =>
     typeof path === "string" ? resolve(dir, path) : file;
   const shown = (entry: JsonObject) =>
@@ -151,7 +152,10 @@ async function readKustomization(file: string): Promise<Kustomization> {
   };
 }
 
-/** The first YAML document. An overlay that cannot be read does not build, so `pin` cannot break it. */
+/**
+ * Returns the first YAML document, or null if it is unreadable. Such an overlay does not build, so
+ * `pin` cannot break it.
+ */
 async function readValue(read: () => Promise<string>): Promise<JsonValue> {
   try {
     return readYaml(await read(), "")[0]?.value ?? null;

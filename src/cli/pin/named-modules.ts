@@ -5,118 +5,120 @@ import type { TaggedReference } from "../../loader/index.js";
 import type { OciReference, SourceParsers } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
 import { objectOrEmpty } from "../files/fields.js";
-import { readYaml, type WrittenObject } from "../files/yaml.js";
-import type { PassedOver } from "../files/skipped.js";
+import { readYaml, type ObjectSource } from "../files/yaml.js";
+import type { SkipCounter } from "../files/skipped.js";
 import {
-  findHolders,
-  findSubjects,
-  type Holder,
-  type StepChoice,
-  type Subject,
+  findContainers,
+  findInputs,
+  type InputContainer,
+  type StepSelector,
+  type FoundInput,
 } from "../files/steps.js";
 
-/** A text with Compositions or Inputs, and where its objects are written. */
-export interface ReadText {
-  readonly holders: readonly Holder[];
-  readonly written: ReadonlyMap<JsonObject, WrittenObject>;
+/** A parsed file: its Compositions and Inputs, and the source location of each object. */
+export interface ParsedFile {
+  readonly containers: readonly InputContainer[];
+  readonly written: ReadonlyMap<JsonObject, ObjectSource>;
 }
 
-/** A step, or an Input by itself, and the module that it names. */
+/** The OCI module of a step or standalone Input. */
 export interface NamedModule {
-  readonly place: Place;
+  readonly place: StepLocation;
   readonly ref: OciReference;
-  /** The digests that it has, as they are written: in `ref`, in `expectedDigest`. */
+  /** The digests currently in `ref` and `expectedDigest`, as written. */
   readonly digests: readonly string[];
   readonly hasExpectedDigest: boolean;
-  readonly oci: WrittenObject;
-  /** Null for an Input by itself. */
-  readonly position: Subject["step"];
+  readonly oci: ObjectSource;
+  /** Null for a standalone Input. */
+  readonly position: FoundInput["step"];
 }
 
-/** How people are told which step is meant. */
-export interface Place {
+/** Identifies a step or standalone Input in messages. */
+export interface StepLocation {
   readonly file: string;
-  /** Of its module; null = it has none. */
+  /** The line of the module, or null if there is no module. */
   readonly line: number | null;
-  /** `metadata.name` of an Input by itself, "" when it has none. */
+  /** `metadata.name` of a standalone Input, or "" if unset. Null for a step. */
   readonly input: string | null;
-  /** Its name, or its number in brackets; null for an Input by itself. */
+  /** The step's name, or its index in brackets. Null for a standalone Input. */
   readonly step: string | null;
 }
 
-/** What a text has: modules, and steps that name none in a registry. */
-export interface Found {
+/** The OCI modules in a file, and the steps that reference no OCI module. */
+export interface FoundModules {
   readonly modules: readonly NamedModule[];
   readonly others: readonly {
-    readonly place: Place;
+    readonly place: StepLocation;
     readonly reason: string;
   }[];
 }
 
 /**
- * Reads a text as `validate` does.
- * @param name what messages call it
+ * Parses a file's text as `validate` does.
+ * @param name the file's name in error messages
  * @throws FileError file-invalid
  */
 export function readCompositionText(
   name: string,
   text: string,
-  passedOver: PassedOver,
-): ReadText {
-  const written = new Map<JsonObject, WrittenObject>();
+  skipped: SkipCounter,
+): ParsedFile {
+  const written = new Map<JsonObject, ObjectSource>();
   const documents = readYaml(text, name, (object, where) =>
     written.set(object, where),
   );
-  return { holders: findHolders(name, documents, passedOver), written };
+  return { containers: findContainers(name, documents, skipped), written };
 }
 
 /**
- * Finds the modules that the steps of a text name.
- * @throws FileError file-invalid also for a reference that is none
+ * Finds the OCI modules that the steps of a file reference.
+ * @throws FileError file-invalid, also for an invalid reference
  */
 export function findModules(
-  read: ReadText,
-  choice: StepChoice,
-  passedOver: PassedOver,
+  parsedFile: ParsedFile,
+  selector: StepSelector,
+  skipped: SkipCounter,
   parsers: Pick<SourceParsers, "parseReference">,
-): Found {
+): FoundModules {
   const modules: NamedModule[] = [];
-  const others: { place: Place; reason: string }[] = [];
-  for (const holder of read.holders)
-    for (const subject of findSubjects(holder, choice, passedOver)) {
-      const module = objectOrEmpty(subject.input?.["module"]);
-      const place = placeOf(subject, module, read);
+  const others: { place: StepLocation; reason: string }[] = [];
+  for (const container of parsedFile.containers)
+    for (const found of findInputs(container, selector, skipped)) {
+      const module = objectOrEmpty(found.input?.["module"]);
+      const location = locate(found, module, parsedFile);
       const oci = objectOrEmpty(module["oci"]);
-      const written = read.written.get(oci);
-      const reason = whyNoReference(module, written);
+      const written = parsedFile.written.get(oci);
+      const reason = skipReason(module, written);
       if (reason !== null || written === undefined)
-        others.push({ place, reason: reason ?? "it names no module" });
+        others.push({
+          place: location,
+          reason: reason ?? "it names no module",
+        });
       else
         modules.push({
-          ...readOci(oci, place, parsers),
-          place,
+          ...readOci(oci, location, parsers),
+          place: location,
           oci: written,
-          position: subject.step,
+          position: found.step,
         });
     }
   return { modules, others };
 }
 
-/** Whether a module is asked for by its tag. */
 export function hasTag(ref: OciReference): ref is TaggedReference {
   return ref.tag !== null;
 }
 
-/** A place as messages begin with it. */
-export function placeText({ file, line, input, step }: Place): string {
+/** Formats a location as a message prefix. */
+export function placeText({ file, line, input, step }: StepLocation): string {
   const at = `${escaped(file, 4096)}${line === null ? "" : `:${line}`}`;
   if (step !== null) return `${at}: step ${escaped(step)}`;
   return `${at}: Input${input ? `/${escaped(input)}` : ""}`;
 }
 
-function whyNoReference(
+function skipReason(
   { from, type }: JsonObject,
-  oci: WrittenObject | undefined,
+  oci: ObjectSource | undefined,
 ): string | null {
   if ((from ?? "") !== "")
     return "the composite resource chooses its module (module.from)";
@@ -128,11 +130,11 @@ function whyNoReference(
 
 function readOci(
   { ref: text, expectedDigest }: JsonObject,
-  place: Place,
+  location: StepLocation,
   parsers: Pick<SourceParsers, "parseReference">,
 ): Pick<NamedModule, "digests" | "hasExpectedDigest" | "ref"> {
   const refuse = (problem: string) =>
-    new FileError("file-invalid", `${placeText(place)}: ${problem}`);
+    new FileError("file-invalid", `${placeText(location)}: ${problem}`);
   if (typeof text !== "string" || text === "")
     throw refuse(
       "module.oci.ref is missing or not a string: set it to registry/repository:tag",
@@ -154,17 +156,17 @@ function readOci(
 }
 
 function textOrNull(value: JsonValue | undefined): string | null {
-  const isNothing =
+  const isBlank =
     (value ?? "") === "" || (typeof value === "string" && value.trim() === "");
-  if (isNothing) return null;
+  if (isBlank) return null;
   return typeof value === "string" ? value : JSON.stringify(value);
 }
 
-function placeOf(
-  { file, input, name, step }: Subject,
+function locate(
+  { file, input, name, step }: FoundInput,
   module: JsonObject,
-  { written }: ReadText,
-): Place {
+  { written }: ParsedFile,
+): StepLocation {
   const oci = objectOrEmpty(module["oci"]);
   const where =
     written.get(oci) ?? written.get(module) ?? written.get(input ?? {});

@@ -1,4 +1,7 @@
-/** An overlay that replaces `ref` keeps the base's `expectedDigest`, and the runtime refuses the result. */
+/**
+ * Finds Kustomize overlays that replace `ref` but keep the base's `expectedDigest`. The runtime
+ * refuses the result.
+ */
 import type { JsonObject } from "@bufbuild/protobuf";
 import { RE2JS } from "re2js";
 
@@ -12,7 +15,7 @@ export interface PatchedModule {
   readonly module: NamedModule;
   /** The file of the patch. */
   readonly patch: string;
-  /** Empty if unknown. */
+  /** The new `ref`, or "" if unknown. */
   readonly value: string;
 }
 
@@ -45,7 +48,7 @@ export async function findPatchedModules(
 }
 
 /**
- * Whether the overlay is refused once the module is pinned.
+ * Whether the runtime would refuse the overlay's output once the module is pinned.
  * @param inRef whether a new digest goes into `ref`
  */
 export function isConflict(
@@ -59,12 +62,12 @@ export function isConflict(
   return ref.digest === null && !inRef;
 }
 
-/** @param digest that the module's tag leads to */
+/** @param digest the digest that the module's tag resolves to */
 export function conflictText(
   { module, patch }: PatchedModule,
   digest: string,
 ): string {
-  const { hasExpectedDigest, place, ref } = module;
+  const { hasExpectedDigest, place: location, ref } = module;
   const pinned = `${ref.location}${ref.tag === null ? "" : `:${ref.tag}`}@${digest}`;
   const [problem, remedy] = hasExpectedDigest
     ? [
@@ -75,7 +78,7 @@ export function conflictText(
         "would keep a new expectedDigest and be refused",
         "run pin --in-ref, or write",
       ];
-  return `${placeText(place)}: the Kustomize patch ${patch} replaces module.oci.ref; the overlay ${problem}: ${remedy} the tag@digest form, ref: ${pinned}`;
+  return `${placeText(location)}: the Kustomize patch ${patch} replaces module.oci.ref; the overlay ${problem}: ${remedy} the tag@digest form, ref: ${pinned}`;
 }
 
 function refOperations(

@@ -1,32 +1,36 @@
 import type { Digest } from "../../common/ports.js";
-import { type Answer, tagText } from "./look-up.js";
-import { hasTag, type NamedModule, type Place } from "./named-modules.js";
+import { type TagResolution, tagText } from "./resolve-tags.js";
+import {
+  hasTag,
+  type NamedModule,
+  type StepLocation,
+} from "./named-modules.js";
 
-/** A step with a tag, and where that leads. */
+/** A step with a tag, and the digest that the tag resolves to. */
 export interface Pin {
-  readonly place: Place;
-  /** Without digest. */
+  readonly location: StepLocation;
+  /** The reference without its digest. */
   readonly ref: string;
-  /** null = it has none. */
+  /** Null if the step is not pinned yet. */
   readonly oldDigest: string | null;
   readonly newDigest: Digest;
 }
 
-/** What the modules with a tag are pinned to, and should be. */
+/** Returns the current and the new digest of each module that has a tag. */
 export function pinsOf(
   modules: readonly NamedModule[],
-  answers: ReadonlyMap<string, Answer>,
+  resolutions: ReadonlyMap<string, TagResolution>,
 ): ReadonlyMap<NamedModule, Pin> {
   const pins = new Map<NamedModule, Pin>();
   for (const module of modules) {
-    const { digests, place, ref } = module;
-    const answer = hasTag(ref) ? answers.get(tagText(ref)) : undefined;
-    if (!hasTag(ref) || answer?.kind !== "digest") continue;
-    const newDigest = answer.digest;
-    // Of two digests that should be equal, the one that is wrong is worth telling.
+    const { digests, place: location, ref } = module;
+    const resolution = hasTag(ref) ? resolutions.get(tagText(ref)) : undefined;
+    if (!hasTag(ref) || resolution?.kind !== "digest") continue;
+    const newDigest = resolution.digest;
+    // If `ref` and `expectedDigest` disagree, report the outdated one.
     const other = digests.find((digest) => digest !== newDigest);
     const oldDigest = other ?? digests[0] ?? null;
-    pins.set(module, { place, ref: tagText(ref), oldDigest, newDigest });
+    pins.set(module, { location, ref: tagText(ref), oldDigest, newDigest });
   }
   return pins;
 }

@@ -23,9 +23,9 @@ type Parsers = Pick<SourceParsers, "parseReference">;
 const FLAG = "--pin";
 
 /**
- * Looks whether the files of `module push --pin` name what is to be published, and can be written: that
- * must not be known only when the module is there.
- * @param ref without digest
+ * Checks that the files of `module push --pin` reference the module and are writable. Runs before
+ * the push, so that a failure publishes nothing.
+ * @param ref without a digest
  * @throws FileError file-unreadable, file-invalid
  */
 export async function requireNaming(
@@ -35,11 +35,11 @@ export async function requireNaming(
 ): Promise<void> {
   const found = await readAll(locations, parsers);
   const files = found.files.filter(({ modules }) =>
-    modules.some((module) => names(module, ref)),
+    modules.some((module) => references(module, ref)),
   );
-  if (files.length === 0) throw namesNothing(found, ref);
+  if (files.length === 0) throw notReferencedError(found, ref);
   const conflict = (await findPatchedModules(found, locations)).find(
-    (one) => names(one.module, ref) && isConflict(one, false),
+    (one) => references(one.module, ref) && isConflict(one, false),
   );
   if (conflict !== undefined)
     throw new FileError(
@@ -53,10 +53,10 @@ export async function requireNaming(
 }
 
 /**
- * Writes the digest of what was published into the steps that name it.
- * @param ref without digest
- * @returns where
- * @throws FileError file-unreadable, file-invalid; then no file is changed
+ * Writes the published digest into the steps that reference the module.
+ * @param ref without a digest
+ * @returns the locations of those steps
+ * @throws FileError file-unreadable, file-invalid; no file is changed in that case
  */
 export async function pinPublished(
   locations: readonly string[],
@@ -66,11 +66,11 @@ export async function pinPublished(
 ): Promise<readonly string[]> {
   const found = await readAll(locations, parsers);
   const digestOf = (module: NamedModule) =>
-    names(module, ref) ? digest : null;
+    references(module, ref) ? digest : null;
   await writeDigests(found, digestOf, parsers, FLAG);
   return found.modules
-    .filter((module) => names(module, ref))
-    .map(({ place }) => placeText(place));
+    .filter((module) => references(module, ref))
+    .map((module) => placeText(module.place));
 }
 
 async function readAll(
@@ -84,19 +84,19 @@ async function readAll(
   throw new FileError(code, `${FLAG}: ${message}`, { cause });
 }
 
-/** The digest of one tag is wrong beside another. */
-function names({ ref }: NamedModule, published: OciReference): boolean {
+/** The tag must match too, because the digest would be wrong for any other tag. */
+function references({ ref }: NamedModule, published: OciReference): boolean {
   return ref.location === published.location && ref.tag === published.tag;
 }
 
-function namesNothing(
+function notReferencedError(
   { modules }: Compositions,
   { location, tag, text }: OciReference,
 ): FileError {
   const other = modules.find(({ ref }) => ref.location === location);
   const advice =
     other === undefined
-      ? "write that into module.oci.ref of a step first"
+      ? "set module.oci.ref of a step to that reference first"
       : `${placeText(other.place)} has ${quoted(other.ref.text, 1000)}: ${tag === null ? "publish it under that tag" : `write the tag ${tag} there first`}`;
   return new FileError(
     "file-invalid",

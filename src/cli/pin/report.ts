@@ -3,18 +3,18 @@ import { jsonLine } from "../common/json-line.js";
 import { placeText } from "./named-modules.js";
 import type { Pin } from "./pins.js";
 
-/** A line of the report: for people, or an object for programs. */
+/** Formats one report line as text or JSON. */
 export function reportLine(
   pin: Pin,
   format: "text" | "json",
   isCheck: boolean,
 ): string {
-  const { newDigest, oldDigest, place, ref } = pin;
+  const { newDigest, oldDigest, location, ref } = pin;
   if (format === "json") {
-    const { file, line, step } = place;
+    const { file, line, step } = location;
     return jsonLine({ file, line, step, ref, oldDigest, newDigest });
   }
-  return `${placeText(place)}: ${ref} ${outcome(pin, isCheck)}\n`;
+  return `${placeText(location)}: ${ref} ${outcome(pin, isCheck)}\n`;
 }
 
 function outcome({ newDigest, oldDigest }: Pin, isCheck: boolean): string {
@@ -23,6 +23,6 @@ function outcome({ newDigest, oldDigest }: Pin, isCheck: boolean): string {
   if (!isCheck)
     return `pinned to ${newDigest}${old === null ? "" : `, was ${old}`}`;
   return old === null
-    ? `has no digest, leads to ${newDigest}`
-    : `leads to ${newDigest}, is pinned to ${old}`;
+    ? `has no digest, resolves to ${newDigest}`
+    : `resolves to ${newDigest}, is pinned to ${old}`;
 }

@@ -14,22 +14,22 @@ import {
   writeOutputFiles,
 } from "../files/output-file.js";
 
-/** A text file that may be written again. */
+/** A text file that `pin` may rewrite. */
 export interface TextFile {
-  /** As the command line names it. */
+  /** The path as given on the command line. */
   readonly name: string;
-  /** Where it is: a link to it stays a link. */
+  /** The real path. Writing there keeps a symlink to the file intact. */
   readonly path: string;
   readonly bytes: Buffer;
   readonly text: string;
-  /** Then it cannot be written. */
+  /** Stdin cannot be rewritten. */
   readonly isStdin: boolean;
 }
 
 /** @throws FileError file-unreadable, file-invalid */
 export async function readTextFile(name: string): Promise<TextFile> {
   const bytes = await readBytes(name);
-  // Of a file that is too long enough was read for this to say so.
+  // `readBytes` reads past the size limit, so this call detects an oversized file.
   const text = await readStreamText(chunksOf(bytes), name);
   return { name, path: await realPathOf(name), bytes, text, isStdin: false };
 }
@@ -43,13 +43,13 @@ export async function readStdin(
   return { name, path: "-", bytes: Buffer.from(text), text, isStdin: true };
 }
 
-/** The path without links, where there is one: a pipe has none. */
+/** Resolves symlinks. Returns the name unchanged if it has no real path, as for a pipe. */
 export async function realPathOf(name: string): Promise<string> {
   return await realpath(name).catch(() => name);
 }
 
 /**
- * Looks whether files could be written again, and changes nothing.
+ * Checks that the files can be rewritten, without changing them.
  * @throws FileError file-unreadable, file-invalid
  */
 export async function requireReplaceable(
@@ -60,9 +60,10 @@ export async function requireReplaceable(
 }
 
 /**
- * Writes files again with other texts, each whole or not at all, in their encoding and with their mode.
- * @param flag what messages call them
- * @throws FileError file-invalid, and no file is changed, when somebody else has changed one
+ * Rewrites each file atomically, preserving its encoding and mode.
+ * @param flag the files' label in error messages
+ * @throws FileError file-invalid if another process has modified a file; no file is changed in that
+ * case
  */
 export async function replaceTexts(
   changes: readonly { readonly file: TextFile; readonly text: string }[],
@@ -100,7 +101,7 @@ async function requireUnchanged({
   );
 }
 
-/** A text in the encoding that other bytes have, as their byte order mark tells. */
+/** Encodes a text in the encoding that the byte order mark of `bytes` indicates. */
 function encodedLike(bytes: Buffer, text: string): Buffer {
   const mark = bytes.toString("hex", 0, 3);
   const marked = `\uFEFF${text}`;

@@ -7,14 +7,17 @@ import type { Settings } from "../../runtime/settings.js";
 import { findUserCache, type UserCache } from "../../runtime/user-cache.js";
 
 /**
- * Whether `serve` runs in a pod. Elsewhere it is on somebody's own machine, and does what suits that as long
- * as no flag says what to do.
+ * Whether `serve` runs in a pod. Outside a pod it uses defaults that suit a developer's machine,
+ * unless flags override them.
  */
 function isInCluster(env: Environment): boolean {
   return (env["KUBERNETES_SERVICE_HOST"] ?? "") !== "";
 }
 
-/** The cache that it shares with the user's commands; `null` = it has its own, in --cache-dir. */
+/**
+ * Returns the user cache that `serve` shares with the other commands, or null if it uses its own
+ * --cache-dir.
+ */
 export async function sharedCacheOf(
   { isGiven, trustCacheDir }: Settings,
   env: Environment,
@@ -24,34 +27,34 @@ export async function sharedCacheOf(
   return hasOwn || isInCluster(env) ? null : await findUserCache(env);
 }
 
-/** Where metrics and health are served; `null` = nowhere. */
-export interface PageAddresses {
+/** The listen addresses of the metrics and health endpoints. Null disables an endpoint. */
+export interface EndpointAddresses {
   readonly metrics: ListenAddress | null;
   readonly health: ListenAddress | null;
 }
 
 /**
- * Whoever serves to this machine alone, and without TLS, wants no pages for others, nor to find a port for
- * each.
+ * An insecure server on a loopback address outside a cluster also binds its HTTP endpoints to
+ * loopback, and falls back to free ports. Explicit address flags take precedence.
  */
-export function pageAddressesOf(
+export function endpointAddressesOf(
   config: Settings,
   env: Environment,
-): PageAddresses {
+): EndpointAddresses {
   const { healthAddress, insecure, isGiven, metricsAddress } = config;
   const { host } = config.address;
-  const isForUs =
+  const isLocalOnly =
     insecure && host !== null && isLoopback(host) && !isInCluster(env);
-  const place = (
+  const addressFor = (
     flag: FlagName,
     address: ListenAddress | null,
   ): ListenAddress | null =>
-    !isForUs || address === null || isGiven(flag)
+    !isLocalOnly || address === null || isGiven(flag)
       ? address
       : { host, port: address.port, orFreePort: true };
   return {
-    metrics: place("metrics-address", metricsAddress),
-    health: place("health-address", healthAddress),
+    metrics: addressFor("metrics-address", metricsAddress),
+    health: addressFor("health-address", healthAddress),
   };
 }
 

@@ -9,7 +9,7 @@ import type { Runtime } from "../../runtime/create.js";
 import { readArtifactKey, type Settings } from "../../runtime/settings.js";
 import { systemLookup } from "../../util/dns.js";
 
-/** This replica's part in copying compiled code. */
+/** Copies compiled code from other replicas and serves it to them. */
 export interface Peers {
   /** Where `--peer-address` listens. */
   readonly address: string | undefined;

@@ -9,11 +9,11 @@ import type { Environment } from "../../config/config.js";
 import type { Clock } from "../../common/ports.js";
 
 /**
- * The policy engine of a server, which already reads the operator policy: Cedar takes as long to be
- * ready as the rest of the program to be loaded. Who opens the policy afterwards finds it compiled,
- * and says what is wrong with it.
+ * Creates the server's policy engine and starts compiling the operator policy in the background,
+ * because Cedar takes as long to start as the rest of the program takes to load. Errors are ignored
+ * here and reported when the runtime opens the policy.
  */
-export function createPolicyEngineAhead(
+export function preloadPolicyEngine(
   argv: readonly string[],
   env: Environment,
   clock: Clock,

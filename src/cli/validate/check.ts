@@ -23,10 +23,10 @@ import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import type { Logger, ModuleSource } from "../../common/ports.js";
 import { leftOutOfSettings, pathsText } from "../files/recorded-requests.js";
 import type { Findings, ModuleFinding, Verdict } from "./finding.js";
-import { mistakesFrom, thrownBy } from "./mistakes.js";
+import { validationErrorsFrom, thrownBy } from "./mistakes.js";
 import { compositeOf, credentialsOf } from "./recorded.js";
 import { resolveModule, type ResolveParts } from "./resolve.js";
-import type { CompositeType, Subject } from "../files/steps.js";
+import type { CompositeType, FoundInput } from "../files/steps.js";
 import {
   inputWarnings,
   policyWarnings,
@@ -34,34 +34,34 @@ import {
   withheldWarnings,
 } from "./warning.js";
 
-/** What Inputs are judged with. */
+/** The dependencies for checking an Input. */
 export interface CheckParts {
   readonly admission: Admission;
   readonly ceilings: InputCeilings;
-  /** The observed composite resource; null = unknown. */
+  /** The observed XR, or null if unknown. */
   readonly xr: ObservedXr | null;
-  /** Stands for the composite resource where it is unknown, or where there is none. */
+  /** A placeholder for an XR that is unknown or does not exist. */
   readonly unknownXr: CompositeResource;
-  /** null = modules are not looked at. */
+  /** Null if modules are not loaded. */
   readonly resolve: ResolveParts | null;
   readonly logger: Logger;
-  /** What --signed-manifests=enforce would refuse, since it was last asked. */
+  /** Returns and clears the refusals that --signed-manifests=enforce would have raised. */
   readonly takeAudited: () => readonly AdmissionError[];
 }
 
-/** A composite resource and what it is. */
+/** An XR with its apiVersion and kind. */
 export interface ObservedXr {
   readonly type: CompositeType;
   readonly resource: CompositeResource;
 }
 
 /**
- * Judges one Input with the server's code, in the order of the server.
- * @throws what keeps it from being judged and is not about it, such as a registry without an answer or
- * a sandbox that does not start
+ * Checks one Input with the server's code, in the server's order.
+ * @throws errors that are unrelated to the Input, such as an unreachable registry or a sandbox that
+ * fails to start
  */
-export async function checkSubject(
-  subject: Subject,
+export async function checkInput(
+  target: FoundInput,
   parts: CheckParts,
 ): Promise<Verdict> {
   const findings: Findings = {
@@ -73,14 +73,14 @@ export async function checkSubject(
     grants: null,
     warnings: [],
   };
-  const lacked = leftOutOfSettings(subject.recorded?.leftOut ?? []);
-  if (lacked.length > 0)
+  const redacted = leftOutOfSettings(target.recorded?.leftOut ?? []);
+  if (redacted.length > 0)
     findings.warnings.push({
       code: "left-out",
-      message: `checked without ${pathsText(lacked)}, which was left out of the recording`,
+      message: `checked without ${pathsText(redacted)}, which was redacted from the recording`,
     });
   try {
-    await admit(subject, findings, parts);
+    await admit(target, findings, parts);
     const audited = parts.takeAudited();
     findings.warnings.push(
       ...audited.map(({ message }) => ({
@@ -88,39 +88,48 @@ export async function checkSubject(
         message: `--signed-manifests=enforce would refuse it: ${message}`,
       })),
     );
-    return { subject, mistakes: [], ...findings };
+    return { subject: target, mistakes: [], ...findings };
   } catch (thrown) {
-    // They belong to this step, not the next one.
+    // Discard this step's audited refusals, so that they are not reported for the next step.
     parts.takeAudited();
-    return { subject, mistakes: mistakesFrom(thrown), ...findings };
+    return {
+      subject: target,
+      mistakes: validationErrorsFrom(thrown),
+      ...findings,
+    };
   }
 }
 
-/** @throws what the server would refuse it with; AggregateError of that and what else is wrong */
+/**
+ * @throws the error that the server would refuse the Input with, or an AggregateError of that and
+ * further errors
+ */
 async function admit(
-  subject: Subject,
+  target: FoundInput,
   findings: Findings,
   parts: CheckParts,
 ): Promise<void> {
   const { admission, ceilings, resolve } = parts;
-  const request = scanRequest(requestBytes(subject));
+  const request = scanRequest(requestBytes(target));
   const input = await readWholeInput(readInput(request), admission);
   findings.limits = input.limits;
   findings.profile = input.profile ? "restricted" : null;
   findings.compositionPolicy = input.compositionPolicy !== null;
-  findings.warnings.push(...inputWarnings(subject, input, ceilings));
+  findings.warnings.push(...inputWarnings(target, input, ceilings));
   const { module } = input;
   if (module.kind === "from") findings.from = module.pathText;
 
-  const xr = fittingXr(subject, findings, parts);
+  const xr = matchingXr(target, findings, parts);
   let chosen: Choice;
   try {
-    const remarks = await admission.remarks(input);
+    const lintWarnings = await admission.remarks(input);
     const unrestricted = await admission.unrestricted(input);
-    findings.warnings.push(...policyWarnings(remarks, unrestricted, input));
-    chosen = await choose(input, xr, parts);
+    findings.warnings.push(
+      ...policyWarnings(lintWarnings, unrestricted, input),
+    );
+    chosen = await chooseSource(input, xr, parts);
   } catch (thrown) {
-    // The configuration has to be there, whatever module it is for.
+    // Also report a missing config, which is required regardless of the module.
     const others = thrownBy(() => findConfig(input, request, xr));
     throw new AggregateError([thrown, ...others], "", { cause: thrown });
   }
@@ -142,8 +151,8 @@ async function admit(
     module.kind === "from"
       ? `module.from: ${module.pathText} of the composite resource`
       : "module.oci.credentials";
-  findings.warnings.push(...pullWarnings(subject, source, field));
-  const credentials = credentialsOf(subject);
+  findings.warnings.push(...pullWarnings(target, source, field));
+  const credentials = credentialsOf(target);
   if (resolve === null) {
     if (!mayHaveManifest(source))
       findings.warnings.push(
@@ -159,10 +168,10 @@ async function admit(
       request,
       config,
       credentials,
-      recorded: subject.recorded
+      recorded: target.recorded
         ? {
-            ...subject.recorded,
-            request: { ...subject.recorded.request, input: subject.input },
+            ...target.recorded,
+            request: { ...target.recorded.request, input: target.input },
           }
         : null,
     },
@@ -171,7 +180,7 @@ async function admit(
   );
 }
 
-/** @throws AggregateError of all that is wrong with it */
+/** @throws AggregateError of all validation errors in the Input */
 async function readWholeInput(
   input: JsonObject,
   admission: Admission,
@@ -180,16 +189,18 @@ async function readWholeInput(
     return admission.readInput(input);
   } catch (thrown) {
     if (!(thrown instanceof AdmissionError)) throw thrown;
-    const mistakes = await admission.mistakes(input);
-    throw new AggregateError(mistakes, "", { cause: thrown });
+    const errors = await admission.mistakes(input);
+    throw new AggregateError(errors, "", { cause: thrown });
   }
 }
 
-/** What Crossplane would send, as far as it is known. The Secrets' data is not. */
-function requestBytes(subject: Subject): Uint8Array {
-  const { input } = subject;
+/**
+ * Builds the known part of the request that Crossplane would send. Credentials have no Secret data.
+ */
+function requestBytes(target: FoundInput): Uint8Array {
+  const { input } = target;
   const source = { case: "credentialData", value: {} } as const;
-  const credentials = [...(credentialsOf(subject) ?? [])].map(
+  const credentials = [...(credentialsOf(target) ?? [])].map(
     (name) => [name, { source }] as const,
   );
   const request = create(RunFunctionRequestSchema, {
@@ -199,9 +210,12 @@ function requestBytes(subject: Subject): Uint8Array {
   return toBinary(RunFunctionRequestSchema, request);
 }
 
-/** The XR, unless it is of another kind than the Composition is for; null = unknown. */
-function fittingXr(
-  { recorded, step }: Subject,
+/**
+ * Returns the XR to check with. Returns null if it is unknown, or if its type differs from the
+ * Composition's.
+ */
+function matchingXr(
+  { recorded, step }: FoundInput,
   { warnings }: Findings,
   { xr, unknownXr }: CheckParts,
 ): CompositeResource | null {
@@ -213,7 +227,7 @@ function fittingXr(
   if (want === got || want === "") return xr.resource;
   warnings.push({
     code: "xr-mismatch",
-    message: `checked as without --xr, which is ${got}: the Composition is for ${want}`,
+    message: `--xr is ignored: it is ${got}, but the Composition is for ${want}`,
   });
   return null;
 }
@@ -223,8 +237,8 @@ function typeText({ apiVersion, kind }: CompositeType): string {
 }
 
 /**
- * Reads the step's configuration, wherever it is.
- * @returns null = the composite resource has it, which is unknown
+ * Finds the step's config, in the Input or through `configFrom`.
+ * @returns null if the config comes from an unknown XR
  */
 function findConfig(
   { configFrom }: AdmittedInput,
@@ -241,8 +255,11 @@ function findConfig(
 type Choice =
   ChosenSource | { readonly kind: "open"; readonly type: ModuleSource["type"] };
 
-/** Without a composite resource, everything about its choice but the choice itself is judged. */
-async function choose(
+/**
+ * Chooses the module source. Without an XR, checks everything about `module.from` except the module
+ * that it selects.
+ */
+async function chooseSource(
   input: AdmittedInput,
   xr: CompositeResource | null,
   { admission, unknownXr, logger }: CheckParts,
@@ -260,7 +277,7 @@ async function choose(
   return { kind: "open", type: module.type };
 }
 
-/** An artifact in a registry may bring one; elsewhere the source names it. */
+/** An OCI artifact may include a manifest. Other sources have one only if they specify it. */
 function mayHaveManifest(source: ModuleSource): boolean {
   switch (source.type) {
     case "OCI":
@@ -272,7 +289,7 @@ function mayHaveManifest(source: ModuleSource): boolean {
   }
 }
 
-/** Without the query of a URL, which may be a secret. */
+/** Omits a URL's query string, which may contain a secret. */
 function describeModule(source: ModuleSource): ModuleFinding {
   const { type } = source;
   switch (type) {

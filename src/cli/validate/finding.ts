@@ -1,36 +1,36 @@
 import type { ProfileName } from "../../admission/index.js";
 import type { ModuleSource, RunLimits } from "../../common/ports.js";
-import type { Subject } from "../files/steps.js";
+import type { FoundInput } from "../files/steps.js";
 import type { Warning } from "./warning.js";
 
-/** What came of judging one Input. */
+/** The result of checking one Input. */
 export interface Verdict extends Findings {
-  readonly subject: Subject;
-  /** What the server would refuse it for comes first, in its own words; none = it is admitted. */
-  readonly mistakes: readonly Mistake[];
+  readonly subject: FoundInput;
+  /** Empty if the Input is admitted. The first error is the one that the server would return. */
+  readonly mistakes: readonly ValidationError[];
 }
 
-/** What is wrong with a step. */
-export interface Mistake {
+/** A reason to refuse a step. */
+export interface ValidationError {
   readonly code: string;
   /** One line, escaped. */
   readonly message: string;
-  /** What the server only logs, such as a registry's error text. */
+  /** Detail that the server only logs, such as a registry's error text. */
   readonly detail?: string;
-  /** The names that lead from the Input to what is wrong; null = the code says where that is. */
+  /** The path of the invalid field within the Input, or null if the code implies it. */
   readonly field: readonly string[] | null;
 }
 
-/** What was learnt of a step, as far as the judging went. */
+/** The facts collected about a step before the check finished or failed. */
 export interface Findings {
-  /** null = it runs none, or nobody knows yet. */
+  /** Null if the step runs no module, or the check failed before choosing one. */
   module: ModuleFinding | null;
-  /** Where the composite resource names the module; null = the Input does. */
+  /** The XR field that selects the module, or null if the Input specifies the module. */
   from: string | null;
   limits: RunLimits | null;
   profile: ProfileName | null;
   compositionPolicy: boolean;
-  /** What the module's request carries; null = the module was not looked at. */
+  /** Null if the module was not loaded. */
   grants: GrantFinding | null;
   readonly warnings: Warning[];
 }
@@ -38,16 +38,16 @@ export interface Findings {
 /** The module of a step. */
 export interface ModuleFinding {
   readonly type: ModuleSource["type"];
-  /** null = the composite resource is to say. */
+  /** Null if an unknown XR selects the module. */
   readonly location: string | null;
-  /** null = nothing says. */
+  /** Null if unknown. */
   readonly digest: string | null;
 }
 
-/** What a module gets beyond the default sandbox. */
+/** The capabilities granted to a module beyond the default sandbox. */
 export interface GrantFinding {
-  /** Step credentials that its request carries. */
+  /** Names of the step credentials that the module receives. */
   readonly credentials: readonly string[];
-  /** Names of its variables. */
+  /** Names of the module's environment variables. */
   readonly env: readonly string[];
 }

@@ -1,15 +1,15 @@
 import { relative, resolve } from "node:path";
 
 import { escaped } from "../../common/errors.js";
-import type { Mistake } from "./finding.js";
-import { placeOfFinding } from "./place.js";
+import type { ValidationError } from "./finding.js";
+import { locateFinding } from "./finding-location.js";
 import { nameOf, refusalText, type Report, textReport } from "./report.js";
 import type { Warning } from "./warning.js";
 
 /**
- * For GitHub Actions, which shows a pull request's mistakes and warnings beside its lines: a workflow command
- * for each, as `src/Runner.Common/ActionCommand.cs` of actions/runner parses them.
- * @param workspace the repository's directory; undefined = the current one
+ * Reports errors and warnings as GitHub Actions annotations. Each is a workflow command, escaped
+ * for the parser in `src/Runner.Common/ActionCommand.cs` of actions/runner.
+ * @param workspace the repository's directory; defaults to the working directory
  */
 export function githubReport(workspace: string | undefined): Report {
   const pathOf = (file: string): string => {
@@ -17,34 +17,34 @@ export function githubReport(workspace: string | undefined): Report {
     return escaped(path.startsWith("..") ? file : path, 4096);
   };
   return {
-    verdict({ subject, mistakes, warnings }, lines) {
+    verdict({ subject: target, mistakes: errors, warnings }, lines) {
       const annotate = (
         level: "error" | "warning",
-        finding: Mistake | Warning,
+        finding: ValidationError | Warning,
         message: string,
       ) =>
         command(level, message, {
-          file: pathOf(subject.file),
-          line: placeOfFinding(finding, subject, lines).line,
-          title: nameOf(subject),
+          file: pathOf(target.file),
+          line: locateFinding(finding, target, lines).line,
+          title: nameOf(target),
         });
       return [
-        ...mistakes.map((each) => annotate("error", each, refusalText(each))),
+        ...errors.map((each) => annotate("error", each, refusalText(each))),
         ...warnings.map((each) => annotate("warning", each, each.message)),
       ].join("");
     },
-    // Nothing in it comes from a file.
+    // The summary needs no escaping, because it contains no text from a file.
     summary: (count) => textReport.summary(count),
     failure(text, file) {
       const message = `validate: ${text}`;
       if (file === null) return command("error", message, {});
-      // Behind its name, which may say the same.
+      // Remove the file name first, because it may itself contain ", line N: ".
       const rest = text.replace(escaped(file, 4096), "");
       const line = /^, line (?<line>\d+): /u.exec(rest)?.groups?.["line"];
       return command("error", message, { file: pathOf(file), line });
     },
-    // The runner takes what is behind this for a command, wherever it is in a line.
-    remark: (text) => textReport.remark(text.replaceAll("##[", "##\\u005b")),
+    // The runner treats `##[` anywhere in a line as the start of a command.
+    notice: (text) => textReport.notice(text.replaceAll("##[", "##\\u005b")),
   };
 }
 

@@ -1,9 +1,12 @@
 import { AdmissionError } from "../../admission/index.js";
 import { fatalFrom } from "../../function/index.js";
 import { detailOf } from "../common/error-text.js";
-import type { Mistake } from "./finding.js";
+import type { ValidationError } from "./finding.js";
 
-/** What a piece of work throws, for whoever goes on all the same: one thing or nothing. */
+/**
+ * Runs `work` and returns its error as a list of zero or one items, so that the caller can
+ * continue.
+ */
 export function thrownBy(work: () => unknown): unknown[] {
   try {
     work();
@@ -14,13 +17,13 @@ export function thrownBy(work: () => unknown): unknown[] {
 }
 
 /**
- * What is wrong with a step for which this was thrown, an AggregateError for all that it holds.
- * @throws what came first, if it is not about the step
+ * Converts a thrown error, or each error in an AggregateError, to validation errors.
+ * @throws the first error, if it is a tool failure rather than a problem with the step
  */
-export function mistakesFrom(thrown: unknown): Mistake[] {
+export function validationErrorsFrom(thrown: unknown): ValidationError[] {
   const all: unknown[] =
     thrown instanceof AggregateError ? thrown.errors : [thrown];
-  return all.flatMap((each, i): Mistake[] => {
+  return all.flatMap((each, i): ValidationError[] => {
     const { code, message } = fatalFrom(each);
     const field = each instanceof AdmissionError ? each.field : null;
     const detail = detailOf(each);
@@ -33,7 +36,7 @@ export function mistakesFrom(thrown: unknown): Mistake[] {
   });
 }
 
-/** Nothing that these say is about the Input. */
+/** Error codes that describe the environment or this tool, not the Input. */
 export const TOOL_FAILURES: ReadonlySet<string> = new Set([
   "internal",
   "engine-fault",

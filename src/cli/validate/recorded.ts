@@ -14,15 +14,17 @@ import {
   currentOf,
 } from "../files/current-requests.js";
 import { isOfModule, type Recording } from "../files/recorded-requests.js";
-import type { PipelineStep, Subject } from "../files/steps.js";
+import type { PipelineStep, FoundInput } from "../files/steps.js";
 import { isJsonObject } from "../../util/json.js";
 
-/** The recorded requests with the Inputs that they had: the newest of each composite resource for each step. */
-export function recordedSubjects(requests: readonly Recording[]): Subject[] {
+/** Returns the Inputs of the recorded requests, using the newest request per XR and step. */
+export function recordedInputs(requests: readonly Recording[]): FoundInput[] {
   return currentOf(requests, byXrAndModule).map((recorded) => {
-    const had = inputOf(recorded);
-    // The server has put there what `configFrom` names.
-    const input = had["configFrom"] ? without(had, "config") : had;
+    const original = inputOf(recorded);
+    // The server has copied the `configFrom` value into `config`.
+    const input = original["configFrom"]
+      ? without(original, "config")
+      : original;
     return {
       ...{ file: recorded.file, document: 0, step: null, name: "" },
       input,
@@ -33,20 +35,20 @@ export function recordedSubjects(requests: readonly Recording[]): Subject[] {
 }
 
 /**
- * An Input of a file, once for each composite resource that it is for. A request does not say which step it
- * came from: the one with the same module, and then the same config, is preferred.
+ * Pairs an Input with one recorded request for each XR that it applies to. A request does not name
+ * its step, so requests with the same module, and then the same config, are preferred.
  */
 export function withRequests(
-  subject: Subject,
+  target: FoundInput,
   requests: readonly Recording[],
-): Subject[] {
-  const { input, step } = subject;
-  const fitting = requests.filter(
+): FoundInput[] {
+  const { input, step } = target;
+  const matching = requests.filter(
     (one) => step === null || isFor(step, compositeOf(one)),
   );
-  const own = fitting.filter((one) => ranModuleOf(input ?? {}, one));
-  // An Input by itself has nothing but its module to say whom it is for.
-  const others = step === null && own.length > 0 ? [] : fitting;
+  const own = matching.filter((one) => ranModuleOf(input ?? {}, one));
+  // A standalone Input can be matched to requests only by its module.
+  const others = step === null && own.length > 0 ? [] : matching;
   const exact = currentOf(own).filter((one) =>
     isDeepStrictEqual(inputOf(one)["config"], input?.["config"]),
   );
@@ -55,7 +57,7 @@ export function withRequests(
     if (!first.has(one.name)) first.set(one.name, one);
   return [...first.values()]
     .sort(byNameAndAge)
-    .map((recorded) => ({ ...subject, recorded }));
+    .map((recorded) => ({ ...target, recorded }));
 }
 
 /** The observed composite resource of a recorded request. */
@@ -65,11 +67,11 @@ export function compositeOf({ request }: Recording): CompositeResource {
   return compositeFromJson(isJsonObject(resource) ? resource : undefined);
 }
 
-/** The names of the credentials that an Input's request carries; null = nobody knows. */
+/** Returns the names of the credentials in an Input's request, or null if unknown. */
 export function credentialsOf({
   recorded,
   step,
-}: Subject): ReadonlySet<string> | null {
+}: FoundInput): ReadonlySet<string> | null {
   if (step !== null) return step.credentials;
   return recorded
     ? new Set(Object.keys(objectOrEmpty(recorded.request["credentials"])))
@@ -102,8 +104,8 @@ function isFor(
 function ranModuleOf(input: JsonObject, recorded: Recording): boolean {
   const { from, http, oci, path } = objectOrEmpty(input["module"]);
   if (from) return from === objectOrEmpty(inputOf(recorded)["module"])["from"];
-  const place = textOrEmpty(
+  const location = textOrEmpty(
     path ?? objectOrEmpty(oci)["ref"] ?? objectOrEmpty(http)["url"],
   );
-  return isOfModule(recorded, place.replace(/\?.*/su, ""));
+  return isOfModule(recorded, location.replace(/\?.*/su, ""));
 }

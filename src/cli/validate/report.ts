@@ -1,81 +1,84 @@
 import { appendDetail, escaped } from "../../common/errors.js";
-import type { WrittenLines } from "../files/written-lines.js";
+import type { LineIndex } from "../files/written-lines.js";
 import { jsonLine } from "../common/json-line.js";
 import type { RunLimits } from "../../common/ports.js";
-import type { Mistake, Verdict } from "./finding.js";
-import { placeOfFinding } from "./place.js";
-import type { Subject } from "../files/steps.js";
+import type { ValidationError, Verdict } from "./finding.js";
+import { locateFinding } from "./finding-location.js";
+import type { FoundInput } from "../files/steps.js";
 import type { Warning } from "./warning.js";
 
-/** How verdicts are told. */
+/** An output format of `validate`. Every returned line ends with a newline. */
 export interface Report {
-  /** Lines of one verdict, each ended. */
-  verdict(verdict: Verdict, lines: WrittenLines): string;
-  /** What ends the report. */
+  /** Formats the result for one Input. */
+  verdict(verdict: Verdict, lines: LineIndex): string;
+  /** Formats the last line of the report. */
   summary(count: Count): string;
   /**
-   * A line for the standard error, ended, about what cannot be judged.
-   * @param file whose fault it is; null = nobody's in particular
+   * Formats a stderr line about something that could not be checked.
+   * @param file the file at fault, or null
    */
   failure(text: string, file: string | null): string;
-  /** The same about what was not judged. */
-  remark(text: string): string;
+  /** Formats a stderr line about something that was skipped. */
+  notice(text: string): string;
 }
 
-/** How many there were. */
+/** The totals for the summary. */
 export interface Count {
   readonly admitted: number;
   readonly refused: number;
-  /** Of all that are refused. */
-  readonly mistakes: number;
+  /** Validation errors across all refused Inputs. */
+  readonly errors: number;
   readonly warnings: number;
 }
 
 const errorLine = (text: string) => `validate: ${text}\n`;
 
 /**
- * For people: a line for each Input or for each of its mistakes, what else is to be said about it below, and
- * a last line that counts.
+ * The human-readable report: one line per admitted Input or validation error, then its warnings and
+ * grants, and a final summary.
  */
 export const textReport: Report = {
   verdict(verdict, lines) {
-    const { subject, mistakes, grants, warnings } = verdict;
-    const refusals = mistakes.map((mistake) => {
-      const { line } = placeOfFinding(mistake, subject, lines);
-      return `${placeOf(subject, line)}: ${refusalText(mistake)}`;
+    const { subject: target, mistakes: errors, grants, warnings } = verdict;
+    const refusals = errors.map((error) => {
+      const { line } = locateFinding(error, target, lines);
+      return `${locationOf(target, line)}: ${refusalText(error)}`;
     });
-    const told = [
-      ...(mistakes.length > 0
+    const output = [
+      ...(errors.length > 0
         ? refusals
-        : [`${placeOf(subject)}: OK (${details(verdict)})`]),
+        : [`${locationOf(target)}: OK (${details(verdict)})`]),
       ...warnings.map(({ message }) => `  warning: ${message}`),
       ...namesLine("credentials", grants?.credentials),
       ...namesLine("env", grants?.env),
     ];
-    return told.map((line) => `${line}\n`).join("");
+    return output.map((line) => `${line}\n`).join("");
   },
-  summary({ admitted, refused, mistakes, warnings }) {
-    const all = mistakes > refused ? ` for ${mistakes} mistakes` : "";
+  summary({ admitted, refused, errors, warnings }) {
+    const all = errors > refused ? ` with ${errors} errors` : "";
     return `${admitted} admitted, ${refused} refused${all}, ${warnings} ${warnings === 1 ? "warning" : "warnings"}\n`;
   },
   failure: errorLine,
-  remark: errorLine,
+  notice: errorLine,
 };
 
-/** For programs: a JSON object on a line for each Input. `docs/validate.md` promises its fields. */
+/**
+ * The machine-readable report: one JSON line per Input. Its fields are a public interface,
+ * documented in `docs/validate.md`.
+ */
 export const jsonReport: Report = {
   verdict(verdict, lines) {
-    const { subject, module, from, limits } = verdict;
+    const { subject: target, module, from, limits } = verdict;
     const { compositionPolicy, grants, profile } = verdict;
-    const placed = (finding: Mistake | Warning) => ({
+    const located = (finding: ValidationError | Warning) => ({
       code: finding.code,
       message: finding.message,
       ...("detail" in finding && { detail: finding.detail }),
-      ...placeOfFinding(finding, subject, lines),
+      ...locateFinding(finding, target, lines),
     });
-    const mistakes = verdict.mistakes.map(placed);
-    const [refusal] = mistakes;
-    const { file, document, step } = subject;
+    const errors = verdict.mistakes.map(located);
+    const [refusal] = errors;
+    const { file, document, step } = target;
     return jsonLine({
       file,
       document,
@@ -83,45 +86,48 @@ export const jsonReport: Report = {
       composition: step?.composition ?? null,
       step: step?.name ?? null,
       index: step?.index ?? null,
-      resource: subject.recorded?.name,
-      line: refusal?.line ?? placeOfFinding(null, subject, lines).line,
+      resource: target.recorded?.name,
+      line: refusal?.line ?? locateFinding(null, target, lines).line,
       verdict: refusal === undefined ? "admitted" : "refused",
       code: refusal?.code ?? null,
       message: refusal?.message ?? null,
-      mistakes,
+      mistakes: errors,
       module,
       from,
       limits,
       profile,
       compositionPolicy,
-      warnings: verdict.warnings.map(placed),
+      warnings: verdict.warnings.map(located),
       credentials: grants?.credentials ?? null,
       env: grants?.env ?? null,
     });
   },
   summary: () => "",
   failure: errorLine,
-  remark: errorLine,
+  notice: errorLine,
 };
 
 const MAX_PATH_CHARS = 4096;
 
-/** How people are told which Input is meant: its file, with the line if there is one, and its step or name. */
-export function placeOf(subject: Subject, line: number | null = null): string {
+/** Identifies an Input in messages by its file, optional line, and step or name. */
+export function locationOf(
+  target: FoundInput,
+  line: number | null = null,
+): string {
   const at = line === null ? "" : `:${line}`;
-  return `${escaped(subject.file, MAX_PATH_CHARS)}${at}: ${nameOf(subject)}`;
+  return `${escaped(target.file, MAX_PATH_CHARS)}${at}: ${nameOf(target)}`;
 }
 
-/** The same without the file. */
-export function nameOf(subject: Subject): string {
-  const { file, recorded } = subject;
-  if (recorded === undefined) return inputNameOf(subject);
+/** Like {@link locationOf}, without the file. */
+export function nameOf(target: FoundInput): string {
+  const { file, recorded } = target;
+  if (recorded === undefined) return inputNameOf(target);
   return recorded.file === file
     ? recorded.name
-    : `${inputNameOf(subject)} for ${recorded.name}`;
+    : `${inputNameOf(target)} for ${recorded.name}`;
 }
 
-function inputNameOf({ document, step, name }: Subject): string {
+function inputNameOf({ document, step, name }: FoundInput): string {
   if (step === null) {
     return name === ""
       ? `Input document[${document}]`
@@ -135,8 +141,12 @@ function inputNameOf({ document, step, name }: Subject): string {
   return `${composition} pipeline[${step.index}]${stepName}`;
 }
 
-/** A mistake as people read it. */
-export function refusalText({ code, message, detail }: Mistake): string {
+/** Formats a validation error for the text report. */
+export function refusalText({
+  code,
+  message,
+  detail,
+}: ValidationError): string {
   return `refused [${code}]: ${appendDetail(message, detail)}`;
 }
 
@@ -147,16 +157,19 @@ function details(verdict: Verdict): string {
     ...(limits === null ? [] : [`limits ${limitsText(limits)}`]),
     ...(profile === null ? [] : [`profile ${profile}`]),
     ...(compositionPolicy ? ["compositionPolicy"] : []),
-    ...unseenText(verdict),
+    ...notLoadedText(verdict),
   ].join(", ");
 }
 
-/** A step is admitted whose module is not even there. */
-function unseenText({ module, grants, warnings }: Verdict): string[] {
-  const isSaid = warnings.some(({ code }) => code === "not-resolved");
-  if (module === null || grants !== null || isSaid) return [];
+/**
+ * Notes that the module was not loaded, because a step is admitted even if its module does not
+ * exist.
+ */
+function notLoadedText({ module, grants, warnings }: Verdict): string[] {
+  const isReported = warnings.some(({ code }) => code === "not-resolved");
+  if (module === null || grants !== null || isReported) return [];
   const flags = module.location === null ? "--resolve and --xr" : "--resolve";
-  return [`module not looked at: add ${flags}`];
+  return [`module not loaded: add ${flags}`];
 }
 
 function moduleText({ module, from }: Verdict): string {
@@ -166,7 +179,7 @@ function moduleText({ module, from }: Verdict): string {
   return `${module.type} ${escaped(module.location, MAX_PATH_CHARS)}`;
 }
 
-/** What a step may use, as people read it. */
+/** Formats a step's run limits for the text report. */
 export function limitsText({
   timeoutMs,
   memoryBytes,
@@ -176,7 +189,7 @@ export function limitsText({
   return `timeout ${timeoutMs / 1000}s memory ${quantity(memoryBytes)}${runs}`;
 }
 
-/** As a Kubernetes quantity, in the largest unit that it is a whole number of. */
+/** Formats bytes as a Kubernetes quantity, in the largest unit that gives an integer. */
 function quantity(bytes: number): string {
   let value = bytes;
   let unit = "";

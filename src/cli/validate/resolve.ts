@@ -27,34 +27,35 @@ import { replay, unmetBy } from "../../runtime/replay.js";
 import type { Findings } from "./finding.js";
 import { withheldWarnings } from "./warning.js";
 
-/** What modules are resolved with. */
+/** The dependencies for resolving modules. */
 export interface ResolveParts {
   readonly runtime: Runtime;
-  /** Called before what may take minutes. */
+  /** Called before a module is loaded, which may take minutes. */
   readonly onLoad: (moduleDescription: string) => void;
 }
 
 const scope = createRequestScope({ deadlineAtMs: Infinity });
 
-/** A step whose module is known by name. */
+/** A step whose module source is known. */
 export interface ChosenStep {
   readonly chosen: ChosenModule;
   readonly input: AdmittedInput;
   readonly xr: CompositeResource;
   readonly request: ScannedRequest;
-  /** Reads the module's configuration; null = nobody knows it. */
+  /** Reads the module's config. Null if the config is unknown. */
   readonly config: (() => JsonValue | undefined) | null;
-  /** Names of the credentials that the request carries; null = nobody knows. */
+  /** Names of the request's credentials, or null if unknown. */
   readonly credentials: ReadonlySet<string> | null;
-  /** A whole request, with the step's Input; null = there is none. */
+  /** A complete recorded request with the step's Input, or null. */
   readonly recorded: Recording | null;
 }
 
 /**
- * Reads a module and its manifest and goes on where admission ends, in the order of the server: does
- * the module suit the runtime and the step's config, may it have what it asks for, does it compile.
- * It is pulled with this machine's Docker config: what is in a Secret is known in the cluster only.
- * @throws what the server would refuse the step with; AggregateError of that and what else it would
+ * Loads a module and its manifest, then runs the server's remaining checks in order: compatibility
+ * with the runtime and the step's config, grants, and compilation. Pulls with the local Docker
+ * config, because Secrets are available only in the cluster.
+ * @throws the error that the server would refuse the step with, or an AggregateError of that and
+ * further errors
  */
 export async function resolveModule(
   step: ChosenStep,
@@ -72,7 +73,7 @@ export async function resolveModule(
       scope,
     );
   } catch (thrown) {
-    const reason = ownCredentialFailure(source, thrown);
+    const reason = clusterCredentialWarning(source, thrown);
     if (reason === null) throw thrown;
     findings.warnings.push({ code: "not-resolved", message: reason });
     return;
@@ -86,13 +87,16 @@ export async function resolveModule(
   if (findings.module !== null)
     findings.module = { ...findings.module, digest: digestOf(source, found) };
   try {
-    await judgeModule(found, step, findings, parts);
+    await checkModule(found, step, findings, parts);
   } catch (thrown) {
     throw namingModule(thrown, module.description);
   }
 }
 
-/** One that the step does not declare stays, so that it is refused as the server would. */
+/**
+ * Removes the pull credential from a source. An undeclared credential is kept, so that it is
+ * refused as on the server.
+ */
 function withoutCredentials(
   source: ModuleSource,
   declared: ReadonlySet<string> | null,
@@ -102,8 +106,11 @@ function withoutCredentials(
   return isMissing ? source : { ...source, credentials: null };
 }
 
-/** Why a module that needs a Secret of the cluster cannot be had here; null = it is no such thing. */
-function ownCredentialFailure(
+/**
+ * Returns a warning if the pull failed for lack of a credential from a cluster Secret, otherwise
+ * null.
+ */
+function clusterCredentialWarning(
   source: ModuleSource,
   thrown: unknown,
 ): string | null {
@@ -113,18 +120,18 @@ function ownCredentialFailure(
     (thrown.code === "registry-auth-failed" ||
       thrown.code === "pull-credential-invalid");
   return isAboutCredentials
-    ? `not resolved: the step credential ${quoted(source.credentials)} is in the cluster, and with this machine's Docker config: ${reasonText(thrown.message, thrown)}`
+    ? `not resolved: the step credential ${quoted(source.credentials)} is in the cluster, and the pull with the local Docker config failed: ${reasonText(thrown.message, thrown)}`
     : null;
 }
 
-/** What is pinned in Compositions is the digest of the OCI manifest, not that of the module in it. */
+/** Compositions pin the digest of the OCI manifest, not that of the module layer. */
 function digestOf(source: ModuleSource, found: ResolvedModule): Digest {
   return source.type === "OCI"
     ? (found.imageDigest ?? found.module.digest)
     : found.module.digest;
 }
 
-async function judgeModule(
+async function checkModule(
   found: ResolvedModule,
   step: ChosenStep,
   findings: Findings,
@@ -134,7 +141,7 @@ async function judgeModule(
   const { chosen, credentials, request, xr } = step;
   const { warnings } = findings;
   const module = found.module.description;
-  const asked = {
+  const policyRequest = {
     module,
     compositionPolicy: chosen.policy,
     input: step.input,
@@ -150,11 +157,14 @@ async function judgeModule(
       logger,
       offline: { credentials },
       checkCompatibility: (manifest) =>
-        suitModule(manifest, module, step, findings),
+        checkCompatibility(manifest, module, step, findings),
       async onGranted(grants, manifest) {
         const refusals =
           manifest &&
-          (await admission.declaredRefusals({ ...asked, manifest }, logger));
+          (await admission.declaredRefusals(
+            { ...policyRequest, manifest },
+            logger,
+          ));
         for (const message of refusals ?? [])
           warnings.push({ code: "declared-refused", message });
         warnings.push(...withheldWarnings(credentials, chosen.source, grants));
@@ -170,31 +180,37 @@ async function judgeModule(
     { admission, engine: { load: (...args) => engine().load(...args) } },
   );
   lease.release();
-  if (admission.fenceAnswer(asked, logger) !== null && step.recorded !== null)
-    await judgeAnswer(step.recorded, findings, parts.runtime);
+  if (
+    admission.fenceAnswer(policyRequest, logger) !== null &&
+    step.recorded !== null
+  )
+    await checkResponse(step.recorded, findings, parts.runtime);
 }
 
-/** Runs the module, since a policy has rules for what it writes or asks Crossplane for. */
-async function judgeAnswer(
+/**
+ * Replays a recorded request, to check the module's response and requirements against the policies.
+ */
+async function checkResponse(
   { request, time, where }: Recording,
   { warnings }: Findings,
   runtime: Runtime,
 ): Promise<void> {
-  const asked = requestOf(request, where);
+  const message = requestOf(request, where);
   const { calls, explanation, response } = await replay(
-    toBinary(RunFunctionRequestSchema, asked),
+    toBinary(RunFunctionRequestSchema, message),
     { atUnixMs: Date.parse(time), seed: 0 },
     runtime,
   );
   const { code, reason } = explanation;
   const refusal = responseRefusalCodes.find((each) => each === code);
   if (refusal !== undefined) throw new AdmissionError(refusal, reason ?? "");
-  const unmet = unmetBy(asked, response).map((name) => quoted(name));
-  const lack =
+  const unmet = unmetBy(message, response).map((name) => quoted(name));
+  const unmetReason =
     unmet.length > 0
-      ? `it asks Crossplane for ${listed(unmet)}, which the request does not have`
+      ? `it requires ${listed(unmet)}, which the recorded request does not have`
       : null;
-  const why = calls.length > 0 ? `it calls ${listed(calls)}` : (reason ?? lack);
+  const why =
+    calls.length > 0 ? `it calls ${listed(calls)}` : (reason ?? unmetReason);
   if (why !== null)
     warnings.push({
       code: "not-run",
@@ -202,32 +218,36 @@ async function judgeAnswer(
     });
 }
 
-/** Holds what is known of the step to what the module needs. */
-function suitModule(
+/** Validates the known parts of the step against the module's manifest. */
+function checkCompatibility(
   manifest: ModuleManifest,
   description: string,
   { chosen, config }: ChosenStep,
   { warnings }: Findings,
 ): readonly string[] {
-  const isOpen = config === null && manifest.configSchema !== null;
-  const known = isOpen ? { ...manifest, configSchema: null } : manifest;
+  const isConfigUnknown = config === null && manifest.configSchema !== null;
+  const known = isConfigUnknown
+    ? { ...manifest, configSchema: null }
+    : manifest;
   try {
-    const remarks = checkSuitability(known, description, () => config?.());
-    for (const message of remarks)
+    const formatWarnings = checkSuitability(known, description, () =>
+      config?.(),
+    );
+    for (const message of formatWarnings)
       warnings.push({ code: "config-format", message });
-    if (isOpen)
+    if (isConfigUnknown)
       warnings.push({
         code: "config-unknown",
         message:
           "the config was not validated against the module's schema: it comes from the composite resource, pass one with --xr",
       });
-    return remarks;
+    return formatWarnings;
   } finally {
     if (manifest.requires.egress.length > 0 && chosen.signature === null)
       warnings.push({
         code: "egress-unsigned",
         message:
-          "the module requires egress (requires.egress.http), and nothing checks who signed it",
+          "the module requires egress (requires.egress.http), and its signature is not verified",
       });
   }
 }

@@ -10,14 +10,14 @@ import { quoted } from "../../common/errors.js";
 import { withheldNames } from "../../function/index.js";
 import type { ModuleSource } from "../../common/ports.js";
 import { objectOrEmpty } from "../files/fields.js";
-import type { Subject } from "../files/steps.js";
+import type { FoundInput } from "../files/steps.js";
 
-/** What is admitted, and may all the same not be meant. Never changes the exit code. */
+/** Something that is admitted but may be unintended. A warning never changes the exit code. */
 export interface Warning {
   readonly code: WarningCode;
   /** One line, escaped. */
   readonly message: string;
-  /** As of a mistake, where the code does not say it. */
+  /** The path of the field within the Input, if the code does not imply it. */
   readonly field?: readonly string[];
 }
 
@@ -43,12 +43,12 @@ export type WarningCode =
   | "tag-not-answered"
   | "unrestricted"
   | "xr-mismatch"
-  /** --signed-manifests=enforce would refuse it, and audit does not. */
+  /** --signed-manifests=audit admits the step, but enforce would refuse it. */
   | "not-enforced";
 
-/** What an Input alone gives reason to say. */
+/** Returns the warnings that depend only on the Input. */
 export function inputWarnings(
-  { input, step }: Subject,
+  { input, step }: FoundInput,
   admitted: AdmittedInput,
   ceilings: InputCeilings,
 ): Warning[] {
@@ -95,15 +95,18 @@ const RULES: Record<Exposure, string> = {
   context: "setContext",
 };
 
-/** What the compositionPolicy may not mean, and what the XR may borrow. */
+/**
+ * Returns warnings about likely errors in the compositionPolicy, and about what a module chosen by
+ * the XR can do unrestricted.
+ */
 export function policyWarnings(
-  remarks: readonly string[],
+  lintWarnings: readonly string[],
   unrestricted: readonly Exposure[],
   { module, profile }: AdmittedInput,
 ): Warning[] {
-  const warnings = remarks.map((remark): Warning => ({
+  const warnings = lintWarnings.map((lintWarning): Warning => ({
     code: "policy-remark",
-    message: `compositionPolicy: ${remark}`,
+    message: `compositionPolicy: ${lintWarning}`,
   }));
   if (module.kind === "from" && profile === undefined) {
     warnings.push({
@@ -129,9 +132,9 @@ export function policyWarnings(
   return warnings;
 }
 
-/** Whether the step lacks the credential that its module is pulled with. */
+/** Warns if the step does not declare the credential that its module is pulled with. */
 export function pullWarnings(
-  { step }: Subject,
+  { step }: FoundInput,
   source: ModuleSource,
   field: string,
 ): Warning[] {

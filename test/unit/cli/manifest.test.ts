@@ -30,7 +30,7 @@ const endpoint = {
   address: "oci://ghcr.io/a/b",
 };
 
-/** Runs `manifest` and its arguments as a shell would. */
+/** Runs `manifest` in-process and captures its output and exit code. */
 async function run(argv: readonly string[], stdin = "", env = {}) {
   const { written, restore } = captureWrites();
   const program = new Command().exitOverride();
@@ -65,7 +65,7 @@ const jsonLines = (text: string) =>
     .map((line) => JSON.parse(line) as Fields);
 
 describe("cli/manifest", () => {
-  it("validates files, each by itself, and says what it cannot read", async () => {
+  it("validates each file independently and reports unreadable ones", async () => {
     const { at } = await files({
       "bad.yaml": bytesOf({ ...wiki, alias: "A" }).toString(),
     });
@@ -92,7 +92,7 @@ describe("cli/manifest", () => {
     expect((await run(["validate", "-", "-"])).code).toBe(2);
   });
 
-  it("validates frontend files by themselves", async () => {
+  it("validates standalone frontend files with --frontend", async () => {
     const frontend = {
       title: "Wiki",
       order: 10,
@@ -108,7 +108,7 @@ describe("cli/manifest", () => {
     expect({ code, stdout }).toEqual({ code: 0, stdout: "<stdin>: valid\n" });
   });
 
-  it("writes canonical bytes and their digest, and nothing for what is refused", async () => {
+  it("prints canonical bytes and their digest, and nothing for a refused manifest", async () => {
     const { at } = await files();
 
     const { stdout } = await run(["canonical", at("wiki.yaml")]);
@@ -126,7 +126,7 @@ describe("cli/manifest", () => {
     });
   });
 
-  it("signs what hosts believe, with a key of either kind", async () => {
+  it("signs a manifest with an Ed25519 or P-256 key", async () => {
     const { at } = await files();
     const ec = generateKeyPairSync("ec", { namedCurve: "P-256" });
     writeFileSync(
@@ -141,7 +141,7 @@ describe("cli/manifest", () => {
     expect((await sign("ec.pem")).code).toBe(0);
   });
 
-  it("reads files that a shell wrote in UTF-16, and writes the same bytes", async () => {
+  it("produces the same output for UTF-16 input files", async () => {
     const { at, keys } = await files();
     for (const name of ["wiki.yaml", "wiki.signed", "keys.yaml", "release.pem"])
       writeFileSync(
@@ -158,16 +158,21 @@ describe("cli/manifest", () => {
   });
 
   it.each([
-    ["no key", "wiki.yaml", "release", "got an unreadable key"],
+    [
+      "a file that is not a key",
+      "wiki.yaml",
+      "release",
+      "got an unreadable key",
+    ],
     ["an RSA key", "rsa.pem", "release", "got a key of type rsa"],
     [
-      "a key's name with blanks",
+      "a key ID with leading whitespace",
       "release.pem",
       " a",
       "--key-id: expected one line",
     ],
   ])(
-    "signs nothing with %s, and shows nothing of it",
+    "refuses to sign with %s, and prints only a one-line error",
     async (_name, key, id, want) => {
       const rsa = generateKeyPairSync("rsa", {
         modulusLength: 2048,
@@ -190,7 +195,7 @@ describe("cli/manifest", () => {
     },
   );
 
-  it("verifies carriers, in text and JSON", async () => {
+  it("verifies signed manifests, with text and JSON output", async () => {
     const { at, keys } = await files();
 
     expect(await run(["verify", at("wiki.signed"), ...keys])).toEqual({
@@ -231,7 +236,7 @@ describe("cli/manifest", () => {
     ]);
   });
 
-  it("decides a pull request: the old manifest, then the new one", async () => {
+  it("admit evaluates manifests in order and detects replays, rewrites and collisions", async () => {
     const { at, keys } = await files({
       "new.signed": signer.sign({ ...wiki, generation: 8 }),
       "rewritten.signed": signer.sign({ ...wiki, kind: "solution" }),
@@ -278,7 +283,7 @@ describe("cli/manifest", () => {
     );
   });
 
-  it("records what it accepts, and shows it", async () => {
+  it("admit records accepted manifests, and show lists them", async () => {
     const { at, keys } = await files({
       "greeter.signed": signer.sign({
         ...wiki,

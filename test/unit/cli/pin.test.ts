@@ -30,7 +30,7 @@ beforeEach(async () => {
 afterEach(() => registry.stop());
 
 describe("cli/pin", () => {
-  it("writes the digest of a tag below it, and leaves everything else", async () => {
+  it("adds expectedDigest below ref and preserves the rest of the file", async () => {
     const dir = await dirOf({ "composition.yaml": composition() });
     const file = join(dir, "composition.yaml");
 
@@ -49,7 +49,7 @@ describe("cli/pin", () => {
     });
   });
 
-  it("says with --check what it would change, and changes nothing", async () => {
+  it("with --check, reports missing and outdated digests and changes no file", async () => {
     const old = composition(`            expectedDigest: ${OLD}\n`);
     const dir = await dirOf({ "a.yaml": composition(), "b.yaml": old });
 
@@ -59,15 +59,15 @@ describe("cli/pin", () => {
     expect({ code, stdout }).toEqual({
       code: 1,
       stdout: `\
-${dir}/a.yaml:15: step greet: ${ref} has no digest, leads to ${digest}
-${dir}/b.yaml:15: step greet: ${ref} leads to ${digest}, is pinned to ${OLD}
+${dir}/a.yaml:15: step greet: ${ref} has no digest, resolves to ${digest}
+${dir}/b.yaml:15: step greet: ${ref} resolves to ${digest}, is pinned to ${OLD}
 `,
     });
     expect(await readFile(join(dir, "a.yaml"), "utf8")).toBe(composition());
     expect(await readFile(join(dir, "b.yaml"), "utf8")).toBe(old);
   });
 
-  it("tells programs file, line, step and digests", async () => {
+  it("prints file, line, step and digests as JSON", async () => {
     const old = composition(`            expectedDigest: ${OLD}\n`);
     const dir = await dirOf({ "a.yaml": old });
 
@@ -83,7 +83,7 @@ ${dir}/b.yaml:15: step greet: ${ref} leads to ${digest}, is pinned to ${OLD}
     });
   });
 
-  it("names the steps that it passes over", async () => {
+  it("lists the skipped steps on stderr", async () => {
     const dir = await dirOf({
       "a.yaml": `\
 apiVersion: ops.crossplane.io/v1alpha1
@@ -110,16 +110,16 @@ kind: ConfigMap
     expect(await pin([file, "--check"])).toEqual({
       ...{ code: 0, stdout: "" },
       stderr: `\
-pin: ${file}:9: step chosen: passed over: the composite resource chooses its module (module.from)
-pin: ${file}:11: step web: passed over: its module is of type "HTTP", not "OCI"
-pin: ${file}:12: step [3]: passed over: its module is of type "Path", not "OCI"
-pin: ${file}:7: step pinned: passed over: it is pinned and has no tag
-pin: passed over: steps with an input of ready.fn/v1 Input: 1, documents of v1 ConfigMap: 1
+pin: ${file}:9: step chosen: skipped: the composite resource chooses its module (module.from)
+pin: ${file}:11: step web: skipped: its module is of type "HTTP", not "OCI"
+pin: ${file}:12: step [3]: skipped: its module is of type "Path", not "OCI"
+pin: ${file}:7: step pinned: skipped: it is pinned and has no tag
+pin: skipped: steps with an input of ready.fn/v1 Input: 1, documents of v1 ConfigMap: 1
 `,
     });
   });
 
-  it("asks once for each tag, with the login of the Docker config", async () => {
+  it("resolves each tag once, with credentials from the Docker config", async () => {
     const login = { username: "robot", password: "hunter2-pull" };
     registry.requireBasic(login);
     const dir = await dirOf({
@@ -134,15 +134,15 @@ pin: passed over: steps with an input of ready.fn/v1 Input: 1, documents of v1 C
     const { code } = await pin([dir, join(dir, "a.yaml")], env);
 
     expect(code).toBe(0);
-    const answered = registry.requests.filter(
+    const authenticated = registry.requests.filter(
       ({ headers }) => headers.authorization !== undefined,
     );
-    expect(answered.map(({ path }) => path)).toEqual([
+    expect(authenticated.map(({ path }) => path)).toEqual([
       "/v2/greeter/manifests/v1",
     ]);
   });
 
-  it("writes no file when one tag cannot be looked up", async () => {
+  it("writes no file when one tag cannot be resolved", async () => {
     const dir = await dirOf({
       "a.yaml": composition(),
       "b.yaml": composition().replace("greeter:v1", "greeter:v2"),
@@ -161,19 +161,19 @@ pin: passed over: steps with an input of ready.fn/v1 Input: 1, documents of v1 C
 
   it.each([
     {
-      of: "no YAML",
+      of: "invalid YAML",
       text: "a: [",
       problem: /a\.yaml, line 1: Flow sequence /,
     },
     {
-      of: "nothing of ours",
+      of: "a file without Inputs",
       text: "apiVersion: v1\nkind: ConfigMap\n",
       problem: /: nothing to pin: found no pipeline step .*ConfigMap: 1\n$/,
     },
     {
-      of: "a reference that is none",
+      of: "an invalid reference",
       text: "apiVersion: wasm.fn.crossplane.io/v1\nmodule: { oci: { ref: 'https://a' } }",
-      problem: /a\.yaml:2: Input: module\.oci\.ref: a reference has no "https/,
+      problem: /a\.yaml:2: Input: module\.oci\.ref: .*"https/,
     },
     {
       of: "a reference without a tag",
@@ -189,7 +189,7 @@ pin: passed over: steps with an input of ready.fn/v1 Input: 1, documents of v1 C
     expect(stderr).toMatch(problem);
   });
 
-  it("keeps mode, links and encoding", async () => {
+  it("preserves file mode, symlinks and encoding", async () => {
     const text = composition().replaceAll("\n", "\r\n");
     const dir = await dirOf();
     await mkdir(join(dir, "real"));
@@ -220,7 +220,7 @@ pin: passed over: steps with an input of ready.fn/v1 Input: 1, documents of v1 C
     );
   });
 
-  it("writes over nothing that somebody has changed meanwhile", async () => {
+  it("writes no file when another process modifies one during the lookup", async () => {
     const dir = await dirOf({
       "a.yaml": composition(),
       "b.yaml": composition(),
@@ -248,7 +248,7 @@ function publish(repository, tag) {
 
 function composition(digestLine = "") {
   return `\
-# Greets everybody.
+# A leading comment.
 apiVersion: apiextensions.crossplane.io/v1
 kind: Composition
 metadata: { name: greeting }

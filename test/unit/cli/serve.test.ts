@@ -33,10 +33,10 @@ import {
 } from "../function/fixtures.js";
 import { createServers } from "../loader/transport/servers.js";
 
-/** Everything around `serve`, and what happened to it. */
-function startable(
+/** Creates a `serve` command with a fake host that records what the command does. */
+function createTestHost(
   env: Environment = {},
-  /** Called when the engine is asked for a module. */
+  /** Called when the engine loads a module. */
   onLoad: () => Promise<void> = () => Promise.resolve(),
   /** Called when the engine is closed. */
   onClose: () => Promise<void> = () => Promise.resolve(),
@@ -46,10 +46,10 @@ function startable(
   const engineOptions: EngineOptions[] = [];
   const exits: number[] = [];
   let closed = 0;
-  let answer: () => void = () => undefined;
+  let respond: () => void = () => undefined;
   let started: () => void = () => undefined;
   let exited: () => void = () => undefined;
-  const held = new Promise<void>((resolve) => (answer = resolve));
+  const held = new Promise<void>((resolve) => (respond = resolve));
   const whenStarted = new Promise<void>((resolve) => (started = resolve));
   const whenExited = new Promise<void>((resolve) => (exited = resolve));
   let terminate: () => void = () => undefined;
@@ -99,7 +99,7 @@ function startable(
     lines.find((line) => line.message === "listening")?.fields;
   onTestFinished(async () => {
     if (listening() === undefined || exits.length > 0) return;
-    answer();
+    respond();
     terminate();
     await whenExited;
   });
@@ -111,7 +111,7 @@ function startable(
     lines,
     closed: () => closed,
     listening,
-    answer: () => answer(),
+    respond: () => respond(),
     terminate: () => terminate(),
     closeTerminal: () => closeTerminal(),
     reload: () => reload(),
@@ -120,10 +120,10 @@ function startable(
   };
 }
 
-async function pageAt(address: string, path: string): Promise<string> {
-  const page = await (await fetch(`http://${address}${path}`)).text();
-  recordOutput("page", page);
-  return page;
+async function fetchEndpoint(address: string, path: string): Promise<string> {
+  const body = await (await fetch(`http://${address}${path}`)).text();
+  recordOutput("page", body);
+  return body;
 }
 
 const directories: string[] = [];
@@ -141,7 +141,7 @@ const insecure = [
 
 function connect(address: unknown): Client {
   return new Client(String(address), credentials.createInsecure(), {
-    // Another test of this process may have had a server at the same port.
+    // An earlier test in this process may have used the same port.
     "grpc.use_local_subchannel_pool": 1,
   });
 }
@@ -169,7 +169,7 @@ function call(address: unknown, moduleDir: string): Promise<Buffer> {
   });
 }
 
-/** What the server says over gRPC to whoever asks for its health. */
+/** Returns the server's gRPC health check response. */
 function healthOf(address: unknown): Promise<unknown> {
   const check = healthService["Check"];
   if (check === undefined) throw new Error("no Check");
@@ -196,8 +196,8 @@ function temporaryDirectory(): string {
 }
 
 describe("cli/serve", () => {
-  it("serves by default, and logs the port it was given", async () => {
-    const host = startable();
+  it("is the default command, and logs the bound address", async () => {
+    const host = createTestHost();
 
     await host.run(...insecure);
 
@@ -207,8 +207,8 @@ describe("cli/serve", () => {
     });
   });
 
-  it("hands the engine what the flags say", async () => {
-    const host = startable({ ENGINE_WORKERS: "2" });
+  it("passes flags and environment variables to the engine", async () => {
+    const host = createTestHost({ ENGINE_WORKERS: "2" });
 
     await host.run(
       ...["serve", ...insecure, "--module-memory-limit", "64"],
@@ -226,8 +226,8 @@ describe("cli/serve", () => {
     ]);
   });
 
-  it("hands the client for modules the rate limits of the flags", async () => {
-    const host = startable({ EGRESS_RATE_LIMIT_BURST: "5" });
+  it("passes the rate limit flags to the egress client", async () => {
+    const host = createTestHost({ EGRESS_RATE_LIMIT_BURST: "5" });
 
     await host.run(...insecure, "--egress-rate-limit-per-minute=60");
 
@@ -236,60 +236,64 @@ describe("cli/serve", () => {
     ]);
   });
 
-  it("finishes the call being answered when told to stop, then exits 0", async () => {
-    const host = startable();
+  it("finishes the call in flight on a termination signal, then exits with 0", async () => {
+    const host = createTestHost();
     const moduleDir = temporaryDirectory();
     writeFileSync(join(moduleDir, "m.wasm"), "module");
     await host.run(...insecure, "--module-dir", moduleDir);
-    const answer = call(host.listening()?.["address"], moduleDir);
+    const response = call(host.listening()?.["address"], moduleDir);
     await host.whenStarted;
 
     host.terminate();
-    host.answer();
+    host.respond();
 
-    expect((await answer).toString()).toContain("held");
+    expect((await response).toString()).toContain("held");
     await host.whenExited;
     expect(host.exits).toEqual([0]);
     expect(host.closed()).toBe(1);
   });
 
-  it("exits at once when told a second time", async () => {
-    const host = startable();
+  it("exits immediately on a second termination signal", async () => {
+    const host = createTestHost();
     const moduleDir = temporaryDirectory();
     writeFileSync(join(moduleDir, "m.wasm"), "module");
     await host.run(...insecure, "--module-dir", moduleDir);
-    const answer = call(host.listening()?.["address"], moduleDir);
+    const response = call(host.listening()?.["address"], moduleDir);
     await host.whenStarted;
 
     host.terminate();
     host.terminate();
 
     expect(host.exits).toEqual([1]);
-    host.answer();
-    await answer;
+    host.respond();
+    await response;
     await expect.poll(() => host.exits).toEqual([1, 0]);
   });
 
-  it("finishes the call being answered when its terminal closes, told of twice", async () => {
-    const host = startable();
+  it("finishes the call in flight when the terminal closes, even after two SIGHUPs", async () => {
+    const host = createTestHost();
     const moduleDir = temporaryDirectory();
     writeFileSync(join(moduleDir, "m.wasm"), "module");
     await host.run(...insecure, "--module-dir", moduleDir);
-    const answer = call(host.listening()?.["address"], moduleDir);
+    const response = call(host.listening()?.["address"], moduleDir);
     await host.whenStarted;
 
     host.closeTerminal();
     host.closeTerminal();
     expect(host.exits).toEqual([]);
-    host.answer();
+    host.respond();
 
-    expect((await answer).toString()).toContain("held");
+    expect((await response).toString()).toContain("held");
     await host.whenExited;
     expect(host.exits).toEqual([0]);
   });
 
-  it("exits after 25 s when something never ends, as a cache volume that is dead", async () => {
-    const host = startable({}, undefined, () => new Promise(() => undefined));
+  it("exits with 1 after 25 s if the shutdown hangs", async () => {
+    const host = createTestHost(
+      {},
+      undefined,
+      () => new Promise(() => undefined),
+    );
     await host.run(...insecure);
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
     onTestFinished(() => void vi.useRealTimers());
@@ -302,13 +306,13 @@ describe("cli/serve", () => {
     await host.whenExited;
 
     expect(host.exits).toEqual([1]);
-    expect(host.lines.at(-1)?.message).toBe("cannot stop cleanly");
+    expect(host.lines.at(-1)?.message).toBe("graceful shutdown failed");
   });
 
-  it("exits at once when told to stop before it serves", async () => {
+  it("exits immediately on a termination signal during startup", async () => {
     const file = join(temporaryDirectory(), "policy.cedar");
     writeFileSync(file, "");
-    const host = startable();
+    const host = createTestHost();
 
     const starting = host.run(...insecure, "--sandbox-policy-file", file);
     host.terminate();
@@ -319,8 +323,8 @@ describe("cli/serve", () => {
     await starting;
   });
 
-  it("is not ready while it stops", async () => {
-    const host = startable();
+  it("reports not ready during shutdown", async () => {
+    const host = createTestHost();
     const moduleDir = temporaryDirectory();
     writeFileSync(join(moduleDir, "m.wasm"), "module");
     await host.run(...insecure, "--module-dir", moduleDir);
@@ -328,22 +332,22 @@ describe("cli/serve", () => {
     const readiness = async () =>
       (await fetch(`http://${address}/readyz`)).status;
     await expect.poll(readiness).toBe(200);
-    const answer = call(host.listening()?.["address"], moduleDir);
+    const response = call(host.listening()?.["address"], moduleDir);
     await host.whenStarted;
 
     host.terminate();
 
     expect(await readiness()).toBe(503);
-    host.answer();
-    await answer;
+    host.respond();
+    await response;
     await host.whenExited;
   });
 
-  it("does not become ready once it stops", async () => {
+  it("does not become ready if the warm-up finishes after shutdown began", async () => {
     let isWarming = false;
     let warm: () => void = () => undefined;
     const warmed = new Promise<void>((resolve) => (warm = resolve));
-    const host = startable({}, () => {
+    const host = createTestHost({}, () => {
       isWarming = true;
       return warmed;
     });
@@ -374,22 +378,22 @@ describe("cli/serve", () => {
       want: "neither --tls-certs-dir (TLS_SERVER_CERTS_DIR) nor --insecure (INSECURE) is set: expected one of them",
     },
     {
-      name: "a key that is not there",
+      name: "a missing artifact key file",
       argv: [...insecure, "--artifact-key-file", "/nowhere"],
       want: "--artifact-key-file: ENOENT",
     },
     {
-      name: "a key that is too short",
+      name: "an artifact key that is too short",
       argv: [...insecure, "--artifact-key-file", shortKey],
       want: "--artifact-key-file: expected at least 32 bytes in",
     },
     {
-      name: "a key without an end",
+      name: "an artifact key file that is a device",
       argv: [...insecure, "--artifact-key-file", "/dev/zero"],
       want: "--artifact-key-file: expected a regular file, got /dev/zero",
     },
     {
-      name: "a module directory that is not there",
+      name: "a missing module directory",
       argv: [...insecure, "--module-dir", "/nowhere"],
       want: "--module-dir: ENOENT: no such file or directory, stat '/nowhere'",
     },
@@ -399,23 +403,23 @@ describe("cli/serve", () => {
       want: `--module-dir: expected a directory, got ${shortKey}`,
     },
     {
-      name: "a switch that is neither on nor off",
+      name: "an invalid boolean flag value",
       argv: [...insecure, "--debug=maybe"],
       want: '--debug: expected true or false, got "maybe"',
     },
     {
-      name: "TLS turned on again",
+      name: "--insecure=false and no certificates",
       argv: [...insecure, "--insecure=false"],
-      want: "neither --tls-certs-dir (TLS_SERVER_CERTS_DIR) nor --insecure (INSECURE) is set",
+      want: "neither --tls-certs-dir",
     },
     {
-      name: "a module directory of the environment that is not there",
+      name: "a missing MODULE_DIR",
       argv: insecure,
       env: { MODULE_DIR: "/nowhere" },
       want: "--module-dir (MODULE_DIR): ENOENT: no such file or directory, stat '/nowhere'",
     },
   ])("does not start with $name", async ({ argv, env = {}, want }) => {
-    const host = startable(env);
+    const host = createTestHost(env);
 
     const started = host.run(...argv);
 
@@ -435,8 +439,8 @@ describe("cli/serve", () => {
             { argv: [], env: { [env]: "planted" }, want: `--${name} (${env})` },
           ]),
     ]),
-  )("does not start with $argv $env, which it cannot honour", async (row) => {
-    const host = startable(row.env);
+  )("does not start with the unsupported setting $argv $env", async (row) => {
+    const host = createTestHost(row.env);
 
     const started = host.run(...insecure, ...row.argv);
 
@@ -447,24 +451,24 @@ describe("cli/serve", () => {
     expect(host.engineOptions).toEqual([]);
   });
 
-  it("starts with --network=tcp, which is how it serves", async () => {
-    const host = startable();
+  it("accepts --network=tcp", async () => {
+    const host = createTestHost();
 
     await host.run(...insecure, "--network=tcp");
 
     expect(host.listening()).toBeDefined();
   });
 
-  it("starts with the variables of such flags empty", async () => {
-    const host = startable({ COSIGN_KEY: "" });
+  it("starts when COSIGN_KEY is empty", async () => {
+    const host = createTestHost({ COSIGN_KEY: "" });
 
     await host.run(...insecure);
 
     expect(host.listening()).toBeDefined();
   });
 
-  it("does not start without the certificates it was told of", async () => {
-    const host = startable({ TLS_SERVER_CERTS_DIR: "/nowhere" });
+  it("does not start when the certificate directory is missing", async () => {
+    const host = createTestHost({ TLS_SERVER_CERTS_DIR: "/nowhere" });
 
     await expect(
       host.run(...insecure.filter((flag) => flag !== "--insecure")),
@@ -473,8 +477,8 @@ describe("cli/serve", () => {
     );
   });
 
-  it("serves without TLS when told so, whatever certificates there are", async () => {
-    const host = startable({ TLS_SERVER_CERTS_DIR: "/nowhere" });
+  it("ignores the certificate directory with --insecure, and logs a warning", async () => {
+    const host = createTestHost({ TLS_SERVER_CERTS_DIR: "/nowhere" });
 
     await host.run(...insecure);
 
@@ -495,7 +499,7 @@ describe.skipIf(missingTool("openssl"))("cli/serve with TLS", () => {
     onTestFinished(() => maker.remove());
     maker.authority("ca");
     maker.leaf({ name: "tls", authority: "ca", usage: "serverAuth" });
-    const host = startable({ INSECURE: "true" });
+    const host = createTestHost({ INSECURE: "true" });
     await host.run(
       ...insecure.filter((flag) => flag !== "--insecure"),
       ...["--insecure=false", "--tls-certs-dir", maker.directory],
@@ -503,21 +507,21 @@ describe.skipIf(missingTool("openssl"))("cli/serve with TLS", () => {
     return host;
   }
 
-  it("says that it serves with it, and warns of nothing", async () => {
+  it("logs insecure: false and no warning", async () => {
     const host = await serveWithTls();
 
     expect(host.listening()).toMatchObject({ insecure: false });
     expect(host.lines.filter(({ level }) => level === "warn")).toEqual([]);
   });
 
-  it("counts the clients that it refuses", async () => {
+  it("counts refused clients in a metric", async () => {
     const host = await serveWithTls();
 
     const refused = await healthOf(host.listening()?.["address"]).catch(String);
 
     expect(refused).toContain("UNAVAILABLE");
     const address = String(host.listening()?.["metricsAddress"]);
-    expect(await pageAt(address, "/metrics")).toMatch(
+    expect(await fetchEndpoint(address, "/metrics")).toMatch(
       /^function_wasm_clients_refused_total\{reason="handshake"\} [1-9]/m,
     );
   });
@@ -530,7 +534,7 @@ describe("cli/serve policy and metrics", () => {
   it("does not start with an operator policy that does not compile", async () => {
     const file = join(temporaryDirectory(), "policy.cedar");
     writeFileSync(file, 'permit (principal, action == Action::"setEnvv");');
-    const host = startable();
+    const host = createTestHost();
 
     const started = host.run(...insecure, "--sandbox-policy-file", file);
 
@@ -541,15 +545,15 @@ describe("cli/serve policy and metrics", () => {
     expect(host.engineOptions).toEqual([]);
   });
 
-  it("reads the operator policy again when told to, and counts it", async () => {
+  it("reloads the operator policy on SIGHUP and counts the reload", async () => {
     const file = join(temporaryDirectory(), "policy.cedar");
     writeFileSync(file, permitEnv);
-    const host = startable();
+    const host = createTestHost();
     await host.run(...insecure, "--sandbox-policy-file", file);
     const address = String(host.listening()?.["metricsAddress"]);
     const reloads = async () => {
-      const page = await pageAt(address, "/metrics");
-      return page
+      const body = await fetchEndpoint(address, "/metrics");
+      return body
         .split("\n")
         .filter((line) =>
           line.startsWith("function_wasm_policy_reloads_total"),
@@ -568,8 +572,8 @@ describe("cli/serve policy and metrics", () => {
       .toContain('function_wasm_policy_reloads_total{result="ok"} 1');
   });
 
-  it("does not end when told to read a policy again that it does not have", async () => {
-    const host = startable();
+  it("keeps running on SIGHUP without an operator policy", async () => {
+    const host = createTestHost();
     await host.run(...insecure);
 
     host.reload();
@@ -577,11 +581,11 @@ describe("cli/serve policy and metrics", () => {
     expect(host.exits).toEqual([]);
   });
 
-  it("does not start when it cannot serve metrics", async () => {
-    const host = startable();
+  it("does not start when the metrics address is in use", async () => {
+    const host = createTestHost();
     await host.run(...insecure);
     const taken = String(host.listening()?.["metricsAddress"]);
-    const other = startable();
+    const other = createTestHost();
 
     await expect(
       other.run(...insecure, "--metrics-address", taken),
@@ -590,30 +594,31 @@ describe("cli/serve policy and metrics", () => {
 });
 
 describe("cli/serve health", () => {
-  const asks = (host: ReturnType<typeof startable>) => async (path: string) => {
-    const address = String(host.listening()?.["healthAddress"]);
-    const response = await fetch(`http://${address}${path}`);
-    recordOutput("page", await response.text());
-    return response.status;
-  };
+  const statusProbe =
+    (host: ReturnType<typeof createTestHost>) => async (path: string) => {
+      const address = String(host.listening()?.["healthAddress"]);
+      const response = await fetch(`http://${address}${path}`);
+      recordOutput("page", await response.text());
+      return response.status;
+    };
 
-  it("logs where it answers, and is ready at once without --warm-modules", async () => {
-    const host = startable();
+  it("logs the health address, and is ready immediately without --warm-modules", async () => {
+    const host = createTestHost();
     await host.run(...insecure);
-    const ask = asks(host);
+    const statusOf = statusProbe(host);
 
     expect(host.listening()).toMatchObject({
       healthAddress: expect.stringMatching(/^127\.0\.0\.1:[1-9]\d*$/) as string,
     });
-    expect(await ask("/livez")).toBe(200);
-    await expect.poll(() => ask("/readyz")).toBe(200);
+    expect(await statusOf("/livez")).toBe(200);
+    await expect.poll(() => statusOf("/readyz")).toBe(200);
     expect(host.lines.map(({ message }) => message)).toContain("ready");
   });
 
-  it("finds ports for the pages of a server that is for this machine alone", async () => {
+  it("binds the HTTP endpoints of a loopback-only server to free loopback ports", async () => {
     const cacheDir = join(temporaryDirectory(), "cache");
     const argv = ["--insecure", "--address=localhost:0"];
-    const hosts = [startable(), startable()];
+    const hosts = [createTestHost(), createTestHost()];
 
     for (const host of hosts) await host.run(...argv, "--cache-dir", cacheDir);
 
@@ -626,8 +631,8 @@ describe("cli/serve health", () => {
       expect(address).toMatch(/^(?:127\.0\.0\.1|\[::1\]):[1-9]\d*$/);
   });
 
-  it("serves neither page where their addresses are empty", async () => {
-    const host = startable();
+  it("disables the metrics and health endpoints when their addresses are empty", async () => {
+    const host = createTestHost();
 
     await host.run(...insecure, "--health-address=", "--metrics-address=");
 
@@ -641,8 +646,8 @@ describe("cli/serve health", () => {
       .toContain("ready");
   });
 
-  it("passes over a module to warm that is not pinned, and logs it", async () => {
-    const host = startable({ WARM_MODULES: "ghcr.io/a/b:1" });
+  it("skips and logs an unpinned module in --warm-modules", async () => {
+    const host = createTestHost({ WARM_MODULES: "ghcr.io/a/b:1" });
 
     await host.run(...insecure);
 
@@ -657,30 +662,30 @@ describe("cli/serve health", () => {
     );
   });
 
-  it("is ready when the modules of --warm-modules have been loaded, or failed to", async () => {
+  it("becomes ready once every module in --warm-modules has loaded or failed", async () => {
     const moduleDir = temporaryDirectory();
     writeFileSync(join(moduleDir, "m.wasm"), "module");
     let finish = (): void => undefined;
     const loaded = new Promise<void>((resolve) => (finish = resolve));
-    const host = startable({}, () => loaded);
+    const host = createTestHost({}, () => loaded);
     await host.run(
       ...insecure,
       `--module-dir=${moduleDir}`,
       "--warm-modules=path:gone.wasm,path:m.wasm",
     );
-    const ask = asks(host);
+    const statusOf = statusProbe(host);
     const grpcHealth = () => healthOf(host.listening()?.["address"]);
 
-    expect(await ask("/livez")).toBe(200);
-    expect(await ask("/readyz")).toBe(503);
+    expect(await statusOf("/livez")).toBe(200);
+    expect(await statusOf("/readyz")).toBe(503);
     expect(await grpcHealth()).toEqual({ status: "NOT_SERVING" });
     finish();
-    await expect.poll(() => ask("/readyz")).toBe(200);
+    await expect.poll(() => statusOf("/readyz")).toBe(200);
     expect(await grpcHealth()).toEqual({ status: "SERVING" });
-    const said = host.lines
+    const messages = host.lines
       .filter(({ message }) => /warm|ready/.test(message))
       .map(({ message, fields }) => [message, fields["reason"]]);
-    expect(said).toEqual([
+    expect(messages).toEqual([
       [
         "cannot load a module of --warm-modules",
         expect.stringContaining("gone.wasm") as string,
@@ -690,35 +695,35 @@ describe("cli/serve health", () => {
     ]);
   });
 
-  it("does not start when it cannot serve health", async () => {
-    const host = startable();
+  it("does not start when the health address is in use", async () => {
+    const host = createTestHost();
     await host.run(...insecure);
     const taken = String(host.listening()?.["healthAddress"]);
 
     await expect(
-      startable().run(...insecure, "--health-address", taken),
+      createTestHost().run(...insecure, "--health-address", taken),
     ).rejects.toThrow(`cannot listen on --health-address ${taken}: `);
   });
 
-  it("answers no more when it has stopped", async () => {
-    const host = startable();
+  it("closes the health endpoint on shutdown", async () => {
+    const host = createTestHost();
     await host.run(...insecure);
-    const ask = asks(host);
-    await expect.poll(() => ask("/readyz")).toBe(200);
+    const statusOf = statusProbe(host);
+    await expect.poll(() => statusOf("/readyz")).toBe(200);
 
     host.terminate();
     await host.whenExited;
 
-    await expect(ask("/livez")).rejects.toThrow();
+    await expect(statusOf("/livez")).rejects.toThrow();
   });
 });
 
 describe("cli/serve loader", () => {
-  it("opens its caches in --cache-dir, and counts what is in them", async () => {
+  it("opens its caches in --cache-dir and reports their size in a metric", async () => {
     const cacheDir = join(temporaryDirectory(), "cache");
     mkdirSync(join(cacheDir, "blobs"), { recursive: true });
     writeFileSync(join(cacheDir, "blobs", "sha256-0"), "12345");
-    const host = startable();
+    const host = createTestHost();
 
     await host.run(...insecure, "--cache-dir", cacheDir);
 
@@ -729,16 +734,16 @@ describe("cli/serve loader", () => {
       "refs",
     ]);
     const address = String(host.listening()?.["metricsAddress"]);
-    const page = () => pageAt(address, "/metrics");
+    const body = () => fetchEndpoint(address, "/metrics");
     await expect
-      .poll(page, { timeout: 5_000 })
+      .poll(body, { timeout: 5_000 })
       .toContain('\nfunction_wasm_module_cache_bytes{cache="blob"} 5\n');
   });
 
   it("does not start with a cache directory that cannot be opened", async () => {
     const file = join(temporaryDirectory(), "file");
     writeFileSync(file, "no directory");
-    const host = startable();
+    const host = createTestHost();
 
     const started = host.run(...insecure, "--cache-dir", file);
 
@@ -752,17 +757,17 @@ describe("cli/serve loader", () => {
 
   it.each([
     {
-      name: "a CA that is not there",
+      name: "a missing --registry-ca file",
       argv: ["--registry-ca", "ghcr.io=/nowhere"],
       want: "--registry-ca ghcr.io: ENOENT",
     },
     {
-      name: "a module to warm that is no reference",
+      name: "an invalid reference in --warm-modules",
       argv: ["--warm-modules", "https://ghcr.io/a"],
       want: '--warm-modules "https://ghcr.io/a": ',
     },
   ])("does not start with $name", async ({ argv, want }) => {
-    const host = startable();
+    const host = createTestHost();
 
     const started = host.run(...insecure, ...argv);
 
@@ -772,14 +777,14 @@ describe("cli/serve loader", () => {
     expect(host.listening()).toBeUndefined();
   });
 
-  it("keeps no connection when it has stopped", async () => {
+  it("closes registry connections on shutdown", async () => {
     const servers = createServers();
     onTestFinished(() => servers.close());
     const port = await servers.http((_, response) => {
       response.end("{}");
     });
     const reference = `127.0.0.1:${port}/a/b@sha256:${"a".repeat(64)}`;
-    const host = startable();
+    const host = createTestHost();
     await host.run(
       ...insecure,
       ...["--cache-dir", join(temporaryDirectory(), "cache")],

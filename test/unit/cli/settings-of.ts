@@ -3,7 +3,7 @@ import { Command } from "commander";
 import { readSettings, type Settings } from "../../../src/runtime/settings.js";
 import { addFlags, type Environment } from "../../../src/config/config.js";
 
-/** What `serve` would go by with this command line and environment. */
+/** Parses a command line and environment into settings, as `serve` does. */
 export function settingsOf(
   argv: readonly string[],
   env: Environment = {},

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { refuseUnknownCommands } from "../../../src/cli/unknown-command.js";
 import { captureWrites } from "../../support/captured-writes.js";
 
-/** What a program with a default command said, and ran. */
+/** Runs a program that has a default command. Returns the commands that ran and its stderr. */
 async function parse(...argv: string[]) {
   const ran: string[] = [];
   const program = new Command("program").exitOverride();
@@ -39,25 +39,31 @@ describe("cli/unknown-command", () => {
     { argv: ["validat", "f.yaml", "--xr", "x.yaml"], like: "validate" },
     { argv: ["servee", "--insecure"], like: "serve" },
     { argv: ["modul", "push"], like: "module" },
-  ])("says that $argv is none, and what it is like", async ({ argv, like }) => {
-    expect(await parse(...argv)).toEqual({
-      ran: [],
-      stderr: `error: unknown command '${argv[0]}'\n(Did you mean ${like}?)\n`,
-    });
-  });
+  ])(
+    "reports $argv as an unknown command and suggests a similar one",
+    async ({ argv, like }) => {
+      expect(await parse(...argv)).toEqual({
+        ran: [],
+        stderr: `error: unknown command '${argv[0]}'\n(Did you mean ${like}?)\n`,
+      });
+    },
+  );
 
-  it.each(["version", "-", ""])("says that '%s' is none", async (word) => {
-    expect(await parse(word)).toEqual({
-      ran: [],
-      stderr: `error: unknown command '${word}'\n`,
-    });
-  });
+  it.each(["version", "-", ""])(
+    "reports '%s' as an unknown command",
+    async (word) => {
+      expect(await parse(word)).toEqual({
+        ran: [],
+        stderr: `error: unknown command '${word}'\n`,
+      });
+    },
+  );
 
   it.each([
     { argv: ["serve", "extra"] },
     { argv: ["--insecure", "extra"] },
     { argv: ["serve", "--", "extra"] },
-  ])("leaves an argument too many, as in $argv, to serve", async ({ argv }) => {
+  ])("lets serve report the extra argument in $argv", async ({ argv }) => {
     expect(await parse(...argv)).toEqual({
       ran: [],
       stderr:

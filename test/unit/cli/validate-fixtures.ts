@@ -13,60 +13,60 @@ import { captureWrites } from "../../support/captured-writes.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import { fakeEngine, realClock } from "../function/fixtures.js";
 
-/** What `validate` did. */
+/** The exit code and output of `validate`. */
 export interface Outcome {
   readonly code: unknown;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** The world that `validate` is run in. */
-export interface World {
+/** Overrides for the environment and dependencies of `validate`. */
+export interface HostOverrides {
   readonly env?: Environment;
   readonly stdin?: string;
-  /** Parts of the sandbox; everything loads without them. */
+  /** Overrides for the fake engine, which loads any module by default. */
   readonly engine?: Partial<Engine>;
   readonly onEngine?: (options: EngineOptions) => void;
   readonly policies?: Partial<PolicyEngine>;
   readonly onPoliciesClosed?: () => void;
-  /** How far the clock is ahead of the real one; not at all by default. */
+  /** How far the wall clock is ahead of the real time. Defaults to 0. */
   readonly aheadMs?: number;
-  /** How long things seem to take beyond what they do; nothing by default. */
+  /** Time added to the monotonic clock, to simulate slow operations. Defaults to 0. */
   readonly delayMs?: () => number;
 }
 
-/** Its thread takes a moment to start, so all tests of a process share it. */
+/** Shared by all tests of a process, because its worker thread is slow to start. */
 export const policies = createTestPolicyEngine();
 
-/** Runs the command as a shell would. */
+/** Runs `validate` in-process and captures its output and exit code. */
 export async function validate(
   argv: readonly string[],
-  world: World = {},
+  overrides: HostOverrides = {},
 ): Promise<Outcome> {
   const { written, restore } = captureWrites();
   const program = new Command().exitOverride();
   addValidateCommand(program, {
-    env: world.env ?? {},
+    env: overrides.env ?? {},
     clock: {
       ...realClock,
-      nowMs: () => realClock.nowMs() + (world.aheadMs ?? 0),
-      monotonicMs: () => realClock.monotonicMs() + (world.delayMs?.() ?? 0),
+      nowMs: () => realClock.nowMs() + (overrides.aheadMs ?? 0),
+      monotonicMs: () => realClock.monotonicMs() + (overrides.delayMs?.() ?? 0),
     },
     createPolicyEngine: () => ({
       ...policies,
-      ...world.policies,
+      ...overrides.policies,
       close: () => {
-        world.onPoliciesClosed?.();
+        overrides.onPoliciesClosed?.();
         return Promise.resolve();
       },
     }),
     createEngine(options) {
-      world.onEngine?.(options);
+      overrides.onEngine?.(options);
       const running = () => Promise.reject(new Error("nothing is run"));
-      return { ...fakeEngine(running), ...world.engine };
+      return { ...fakeEngine(running), ...overrides.engine };
     },
     stdin: async function* () {
-      yield Buffer.from(world.stdin ?? "");
+      yield Buffer.from(overrides.stdin ?? "");
     },
   });
   process.exitCode = undefined;
@@ -83,14 +83,14 @@ export async function validate(
   return { code, ...written };
 }
 
-/** A directory that goes with the test. */
+/** Creates a directory that is removed when the test ends. */
 export async function temporaryDir(): Promise<string> {
   const dir = await mkdtemp(join(tmpdir(), "validate-test-"));
   onTestFinished(() => rm(dir, { recursive: true }));
   return dir;
 }
 
-/** Writes files and returns where they lie. */
+/** Writes files to a temporary directory and returns its path. */
 export async function filesOf(
   contents: Readonly<Record<string, string | Uint8Array>>,
 ): Promise<string> {
@@ -100,7 +100,7 @@ export async function filesOf(
   return dir;
 }
 
-/** An Input of the current version. */
+/** Builds a v1 Input. */
 export function inputOf(fields: JsonObject): JsonObject {
   return { apiVersion: "wasm.fn.crossplane.io/v1", kind: "Input", ...fields };
 }
@@ -110,7 +110,7 @@ export const pathInput = inputOf({
   module: { type: "Path", path: "greeter.wasm" },
 });
 
-/** A Composition of these steps; a step has no `input` when it is given none. */
+/** Builds a Composition from partial steps, adding a default name and functionRef. */
 export function compositionOf(
   steps: readonly JsonObject[],
   name = "things",
@@ -131,7 +131,7 @@ export function compositionOf(
   };
 }
 
-/** The objects of a JSON report. */
+/** Parses the lines of a JSON report. */
 export function jsonLines(stdout: string): Record<string, unknown>[] {
   return stdout
     .split("\n")

@@ -9,14 +9,17 @@ import {
   validate,
 } from "./validate-fixtures.js";
 
-const wrong = compositionOf([
+const invalidComposition = compositionOf([
   { input: pathInput },
   {
     input: inputOf({ module: { type: "Path", path: "a" }, limits: { cpu: 1 } }),
   },
 ]);
 
-/** Runs it as a step of GitHub Actions does, with the repository in a directory of its own. */
+/**
+ * Runs `validate --output=github` on files in a temporary GITHUB_WORKSPACE, and parses the workflow
+ * commands.
+ */
 async function annotate(
   files: Readonly<Record<string, string | JsonObject>>,
   argv: readonly string[] = [],
@@ -43,17 +46,17 @@ async function annotate(
 }
 
 describe("cli/validate --output github", () => {
-  it("annotates mistakes and warnings, and counts", async () => {
-    const place = { file: "f.yaml" };
+  it("annotates errors and warnings, and prints a summary", async () => {
+    const location = { file: "f.yaml" };
 
-    expect(await annotate({ "f.yaml": wrong })).toEqual({
+    expect(await annotate({ "f.yaml": invalidComposition })).toEqual({
       code: 1,
       stderr: [],
       stdout: [
         {
           name: "warning",
           properties: {
-            ...place,
+            ...location,
             line: "24",
             title: "Composition/things pipeline[0] step-0",
           },
@@ -64,7 +67,7 @@ describe("cli/validate --output github", () => {
         {
           name: "error",
           properties: {
-            ...place,
+            ...location,
             line: "41",
             title: "Composition/things pipeline[1] step-1",
           },
@@ -75,7 +78,7 @@ describe("cli/validate --output github", () => {
     });
   });
 
-  it("annotates a file that is no YAML in its line", async () => {
+  it("annotates invalid YAML at its line", async () => {
     const { code, stdout, stderr } = await annotate({
       "a, line 7: b.yaml": "a: 1\nb: 2\na: 3\n",
     });
@@ -86,23 +89,23 @@ describe("cli/validate --output github", () => {
         name: "error",
         properties: { file: "a, line 7: b.yaml", line: "3" },
         data: expect.stringMatching(
-          /^validate: .*\/a, line 7: b\.yaml, line 3: the key "a" comes twice$/,
+          /^validate: .*\/a, line 7: b\.yaml, line 3: duplicate key "a"$/,
         ) as string,
       },
     ]);
   });
 
-  it("names the standard input as the other formats do", async () => {
+  it("names stdin as the other formats do", async () => {
     const { stderr } = await validate(["-", "--output=github"], {
       stdin: "a: 1\na: 2\n",
     });
 
     expect(stderr).toBe(
-      '::error file=<stdin>,line=2::validate: <stdin>, line 2: the key "a" comes twice\n',
+      '::error file=<stdin>,line=2::validate: <stdin>, line 2: duplicate key "a"\n',
     );
   });
 
-  it("annotates what is nobody's line", async () => {
+  it("annotates a flag error without a file or line", async () => {
     const { code, stderr } = await annotate({ "f.yaml": "a: 1" }, [
       "--module-timeout=x",
     ]);
@@ -117,7 +120,7 @@ describe("cli/validate --output github", () => {
     ]);
   });
 
-  it("leaves what a file says a text", async () => {
+  it("escapes file content so that it cannot inject workflow commands", async () => {
     const evil =
       "100%25,a=b::error::x\r\n::stop-commands::token\n##[stop-commands]x";
     const { stdout, stderr } = await annotate({
@@ -135,7 +138,7 @@ describe("cli/validate --output github", () => {
     );
     expect(names).toEqual([
       ...["error", "error", "error"],
-      "0 admitted, 2 refused for 3 mistakes, 0 warnings",
+      "0 admitted, 2 refused with 3 errors, 0 warnings",
     ]);
     expect(stdout[0]).toMatchObject({
       properties: { title: `Composition/${shown} pipeline[0] ${shown}` },
@@ -144,7 +147,7 @@ describe("cli/validate --output github", () => {
       data: `refused [input-version]: kind: expected Input, got "${shown}"`,
     });
     expect(stderr).toEqual([
-      expect.stringContaining("passed over: documents of v1 100%25") as string,
+      expect.stringContaining("skipped: documents of v1 100%25") as string,
     ]);
   });
 });
@@ -155,7 +158,10 @@ interface WorkflowCommand {
   readonly data: string;
 }
 
-/** What the runner of GitHub Actions takes a line for; null = text. It knows two notations. */
+/**
+ * Parses a line as the GitHub Actions runner does, in either command syntax. Returns null for plain
+ * text.
+ */
 function commandIn(line: string): WorkflowCommand | null {
   const old = /##\[(?<name>[\w-]+)[^\]]*\](?<data>.*)/u.exec(line)?.groups;
   const groups =

@@ -87,13 +87,13 @@ put(
 );
 
 const registry = await startScriptedRegistry();
-registry.intercept(({ path: asked }) => {
-  if (asked === "/sent-on.wasm") {
+registry.intercept(({ path: requested }) => {
+  if (requested === "/redirected.wasm") {
     const location = registry.url.replace("127.0.0.1", "localhost");
     return { status: 302, headers: { location: `${location}/m.wasm` } };
   }
-  if (asked === "/m.wasm") return { status: 200, body: "module" };
-  return asked === "/no.wasm" ? { status: 405 } : "pass";
+  if (requested === "/m.wasm") return { status: 200, body: "module" };
+  return requested === "/no.wasm" ? { status: 405 } : "pass";
 });
 const published = (
   name: string,
@@ -144,7 +144,7 @@ const from = (policy: string | null, more: JsonObject = {}): JsonObject =>
     ...(policy !== null && { compositionPolicy: policy }),
   });
 const xr = (module: unknown) => ({ spec: { module } }) as JsonObject;
-/** What a claim in the namespace "dev" was made into, or what says so. */
+/** An XR with a claimRef to a claim in the namespace "dev". */
 const claimed = (module: unknown, metadata: JsonObject = {}) =>
   ({
     metadata: { name: "one", ...metadata },
@@ -155,14 +155,14 @@ const claimed = (module: unknown, metadata: JsonObject = {}) =>
   }) as JsonObject;
 const permitGhcr =
   'permit(principal, action == Action::"pullModule", resource in Repository::"ghcr.io/example");';
-/** What is left of 9007199254740993, which is what the file says. */
+/** The rounded value of 9007199254740993, which is the number written to the file. */
 const rounded = 2 ** 53;
 const deep = (levels: number): JsonObject =>
   JSON.parse(`${'{"a":'.repeat(levels)}1${"}".repeat(levels)}`) as JsonObject;
 
 interface Row {
   readonly name: string;
-  /** Absent = the step has no input. */
+  /** Omitted if the step has no input. */
   readonly input?: JsonObject;
   readonly xr?: JsonObject;
   readonly credentials?: readonly string[];
@@ -175,17 +175,17 @@ const rows: readonly Row[] = [
   { name: "no input", code: "input-missing" },
   { name: "an empty input", input: {}, code: "input-version" },
   {
-    name: "another version",
+    name: "an unknown apiVersion",
     input: { ...path(), apiVersion: "wasm.fn.crossplane.io/v2" },
     code: "input-version",
   },
   {
-    name: "another kind",
+    name: "an unknown kind",
     input: { ...path(), kind: "Resources" },
     code: "input-version",
   },
   {
-    name: "a deep Input",
+    name: "a deeply nested Input",
     input: path(undefined, { limits: deep(40) }),
     code: "input-unreadable",
   },
@@ -200,12 +200,12 @@ const rows: readonly Row[] = [
     code: "input-invalid",
   },
   {
-    name: "a misspelt fence",
+    name: "a misspelled compositionPolicy field",
     input: path(undefined, { compositionPolcy: "permit" }),
     code: "field-unknown",
   },
   {
-    name: "a field with a strange name",
+    name: "a field name with control characters",
     input: path(undefined, { "a\u202eb\n": 1 }),
     code: "field-unknown",
   },
@@ -220,7 +220,7 @@ const rows: readonly Row[] = [
     code: "limit-exceeded",
   },
   {
-    name: "a memory limit that is rounded",
+    name: "a memory limit too large for a safe integer",
     input: path(undefined, { limits: { memory: rounded } }),
     code: "limit-exceeded",
   },
@@ -230,32 +230,32 @@ const rows: readonly Row[] = [
     code: "limit-exceeded",
   },
   {
-    name: "a timeout that is none",
+    name: "an invalid timeout",
     input: path(undefined, { limits: { timeout: "1d" } }),
     code: "input-invalid",
   },
   {
-    name: "a fraction of bytes",
+    name: "a fractional memory limit",
     input: path(undefined, { limits: { memory: 1.5 } }),
     code: "input-invalid",
   },
   {
-    name: "a concurrency of nothing",
+    name: "a concurrency of zero",
     input: path(undefined, { limits: { concurrency: 0 } }),
     code: "input-invalid",
   },
   {
-    name: "a config that is no object",
+    name: "a config that is not an object",
     input: path(undefined, { config: "text" }),
     code: "input-invalid",
   },
   {
-    name: "a tag alone",
+    name: "an unpinned tag",
     input: oci({ ref: "ghcr.io/example/greeter:1" }),
     code: "source-refused",
   },
   {
-    name: "a reference that is none",
+    name: "an invalid reference",
     input: oci({ ref: "GHCR.io/UPPER/x" }),
     code: "input-invalid",
   },
@@ -280,7 +280,7 @@ const rows: readonly Row[] = [
     code: "input-invalid",
   },
   {
-    name: "an XR's choice without a fence",
+    name: "module.from without a compositionPolicy",
     input: from(null),
     code: "policy-missing",
   },
@@ -298,7 +298,7 @@ const rows: readonly Row[] = [
     code: "policy-invalid",
   },
   {
-    name: "a policy whose lines were joined",
+    name: "a policy with a rule swallowed by a comment",
     input: from(
       `${permitGhcr} // not there: forbid(principal, action, resource);`,
     ),
@@ -306,42 +306,42 @@ const rows: readonly Row[] = [
     code: "policy-invalid",
   },
   {
-    name: "a policy of comments",
+    name: "a policy that has only comments",
     input: path(undefined, { compositionPolicy: `// ${permitGhcr}` }),
     code: "policy-invalid",
   },
   {
-    name: "a field the XR has not set",
+    name: "a module.from field that the XR has not set",
     input: from(permitGhcr),
     xr: { spec: {} },
     code: "from-unset",
   },
   {
-    name: "a field the XR has set to null",
+    name: "a module.from field that is null in the XR",
     input: from(permitGhcr),
     xr: xr(null),
     code: "from-unset",
   },
   {
-    name: "a field that is no source",
+    name: "a module.from field that is not a valid source",
     input: from(permitGhcr),
     xr: xr({ reff: pinned }),
     code: "from-invalid",
   },
   {
-    name: "an XR's tag",
+    name: "an unpinned tag chosen by the XR",
     input: from(permitGhcr),
     xr: xr({ ref: "ghcr.io/example/greeter:1" }),
     code: "source-refused",
   },
   {
-    name: "a location outside the fence",
+    name: "a repository that the policy does not permit",
     input: from(permitGhcr),
     xr: xr({ ref: `docker.io/evil/x@sha256:${zeros}` }),
     code: "pull-refused",
   },
   {
-    name: "a location forbidden to the claim's namespace",
+    name: "a repository that the policy forbids to the claim's namespace",
     input: from(
       `${permitGhcr} forbid(principal, action, resource) when { principal.namespace == "dev" };`,
     ),
@@ -349,7 +349,7 @@ const rows: readonly Row[] = [
     code: "pull-refused",
   },
   {
-    name: "a namespaced XR that names somebody's claim",
+    name: "a namespaced XR with a forged claimRef",
     input: from(
       permitGhcr.replace(";", ' when { principal.namespace == "dev" };'),
     ),
@@ -357,45 +357,45 @@ const rows: readonly Row[] = [
     code: "pull-refused",
   },
   {
-    name: "a credential outside the fence",
+    name: "a pull credential that the policy does not permit",
     input: from(permitGhcr),
     xr: xr({ ref: pinned, credentials: "registry" }),
     credentials: ["registry"],
     code: "spend-refused",
   },
   {
-    name: "a module that the operator wants signed",
+    name: "a required signature without a key to verify it",
     input: oci({}),
     flags: operatorFlags("signed.cedar"),
     code: "signature-unverifiable",
   },
   {
-    name: "a file that is not there",
+    name: "a missing module file",
     input: inputOf({ module: { type: "Path", path: "gone.wasm" } }),
     code: "module-not-found",
   },
   {
-    name: "a path that leads out",
+    name: "a path outside the module directory",
     input: inputOf({ module: { type: "Path", path: "../m.wasm" } }),
     code: "path-outside-module-dir",
   },
   {
-    name: "a file that is too large",
+    name: "a module file that is too large",
     input: inputOf({ module: { type: "Path", path: "huge.wasm" } }),
     code: "module-too-large",
   },
   {
-    name: "a manifest that is not there",
+    name: "a missing module manifest",
     input: path("gone.yaml"),
     code: "module-not-found",
   },
   {
-    name: "a manifest that is none",
+    name: "an invalid module manifest",
     input: path("broken.yaml"),
     code: "manifest-invalid",
   },
   {
-    name: "a manifest of another ABI",
+    name: "a module manifest for another ABI",
     input: path("abi2.yaml"),
     code: "abi-mismatch",
   },
@@ -405,40 +405,40 @@ const rows: readonly Row[] = [
     code: "runtime-too-old",
   },
   {
-    name: "a config against the schema",
+    name: "a config that violates the schema",
     input: path("config.yaml", { config: { greeting: 7 } }),
     code: "config-invalid",
   },
   {
-    name: "a config that is rounded, against the schema",
+    name: "a config with a rounded integer that violates the schema",
     input: path("config.yaml", { config: { greeting: rounded } }),
     code: "config-invalid",
   },
   {
-    name: "a config that is too deep",
+    name: "a config that is nested too deeply",
     input: path("config.yaml", { config: deep(140) }),
     code: "input-unreadable",
   },
   {
-    name: "a config that the XR has not set",
+    name: "a configFrom field that the XR has not set",
     input: path(undefined, { configFrom: "spec.config" }),
     xr: { spec: {} },
     code: "config-unset",
   },
   {
-    name: "an XR's config that is no object",
+    name: "a configFrom value that is not an object",
     input: path(undefined, { configFrom: "spec.config" }),
     xr: { spec: { config: "hunter2" } },
     code: "config-invalid",
   },
   {
-    name: "an XR's config against the schema",
+    name: "a configFrom value that violates the schema",
     input: path("config.yaml", { configFrom: "spec.config" }),
     xr: { spec: { config: { greeting: 7 } } },
     code: "config-invalid",
   },
   {
-    name: "two configs",
+    name: "both config and configFrom",
     input: path(undefined, { config: {}, configFrom: "spec.config" }),
     code: "input-invalid",
   },
@@ -453,7 +453,7 @@ const rows: readonly Row[] = [
     code: "operator-policy-missing",
   },
   {
-    name: "a requirement the composition refuses",
+    name: "a requirement that the compositionPolicy refuses",
     input: path("tmp.yaml", {
       compositionPolicy:
         'forbid(principal, action == Action::"usePrivateTmp", resource);',
@@ -462,13 +462,13 @@ const rows: readonly Row[] = [
     code: "composition-refused",
   },
   {
-    name: "a requirement the operator refuses",
+    name: "a requirement that the operator policy refuses",
     input: path("tmp.yaml"),
     flags: operatorFlags("nothing.cedar"),
     code: "operator-refused",
   },
   {
-    name: "a requirement the operator grants to another kind",
+    name: "a requirement that the operator policy grants only to another XR kind",
     input: path("credentials.yaml"),
     xr: { kind: "XThing" },
     flags: operatorFlags("kind.cedar"),
@@ -476,7 +476,7 @@ const rows: readonly Row[] = [
     code: "operator-refused",
   },
   {
-    name: "a requirement the operator forbids to the claim's namespace",
+    name: "a requirement that the operator policy forbids to the claim's namespace",
     input: path("credentials.yaml"),
     xr: claimed(null),
     flags: operatorFlags("namespace.cedar"),
@@ -484,33 +484,33 @@ const rows: readonly Row[] = [
     code: "operator-refused",
   },
   {
-    name: "a credential the step lacks",
+    name: "a required credential that the step does not declare",
     input: path("credentials.yaml"),
     flags: operatorFlags("operator.cedar"),
     credentials: ["cmdb"],
     code: "credential-missing",
   },
   {
-    name: "a variable from a credential the step lacks",
+    name: "an environment variable from an undeclared credential",
     input: path("env.yaml"),
     flags: operatorFlags("operator.cedar"),
     credentials: ["cmdb"],
     code: "credential-missing",
   },
   {
-    name: "a module that no registry has",
+    name: "a module that is missing from the registry",
     input: inRegistry(`${registry.authority}/gone/x@sha256:${zeros}`),
     code: "module-not-found",
   },
   {
-    name: "a tag that leads elsewhere",
+    name: "a tag that resolves to another digest",
     input: inRegistry(`${published("moved").split("@")[0]}:1`, {
       expectedDigest: `sha256:${zeros}`,
     }),
     code: "expected-digest-mismatch",
   },
   {
-    name: "an image without module",
+    name: "an image without a module layer",
     input: inRegistry(
       `${registry.authority}/image@${registry.addManifest("image", { schemaVersion: 2, config: {}, layers: [] })}`,
     ),
@@ -524,12 +524,12 @@ const rows: readonly Row[] = [
     code: "module-too-large",
   },
   {
-    name: "a layer's manifest that is none",
+    name: "an invalid module manifest in an OCI artifact",
     input: inRegistry(published("broken", '{"abi":3}')),
     code: "manifest-invalid",
   },
   {
-    name: "a contract of guestfn that is not known",
+    name: "an unknown guestfn contract version",
     input: inRegistry(
       published(
         "contract",
@@ -541,7 +541,7 @@ const rows: readonly Row[] = [
     code: "manifest-invalid",
   },
   {
-    name: "a layer's requirement without an operator policy",
+    name: "an OCI module's requirement without an operator policy",
     input: inRegistry(
       published(
         "tmp",
@@ -557,17 +557,17 @@ const rows: readonly Row[] = [
     code: "compile-failed",
   },
   {
-    name: "a module that no web server has",
+    name: "a module that is missing from the web server",
     input: onServer("gone.wasm"),
     code: "module-not-found",
   },
   {
-    name: "a web server that wants something else",
+    name: "an HTTP 405 from the web server",
     input: onServer("no.wasm"),
     code: "registry-refused",
   },
   {
-    name: "another module than the digest's",
+    name: "a module with the wrong digest",
     input: inputOf({
       module: {
         type: "HTTP",
@@ -577,12 +577,15 @@ const rows: readonly Row[] = [
     code: "digest-mismatch",
   },
   {
-    name: "an XR's URL that leads out of the fence",
+    name: "an XR's URL that redirects to a host that the policy does not permit",
     input: inputOf({
       module: { type: "HTTP", from: "spec.module" },
       compositionPolicy: `permit(principal, action == Action::"pullModule", resource in Repository::"${registry.url}");`,
     }),
-    xr: xr({ url: `${registry.url}/sent-on.wasm`, digest: digestOf("module") }),
+    xr: xr({
+      url: `${registry.url}/redirected.wasm`,
+      digest: digestOf("module"),
+    }),
     code: "pull-refused",
   },
   {
@@ -592,11 +595,11 @@ const rows: readonly Row[] = [
     code: "compile-failed",
   },
   {
-    name: "a module that is none",
+    name: "a file that is not a WebAssembly module",
     input: path("plain.yaml"),
     engine: failing(
       "module-invalid",
-      "module Path m.wasm is no module: it is text",
+      "module Path m.wasm is not a WebAssembly module",
     ),
     code: "module-invalid",
   },
@@ -613,26 +616,29 @@ const unused = () => {
   throw new Error("it ran");
 };
 
-describe("cli/validate says what the server says", () => {
+describe("cli/validate parity with the server", () => {
   afterAll(async () => {
     await registry.stop();
     rmSync(moduleDir, { recursive: true });
     rmSync(cacheDir, { recursive: true, force: true });
   });
 
-  it.each(rows)("about $name: $code", async (row) => {
-    const server = await askServer(row);
+  it.each(rows)(
+    "refuses $name with the server's code ($code) and message",
+    async (row) => {
+      const server = await runServer(row);
 
-    const { code, verdict, message, stderr } = await askValidate(row);
+      const { code, verdict, message, stderr } = await runValidate(row);
 
-    expect(stderr).toBe("");
-    expect({ code, message }).toEqual(server);
-    expect(code).toBe(row.code);
-    expect(verdict).toBe("refused");
-    // Neither the terminal nor the log gets more than one line of text.
-    expect(message).toMatch(/^[^\p{C}\p{Zl}\p{Zp}]+$/u);
-    expect(message).not.toContain("hunter2");
-  });
+      expect(stderr).toBe("");
+      expect({ code, message }).toEqual(server);
+      expect(code).toBe(row.code);
+      expect(verdict).toBe("refused");
+      // The message must be one printable line, for both the terminal and the log.
+      expect(message).toMatch(/^[^\p{C}\p{Zl}\p{Zp}]+$/u);
+      expect(message).not.toContain("hunter2");
+    },
+  );
 
   const flagsOf = ({ flags = [] }: Row) => [
     "--module-dir",
@@ -641,7 +647,7 @@ describe("cli/validate says what the server says", () => {
     ...flags,
   ];
 
-  async function askServer(row: Row) {
+  async function runServer(row: Row) {
     const config = settingsOf(flagsOf(row));
     const { logger, lines } = recordingLogger();
     const file = config.sandboxPolicyFile;
@@ -664,7 +670,7 @@ describe("cli/validate says what the server says", () => {
         ...fakeEngine(() => Promise.reject(new Error("it ran"))),
         ...row.engine,
       },
-      egress: { open: unused, close: unused },
+      egress: { open: unused },
       recorder: null,
       ttlNanos: 60_000_000_000n,
       clock: realClock,
@@ -672,7 +678,7 @@ describe("cli/validate says what the server says", () => {
       metrics: recordingMetrics(),
     });
     const source = { case: "credentialData", value: {} } as const;
-    const answer = await runFunction(
+    const outcome = await runFunction(
       requestBytes({
         ...(row.input && { input: row.input as never }),
         ...(row.xr && {
@@ -685,8 +691,8 @@ describe("cli/validate says what the server says", () => {
       openScope(),
     );
     await loader.close();
-    if (answer.kind !== "response") throw new Error(answer.kind);
-    const response = fromBinary(RunFunctionResponseSchema, answer.bytes);
+    if (outcome.kind !== "response") throw new Error(outcome.kind);
+    const response = fromBinary(RunFunctionResponseSchema, outcome.bytes);
     const line = lines.find(({ message }) => message.startsWith("request "));
     return {
       code: line?.fields["code"],
@@ -694,7 +700,7 @@ describe("cli/validate says what the server says", () => {
     };
   }
 
-  async function askValidate(row: Row) {
+  async function runValidate(row: Row) {
     const { input, credentials = [] } = row;
     const step: JsonObject = {
       ...(input && { input }),

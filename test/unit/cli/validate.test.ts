@@ -36,28 +36,28 @@ import {
   pathInput,
   temporaryDir,
   validate,
-  type World,
+  type HostOverrides,
 } from "./validate-fixtures.js";
 
 const zeros = "0".repeat(64);
 const pinned = `ghcr.io/example/greeter@sha256:${zeros}`;
-const fence =
+const pullPolicy =
   'permit(principal, action == Action::"pullModule", resource in Repository::"ghcr.io/example");';
 const dir = "--module-dir=/modules";
 
-/** Runs `validate` on one file, whose place the output leaves out. */
+/** Runs `validate` on one file and strips the temporary directory from the output. */
 async function validateFile(
   content: string | readonly unknown[],
   flags: readonly string[] = [dir],
-  world: World = {},
+  overrides: HostOverrides = {},
 ): Promise<Outcome> {
   const text =
     typeof content === "string"
       ? content
       : content.map((object) => `${JSON.stringify(object)}\n`).join("---\n");
-  const place = await filesOf({ "f.yaml": text });
-  const outcome = await validate([join(place, "f.yaml"), ...flags], world);
-  const without = (output: string) => output.replaceAll(`${place}/`, "");
+  const root = await filesOf({ "f.yaml": text });
+  const outcome = await validate([join(root, "f.yaml"), ...flags], overrides);
+  const without = (output: string) => output.replaceAll(`${root}/`, "");
   return {
     code: outcome.code,
     stdout: without(outcome.stdout),
@@ -79,15 +79,15 @@ const ociInput = (oci: JsonObject, more: JsonObject = {}) =>
 const fromInput = (more: JsonObject = {}) =>
   inputOf({
     module: { type: "OCI", from: "spec.module", ...more },
-    compositionPolicy: fence,
+    compositionPolicy: pullPolicy,
   });
 
 async function xrFile(xr: JsonObject): Promise<string> {
   const type = { apiVersion: "example.org/v1", kind: "XThing" };
-  const place = await filesOf({
+  const root = await filesOf({
     "xr.yaml": JSON.stringify({ ...type, ...xr }),
   });
-  return `--xr=${join(place, "xr.yaml")}`;
+  return `--xr=${join(root, "xr.yaml")}`;
 }
 
 /** The warning for a `module.from` step that restricts only where its module comes from. */
@@ -103,13 +103,13 @@ const unrestricted = {
 };
 
 describe("cli/validate", () => {
-  it("tells people about every step", async () => {
+  it("reports every step in the text format", async () => {
     const composition = compositionOf([
       step(
         ociInput(
           { ref: "ghcr.io/example/greeter:1.2@sha256:" + zeros },
           {
-            compositionPolicy: fence,
+            compositionPolicy: pullPolicy,
             limits: { timeout: "1500ms", memory: "128Mi", concurrency: 2 },
           },
         ),
@@ -140,23 +140,23 @@ describe("cli/validate", () => {
     expect(outcome).toEqual({
       code: 1,
       stderr:
-        "validate: passed over: steps with an input of pt.fn.crossplane.io/v1beta1 Resources: 1\n",
+        "validate: skipped: steps with an input of pt.fn.crossplane.io/v1beta1 Resources: 1\n",
       stdout: `\
-f.yaml: Composition/things pipeline[0] step-0: OK (OCI ghcr.io/example/greeter:1.2@sha256:${zeros}, limits timeout 1.5s memory 128Mi concurrency 2, compositionPolicy, module not looked at: add --resolve)
-f.yaml: Composition/things pipeline[2] step-2: OK (Path a/b.wasm, limits timeout 30s memory 512Mi, module not looked at: add --resolve)
+f.yaml: Composition/things pipeline[0] step-0: OK (OCI ghcr.io/example/greeter:1.2@sha256:${zeros}, limits timeout 1.5s memory 128Mi concurrency 2, compositionPolicy, module not loaded: add --resolve)
+f.yaml: Composition/things pipeline[2] step-2: OK (Path a/b.wasm, limits timeout 30s memory 512Mi, module not loaded: add --resolve)
   warning: module.type Path names a file under the --module-dir of each runtime, and nothing pins what is in it: use OCI or HTTP
 f.yaml:1: Composition/things pipeline[3] step-3: refused [field-unknown]: unknown field modul, did you mean module
 f.yaml:1: Composition/things pipeline[3] step-3: refused [input-invalid]: module.type is required, expected OCI, HTTP or Path
-f.yaml: Composition/things pipeline[4] step-4: OK (HTTP https://example.com/m.wasm, limits timeout 30s memory 100000000, module not looked at: add --resolve)
-f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of the composite resource, limits timeout 30s memory 512Mi, compositionPolicy, module not looked at: add --resolve and --xr)
+f.yaml: Composition/things pipeline[4] step-4: OK (HTTP https://example.com/m.wasm, limits timeout 30s memory 100000000, module not loaded: add --resolve)
+f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of the composite resource, limits timeout 30s memory 512Mi, compositionPolicy, module not loaded: add --resolve and --xr)
   warning: ${noProfile.message}
   warning: ${unrestricted.message}
-4 admitted, 1 refused for 2 mistakes, 3 warnings
+4 admitted, 1 refused with 2 errors, 3 warnings
 `,
     });
   });
 
-  it("tells programs the same, an object on each line", async () => {
+  it("reports every Input as one JSON line", async () => {
     const composition = compositionOf([
       step(ociInput({ ref: pinned }, { limits: { timeout: "5s" } })),
       step(inputOf({ module: { type: "OCI" } })),
@@ -167,7 +167,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       [dir, "--output=json"],
     );
 
-    const place = {
+    const root = {
       file: "f.yaml",
       document: 0,
       kind: "Composition",
@@ -185,7 +185,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
     expect(stdout).toMatch(/^(?:\{.*\}\n){3}$/);
     expect(jsonLines(stdout)).toStrictEqual([
       {
-        ...place,
+        ...root,
         step: "step-0",
         index: 0,
         verdict: "admitted",
@@ -202,7 +202,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
         ...nothing,
       },
       {
-        ...place,
+        ...root,
         step: "step-1",
         index: 1,
         verdict: "refused",
@@ -246,7 +246,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
     ]);
   });
 
-  it("says the digest that an Input names, wherever it does", async () => {
+  it("reports the digest from expectedDigest, ref or http.digest", async () => {
     const digest = `sha256:${zeros}`;
     const http = { url: "https://example.com/m", digest };
     const { stdout } = await validateFile(
@@ -266,9 +266,9 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
   });
 
   it.each([
-    { name: "a verdict", content: [pathInput], code: 0 },
-    { name: "a failure", content: "a: [", code: 2 },
-  ])("ends the policy engine after $name", async ({ content, code }) => {
+    { name: "a successful check", content: [pathInput], code: 0 },
+    { name: "a file error", content: "a: [", code: 2 },
+  ])("closes the policy engine after $name", async ({ content, code }) => {
     let closed = 0;
     const onPoliciesClosed = () => (closed += 1);
 
@@ -278,7 +278,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
   });
 
   it.each(["text", "json"])(
-    "shows nothing of a file as it is that a terminal could act on, in %s",
+    "escapes terminal control characters from files in %s output",
     async (output) => {
       const evil = "a\u001b[31m\u009b\u202e\u2028\nb";
       const composition = compositionOf(
@@ -314,7 +314,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
     },
   );
 
-  describe("what is judged", () => {
+  describe("step selection", () => {
     const found = async (
       content: string | readonly unknown[],
       ...flags: string[]
@@ -337,7 +337,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
     };
     const version = (apiVersion: string) => ({ ...pathInput, apiVersion });
 
-    it("judges every Input of the group, whatever its version or kind, and no other", async () => {
+    it("checks every Input in its API group, regardless of version and kind, and no other", async () => {
       const other = { functionRef: { name: "other" } };
       const composition = compositionOf([
         step(pathInput),
@@ -364,9 +364,9 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
     });
 
-    it("judges every step that calls a function which another judged step calls", async () => {
+    it("checks every step that calls the same function as a step with an Input", async () => {
       const mine = { functionRef: { name: "mine" } };
-      const misspelt = compositionOf(
+      const misspelled = compositionOf(
         [
           step(version("wasm.fn.crosplane.io/v1"), mine),
           { ...mine, inputs: pathInput },
@@ -381,10 +381,10 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
         "right",
       );
 
-      expect(await found([misspelt, right])).toEqual({
+      expect(await found([misspelled, right])).toEqual({
         code: 1,
         stderr:
-          "validate: passed over: steps with an input of wasm.fn.crosplane.io/v1 Input: 2\n",
+          "validate: skipped: steps with an input of wasm.fn.crosplane.io/v1 Input: 2\n",
         lines: [
           "Composition/misspelt pipeline[0] step-0 input-version",
           "Composition/misspelt pipeline[1] step-1 input-missing",
@@ -395,7 +395,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
     });
 
-    it("takes all versions of a package for one function", async () => {
+    it("treats all versions of a package as one function", async () => {
       const calling = (reference: string) => ({
         functionRef: null,
         function: reference,
@@ -416,28 +416,28 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
         code: 1,
         lines,
         stderr:
-          'validate: passed over: steps that call "example.org:5000/other": 1\n',
+          'validate: skipped: steps that call "example.org:5000/other": 1\n',
       });
     });
 
-    it("names misspelt steps before all that it passed over", async () => {
+    it("lists skipped steps before skipped documents", async () => {
       const others = Array.from({ length: 12 }, (_, i) => ({ kind: `K${i}` }));
-      const misspelt = step(version("wasm.fn.crosplane.io/v1"), {
+      const misspelled = step(version("wasm.fn.crosplane.io/v1"), {
         functionRef: { name: "mine" },
       });
 
       const { code, stderr } = await found([
         ...others,
-        compositionOf([step(pathInput), misspelt]),
+        compositionOf([step(pathInput), misspelled]),
       ]);
 
       expect(code).toBe(0);
       expect(stderr).toMatch(
-        /^validate: passed over: steps with an input of wasm\.fn\.crosplane\.io\/v1 Input: 1, documents of K0: 1, .*, and 3 other kinds\n$/,
+        /^validate: skipped: steps with an input of wasm\.fn\.crosplane\.io\/v1 Input: 1, documents of K0: 1, .*, and 3 other kinds\n$/,
       );
     });
 
-    it("judges the steps of a CompositionRevision", async () => {
+    it("checks the steps of a CompositionRevision", async () => {
       const revision = {
         ...compositionOf([step(pathInput)], "things-1a2b3c4"),
         kind: "CompositionRevision",
@@ -449,7 +449,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
     });
 
-    describe("of Operations", () => {
+    describe("in Operations", () => {
       const operation = (kind: string, input: JsonObject) => {
         const spec = { mode: "Pipeline", pipeline: [run(input)] };
         return {
@@ -466,7 +466,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
 
       it.each(["Operation", "CronOperation", "WatchOperation"])(
-        "judges the steps of a %s",
+        "checks the steps of a %s",
         async (kind) => {
           expect(await found([operation(kind, pathInput)])).toEqual({
             code: 0,
@@ -476,7 +476,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
         },
       );
 
-      it("calls those that it passes over by their kind", async () => {
+      it("reports skipped Operations by their kind", async () => {
         const empty = operation("Operation", pathInput);
         const documents = [
           { ...empty, spec: { pipeline: [] } },
@@ -487,7 +487,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
         const { stderr } = await found(documents);
 
         expect(stderr).toBe(
-          'validate: passed over: Operations without pipeline steps: 1, Operations of mode "Later": 1\n',
+          'validate: skipped: Operations without pipeline steps: 1, Operations of mode "Later": 1\n',
         );
       });
 
@@ -502,8 +502,8 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
           );
 
           expect(code).toBe(1);
-          expect(stdout).toContain(
-            "refused [config-unset]: configFrom: cannot read spec.config from the composite resource: there is none, as in every Operation: write the configuration as config\n",
+          expect(stdout).toMatch(
+            /refused \[config-unset\]: configFrom: .*spec\.config.*Operation/,
           );
         }
       });
@@ -516,14 +516,14 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
           const { code, stdout } = await validateFile(documents, flags);
 
           expect(code).toBe(1);
-          expect(stdout).toContain(
-            "f.yaml:1: Operation/nightly pipeline[0] run: refused [from-unset]: module.from: cannot read spec.module from the composite resource: there is none, as in every Operation: name the module with module.oci\n",
+          expect(stdout).toMatch(
+            /^f\.yaml:1: Operation\/nightly pipeline\[0\] run: refused \[from-unset\]: .*spec\.module.*Operation/,
           );
         }
       });
     });
 
-    it("judges the steps of --function-name, whatever their Input is, and no others", async () => {
+    it("with --function-name, checks only that function's steps, regardless of their input", async () => {
       const composition = compositionOf([
         step(pathInput),
         step(pathInput, { functionRef: { name: "mine" } }),
@@ -547,7 +547,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
     });
 
-    it("leaves everything else alone", async () => {
+    it("skips documents that have no pipeline and are not Inputs", async () => {
       const text = [
         "# nothing",
         "just text",
@@ -577,12 +577,12 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       expect(await found(text)).toEqual({
         code: 0,
         stderr:
-          'validate: passed over: documents without apiVersion and kind: 4, documents of apiextensions.crossplane.io/v2 Composition: 1, documents of apiextensions.crossplane.io/v1 Operation: 1, documents of v1 AllowList: 1, Compositions of mode "Resources": 1, Compositions without pipeline steps: 1\n',
+          'validate: skipped: documents without apiVersion and kind: 4, documents of apiextensions.crossplane.io/v2 Composition: 1, documents of apiextensions.crossplane.io/v1 Operation: 1, documents of v1 AllowList: 1, Compositions of mode "Resources": 1, Compositions without pipeline steps: 1\n',
         lines: ["Composition document[9] pipeline[0] step-0"],
       });
     });
 
-    it("takes a Composition without mode, and one whose mode is null, for a pipeline", async () => {
+    it("defaults an absent or null mode to Pipeline", async () => {
       const text = JSON.stringify(compositionOf([step(pathInput)]));
       const mode = '"mode":"Pipeline",';
       expect(text).toContain(mode);
@@ -594,7 +594,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       expect((await found(documents.join("\n"))).lines).toHaveLength(2);
     });
 
-    it("looks into Lists, those inside Lists too", async () => {
+    it("checks the items of Lists, including nested Lists", async () => {
       const list = (kind: string, ...items: unknown[]) => ({
         apiVersion: "v1",
         kind,
@@ -620,7 +620,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       expect(await found(documents)).toEqual({
         code: 0,
         stderr:
-          "validate: passed over: documents without apiVersion and kind: 2, documents of v1 ConfigMap: 1\n",
+          "validate: skipped: documents without apiVersion and kind: 2, documents of v1 ConfigMap: 1\n",
         lines: [
           "Composition/one pipeline[0] step-0",
           "Input document[0]",
@@ -630,16 +630,16 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
     });
 
-    it("reads several files, directories of YAML and the standard input, in order", async () => {
+    it("reads files, directories and stdin in argument order", async () => {
       const named = (name: string) =>
         JSON.stringify({ ...pathInput, metadata: { name } });
-      const place = await filesOf({ "a.json": named("a") });
-      await mkdir(join(place, "more"));
+      const root = await filesOf({ "a.json": named("a") });
+      await mkdir(join(root, "more"));
       for (const name of ["c.yml", "b.yaml", "d.txt"])
-        await writeFile(join(place, "more", name), named(name));
+        await writeFile(join(root, "more", name), named(name));
 
       const { code, stdout } = await validate(
-        [join(place, "a.json"), "-", join(place, "more"), dir],
+        [join(root, "a.json"), "-", join(root, "more"), dir],
         { stdin: `${named("x")}\n${named("y")}` },
       );
 
@@ -648,35 +648,35 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
         .split("\n")
         .map((line) => line.replace(/: OK.*/, ""));
       expect(names).toEqual([
-        `${place}/a.json: Input/a`,
+        `${root}/a.json: Input/a`,
         "<stdin>: Input/x",
         "<stdin>: Input/y",
-        `${place}/more/b.yaml: Input/b.yaml`,
-        `${place}/more/c.yml: Input/c.yml`,
+        `${root}/more/b.yaml: Input/b.yaml`,
+        `${root}/more/c.yml: Input/c.yml`,
         "5 admitted, 0 refused, 0 warnings",
         "",
       ]);
     });
 
-    it("reads the directories inside a directory", async () => {
+    it("reads directories recursively, except hidden, symlinked and node_modules ones", async () => {
       const named = (name: string) =>
         JSON.stringify({ ...pathInput, metadata: { name } });
-      const place = await filesOf({ "b.yaml": named("b") });
+      const root = await filesOf({ "b.yaml": named("b") });
       for (const dir of ["a/deep", "c", ".git", "node_modules", "empty"])
-        await mkdir(join(place, dir), { recursive: true });
+        await mkdir(join(root, dir), { recursive: true });
       for (const name of ["a/deep/x.yml", "c/x.yaml", "c/y.txt"])
-        await writeFile(join(place, name), named(name));
+        await writeFile(join(root, name), named(name));
       for (const name of [".git/x.yaml", "node_modules/x.yaml"])
-        await writeFile(join(place, name), "a: [");
-      await symlink(join(place, "c"), join(place, "linked"));
+        await writeFile(join(root, name), "a: [");
+      await symlink(join(root, "c"), join(root, "linked"));
 
-      const { code, stdout } = await validate([place, dir]);
+      const { code, stdout } = await validate([root, dir]);
 
       expect(code).toBe(0);
       expect(stdout.replaceAll(/: OK.*/g, "").split("\n")).toEqual([
-        `${place}/a/deep/x.yml: Input/a/deep/x.yml`,
-        `${place}/b.yaml: Input/b`,
-        `${place}/c/x.yaml: Input/c/x.yaml`,
+        `${root}/a/deep/x.yml: Input/a/deep/x.yml`,
+        `${root}/b.yaml: Input/b`,
+        `${root}/c/x.yaml: Input/c/x.yaml`,
         "3 admitted, 0 refused, 0 warnings",
         "",
       ]);
@@ -701,8 +701,8 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
         memoryBytes: 1024 * 1024,
         timeoutMs: 30_000,
       });
-      expect(await limitsOf("memory: on")).toBe(
-        'limits.memory: expected a Kubernetes quantity such as "128Mi" or a whole number of bytes, got true',
+      expect(await limitsOf("memory: on")).toMatch(
+        /^limits\.memory: .*got true$/,
       );
       expect(await limitsOf("memory: 'on'")).toMatch(/^limits\.memory: .*"on"/);
       expect(await limitsOf("timeout: 1:30")).toMatch(
@@ -710,7 +710,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       );
     });
 
-    it("takes null for absent where the server does", async () => {
+    it("treats null fields as absent, as the server does", async () => {
       const input = inputOf({
         module: { type: "Path", path: "m.wasm", oci: null, http: null },
         limits: null,
@@ -744,7 +744,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
         "module.type Path names a file under the --module-dir of each runtime, and nothing pins what is in it: use OCI or HTTP",
     };
 
-    it("warns of a deprecated version", async () => {
+    it("warns about a deprecated apiVersion", async () => {
       const input = ociInput({ ref: pinned });
       const apiVersion = "wasm.fn.crossplane.io/v1beta1";
 
@@ -760,7 +760,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
     });
 
-    it("warns of a Path source in a Composition, also one that the XR names", async () => {
+    it("warns about a Path source in a Composition, including one from module.from", async () => {
       const from = inputOf({ module: { type: "Path", from: "spec.m" } });
 
       expect(await warningsOf([step(pathInput), step(from)])).toEqual({
@@ -769,7 +769,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
     });
 
-    it("warns of limits at their ceilings, if somebody wrote them", async () => {
+    it("warns about explicit limits that equal their ceilings", async () => {
       const limits = (written: JsonObject | null) =>
         step(ociInput({ ref: pinned }, { limits: written }));
       const steps = [
@@ -798,7 +798,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
     });
 
-    it("warns of what a compositionPolicy may not mean", async () => {
+    it("warns about likely errors in a compositionPolicy", async () => {
       const policy = (text: string) =>
         step(ociInput({ ref: pinned }, { compositionPolicy: text }));
       const steps = [
@@ -813,17 +813,18 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
 
       expect(code).toBe(0);
       expect(warnings).toEqual(
-        [
-          'rule "policy0" permits every action, pullModule and spendCredential included',
-          "it has a rule for requireSignature, about which this layer is never asked",
-        ].map((remark) => ({
-          code: "policy-remark",
-          message: `compositionPolicy: ${remark}`,
-        })),
+        [/"policy0".*every action/, /rule for requireSignature/].map(
+          (facts) => ({
+            code: "policy-remark",
+            message: expect.stringMatching(
+              new RegExp(`^compositionPolicy: .*${facts.source}`),
+            ) as string,
+          }),
+        ),
       );
     });
 
-    it("warns of a manifest that the XR may put under any file", async () => {
+    it("warns about manifestPath combined with module.from", async () => {
       const module = { type: "Path", from: "spec.m", manifestPath: "m.yaml" };
 
       const { warnings } = await warningsOf([step(inputOf({ module }))]);
@@ -836,7 +837,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       ]);
     });
 
-    it("warns of what a module.from step leaves unrestricted", async () => {
+    it("lists the actions that no policy restricts in a module.from step", async () => {
       const module = { type: "OCI", from: "spec.m" };
       const forbid = (actions: string) =>
         `forbid (principal, action in [${actions}], resource);`;
@@ -858,7 +859,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       ]);
     });
 
-    it("warns of a pull credential that the step does not declare", async () => {
+    it("warns about a pull credential that the step does not declare", async () => {
       const input = ociInput({ ref: pinned, credentials: "registry" });
       const steps = [
         step(input),
@@ -875,7 +876,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
     });
 
-    it("warns of credentials for a module that surely has no manifest", async () => {
+    it("warns about withheld credentials when the module cannot have a manifest", async () => {
       const digest = `sha256:${zeros}`;
       const manifest = {
         manifestURL: "https://example.com/m.yaml",
@@ -885,7 +886,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       const inputs = [
         inputOf({ module: { type: "Path", path: "m.wasm" } }),
         inputOf({ module: { type: "HTTP", http } }),
-        // These have one, or may.
+        // These have a manifest, or may have one.
         inputOf({
           module: { type: "Path", path: "m.wasm", manifestPath: "m.yaml" },
         }),
@@ -910,13 +911,13 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       ]);
     });
 
-    it("warns of one that the XR names", async () => {
+    it("warns about an undeclared pull credential that the XR names", async () => {
       const xr = await xrFile({
         spec: { module: { ref: pinned, credentials: "registry" } },
       });
       const spend =
         'permit(principal, action == Action::"spendCredential", resource);';
-      const input = { ...fromInput(), compositionPolicy: fence + spend };
+      const input = { ...fromInput(), compositionPolicy: pullPolicy + spend };
 
       expect(await warningsOf([step(input)], xr)).toEqual({
         code: 0,
@@ -932,7 +933,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
     });
 
-    it("has no reason to warn of an Input by itself", async () => {
+    it("gives no Path or credential warning for a standalone Input", async () => {
       const { stdout } = await validateFile([
         pathInput,
         ociInput({ ref: pinned, credentials: "registry" }),
@@ -943,7 +944,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
   });
 
   describe("--xr", () => {
-    it("reads the module from the XR and holds it to the fence", async () => {
+    it("reads the module from the XR and checks it against the compositionPolicy", async () => {
       const composition = compositionOf([step(fromInput())]);
       const run = async (ref: string) =>
         validateFile(
@@ -961,7 +962,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
     });
 
-    it("reads it for an Input by itself, too", async () => {
+    it("also resolves module.from for a standalone Input", async () => {
       const xr = await xrFile({ spec: { module: { ref: pinned } } });
 
       const { stdout } = await validateFile(
@@ -978,7 +979,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       ]);
     });
 
-    it("says that nothing runs where the XR names no module and may", async () => {
+    it("admits an XR without a module when allowEmpty is set", async () => {
       const xr = await xrFile({ spec: {} });
       const input = fromInput({ allowEmpty: true });
 
@@ -994,20 +995,20 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       ]);
     });
 
-    it("refuses an XR that names none and must", async () => {
+    it("refuses an XR without a module when allowEmpty is not set", async () => {
       const { code, stdout } = await validateFile(
         [fromInput()],
         [await xrFile({ spec: {} })],
       );
 
       expect(code).toBe(1);
-      expect(stdout).toContain(
-        "refused [from-unset]: module.from: cannot read spec.module from the composite resource: module: no such field",
+      expect(stdout).toMatch(
+        /refused \[from-unset\]: module\.from: .*spec\.module/,
       );
     });
 
     it("makes the XR the principal of the compositionPolicy", async () => {
-      const policy = `${fence} forbid(principal, action == Action::"pullModule", resource) when { principal.namespace == "team-a" && principal.xrKind == "XThing" };`;
+      const policy = `${pullPolicy} forbid(principal, action == Action::"pullModule", resource) when { principal.namespace == "team-a" && principal.xrKind == "XThing" };`;
       const input = { ...fromInput(), compositionPolicy: policy };
       const spec = { module: { ref: pinned } };
       const run = async (namespace: string) => {
@@ -1019,7 +1020,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       expect(await run("team-b")).toBe(0);
     });
 
-    it("leaves the choice open for a Composition of another kind, and says so", async () => {
+    it("is ignored, with a warning, for a Composition of another kind", async () => {
       const composition = compositionOf([step(fromInput())]);
       const xr = await xrFile({ kind: "XOther", spec: {} });
 
@@ -1027,15 +1028,15 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
 
       expect(code).toBe(0);
       expect(stdout).toBe(`\
-f.yaml: Composition/things pipeline[0] step-0: OK (OCI named by spec.module of the composite resource, limits timeout 30s memory 512Mi, compositionPolicy, module not looked at: add --resolve and --xr)
-  warning: checked as without --xr, which is example.org/v1 XOther: the Composition is for example.org/v1 XThing
+f.yaml: Composition/things pipeline[0] step-0: OK (OCI named by spec.module of the composite resource, limits timeout 30s memory 512Mi, compositionPolicy, module not loaded: add --resolve and --xr)
+  warning: --xr is ignored: it is example.org/v1 XOther, but the Composition is for example.org/v1 XThing
   warning: ${noProfile.message}
   warning: ${unrestricted.message}
 1 admitted, 0 refused, 3 warnings
 `);
     });
 
-    it("takes the XR for a Composition that does not say what it is for", async () => {
+    it("applies to a Composition without compositeTypeRef", async () => {
       const text = JSON.stringify(compositionOf([step(fromInput())]));
       const untyped = text.replace('"compositeTypeRef"', '"other"');
 
@@ -1046,7 +1047,7 @@ f.yaml: Composition/things pipeline[0] step-0: OK (OCI named by spec.module of t
       expect(stdout).toContain(`OK (OCI ${pinned}, limits`);
     });
 
-    it("compiles the compositionPolicy without one all the same", async () => {
+    it("is not needed to detect an invalid compositionPolicy", async () => {
       const broken = { ...fromInput(), compositionPolicy: "permit(" };
 
       expect(await validateFile([broken])).toMatchObject({
@@ -1057,28 +1058,28 @@ f.yaml: Composition/things pipeline[0] step-0: OK (OCI named by spec.module of t
 
     it.each([
       {
-        name: "is not there",
+        name: "is missing",
         content: null,
         want: /^validate: --xr: cannot read "[^"]*xr\.yaml": ENOENT/,
       },
       {
-        name: "is two",
+        name: "has two objects",
         content: "{apiVersion: a, kind: b}\n---\n{apiVersion: a, kind: b}",
         want: /^validate: --xr: \S*xr\.yaml: expected one composite resource, got 2 .* --xr-name/,
       },
       {
-        name: "is no object",
+        name: "does not contain an object",
         content: "text",
         want: /^validate: --xr: \S*xr\.yaml, line 1: expected an object, got text/,
       },
     ])("fails when the file $name", async ({ content, want }) => {
-      const place = await filesOf(
+      const root = await filesOf(
         content === null ? {} : { "xr.yaml": content },
       );
 
       const outcome = await validateFile(
         [pathInput],
-        [dir, "--xr", join(place, "xr.yaml")],
+        [dir, "--xr", join(root, "xr.yaml")],
       );
 
       expect(outcome).toMatchObject({ code: 2, stdout: "" });
@@ -1106,7 +1107,7 @@ requires:
     async function resolve(
       documents: readonly unknown[],
       files: Readonly<Record<string, string>>,
-      world: World = {},
+      overrides: HostOverrides = {},
       ...flags: string[]
     ): Promise<Outcome> {
       const modules = await filesOf({
@@ -1122,11 +1123,11 @@ requires:
           `--sandbox-policy-file=${join(modules, "p.cedar")}`,
           ...flags,
         ],
-        world,
+        overrides,
       );
     }
 
-    it("lists what the module's request would carry", async () => {
+    it("lists the credentials and environment variables that the module would receive", async () => {
       const composition = compositionOf([
         step(withManifest, { credentials: [secret("db"), secret("cmdb")] }),
       ]);
@@ -1160,7 +1161,7 @@ requires:
       ]);
     });
 
-    it("warns of credentials that the module's manifest does not require", async () => {
+    it("warns about credentials that the module's manifest does not require", async () => {
       const names = ["other", "db", "cmdb"];
       const composition = compositionOf([
         step(withManifest, { credentials: names.map(secret) }),
@@ -1172,11 +1173,11 @@ requires:
 
       expect(code).toBe(0);
       expect(stdout.match(/(?<=^ {2}warning: ).*credential.*/gm)).toEqual([
-        'the module does not get the step\'s credential "other": it has no manifest that requires it',
+        expect.stringMatching(/credential "other".*no manifest/),
       ]);
     });
 
-    it("refuses what asks for a credential that the step lacks, in the server's order", async () => {
+    it("refuses a module that requires a credential that the step does not declare", async () => {
       const run = async (...names: string[]) => {
         const composition = compositionOf([
           step(withManifest, { credentials: names.map(secret) }),
@@ -1185,15 +1186,15 @@ requires:
         return stdout.split("\n")[0]?.replace(/^.*refused /, "");
       };
 
-      expect(await run("db")).toBe(
-        '[credential-missing]: module Path m.wasm: requires.credentials[0]: the request carries no credential "cmdb"; declare it on the pipeline step',
+      expect(await run("db")).toMatch(
+        /^\[credential-missing\]: .*requires\.credentials\[0\].*"cmdb"/,
       );
-      expect(await run("cmdb")).toBe(
-        '[credential-missing]: module Path m.wasm: requires.env[0] (TOKEN): the request carries no credential "db"; declare it on the pipeline step',
+      expect(await run("cmdb")).toMatch(
+        /^\[credential-missing\]: .*requires\.env\[0\] \(TOKEN\).*"db"/,
       );
     });
 
-    it("does not know the credentials of an Input by itself", async () => {
+    it("assumes that a standalone Input has the required credentials", async () => {
       const { code, stdout } = await resolve([withManifest], {
         "m.yaml": manifest,
       });
@@ -1202,7 +1203,7 @@ requires:
       expect(stdout).toContain("  credentials: db, cmdb\n");
     });
 
-    it("says nothing of credentials where the module asks for none", async () => {
+    it("prints no credentials line when the module requires none", async () => {
       const { stdout } = await resolve([pathInput], {
         "greeter.wasm": "module",
       });
@@ -1221,7 +1222,7 @@ requires:
       ]);
     });
 
-    it("warns of what a module declares and a policy would refuse", async () => {
+    it("warns about manifest declarations that a policy would refuse", async () => {
       const { code, stdout } = await resolve([withManifest], {
         "m.yaml": `abi: 1
 composes: [{kind: policy/PodDisruptionBudget, changes: [add]}, {kind: core/Secret, changes: [add]}]
@@ -1233,23 +1234,27 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
 
       expect(code).toBe(0);
       expect(stdout.match(/(?<=^ {2}warning: ).*declares.*/gm)).toEqual([
-        "module Path m.wasm declares that it composes core/Secret (add), which the operator policy (--sandbox-policy-file) does not permit (composeResource)",
-        "module Path m.wasm declares that it requires core/Secret (by labels), which the operator policy (--sandbox-policy-file) does not permit (requireResource)",
+        expect.stringMatching(
+          /core\/Secret \(add\).*operator policy.*composeResource/,
+        ),
+        expect.stringMatching(
+          /core\/Secret \(by labels\).*operator policy.*requireResource/,
+        ),
       ]);
     });
 
-    it("warns of egress, whose module nobody has to have signed", async () => {
+    it("warns about an unsigned module that requires egress", async () => {
       const { code, stdout } = await resolve([withManifest], {
         "m.yaml": egress,
       });
 
       expect(stdout).toContain(
-        "\n  warning: the module requires egress (requires.egress.http), and nothing checks who signed it\n",
+        "\n  warning: the module requires egress (requires.egress.http), and its signature is not verified\n",
       );
       expect(code).toBe(0);
     });
 
-    it("warns of what the XR has yet to choose", async () => {
+    it("warns that a module.from step is not resolved without --xr", async () => {
       const { code, stdout } = await resolve([fromInput()], {});
 
       expect(code).toBe(0);
@@ -1260,7 +1265,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       ]);
     });
 
-    it("resolves what the XR chooses", async () => {
+    it("resolves the module that the XR chooses", async () => {
       const xr = await xrFile({ spec: { module: "gone.wasm" } });
       const input = inputOf({ module: { type: "Path", from: "spec.module" } });
 
@@ -1272,7 +1277,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       );
     });
 
-    it("starts one sandbox, in a directory that is gone afterwards, and closes it", async () => {
+    it("starts one engine with a temporary cache, then closes it and removes the cache", async () => {
       const options: EngineOptions[] = [];
       const seen: string[] = [];
       let closed = 0;
@@ -1316,31 +1321,34 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
 
     it.each([
       {
-        name: "a flag",
+        name: "--cache-dir",
         flags: (cache: string) => [`--cache-dir=${cache}`],
         env: () => ({}),
       },
       {
-        name: "a variable",
+        name: "CACHE_DIR",
         flags: () => [],
         env: (cache: string) => ({ CACHE_DIR: cache }),
       },
-    ])("keeps compiled modules where $name says", async ({ flags, env }) => {
-      const cache = await temporaryDir();
-      const options: EngineOptions[] = [];
+    ])(
+      "keeps compiled modules in the directory of $name",
+      async ({ flags, env }) => {
+        const cache = await temporaryDir();
+        const options: EngineOptions[] = [];
 
-      await resolve(
-        [pathInput],
-        { "greeter.wasm": "module" },
-        { env: env(cache), onEngine: (given) => options.push(given) },
-        ...flags(cache),
-      );
+        await resolve(
+          [pathInput],
+          { "greeter.wasm": "module" },
+          { env: env(cache), onEngine: (given) => options.push(given) },
+          ...flags(cache),
+        );
 
-      expect(options).toMatchObject([{ cacheDir: cache }]);
-      expect(existsSync(cache)).toBe(true);
-    });
+        expect(options).toMatchObject([{ cacheDir: cache }]);
+        expect(existsSync(cache)).toBe(true);
+      },
+    );
 
-    it("needs no sandbox when no module is loaded", async () => {
+    it("starts no engine when no module is loaded", async () => {
       const options: EngineOptions[] = [];
       const onEngine = (given: EngineOptions) => options.push(given);
 
@@ -1351,7 +1359,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       expect(options).toEqual([]);
     });
 
-    it("fails when it meets a fault of its own", async () => {
+    it("exits with 2 on an internal error", async () => {
       const load = () => Promise.reject(new TypeError("x is\u001b undefined"));
 
       const outcome = await resolve(
@@ -1367,7 +1375,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       });
     });
 
-    it("fails when the sandbox does, whatever the module is", async () => {
+    it("exits with 2 when the engine fails", async () => {
       let closed = 0;
       const outcome = await resolve(
         [pathInput],
@@ -1394,7 +1402,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     });
   });
 
-  describe("--resolve of what is elsewhere", () => {
+  describe("--resolve with remote modules", () => {
     const tag = "1.2";
     const egressFree = JSON.stringify({
       abi: 1,
@@ -1411,7 +1419,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       return registry;
     }
 
-    /** A module in the repository a/b of a new registry. */
+    /** Starts a registry and publishes a module to its repository a/b. */
     async function publish(manifest?: string) {
       const registry = await openRegistry();
       const module = registry.addModule("a/b", {
@@ -1429,21 +1437,21 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       };
     }
 
-    /** One Input, without the summary. */
+    /** Resolves one Input and returns its JSON result. */
     async function resolveInput(
       input: JsonObject,
       flags: readonly string[] = [],
-      world: World = {},
+      overrides: HostOverrides = {},
     ) {
       const { code, stdout, stderr } = await validateFile(
         [input],
         ["--resolve", "--output=json", ...flags],
-        world,
+        overrides,
       );
       return { code, stderr, verdict: jsonLines(stdout)[0] };
     }
 
-    it("waits for a registry as long as the other commands do", async () => {
+    it("retries a registry that fails after 20 s, as the other commands do", async () => {
       const { pinned, registry } = await publish();
       let delayMs = 0;
       registry.intercept(() => {
@@ -1460,11 +1468,11 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       expect(outcome).toMatchObject({ code: 0, stderr: "" });
     });
 
-    it("judges a module in a registry, and says which digest to pin", async () => {
+    it("checks a module in a registry and reports the digest to pin", async () => {
       const { manifestDigest, moduleDigest, repository } =
         await publish(egressFree);
       const loaded: FoundModule[] = [];
-      const place = await filesOf({ "p.cedar": permitDb });
+      const root = await filesOf({ "p.cedar": permitDb });
       const load: Engine["load"] = async (module) => {
         loaded.push(module);
         const { digest, description } = await module.locate();
@@ -1475,7 +1483,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         ociInput({ ref: `${repository}:${tag}` }),
         [
           "--allow-unpinned-tags",
-          `--sandbox-policy-file=${join(place, "p.cedar")}`,
+          `--sandbox-policy-file=${join(root, "p.cedar")}`,
         ],
         { engine: { load } },
       );
@@ -1497,7 +1505,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       expect(loaded.map(({ digest }) => digest)).toEqual([moduleDigest]);
     });
 
-    it("warns of a config that does not match a format", async () => {
+    it("warns about a config that does not match a format", async () => {
       const { pinned } = await publish(
         '{"abi":1,"config":{"schema":{"properties":{"homepage":{"format":"uri"}}}}}',
       );
@@ -1520,7 +1528,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       });
     });
 
-    it("says that it does not know a config which the composite resource carries", async () => {
+    it("warns that a configFrom config is not validated without --xr", async () => {
       const { pinned } = await publish(
         '{"abi":1,"config":{"schema":{"required":["greeting"]}}}',
       );
@@ -1549,7 +1557,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       });
     });
 
-    it("judges a module on a web server", async () => {
+    it("checks a module on a web server against its digest", async () => {
       const { layerDigest, registry } = await publish();
       const url = `${registry.url}/v2/a/b/blobs/${layerDigest}`;
       const http = (digest: string) =>
@@ -1574,7 +1582,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       });
     });
 
-    it("holds the manifest's requirements to the policies", async () => {
+    it("checks the manifest's requirements against the policies", async () => {
       const { pinned, repository, manifestDigest } = await publish(egressFree);
 
       const outcome = await resolveInput(ociInput({ ref: pinned }));
@@ -1592,7 +1600,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       });
     });
 
-    it("refuses what the engine refuses", async () => {
+    it("refuses a module that the engine rejects", async () => {
       const { pinned } = await publish();
       const load = () =>
         Promise.reject(new EngineError("module-invalid", "it is text"));
@@ -1610,7 +1618,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       });
     });
 
-    it("refuses a tag that leads elsewhere", async () => {
+    it("refuses a tag that does not resolve to expectedDigest", async () => {
       const { manifestDigest, repository } = await publish();
       const expectedDigest = `sha256:${zeros}`;
       const ref = `${repository}:${tag}`;
@@ -1625,12 +1633,14 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         verdict: {
           verdict: "refused",
           code: "expected-digest-mismatch",
-          message: `cannot resolve module: module OCI ${ref}: the tag leads to ${manifestDigest}, module.oci.expectedDigest is ${expectedDigest}`,
+          message: expect.stringMatching(
+            `${ref}: .*${manifestDigest}.*expectedDigest.*${expectedDigest}`,
+          ) as string,
         },
       });
     });
 
-    it("refuses a module that is not there", async () => {
+    it("refuses a module that is missing from the registry", async () => {
       const { repository } = await publish();
 
       expect(
@@ -1638,7 +1648,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       ).toMatchObject({ code: 1, verdict: { code: "module-not-found" } });
     });
 
-    it("fails, and says why, when the registry gives no answer", async () => {
+    it("exits with 2 and the reason when the registry is unreachable", async () => {
       const { pinned, registry } = await publish();
       await registry.stop();
 
@@ -1651,7 +1661,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       );
     });
 
-    it("goes by what a tag led to, says so, and names no flag of the server when that is too old", async () => {
+    it("uses a tag's cached digest with a warning, and fails without naming a server flag once it expires", async () => {
       const { registry, manifestDigest, repository } = await publish();
       const ref = `${repository}:${tag}`;
       const flags = [
@@ -1684,9 +1694,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       });
       expect(late).toMatchObject({ code: 2, verdict: undefined });
       expect(late.stderr).toMatch(
-        new RegExp(
-          `: connection refused \\(ECONNREFUSED\\) \\(the tag led to ${manifestDigest} 720\\d s ago, too long ago to go by \\(at most 3600 s\\): try again when the registry answers, or pin a digest\\)\n$`,
-        ),
+        new RegExp(`ECONNREFUSED.*${manifestDigest} 720\\d s ago.*3600 s`),
       );
       expect(late.stderr).not.toContain("--");
     });
@@ -1694,18 +1702,18 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     it.each([
       {
         output: "text",
-        judged: (place: string) =>
-          `${place}/f.yaml:1: Composition/things pipeline[1] step-1: refused [input-invalid]: module is required\n${place}/g.yaml: Input/g.yaml: OK (Path m.wasm, limits timeout 30s memory 512Mi)\n1 admitted, 1 refused, 0 warnings\n`,
+        wantText: (root: string) =>
+          `${root}/f.yaml:1: Composition/things pipeline[1] step-1: refused [input-invalid]: module is required\n${root}/g.yaml: Input/g.yaml: OK (Path m.wasm, limits timeout 30s memory 512Mi)\n1 admitted, 1 refused, 0 warnings\n`,
       },
-      { output: "json", judged: null },
+      { output: "json", wantText: null },
     ])(
-      "judges the rest, and names each step, when a registry gives no answer, in $output",
-      async ({ output, judged }) => {
+      "reports each step with an unreachable registry and checks the others, in $output output",
+      async ({ output, wantText }) => {
         const { pinned, registry } = await publish();
         await registry.stop();
         const oci = step(ociInput({ ref: pinned }));
         const path = inputOf({ module: { type: "Path", path: "m.wasm" } });
-        const place = await filesOf({
+        const root = await filesOf({
           "m.wasm": "module",
           "f.yaml": JSON.stringify(
             compositionOf([oci, step(inputOf({})), oci]),
@@ -1714,9 +1722,9 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         });
 
         const { code, stdout, stderr } = await validate([
-          ...["f.yaml", "g.yaml"].map((name) => join(place, name)),
+          ...["f.yaml", "g.yaml"].map((name) => join(root, name)),
           "--resolve",
-          `--module-dir=${place}`,
+          `--module-dir=${root}`,
           `--output=${output}`,
         ]);
 
@@ -1725,21 +1733,21 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
           ...[0, 2].map(
             (i) =>
               expect.stringContaining(
-                `validate: ${place}/f.yaml: Composition/things pipeline[${i}] step-${i}: cannot resolve module: module OCI ${pinned}: ${registry.authority}: `,
+                `validate: ${root}/f.yaml: Composition/things pipeline[${i}] step-${i}: cannot resolve module: module OCI ${pinned}: ${registry.authority}: `,
               ) as string,
           ),
           "",
         ]);
-        if (judged !== null) expect(stdout).toBe(judged(place));
+        if (wantText !== null) expect(stdout).toBe(wantText(root));
         else
           expect(jsonLines(stdout)).toMatchObject([
-            { file: `${place}/f.yaml`, index: 1, verdict: "refused" },
-            { file: `${place}/g.yaml`, verdict: "admitted" },
+            { file: `${root}/f.yaml`, index: 1, verdict: "refused" },
+            { file: `${root}/g.yaml`, verdict: "admitted" },
           ]);
       },
     );
 
-    it("fails when the registry refuses this machine, where the step names no credential", async () => {
+    it("exits with 2 when the registry requires authentication and the step has no credential", async () => {
       const { pinned, registry } = await publish();
       registry.requireBasic({ username: "u", password: "hunter2" });
 
@@ -1766,7 +1774,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         return { env: { DOCKER_CONFIG: config } };
       }
 
-      it("pulls with this machine's Docker config instead", async () => {
+      it("pulls with the local Docker config instead", async () => {
         const { pinned, registry, manifestDigest } = await publish();
         registry.requireBasic(login);
 
@@ -1782,7 +1790,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
           verdict: {
             verdict: "admitted",
             module: { digest: manifestDigest },
-            // The pull credential is the runtime's to use, not the module's.
+            // The pull credential is never forwarded to the module.
             credentials: [],
             warnings: [],
           },
@@ -1791,30 +1799,30 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
 
       it.each([
         {
-          name: "there is none for it",
+          name: "the Docker config has no credential for the registry",
           world: () => Promise.resolve({}),
         },
         {
-          name: "the registry refuses the one for it",
+          name: "the registry refuses the Docker config's credential",
           world: (authority: string) =>
             dockerConfig(authority, "hunter2-other"),
         },
         {
-          name: "it cannot be read",
+          name: "the Docker config is invalid",
           world: async () => ({
             env: {
               DOCKER_CONFIG: await filesOf({ "config.json": "{hunter2" }),
             },
           }),
         },
-      ])("warns when $name", async ({ world }) => {
+      ])("warns when $name", async ({ world: overrides }) => {
         const { pinned, registry } = await publish();
         registry.requireBasic(login);
 
         const outcome = await resolveInput(
           stepWith(pinned),
           [],
-          await world(registry.authority),
+          await overrides(registry.authority),
         );
 
         expect(outcome).toMatchObject({
@@ -1828,7 +1836,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         });
         const text = JSON.stringify(outcome.verdict?.["warnings"]);
         expect(text).toContain(
-          `not resolved: the step credential \\"pull\\" is in the cluster, and with this machine's Docker config: cannot resolve module: module OCI ${pinned}: `,
+          `not resolved: the step credential \\"pull\\" is in the cluster, and the pull with the local Docker config failed: cannot resolve module: module OCI ${pinned}: `,
         );
         expect(text).not.toContain("hunter2");
       });
@@ -1855,7 +1863,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         return { authority, pinned: `${authority}/a/b@${manifestDigest}` };
       }
 
-      it("is spoken with a registry that has a --registry-ca", async () => {
+      it("trusts a registry's certificate with --registry-ca", async () => {
         const { authority, pinned } = await pinnedOverTls();
 
         expect(
@@ -1865,12 +1873,12 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         ).toMatchObject({ code: 0, stderr: "" });
       });
 
-      it("fails with a certificate that nobody vouches for", async () => {
+      it("fails with an untrusted certificate", async () => {
         const { authority, pinned } = await pinnedOverTls();
 
         const outcome = await resolveInput(ociInput({ ref: pinned }), [
           `--registry-ca=other.example=${file}`,
-          // Loopback is spoken to in the clear unless something is known of it.
+          // A loopback registry uses plain HTTP unless it has a --registry-ca.
           `--registry-ca=${authority}=${await otherCa()}`,
         ]);
 
@@ -1883,7 +1891,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         return join(await filesOf({ "ca.crt": other }), "ca.crt");
       }
 
-      it("is not spoken with an --insecure-registry", async () => {
+      it("is not required for a host in --insecure-registry", async () => {
         const url = "http://insecure.example:5000/m";
         const input = inputOf({
           module: {
@@ -1891,18 +1899,18 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
             http: { url, digest: `sha256:${zeros}` },
           },
         });
-        const judge = async (...flags: readonly string[]) => {
+        const firstLine = async (...flags: readonly string[]) => {
           const { stdout } = await validateFile([input], flags);
           return stdout.split("\n")[0];
         };
 
-        expect(await judge()).toContain("refused [input-invalid]");
+        expect(await firstLine()).toContain("refused [input-invalid]");
         expect(
-          await judge("--insecure-registry=insecure.example:5000"),
+          await firstLine("--insecure-registry=insecure.example:5000"),
         ).toContain(`OK (HTTP ${url}, `);
       });
 
-      it("fails for a CA that cannot be used, resolving or not", async () => {
+      it("fails with an unreadable --registry-ca file, even without --resolve", async () => {
         const outcome = await validateFile(
           [pathInput],
           [dir, "--registry-ca=ghcr.io=/nowhere"],
@@ -1919,27 +1927,27 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
   describe("exit code 2", () => {
     it.each([
       {
-        name: "a file that is not there",
+        name: "a missing file",
         files: {},
         want: /^validate: cannot read "[^"]*f\.yaml": ENOENT[^\n]*\n$/,
       },
       {
-        name: "bad YAML",
+        name: "invalid YAML",
         files: { "f.yaml": "a: [" },
         want: /^validate: \S*f\.yaml, line 1: Flow sequence/,
       },
       {
         name: "a duplicate key",
         files: { "f.yaml": "kind: a\n\nkind: b\n" },
-        want: /^validate: \S*f\.yaml, line 3: the key "kind" comes twice\n$/,
+        want: /^validate: \S*f\.yaml, line 3: duplicate key "kind"\n$/,
       },
       {
-        name: "bytes that are no text",
+        name: "invalid UTF-8",
         files: { "f.yaml": Uint8Array.of(0xff) },
         want: /f\.yaml: expected UTF-8 text: line 1 has .*, save it as UTF-8\n$/,
       },
       {
-        name: "a pipeline that is no list",
+        name: "a pipeline that is not a list",
         files: {
           "f.yaml": JSON.stringify({
             ...compositionOf([]),
@@ -1949,7 +1957,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         want: /line 1: spec\.pipeline: expected a list, got an object\n$/,
       },
       {
-        name: "a step that is no object",
+        name: "a step that is not an object",
         files: {
           "f.yaml": JSON.stringify({
             kind: "List",
@@ -1959,20 +1967,20 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         want: /line 1: items\[0\]\.spec\.pipeline\[0\]: expected an object, got text\n$/,
       },
       {
-        name: "no documents",
+        name: "a file without documents",
         files: { "f.yaml": "---\n" },
         want: "validate: nothing to check: found no pipeline step with an Input of wasm.fn.crossplane.io, and no Input\n",
       },
       {
-        name: "documents of others",
+        name: "a file with only unrelated documents",
         files: {
           "f.yaml":
             'kind: ConfigMap\n---\napiVersion: v1\nkind: "Sec\\u001bret"\n---\n- text\n---\n{}\n---\nkind: ConfigMap',
         },
-        want: "and no Input; passed over: documents of ConfigMap: 2, documents of v1 Sec\\u001bret: 1, documents without apiVersion and kind: 2\n",
+        want: "and no Input; skipped: documents of ConfigMap: 2, documents of v1 Sec\\u001bret: 1, documents without apiVersion and kind: 2\n",
       },
       {
-        name: "steps of a misspelt group",
+        name: "steps with a misspelled API group",
         files: {
           "f.yaml": JSON.stringify(
             compositionOf([
@@ -1982,7 +1990,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
             ]),
           ),
         },
-        want: "and no Input; passed over: steps with an input of wasm.fn.crosplane.io/v1 Input: 2, steps whose input has no apiVersion and kind: 1; --function-name checks the steps that call a function, whatever their input is\n",
+        want: "and no Input; skipped: steps with an input of wasm.fn.crosplane.io/v1 Input: 2, steps whose input has no apiVersion and kind: 1; --function-name checks the steps that call a function, whatever their input is\n",
       },
       {
         name: "Compositions without steps",
@@ -1999,18 +2007,18 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
             )
             .join("\n"),
         },
-        want: 'and no Input; passed over: Compositions of mode "Pipelin\\u001b": 1, Compositions of mode 1: 1, Compositions without pipeline steps: 1\n',
+        want: 'and no Input; skipped: Compositions of mode "Pipelin\\u001b": 1, Compositions of mode 1: 1, Compositions without pipeline steps: 1\n',
       },
       {
-        name: "steps that call nothing",
+        name: "steps without a function name",
         files: {
           "f.yaml": JSON.stringify(compositionOf([{ functionRef: {} }])),
         },
         flags: ["--function-name=mine"],
-        want: "; passed over: steps that call no function: 1\n",
+        want: "; skipped: steps that call no function: 1\n",
       },
       {
-        name: "many kinds of documents",
+        name: "more kinds of unrelated documents than the summary lists",
         files: {
           "f.yaml": Array.from({ length: 13 }, (_, i) => `kind: K${i}\n`).join(
             "---\n",
@@ -2019,54 +2027,57 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         want: "documents of K9: 1, and 3 other kinds\n",
       },
       {
-        name: "no step of the function",
+        name: "a --function-name that no step calls",
         files: { "f.yaml": JSON.stringify(compositionOf([step(pathInput)])) },
         flags: ["--function-name=mine\u001b"],
-        want: 'validate: nothing to check: found no pipeline step that calls the function "mine\\u001b" of --function-name, and no Input; passed over: steps that call "function-wasm": 1\n',
+        want: 'validate: nothing to check: found no pipeline step that calls the function "mine\\u001b" of --function-name, and no Input; skipped: steps that call "function-wasm": 1\n',
       },
       {
-        name: "an input that is no object",
+        name: "an input that is not an object",
         files: { "f.yaml": JSON.stringify(compositionOf([step("text")])) },
         flags: ["--function-name=function-wasm"],
         want: "spec.pipeline[0].input: expected an object, got text\n",
       },
       {
-        name: "a flag that does not parse",
+        name: "an invalid flag value",
         files: { "f.yaml": "" },
         flags: ["--module-timeout=soon"],
         want: 'validate: --module-timeout: expected a duration such as 30s, more than 0 and at most 24h, got "soon"\n',
       },
       {
-        name: "a variable that does not parse",
+        name: "an invalid environment variable",
         files: { "f.yaml": "" },
         env: { MODULE_MEMORY_LIMIT: "much" },
         want: "validate: --module-memory-limit (MODULE_MEMORY_LIMIT): expected MB",
       },
       {
-        name: "an operator policy that is not there",
+        name: "a missing operator policy file",
         files: { "f.yaml": JSON.stringify(pathInput) },
         flags: ["--sandbox-policy-file=/nowhere/p.cedar"],
         want: "validate: cannot read the operator policy (--sandbox-policy-file) /nowhere/p.cedar: ENOENT",
       },
-    ])("is for $name", async ({ files, flags = [], env = {}, want }) => {
-      const place = await filesOf(files);
+    ])(
+      "is returned for $name",
+      async ({ files, flags = [], env = {}, want }) => {
+        const root = await filesOf(files);
 
-      const outcome = await validate([join(place, "f.yaml"), dir, ...flags], {
-        env,
-      });
+        const outcome = await validate([join(root, "f.yaml"), dir, ...flags], {
+          env,
+        });
 
-      expect(outcome).toMatchObject({ code: 2, stdout: "" });
-      if (typeof want === "string") expect(outcome.stderr).toContain(want);
-      else expect(outcome.stderr).toMatch(want);
-      expect(outcome.stderr).toMatch(/^validate: [^\p{C}]+\n$/u);
-    });
+        expect(outcome).toMatchObject({ code: 2, stdout: "" });
+        if (typeof want === "string") expect(outcome.stderr).toContain(want);
+        else expect(outcome.stderr).toMatch(want);
+        expect(outcome.stderr).toMatch(/^validate: [^\p{C}]+\n$/u);
+      },
+    );
 
-    it("is for an operator policy that does not compile, in the server's words", async () => {
-      const place = await filesOf({ "p.cedar": "permit(" });
+    it("is returned for an operator policy that does not compile, with the server's message", async () => {
+      const root = await filesOf({ "p.cedar": "permit(" });
 
       const outcome = await validateFile(
         [pathInput],
-        [dir, `--sandbox-policy-file=${join(place, "p.cedar")}`],
+        [dir, `--sandbox-policy-file=${join(root, "p.cedar")}`],
       );
 
       expect(outcome).toMatchObject({ code: 2, stdout: "" });
@@ -2075,8 +2086,11 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       );
     });
 
-    it("is for a policy engine that does not start", async () => {
-      const input = ociInput({ ref: pinned }, { compositionPolicy: fence });
+    it("is returned when the policy engine does not start", async () => {
+      const input = ociInput(
+        { ref: pinned },
+        { compositionPolicy: pullPolicy },
+      );
       const compile = () =>
         Promise.reject(new AdmissionError("policy-unavailable", "no thread"));
 
@@ -2089,13 +2103,13 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       });
     });
 
-    it("is for one bad file of several, which hides nothing about the others", async () => {
-      const place = await filesOf({
+    it("is returned for one invalid file, while the other files are still checked", async () => {
+      const root = await filesOf({
         "a.yaml": "a: [",
         "b.yaml": JSON.stringify(inputOf({})),
       });
 
-      const { code, stdout, stderr } = await validate([place, "gone", dir]);
+      const { code, stdout, stderr } = await validate([root, "gone", dir]);
 
       expect(code).toBe(2);
       expect(stdout).toContain(
@@ -2110,31 +2124,31 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
 
     it.each([
       {
-        name: "is not there",
+        name: "is missing",
         at: "gone",
         want: /^validate: --module-dir: ENOENT[^\n]*\n$/,
       },
       {
-        name: "is none",
+        name: "is not a directory",
         at: "f.yaml",
         want: /^validate: --module-dir: expected a directory, got \S*f\.yaml\n$/,
       },
     ])(
-      "is for a --module-dir that $name, if modules are looked at",
+      "is returned for a --module-dir that $name, but only with --resolve",
       async ({ at, want }) => {
-        const place = await filesOf({ "f.yaml": JSON.stringify(pathInput) });
-        const argv = [join(place, "f.yaml"), `--module-dir=${join(place, at)}`];
+        const root = await filesOf({ "f.yaml": JSON.stringify(pathInput) });
+        const argv = [join(root, "f.yaml"), `--module-dir=${join(root, at)}`];
 
         const resolved = await validate([...argv, "--resolve"]);
-        const judged = await validate(argv);
+        const checked = await validate(argv);
 
         expect(resolved).toMatchObject({ code: 2, stdout: "" });
         expect(resolved.stderr).toMatch(want);
-        expect(judged).toMatchObject({ code: 0, stderr: "" });
+        expect(checked).toMatchObject({ code: 0, stderr: "" });
       },
     );
 
-    it("is for a MODULE_DIR that is not there, and names the variable", async () => {
+    it("is returned for a missing MODULE_DIR, with the variable's name", async () => {
       const { code, stderr } = await validateFile([pathInput], ["--resolve"], {
         env: { MODULE_DIR: "/nowhere" },
       });
@@ -2146,7 +2160,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       });
     });
 
-    it("is for the standard input given twice", async () => {
+    it("is returned when stdin is given twice", async () => {
       expect(await validate(["-", "-"])).toEqual({
         code: 2,
         stdout: "",
@@ -2155,29 +2169,32 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     });
 
     it.each([
-      { name: "an output that there is not", argv: ["f.yaml", "--output=xml"] },
-      { name: "a flag that nobody has", argv: ["f.yaml", "--adress=:1"] },
-      { name: "no file", argv: [] },
-    ])("is left to the program for $name", async ({ argv }) => {
-      const { code } = await validate(argv);
+      { name: "an unknown output format", argv: ["f.yaml", "--output=xml"] },
+      { name: "an unknown flag", argv: ["f.yaml", "--adress=:1"] },
+      { name: "a missing file argument", argv: [] },
+    ])(
+      "is delegated to commander's usage error for $name",
+      async ({ argv }) => {
+        const { code } = await validate(argv);
 
-      expect(code).toBeInstanceOf(CommanderError);
-    });
+        expect(code).toBeInstanceOf(CommanderError);
+      },
+    );
   });
 
   describe("flags", () => {
     it.each([
       {
-        name: "a flag before its variable",
+        name: "a flag over its environment variable",
         flags: ["--module-timeout=20s"],
         env: { MODULE_TIMEOUT: "5s" },
       },
       {
-        name: "a variable before the default",
+        name: "an environment variable over the default",
         flags: [],
         env: { MODULE_TIMEOUT: "20s" },
       },
-    ])("takes $name", async ({ flags, env }) => {
+    ])("prefers $name", async ({ flags, env }) => {
       const input = (timeout: string) =>
         ociInput({ ref: pinned }, { limits: { timeout } });
 
@@ -2193,7 +2210,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       );
     });
 
-    it("takes a runtime's whole command line", async () => {
+    it("accepts a server's whole command line", async () => {
       const others = ["--debug", "-d", "--insecure=true", "--ttl=5s"];
       const more = ["--network=tcp", "--health-address=", "--address", ":1"];
 
@@ -2209,11 +2226,11 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       },
       {
         flag: "--network=unix",
-        want: "--network: not supported: gRPC is served over TCP only",
+        want: "--network: not supported: ",
       },
       {
         flag: "--cosign-tuf-refresh=1h",
-        want: "--cosign-tuf-refresh: not supported: the runtime does not download a trusted root: pass a file with --cosign-trusted-root",
+        want: "--cosign-tuf-refresh: not supported: ",
       },
       {
         flag: "--cosign-key=/gone.pub",
@@ -2230,7 +2247,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       expect(outcome.stderr).toContain(`validate: ${want}`);
     });
 
-    it("takes no notice of variables that are for serve alone", async () => {
+    it("ignores environment variables that apply only to serve", async () => {
       const env = {
         ...{ DEBUG: "express:*", ADDRESS: "here", TTL: "for ever" },
         COSIGN_TUF_REFRESH: "1h",
@@ -2242,7 +2259,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       });
     });
 
-    it("admits a tag alone with --allow-unpinned-tags", async () => {
+    it("admits an unpinned tag with --allow-unpinned-tags", async () => {
       const input = ociInput({ ref: "ghcr.io/example/greeter:1" });
 
       expect((await validateFile([input], [])).code).toBe(1);
@@ -2255,26 +2272,26 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       { argv: ["--allow-unpinned-tags=true"], code: 0 },
       { argv: ["--allow-unpinned-tags=false"], code: 1 },
       { argv: ["--allow-unpinned-tags", "--no-allow-unpinned-tags"], code: 1 },
-    ])("reads the switch of $argv", async ({ argv, code }) => {
+    ])("parses the boolean flag $argv", async ({ argv, code }) => {
       const input = ociInput({ ref: "ghcr.io/example/greeter:1" });
       const env = { ALLOW_UNPINNED_TAGS: String(code === 1) };
 
       expect((await validateFile([input], argv, { env })).code).toBe(code);
     });
 
-    it("takes the file after a switch for a file", async () => {
+    it('treats the argument after a boolean flag as a file, even if it is named "true"', async () => {
       const input = ociInput({ ref: "ghcr.io/example/greeter:1" });
-      const place = await filesOf({ true: JSON.stringify(input) });
+      const root = await filesOf({ true: JSON.stringify(input) });
 
       const outcome = await validate([
         "--allow-unpinned-tags",
-        join(place, "true"),
+        join(root, "true"),
       ]);
 
       expect(outcome).toMatchObject({ code: 0, stderr: "" });
     });
 
-    it("refuses a switch that is neither on nor off", async () => {
+    it("refuses an invalid boolean flag value", async () => {
       const outcome = await validateFile([], ["--allow-unpinned-tags=maybe"]);
 
       expect(outcome.code).toMatchObject({

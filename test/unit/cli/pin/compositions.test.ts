@@ -6,8 +6,8 @@ import {
   findModules,
   readCompositionText,
 } from "../../../../src/cli/pin/named-modules.js";
-import { createPassedOver } from "../../../../src/cli/files/skipped.js";
-import { chooseByInput } from "../../../../src/cli/files/steps.js";
+import { createSkipCounter } from "../../../../src/cli/files/skipped.js";
+import { selectByInput } from "../../../../src/cli/files/steps.js";
 import { createSourceParsers } from "../../../../src/loader/index.js";
 
 const OLD = `sha256:${"0".repeat(64)}`;
@@ -20,82 +20,82 @@ const parsers = createSourceParsers({
 });
 
 function read(text) {
-  const passedOver = createPassedOver();
-  const content = readCompositionText("f.yaml", text, passedOver);
-  const choice = chooseByInput(content.holders);
-  const { modules } = findModules(content, choice, passedOver, parsers);
-  return { choice, modules };
+  const skipped = createSkipCounter();
+  const content = readCompositionText("f.yaml", text, skipped);
+  const selector = selectByInput(content.containers);
+  const { modules } = findModules(content, selector, skipped, parsers);
+  return { choice: selector, modules };
 }
 
-/** The text in which each module has its digest, in order; by default the same one. */
+/** Pins the modules of a text to `digests` in order, or to NEW by default. */
 function pinned(text, digests = []) {
-  const { choice, modules } = read(text);
+  const { choice: selector, modules } = read(text);
   return withDigests(
     { name: "f.yaml", text },
     modules,
     modules.map((_, i) => digests[i] ?? NEW),
-    ...[choice, parsers],
+    ...[selector, parsers],
   );
 }
 
-/** An Input, whose `oci` is the text. */
+/** An Input with the given YAML as its `oci` field. */
 const input = (oci) =>
   `apiVersion: wasm.fn.crossplane.io/v1\nkind: Input\nmodule:\n  type: OCI\n  oci:${oci}`;
 
 describe("cli/pin/compositions", () => {
   it.each([
     {
-      of: "a new line behind a comment",
+      of: "a block mapping with a comment after ref",
       before: "\n    ref: r.io/a:v1 # the greeter\n    credentials: c\n",
       after: `\n    ref: r.io/a:v1 # the greeter\n    expectedDigest: ${NEW}\n    credentials: c\n`,
     },
     {
-      of: "a new line in quotes",
+      of: "a block mapping with quoted keys",
       before: '\n    "ref": "r.io/a:v1"\n',
       after: `\n    "ref": "r.io/a:v1"\n    "expectedDigest": "${NEW}"\n`,
     },
     {
-      of: "a last line without an end",
+      of: "a file without a final newline",
       before: "\n    ref: 'r.io/a:v1'",
       after: `\n    ref: 'r.io/a:v1'\n    expectedDigest: '${NEW}'`,
     },
     {
-      of: "Windows' line ends",
+      of: "a file with CRLF line endings",
       before: "\r\n    ref: r.io/a:v1\r\n    # end\r\n",
       after: `\r\n    ref: r.io/a:v1\r\n    expectedDigest: ${NEW}\r\n    # end\r\n`,
     },
     {
-      of: "a folded text",
+      of: "a mapping whose ref is a folded scalar",
       before: "\n    ref: >-\n      r.io/a:v1\n    credentials: c\n",
       after: `\n    ref: >-\n      r.io/a:v1\n    expectedDigest: ${NEW}\n    credentials: c\n`,
     },
     {
-      of: "an old expectedDigest",
+      of: "an outdated expectedDigest",
       before: `\n    expectedDigest:   '${OLD}'   # pinned\n    ref: r.io/a:v1\n`,
       after: `\n    expectedDigest:   '${NEW}'   # pinned\n    ref: r.io/a:v1\n`,
     },
     {
-      of: "an expectedDigest that is empty",
+      of: "an empty expectedDigest",
       before: "\n    ref: r.io/a:v1\n    expectedDigest: # to do\n",
       after: `\n    ref: r.io/a:v1\n    expectedDigest: ${NEW} # to do\n`,
     },
     {
-      of: "an expectedDigest that is none",
+      of: "an expectedDigest with placeholder text",
       before: '\n    ref: r.io/a:v1\n    expectedDigest: "TODO"\n',
       after: `\n    ref: r.io/a:v1\n    expectedDigest: "${NEW}"\n`,
     },
     {
-      of: "a digest in ref",
+      of: "a ref that has a digest",
       before: `\n    ref: "r.io/a:v1@${OLD}" # v1\n`,
       after: `\n    ref: "r.io/a:v1@${NEW}" # v1\n`,
     },
     {
-      of: "a digest in both",
+      of: "both ref and expectedDigest",
       before: `\n    ref: r.io/a:v1@${OLD}\n    expectedDigest: ${OLD}\n`,
       after: `\n    ref: r.io/a:v1@${NEW}\n    expectedDigest: ${NEW}\n`,
     },
     {
-      of: "braces",
+      of: "a flow mapping",
       before: " {ref: r.io/a:v1, credentials: c} # in short\n",
       after: ` {ref: r.io/a:v1, expectedDigest: ${NEW}, credentials: c} # in short\n`,
     },
@@ -105,26 +105,26 @@ describe("cli/pin/compositions", () => {
       after: ` {"ref":"r.io/a:v1","expectedDigest":"${NEW}"}\n`,
     },
     {
-      of: "null in JSON",
+      of: "a null expectedDigest in JSON",
       before: ' {"ref":"r.io/a:v1","expectedDigest":null}\n',
       after: ` {"ref":"r.io/a:v1","expectedDigest":"${NEW}"}\n`,
     },
     {
-      of: "JSON on lines, with a field behind it",
+      of: "multi-line JSON with a field after ref",
       before:
         ' {\n      "ref": "r.io/a:v1",\n      "credentials": "c"\n    }\n',
       after: ` {\n      "ref": "r.io/a:v1",\n      "expectedDigest": "${NEW}",\n      "credentials": "c"\n    }\n`,
     },
     {
-      of: "braces on lines, at their end",
+      of: "a multi-line flow mapping that ends with ref",
       before: " {\n      ref: r.io/a:v1 # last\n    }\n",
       after: ` {\n      ref: r.io/a:v1, # last\n      expectedDigest: ${NEW}\n    }\n`,
     },
-  ])("writes into $of", ({ before, after }) => {
+  ])("writes the digest into $of", ({ before, after }) => {
     expect(pinned(input(before))).toBe(input(after));
   });
 
-  it("counts byte order marks between documents", () => {
+  it("accounts for byte order marks between documents", () => {
     const text = (oci) => `${input(oci)}---\n\uFEFF${input(oci)}`;
 
     expect(pinned(text("\n    ref: r.io/a:v1\n"))).toBe(
@@ -132,7 +132,7 @@ describe("cli/pin/compositions", () => {
     );
   });
 
-  it("writes into each of several JSON values", () => {
+  it("pins each value of a JSON stream", () => {
     const value = (fields) =>
       `{"apiVersion":"wasm.fn.crossplane.io/v1","kind":"Input","module":{"oci":{"ref":"r.io/a:v1"${fields}}}}\n`;
 
@@ -142,7 +142,7 @@ describe("cli/pin/compositions", () => {
     );
   });
 
-  it("changes what aliases repeat once", () => {
+  it("edits a module only once when aliases repeat it", () => {
     const composition = (oci) => `\
 apiVersion: apiextensions.crossplane.io/v1
 kind: Composition
@@ -175,7 +175,7 @@ ${oci}    - step: two
     );
   });
 
-  it("changes a text that an alias repeats", () => {
+  it("edits the anchor when expectedDigest is an alias", () => {
     const text = (digest) => `\
 apiVersion: wasm.fn.crossplane.io/v1
 kind: Input
@@ -188,7 +188,7 @@ module: { type: OCI, oci: { ref: "r.io/a:v1", expectedDigest: *digest } }
 
   it.each([
     {
-      of: "one text that two modules share",
+      of: "an anchored digest that two modules share",
       text: `\
 apiVersion: v1
 kind: List
@@ -200,7 +200,7 @@ items:
 `,
     },
     {
-      of: "a merge key",
+      of: "a ref that comes from a merge key",
       text: `\
 apiVersion: wasm.fn.crossplane.io/v1
 metadata: &base { ref: "r.io/a:v1" }
@@ -210,21 +210,21 @@ module:
     credentials: c
 `,
     },
-  ])("refuses $of", ({ text }) => {
+  ])("refuses to edit $of", ({ text }) => {
     expect(() => pinned(text, [NEW, OTHER])).toThrow(
-      /^f\.yaml:\d+: Input: its digest cannot be changed by itself, because an anchor or a merge key/,
+      /^f\.yaml:\d+: Input: cannot change this digest alone, because an anchor or a merge key/,
     );
   });
 
-  it("leaves modules without a digest to write as they are", () => {
+  it("leaves modules unchanged when they get no digest", () => {
     const text = `${input("\n    ref: r.io/a:v1\n")}---\n${input("\n    ref: r.io/b:v1\n")}`;
-    const { choice, modules } = read(text);
+    const { choice: selector, modules } = read(text);
 
     expect(
       withDigests(
         { name: "f.yaml", text },
         modules,
-        ...[[null, null], choice, parsers],
+        ...[[null, null], selector, parsers],
       ),
     ).toBe(text);
   });
@@ -246,12 +246,12 @@ module:
     end: fc.constantFrom("", "\n", "\n\n# end\n", "\n...\n", "\n---\na: b\n"),
   });
 
-  it("changes nothing but digests, whatever the style, and they are read again", () => {
+  it("changes only digests, and is idempotent, in any YAML style", () => {
     fc.assert(
       fc.property(
         fc.array(fields, { minLength: 1, maxLength: 3 }),
         (styles) => {
-          const text = styles.map(written).join("\n---\n");
+          const text = styles.map(formatInput).join("\n---\n");
 
           const result = pinned(text);
 
@@ -269,8 +269,8 @@ module:
   });
 });
 
-/** An Input in some style. */
-function written(style) {
+/** Formats an Input in a generated style. */
+function formatInput(style) {
   const { between, comment, digest, gap, indent, keyQuote, lineBreak } = style;
   const field = (name, value) =>
     `${keyQuote}${name}${keyQuote}:${gap}${style.quote}${value}${style.quote}`;
@@ -302,7 +302,7 @@ function written(style) {
 }
 
 const FIELD = `(?:\\r?\\n[ \\t]*| *)["']?expectedDigest["']?: *["']?${NEW}`;
-/** With the comma and line end that it needs. */
+/** Matches the `expectedDigest` field with its comma and line break. */
 const WITH_FIELD = new RegExp(`,?${FIELD}["']?(?!["']?,)|${FIELD}["']?,`, "g");
 
 function withoutField(text) {

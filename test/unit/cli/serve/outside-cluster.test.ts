@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import {
-  pageAddressesOf,
+  endpointAddressesOf,
   sharedCacheOf,
 } from "../../../../src/cli/serve/outside-cluster.js";
 import type { Environment } from "../../../../src/config/config.js";
@@ -21,22 +21,22 @@ import { settingsOf } from "../settings-of.js";
 const IN_CLUSTER = { KUBERNETES_SERVICE_HOST: "10.0.0.1" };
 const LOCAL = ["--insecure", "--address", "127.0.0.1:9443"];
 
-describe("cli/serve/outside-cluster pages", () => {
-  const everywhere = (port: number) => ({ host: null, port });
-  const beside = (host: string, port: number) => ({
+describe("cli/serve/outside-cluster HTTP endpoints", () => {
+  const allInterfaces = (port: number) => ({ host: null, port });
+  const loopback = (host: string, port: number) => ({
     ...{ host, port, orFreePort: true },
   });
-  const pagesOf = (argv: readonly string[], env: Environment = {}) =>
-    pageAddressesOf(settingsOf(argv, env), env);
+  const endpointsOf = (argv: readonly string[], env: Environment = {}) =>
+    endpointAddressesOf(settingsOf(argv, env), env);
 
   it.each(["127.0.0.1", "127.1.2.3", "localhost", "[::1]"])(
-    "are for this machine alone when the server is: %s",
+    "bind to loopback when an insecure server listens on %s",
     (host) => {
       const bare = host.replace(/[[\]]/gu, "");
 
-      expect(pagesOf(["--insecure", "--address", `${host}:1`])).toEqual({
-        metrics: beside(bare, 8080),
-        health: beside(bare, 8081),
+      expect(endpointsOf(["--insecure", "--address", `${host}:1`])).toEqual({
+        metrics: loopback(bare, 8080),
+        health: loopback(bare, 8081),
       });
     },
   );
@@ -44,23 +44,23 @@ describe("cli/serve/outside-cluster pages", () => {
   it.each<{ name: string; argv: readonly string[]; env?: Environment }>([
     { name: "in a cluster", argv: LOCAL, env: IN_CLUSTER },
     { name: "with TLS", argv: LOCAL.slice(1) },
-    { name: "of a server for all", argv: ["--insecure"] },
+    { name: "when the server listens on all interfaces", argv: ["--insecure"] },
     {
-      name: "of a server for a network",
+      name: "when the server listens on a non-loopback address",
       argv: ["--insecure", "--address", "192.0.2.1:9443"],
     },
-  ])("are where the flags have them $name", ({ argv, env }) => {
-    expect(pagesOf(argv, env)).toEqual({
-      metrics: everywhere(8080),
-      health: everywhere(8081),
+  ])("use the flags' default addresses $name", ({ argv, env }) => {
+    expect(endpointsOf(argv, env)).toEqual({
+      metrics: allInterfaces(8080),
+      health: allInterfaces(8081),
     });
   });
 
-  it("are where somebody wants them, or nowhere", () => {
+  it("use an explicit address, and are disabled by an empty one", () => {
     const env = { METRICS_ADDRESS: ":8080" };
 
-    expect(pagesOf([...LOCAL, "--health-address="], env)).toEqual({
-      ...{ metrics: everywhere(8080), health: null },
+    expect(endpointsOf([...LOCAL, "--health-address="], env)).toEqual({
+      ...{ metrics: allInterfaces(8080), health: null },
     });
   });
 });
@@ -76,7 +76,7 @@ describe("cli/serve/outside-cluster cache", () => {
   const cacheOf = (env: Environment, ...argv: readonly string[]) =>
     sharedCacheOf(settingsOf(argv, env), env);
 
-  it("is that of the user, closed to others, with one key for all", async () => {
+  it("is the user cache, with private permissions and one key for concurrent callers", async () => {
     const HOME = home();
 
     const caches = await Promise.all(
@@ -94,7 +94,7 @@ describe("cli/serve/outside-cluster cache", () => {
     ]);
   });
 
-  it("gets a new key where a full disk has left half of one", async () => {
+  it("replaces a truncated key", async () => {
     const HOME = home();
     const compiled = join(HOME, ".cache/function-wasm/compiled");
     mkdirSync(compiled, { recursive: true });
@@ -113,9 +113,12 @@ describe("cli/serve/outside-cluster cache", () => {
     { name: "with CACHE_DIR", env: { CACHE_DIR: "/x" } },
     { name: "with --artifact-key-file", argv: ["--artifact-key-file", "/x"] },
     { name: "with --trust-cache-dir", argv: ["--trust-cache-dir"] },
-    { name: "without a home", env: { HOME: undefined } },
-    { name: "with a home that is no directory", env: { HOME: "/dev/null" } },
-  ])("is the server's own $name", async ({ argv = [], env }) => {
-    expect(await cacheOf({ HOME: home(), ...env }, ...argv)).toBeNull();
-  });
+    { name: "without HOME", env: { HOME: undefined } },
+    { name: "when HOME is not a directory", env: { HOME: "/dev/null" } },
+  ])(
+    "is not shared with the user's commands $name",
+    async ({ argv = [], env }) => {
+      expect(await cacheOf({ HOME: home(), ...env }, ...argv)).toBeNull();
+    },
+  );
 });

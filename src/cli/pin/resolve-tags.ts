@@ -4,27 +4,27 @@ import type { Publisher, TaggedReference } from "../../loader/index.js";
 import type { Digest, RequestScope } from "../../common/ports.js";
 import { namingPlaceOnce } from "../common/registry-errors.js";
 
-/** Enough for a folder of Compositions; registries count what comes at once. */
-const MAX_QUESTIONS = 4;
+/** Enough for a directory of Compositions, and low enough to avoid registry rate limits. */
+const MAX_CONCURRENT_LOOKUPS = 4;
 
-/** What a tag leads to, or why nobody knows. */
-export type Answer =
+/** The digest that a tag resolves to, or the error that prevented resolving it. */
+export type TagResolution =
   | { readonly kind: "digest"; readonly digest: Digest }
   | { readonly kind: "failure"; readonly thrown: unknown };
 
 /**
- * Asks where tags lead now, once for each.
- * @returns the answers by {@link tagText}
+ * Resolves each distinct tag to its current digest.
+ * @returns the results, keyed by {@link tagText}
  */
-export async function lookUpTags(
+export async function resolveTags(
   refs: readonly TaggedReference[],
   publisher: Pick<Publisher, "digestOf">,
   scope: RequestScope,
-): Promise<ReadonlyMap<string, Answer>> {
+): Promise<ReadonlyMap<string, TagResolution>> {
   const byText = new Map(refs.map((ref) => [tagText(ref), ref]));
-  const limit = pLimit(MAX_QUESTIONS);
-  const answers = [...byText].map(([text, ref]) =>
-    limit(async (): Promise<[string, Answer]> => {
+  const limit = pLimit(MAX_CONCURRENT_LOOKUPS);
+  const resolutions = [...byText].map(([text, ref]) =>
+    limit(async (): Promise<[string, TagResolution]> => {
       try {
         const digest = await namingPlaceOnce({ ...ref, text }, () =>
           publisher.digestOf(ref, scope),
@@ -35,7 +35,7 @@ export async function lookUpTags(
       }
     }),
   );
-  return new Map(await Promise.all(answers));
+  return new Map(await Promise.all(resolutions));
 }
 
 /** A reference without its digest. */

@@ -4,14 +4,14 @@ import { refuseSecondStdin } from "../files/text.js";
 import { nameOf, readBytes } from "./files.js";
 import { type FileVerdict, type Format, verdictLine } from "./report.js";
 
-/** 0 all good, 1 one is refused, 2 anything else. */
+/** 0 = success, 1 = a manifest is refused, 2 = any other error. */
 export type ExitCode = 0 | 1 | 2;
 
-/** What is found out of a file that is not refused. */
-export type Judgement = Omit<FileVerdict, "code" | "file" | "message">;
+/** The result for a file that is not refused. */
+export type CheckResult = Omit<FileVerdict, "code" | "file" | "message">;
 
-/** What a command knows of a file that it has not looked into. */
-export const nothingKnown = {
+/** The report fields of a file that has not been parsed. */
+export const emptyFields = {
   binding: null,
   generation: null,
   digest: null,
@@ -19,16 +19,16 @@ export const nothingKnown = {
 } as const;
 
 /**
- * Judges files one after the other and reports on each; one that cannot be read says nothing about the
- * next. Never rejects.
- * @param command what its lines begin with, such as `verify`
+ * Checks files in order and prints a result for each. An unreadable file does not stop the others.
+ * Never rejects.
+ * @param command the prefix of error lines, such as `verify`
  */
-export async function judgeFiles(
+export async function checkFiles(
   command: string,
   locations: readonly string[],
   format: Format,
   stdin: () => AsyncIterable<Uint8Array>,
-  judge: (bytes: Uint8Array) => Judgement | Promise<Judgement>,
+  check: (bytes: Uint8Array) => CheckResult | Promise<CheckResult>,
 ): Promise<ExitCode> {
   try {
     refuseSecondStdin(locations);
@@ -39,15 +39,15 @@ export async function judgeFiles(
   for (const location of locations) {
     const file = nameOf(location);
     try {
-      const judgement = await judge(await readBytes(location, stdin));
-      const verdict = { file, code: null, message: null, ...judgement };
+      const result = await check(await readBytes(location, stdin));
+      const verdict = { file, code: null, message: null, ...result };
       process.stdout.write(verdictLine(verdict, format));
     } catch (thrown) {
       if (thrown instanceof PresenceError) {
         const { code, message } = thrown;
         const refusal = { file, verdict: "refused", code, message } as const;
         process.stdout.write(
-          verdictLine({ ...refusal, ...nothingKnown }, format),
+          verdictLine({ ...refusal, ...emptyFields }, format),
         );
       } else fail(command, thrown);
       worst = Math.max(worst, exitCodeOf(thrown)) as ExitCode;
@@ -56,10 +56,10 @@ export async function judgeFiles(
   return worst;
 }
 
-/** Says in one line on the standard error why a command ends. */
+/** Prints an error as one line on stderr and returns its exit code. */
 export function fail(command: string, thrown: unknown): ExitCode {
-  const isOurs = thrown instanceof WasmFunctionError;
-  const text = isOurs ? errorText(thrown) : escaped(errorText(thrown), 1000);
+  const isEscaped = thrown instanceof WasmFunctionError;
+  const text = isEscaped ? errorText(thrown) : escaped(errorText(thrown), 1000);
   process.stderr.write(`manifest ${command}: ${text}\n`);
   return exitCodeOf(thrown);
 }

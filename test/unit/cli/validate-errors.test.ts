@@ -4,9 +4,9 @@ import { describe, expect, it } from "vitest";
 
 import { filesOf, inputOf, jsonLines, validate } from "./validate-fixtures.js";
 
-/** Every line with a mistake says so. */
+/** Each line with a validation error has the comment "wrong". */
 const FILE = `\
-# A file as people have it.
+# A handwritten file.
 apiVersion: apiextensions.crossplane.io/v1
 kind: Composition
 metadata:
@@ -79,17 +79,17 @@ const wrongLines = (text: string): number[] =>
     .split("\n")
     .flatMap((line, i) => (line.includes("wrong") ? [i + 1] : []));
 
-interface Mistake {
+interface ReportedError {
   readonly code: string;
   readonly field: string | null;
   readonly line: number;
 }
 
-/** What is wrong with the steps in a file. */
-async function mistakesIn(
+/** Returns the validation errors of all steps in a file. */
+async function errorsIn(
   content: string | Uint8Array,
   ...flags: string[]
-): Promise<Mistake[]> {
+): Promise<ReportedError[]> {
   const dir = await filesOf({ "f.yaml": content });
   const { stdout, stderr } = await validate([
     join(dir, "f.yaml"),
@@ -98,37 +98,42 @@ async function mistakesIn(
     ...flags,
   ]);
   expect(stderr).toBe("");
-  return jsonLines(stdout).flatMap(({ mistakes }) => mistakes as Mistake[]);
+  return jsonLines(stdout).flatMap(
+    ({ mistakes }) => mistakes as ReportedError[],
+  );
 }
 
 async function linesIn(content: string | Uint8Array): Promise<number[]> {
-  const lines = (await mistakesIn(content)).map(({ line }) => line);
+  const lines = (await errorsIn(content)).map(({ line }) => line);
   return lines.sort((a, b) => a - b);
 }
 
 const utf16 = (text: string) => Buffer.from(`\ufeff${text}`, "utf16le");
 
-describe("cli/validate mistakes", () => {
+describe("cli/validate errors", () => {
   it.each([
-    { name: "as it is", save: (text: string) => text },
+    { name: "as UTF-8", save: (text: string) => text },
     {
-      name: "by Windows",
+      name: "with a byte order mark and CRLF",
       save: (text: string) => `\ufeff${text.replaceAll("\n", "\r\n")}`,
     },
-    { name: "by PowerShell", save: utf16 },
+    { name: "in little-endian UTF-16", save: utf16 },
     {
       name: "in big-endian UTF-16",
       save: (text: string) => utf16(text).swap16(),
     },
     {
-      name: "out of several, each with its mark",
+      name: "with a byte order mark before each document",
       save: (text: string) => text.replaceAll("---\n", "---\n\ufeff"),
     },
-  ])("finds every mistake in a file saved $name", async ({ save }) => {
-    expect(await linesIn(save(FILE))).toEqual(wrongLines(FILE));
-  });
+  ])(
+    "reports the line of every error in a file saved $name",
+    async ({ save }) => {
+      expect(await linesIn(save(FILE))).toEqual(wrongLines(FILE));
+    },
+  );
 
-  it("finds them in JSON, also when one value follows the other", async () => {
+  it("reports error lines in JSON and in a JSON stream", async () => {
     const input = {
       apiVersion: "wasm.fn.crossplane.io/v1",
       kind: "Input",
@@ -141,8 +146,8 @@ describe("cli/validate mistakes", () => {
       expect(await linesIn(content)).toEqual(wrongLines(content));
   });
 
-  it("shows no field that is called what is no name", async () => {
-    const mistakes = await mistakesIn(
+  it("omits the field path when a key is not a plain name", async () => {
+    const mistakes = await errorsIn(
       JSON.stringify(inputOf({ "modul?": { type: "Path" } })),
     );
 
@@ -152,7 +157,7 @@ describe("cli/validate mistakes", () => {
     ]);
   });
 
-  it("tells what the composite resource lacks, beside each other", async () => {
+  it("reports both a missing module.from field and a missing configFrom field", async () => {
     const input = inputOf({
       module: { type: "OCI", from: "spec.module" },
       compositionPolicy: "permit (principal, action, resource);",
@@ -162,14 +167,14 @@ describe("cli/validate mistakes", () => {
     const dir = await filesOf({ "xr.yaml": JSON.stringify(xr) });
 
     expect(
-      await mistakesIn(JSON.stringify(input), `--xr=${join(dir, "xr.yaml")}`),
+      await errorsIn(JSON.stringify(input), `--xr=${join(dir, "xr.yaml")}`),
     ).toMatchObject([
       { code: "from-unset", field: "module.from" },
       { code: "config-unset", field: "configFrom" },
     ]);
   });
 
-  it("tells with --resolve what the module has against the step, beside what it may not have", async () => {
+  it("with --resolve, reports both an invalid config and a refused requirement", async () => {
     const modules = await filesOf({
       "m.wasm": "module",
       "m.yaml":
@@ -181,7 +186,7 @@ describe("cli/validate mistakes", () => {
     });
 
     expect(
-      await mistakesIn(
+      await errorsIn(
         JSON.stringify(input),
         "--resolve",
         `--module-dir=${modules}`,

@@ -4,39 +4,39 @@ import {
   type JsonValue,
 } from "../../admission/index.js";
 import { objectOrEmpty } from "../files/fields.js";
-import type { WrittenLines } from "../files/written-lines.js";
-import type { Mistake } from "./finding.js";
-import type { Subject } from "../files/steps.js";
+import type { LineIndex } from "../files/written-lines.js";
+import type { ValidationError } from "./finding.js";
+import type { FoundInput } from "../files/steps.js";
 import type { Warning } from "./warning.js";
 
-/** Where people and programs find what is wrong with an Input, or may be. */
-export interface Place {
-  /** Such as `module.oci.ref`; null = the Input as a whole. */
+/** The location of an error or warning within an Input. */
+export interface FindingLocation {
+  /** A field path such as `module.oci.ref`, or null for the whole Input. */
   readonly field: string | null;
-  /** From 1; null = nobody knows. */
+  /** One-based, or null if unknown. */
   readonly line: number | null;
 }
 
-/** Finds a mistake or warning in the file that has the Input; null = the Input itself. */
-export function placeOfFinding(
-  finding: Mistake | Warning | null,
-  { input, written }: Subject,
-  lines: WrittenLines,
-): Place {
+/** Locates an error or warning in the Input's file. A null finding locates the Input itself. */
+export function locateFinding(
+  finding: ValidationError | Warning | null,
+  { input, written }: FoundInput,
+  lines: LineIndex,
+): FindingLocation {
   const names = finding?.field ?? fieldOfCode(finding?.code, input);
-  // What is no name may be a secret, written where its field belongs.
-  const odd = names.findIndex((name) => !isName(name));
-  const shown = odd === -1 ? names : names.slice(0, odd);
+  // Cut the path at the first key that is not a plain name: it may be a secret pasted as a key.
+  const firstInvalid = names.findIndex((name) => !isName(name));
+  const shown = firstInvalid === -1 ? names : names.slice(0, firstInvalid);
   return {
     field: shown.join(".") || null,
     line: lines.lineOf(written, names),
   };
 }
 
-/** Where in an Input that is which a code is about. */
+/** Returns the path of the Input field that an error or warning code refers to. */
 function fieldOfCode(
   code: string | undefined,
-  input: Subject["input"],
+  input: FoundInput["input"],
 ): readonly string[] {
   const source = sourceField(objectOrEmpty(input?.["module"]));
   switch (code) {
@@ -65,7 +65,7 @@ function fieldOfCode(
   }
 }
 
-/** The field that says which module it is. */
+/** Returns the path of the field that specifies the module. */
 function sourceField({ type, from }: JsonObject): readonly string[] {
   if (!isUnset(from)) return ["module", "from"];
   if (type === "OCI") return ["module", "oci", "ref"];

@@ -1,0 +1,226 @@
+import { listed, quoted } from "../../common/errors.js";
+import {
+  byXrAndModule,
+  currentOf,
+  gapText,
+  isGap,
+} from "../files/current-requests.js";
+import { FileError } from "../files/error.js";
+import { packageName } from "../files/package-name.js";
+import type { Recordings } from "../files/recorded-requests.js";
+import { readFileText, readStreamText, yamlFilesBelow } from "../files/text.js";
+import { rememberLines, type LineIndex } from "../files/written-lines.js";
+import { readYaml } from "../files/yaml.js";
+import { failureText } from "../common/error-text.js";
+import { type CheckParts, checkInput } from "./check.js";
+import { createSkipCounter, type SkipCounter } from "../files/skipped.js";
+import { recordedInputs, withRequests } from "./recorded.js";
+import { locationOf, type Report } from "./report.js";
+import {
+  selectByInput,
+  findContainers,
+  findInputs,
+  type InputContainer,
+  type StepSelector,
+  type FoundInput,
+} from "../files/steps.js";
+import type { Warning } from "./warning.js";
+
+export interface ValidateFilesOptions {
+  readonly parts: CheckParts;
+  readonly report: Report;
+  /** Checks only the steps that call this function. Null selects steps by their Input. */
+  readonly functionName: string | null;
+  /** The requests to check each Input with. Without files, the requests' own Inputs are checked. */
+  readonly recordings: Recordings | null;
+  readonly stdin: () => AsyncIterable<Uint8Array>;
+}
+
+/** 0 = all Inputs are admitted, 1 = an Input is refused, 2 = any other error. */
+export type ExitCode = 0 | 1 | 2;
+
+const NOT_RECORDED: Warning = {
+  code: "not-recorded",
+  message:
+    "checked without a recorded request: none in --requests is for this step",
+};
+
+/** Validates all Inputs in the given files and directories, and prints the report. */
+export async function validateFiles(
+  locations: readonly string[],
+  options: ValidateFilesOptions,
+): Promise<ExitCode> {
+  const { parts, report } = options;
+  const count = {
+    admitted: 0,
+    refused: 0,
+    errors: 0,
+    warnings: 0,
+    failures: 0,
+  };
+  const skipped = createSkipCounter();
+  const lines = rememberLines();
+  // An unreadable file is reported and does not stop the others.
+  const reportErrors = async <T>(
+    file: string,
+    work: () => T[] | Promise<T[]>,
+  ): Promise<T[]> => {
+    try {
+      return await work();
+    } catch (thrown) {
+      if (!(thrown instanceof FileError)) throw thrown;
+      fail(thrown, report, file);
+      count.failures += 1;
+      return [];
+    }
+  };
+  const containers: InputContainer[] = [];
+  for (const location of locations) {
+    for (const file of await reportErrors(location, () => filesAt(location))) {
+      const read = () => readContainers(file, skipped, lines, options);
+      containers.push(...(await reportErrors(nameOfFile(file), read)));
+    }
+  }
+  // Step selection depends on all files, so it follows reading them.
+  const selector = stepSelector(containers, options);
+  const checkAll = async (
+    targets: readonly FoundInput[],
+    ...more: Warning[]
+  ) => {
+    // Print a warning about the Input once, not for each of its requests.
+    const printed = new Set<string>();
+    const isNew = ({ code, message }: Warning) =>
+      code === "left-out" || code === "not-run" || !printed.has(message);
+    for (const target of targets) {
+      try {
+        const verdict = await checkInput(target, parts);
+        const { mistakes: errors } = verdict;
+        const warnings = [...verdict.warnings, ...more].filter(isNew);
+        for (const { message } of warnings) printed.add(message);
+        count[errors.length === 0 ? "admitted" : "refused"] += 1;
+        count.errors += errors.length;
+        count.warnings += warnings.length;
+        process.stdout.write(report.verdict({ ...verdict, warnings }, lines));
+      } catch (thrown) {
+        fail(thrown, report, target);
+        count.failures += 1;
+      }
+    }
+  };
+  const {
+    requests = [],
+    gaps = [],
+    unreadable = [],
+  } = options.recordings ?? {};
+  const unrecorded = currentOf([...requests, ...gaps], byXrAndModule)
+    .filter(isGap)
+    .map((gap) => ({ where: gap.name, reason: gapText(gap) }));
+  for (const { reason, where } of [...unreadable, ...unrecorded]) {
+    fail(
+      new FileError("file-invalid", `--requests: ${where}: ${reason}`),
+      report,
+    );
+    count.failures += 1;
+  }
+  if (locations.length === 0) await checkAll(recordedInputs(requests));
+  const matched = new Set<string | undefined>();
+  for (const container of containers) {
+    const find = () => findInputs(container, selector, skipped);
+    for (const target of await reportErrors(container.location.file, find)) {
+      const each = withRequests(target, requests);
+      for (const { recorded } of each) matched.add(recorded?.name);
+      if (each.length > 0) await checkAll(each);
+      else if (requests.length > 0) await checkAll([target], NOT_RECORDED);
+      else await checkAll([target]);
+    }
+  }
+  const unmatched = requests
+    .map(({ name }) => name)
+    .filter((name) => !matched.has(name));
+  if (containers.length > 0 && unmatched.length > 0) {
+    const text = `--requests: no step in these files matches the kind and compositionRef of ${listed(unmatched, 3)}`;
+    process.stderr.write(
+      matched.size > 0 ? report.notice(text) : report.failure(text, null),
+    );
+    if (matched.size === 0) count.failures += 1;
+  }
+  const isEmpty = count.admitted + count.refused === 0;
+  if (!isEmpty) process.stdout.write(report.summary(count));
+  if (isEmpty && count.failures === 0)
+    return fail(noInputError(options, skipped), report);
+  const others = skipped.text();
+  if (others !== "") process.stderr.write(report.notice(`skipped: ${others}`));
+  if (count.failures > 0) return 2;
+  return count.refused > 0 ? 1 : 0;
+}
+
+/**
+ * Prints an error on stderr.
+ * @param target the file or Input that could not be checked; omit it if the whole command failed
+ */
+export function fail(
+  thrown: unknown,
+  report: Report,
+  target?: string | FoundInput,
+): 2 {
+  const reason = failureText(thrown);
+  const line =
+    typeof target === "object"
+      ? report.failure(`${locationOf(target)}: ${reason}`, target.file)
+      : report.failure(reason, target ?? null);
+  process.stderr.write(line);
+  return 2;
+}
+
+/** Finding no Input is an error, so that a wrong path cannot pass a CI check. */
+function noInputError(
+  { functionName }: ValidateFilesOptions,
+  skipped: SkipCounter,
+): FileError {
+  const step =
+    functionName === null
+      ? "no pipeline step with an Input of wasm.fn.crossplane.io"
+      : `no pipeline step that calls the function ${quoted(functionName)} of --function-name`;
+  const found = skipped.text();
+  const others = found === "" ? "" : `; skipped: ${found}`;
+  const hint =
+    functionName === null && skipped.hasSteps()
+      ? "; --function-name checks the steps that call a function, whatever their input is"
+      : "";
+  return new FileError(
+    "file-invalid",
+    `nothing to check: found ${step}, and no Input${others}${hint}`,
+  );
+}
+
+async function filesAt(location: string): Promise<string[]> {
+  return location === "-" ? [location] : await yamlFilesBelow(location);
+}
+
+async function readContainers(
+  file: string,
+  skipped: SkipCounter,
+  lines: LineIndex,
+  { stdin }: ValidateFilesOptions,
+): Promise<InputContainer[]> {
+  const name = nameOfFile(file);
+  const text = await (file === "-"
+    ? readStreamText(stdin(), name)
+    : readFileText(file));
+  const documents = readYaml(text, name, lines.onObject);
+  return findContainers(name, documents, skipped);
+}
+
+function stepSelector(
+  containers: readonly InputContainer[],
+  { functionName }: ValidateFilesOptions,
+): StepSelector {
+  if (functionName === null) return selectByInput(containers);
+  const functionNames = new Set([packageName(functionName)]);
+  return { functionNames, byInput: false };
+}
+
+/** A file's name in messages and reports. */
+function nameOfFile(file: string): string {
+  return file === "-" ? "<stdin>" : file;
+}
