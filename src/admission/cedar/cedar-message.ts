@@ -3,11 +3,11 @@ import type { DetailedError, SourceLabel } from "@cedar-policy/cedar-wasm";
 const maxMessageChars = 600;
 
 /**
- * What Cedar has against a policy, on one line: `line <n>: <message> (<label>); <help>`. Of several
- * errors the first in the text; Cedar hands those of one rule out in no particular order. Where it
- * has no help for what people often do, ours takes its place.
- * @param text the policy; null = the errors' places are not places in it
- * @param startByte where in `text` the part starts that the errors are about
+ * Formats a Cedar policy error on one line: `line <n>: <message> (<label>); <help>`. Of several
+ * errors it picks the earliest in the text, because Cedar returns a rule's errors in arbitrary
+ * order. It adds hints for common errors that Cedar does not explain.
+ * @param text the policy; null = the error offsets do not refer to it
+ * @param startByte the offset in `text` of the fragment that the errors refer to
  */
 export function cedarMessage(
   errors: readonly DetailedError[],
@@ -16,14 +16,14 @@ export function cedarMessage(
 ): string {
   const error = firstOf(errors);
   if (error === undefined) return "Cedar rejected it without a reason";
-  const place = placeOf(error);
-  const label = place?.label ? ` (${place.label})` : "";
-  if (place === undefined || text === null)
+  const location = locationOf(error);
+  const label = location?.label ? ` (${location.label})` : "";
+  if (location === undefined || text === null)
     return oneLine(`${error.message}${label}${helpText(error.help)}`);
-  const line = lineAt(text, startByte + place.start);
+  const line = lineAt(text, startByte + location.start);
   const token =
     error.message === "invalid token"
-      ? ` ${characterAt(text, startByte + place.start)}`
+      ? ` ${characterAt(text, startByte + location.start)}`
       : "";
   const help =
     principalHelp(error.message, text) ??
@@ -38,18 +38,21 @@ function helpText(help: string | null): string {
   return help === null ? "" : `; ${help}`;
 }
 
-/** Policies of other programs are about users; Cedar would look for a type of a like name. */
+/**
+ * Policies written for other systems have user principals, for which Cedar would only suggest a
+ * similar type name.
+ */
 function principalHelp(message: string, text: string): string | null {
   const type = /unrecognized entity type `(?<type>[\w:]+)`/u.exec(message)
     ?.groups?.["type"];
   if (type === undefined) return null;
-  const asked = RegExp(`\\bprincipal\\s*(?:==|in|is)\\s*${type}\\b`, "u");
-  return asked.test(text)
+  const asPrincipal = RegExp(`\\bprincipal\\s*(?:==|in|is)\\s*${type}\\b`, "u");
+  return asPrincipal.test(text)
     ? "the principal is the composite resource, not a user: write `principal`, and in `when` what its namespace, xrKind or claimKind must be"
     : null;
 }
 
-/** @param message with the character or label that belongs to it */
+/** @param message includes the offending character or label */
 function ownHelp(message: string, text: string): string | null {
   if (/^\s*[[{]/u.test(text))
     return "this is JSON, expected rules in Cedar's own language";
@@ -60,7 +63,7 @@ function ownHelp(message: string, text: string): string | null {
   if (/^invalid token [\u2018-\u201f«»]/u.test(message))
     return 'strings must use straight quotes (")';
   if (message === "invalid token `" && /^\s*```/mu.test(text))
-    return "leave out the lines of the Markdown fence";
+    return "remove the Markdown code fence";
   if (message.startsWith("invalid token \0"))
     return "this may be UTF-16, save it as UTF-8";
   if (message === "unexpected token `(` (expected `{`)")
@@ -68,13 +71,13 @@ function ownHelp(message: string, text: string): string | null {
   return null;
 }
 
-/** The character at a place that is counted in UTF-8 bytes; "" at the end. */
+/** Returns the character at a UTF-8 byte offset; "" at the end of the text. */
 function characterAt(text: string, byteOffset: number): string {
   const bytes = Buffer.from(text).subarray(byteOffset, byteOffset + 4);
   return /^[^]/u.exec(bytes.toString())?.[0] ?? "";
 }
 
-/** The line, from 1, of a place that is counted in UTF-8 bytes, as Cedar does. */
+/** Returns the 1-based line number of a UTF-8 byte offset, which is how Cedar reports positions. */
 function lineAt(text: string, byteOffset: number): number {
   const before = Buffer.from(text).subarray(0, byteOffset);
   return before.reduce((line, byte) => (byte === 0x0a ? line + 1 : line), 1);
@@ -82,7 +85,7 @@ function lineAt(text: string, byteOffset: number): number {
 
 function firstOf(errors: readonly DetailedError[]): DetailedError | undefined {
   let first: DetailedError | undefined;
-  // There may be a hundred thousand, so they are not sorted.
+  // There may be 100,000 errors, so scan instead of sorting.
   for (const error of errors) {
     if (first === undefined || isBefore(error, first)) first = error;
   }
@@ -90,19 +93,22 @@ function firstOf(errors: readonly DetailedError[]): DetailedError | undefined {
 }
 
 function isBefore(a: DetailedError, b: DetailedError): boolean {
-  const [placeA, placeB] = [startOf(a), startOf(b)];
-  return placeA === placeB ? a.message < b.message : placeA < placeB;
+  const [startA, startB] = [startOf(a), startOf(b)];
+  return startA === startB ? a.message < b.message : startA < startB;
 }
 
 function startOf(error: DetailedError): number {
-  return placeOf(error)?.start ?? Infinity;
+  return locationOf(error)?.start ?? Infinity;
 }
 
-function placeOf(error: DetailedError): SourceLabel | undefined {
+function locationOf(error: DetailedError): SourceLabel | undefined {
   return error.sourceLocations?.[0];
 }
 
-/** The message may quote the policy. Its quotes and backquotes are Cedar's own and stay. */
+/**
+ * Escapes control characters, because the message may quote the policy. Cedar's own quotes are
+ * kept.
+ */
 function oneLine(message: string): string {
   const head =
     message.length > maxMessageChars

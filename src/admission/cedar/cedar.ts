@@ -4,7 +4,10 @@ import type * as CedarWasm from "@cedar-policy/cedar-wasm";
 
 import { withMemoryMaximum } from "./wasm-memory.js";
 
-/** What is used of Cedar. Whatever throws has left it unusable: see {@link loadCedar}. */
+/**
+ * The subset of cedar-wasm in use. After any exception the instance is unusable: see
+ * {@link loadCedar}.
+ */
 export type Cedar = Pick<
   typeof CedarWasm,
   | "policySetTextToParts"
@@ -14,7 +17,6 @@ export type Cedar = Pick<
   | "validate"
 >;
 
-/** An instance of Cedar. */
 export interface LoadedCedar {
   readonly cedar: Cedar;
   readonly memoryBytes: () => number;
@@ -23,28 +25,30 @@ export interface LoadedCedar {
 const mebibyte = 1024 * 1024;
 const pageBytes = 64 * 1024;
 
-/** How much Cedar may take. */
 export interface CedarLimits {
   readonly memoryBytes: number;
-  /** One answer, which may quote the policy and have an error for every character of it. */
-  readonly answerBytes: number;
+  /**
+   * The maximum size of one result, which may quote the policy and have an error for every
+   * character.
+   */
+  readonly resultBytes: number;
 }
 
 /**
- * Without these, a megabyte of nothing but `;` takes more than two gigabytes, and an answer too long
- * for the heap of its thread ends the whole process.
+ * Without these limits, 1 MB of `;` uses more than 2 GB, and a result too large for the thread's
+ * heap crashes the whole process.
  */
 const defaultLimits: CedarLimits = {
   memoryBytes: 384 * mebibyte,
-  answerBytes: 16 * mebibyte,
+  resultBytes: 16 * mebibyte,
 };
 
 /**
- * Makes the instance of Cedar that this thread has; a second one would find the first one's memory in
- * the glue.
+ * Instantiates Cedar. Call it once per thread, because the glue module caches the first instance's
+ * memory.
  *
- * Cedar overflows its stack on text that nests deeply, and runs out of memory on some that is long.
- * Both throw out of the middle of it, and an instance that this happened to throws for ever after.
+ * Cedar overflows its stack on deeply nested policies, and runs out of memory on some long ones.
+ * Both throw mid-call and corrupt the instance, so that every later call throws too.
  */
 export async function loadCedar(limits = defaultLimits): Promise<LoadedCedar> {
   const packageUrl = import.meta.resolve("@cedar-policy/cedar-wasm");
@@ -57,7 +61,7 @@ export async function loadCedar(limits = defaultLimits): Promise<LoadedCedar> {
     {
       "./cedar_wasm_bg.js": {
         ...glue,
-        ...boundedParse(glue, limits.answerBytes),
+        ...boundedParse(glue, limits.resultBytes),
       },
     },
   );
@@ -66,7 +70,10 @@ export async function loadCedar(limits = defaultLimits): Promise<LoadedCedar> {
   return { cedar: glue, memoryBytes: () => exports.memory.buffer.byteLength };
 }
 
-/** Cedar's answers are JSON, and leave its memory through the glue's one import that parses it. */
+/**
+ * Limits the size of Cedar's results, which are JSON and all pass through the glue's `JSON.parse`
+ * import.
+ */
 function boundedParse(
   glue: Glue,
   maxBytes: number,
@@ -79,7 +86,7 @@ function boundedParse(
   return {
     [name](pointer, lengthBytes) {
       if (lengthBytes > maxBytes)
-        throw new RangeError("Cedar's answer is too long");
+        throw new RangeError("Cedar's result is too large");
       return (parse as ParseImport)(pointer, lengthBytes);
     },
   };
@@ -87,7 +94,7 @@ function boundedParse(
 
 type ParseImport = (pointer: number, lengthBytes: number) => unknown;
 
-/** The module between Cedar and JavaScript, as far as its package's types do not say. */
+/** The wasm-bindgen glue module, including an export that the package's types omit. */
 type Glue = typeof CedarWasm & {
   __wbg_set_wasm(exports: CedarExports): void;
 };
@@ -97,7 +104,7 @@ interface CedarExports {
   __wbindgen_start(): void;
 }
 
-/** What is used of an interface that only the types for browsers describe. */
+/** The parts of the WebAssembly API in use. Only the DOM typings declare it. */
 interface WebAssemblyApi {
   readonly Module: new (binary: Uint8Array) => object;
   readonly Instance: new (

@@ -8,22 +8,22 @@ import type {
   Principal,
 } from "./policy.js";
 
-/** Rules that a decision names at most; they are for logs. */
+/** The maximum number of rule IDs in a decision. They are only logged. */
 const maxRulesNamed = 32;
 
-/** The decision about a signature when Cedar gives no answer: it is required. */
+/** The `requireSignature` decision when Cedar fails: the signature is required. */
 export const signatureRequired: Decision = Object.freeze({
   allowed: true,
   rules: Object.freeze([]),
 });
 
 /**
- * The decision that follows from Cedar's verdict. Cedar skips rules that fail to evaluate; here they
- * count against the module:
- * - a permission is refused when a `forbid` fails, or a rule that Cedar does not name;
- * - a signer is not trusted when any rule fails;
- * - a signature is required when any rule fails.
- * @param rules of the policy that was asked, by position
+ * Converts Cedar's verdict to a decision. Cedar skips rules that fail to evaluate; this function
+ * fails closed instead:
+ * - a permission is refused if a `forbid` or an unidentified rule fails;
+ * - a signer is not trusted if any rule fails;
+ * - a signature is required if any rule fails.
+ * @param rules the evaluated policy's rules, by position
  */
 export function decisionOf(
   { allowed, deciding, failed }: Verdict,
@@ -47,8 +47,11 @@ export function decisionOf(
   });
 }
 
-/** The verdict of the `forbid` rules at `positions` alone: allowed unless one of them matches. */
-export function byDenyList(
+/**
+ * Recomputes a verdict from only the `forbid` rules at `positions`: allowed unless one of them
+ * matches.
+ */
+export function applyDenyList(
   { deciding, failed }: Verdict,
   positions: readonly number[],
 ): Verdict {
@@ -66,9 +69,9 @@ export function byDenyList(
 export function decisionKey(
   { hash }: CompiledPolicy,
   principal: Principal,
-  question: Question,
+  request: Question,
   mode: DecisionMode = "allow-list",
 ): string {
-  const parts: unknown[] = Object.values(actionOf(question).parts(question));
-  return JSON.stringify([hash, mode, principal, question.action, ...parts]);
+  const parts: unknown[] = Object.values(actionOf(request).keyFields(request));
+  return JSON.stringify([hash, mode, principal, request.action, ...parts]);
 }

@@ -10,13 +10,13 @@ const everyAddress = ["0.0.0.0/0", "::/0"];
 const loopback = ["127.0.0.0/8", "::1/128"];
 
 /**
- * Turns `dialAddress` rules into lists of prefixes. Connections are judged by these, never by asking
- * Cedar, so what cannot be said as prefixes is refused.
+ * Compiles `dialAddress` rules to CIDR lists. Connections are checked against these lists without
+ * calling Cedar, so a rule that cannot be expressed as CIDRs is refused.
  *
- * A rule for every action (`forbid (principal, action, resource);`) is no such rule: it forbids or
- * permits the egress that addresses would be dialled for.
- * @param policies of the text, in its order
- * @param rules what they are called
+ * A rule for every action, such as `forbid (principal, action, resource);`, is skipped: it governs
+ * egress itself, not addresses.
+ * @param policies the parsed rules, in text order
+ * @param rules their IDs, in the same order
  */
 export function compileDialAddress(
   policies: readonly PolicyJson[],
@@ -41,24 +41,24 @@ export function compileDialAddress(
 
 function prefixesOf(policy: PolicyJson): Parsed<readonly string[]> {
   if (policy.action.op !== "==") {
-    return refused(
+    return parseError(
       `must scope the action as == Action::"dialAddress", not an "in" set`,
     );
   }
   if (policy.principal.op !== "All" || policy.resource.op !== "All") {
-    return refused(
+    return parseError(
       "must not constrain the principal or resource: the dial has neither identity",
     );
   }
   const [condition, ...more] = policy.conditions;
   if (policy.conditions.some(({ kind }) => kind === "unless"))
-    return refused("may only use a when condition, not unless");
-  if (more.length > 0) return refused("takes at most one when condition");
+    return parseError("may only use a when condition, not unless");
+  if (more.length > 0) return parseError("takes at most one when condition");
   if (condition === undefined) return { kind: "ok", value: everyAddress };
   return prefixesOfCondition(condition.body);
 }
 
-/** Reads the tests from left to right; a long list of `||` is a deep tree, hence no recursion. */
+/** Reads the tests from left to right. Iterative, because a long `||` chain is a deep tree. */
 function prefixesOfCondition(condition: Expr): Parsed<readonly string[]> {
   const prefixes: string[] = [];
   const unread = [condition];
@@ -76,34 +76,34 @@ function prefixesOfCondition(condition: Expr): Parsed<readonly string[]> {
   return { kind: "ok", value: prefixes };
 }
 
-const noTests = ["Value", "Var", ".", "Set", "Record"];
+const nonTestOperations = ["Value", "Var", ".", "Set", "Record"];
 
 function prefixesOfTest(
   operation: string,
   operand: unknown,
 ): Parsed<readonly string[]> {
-  if (noTests.includes(operation))
-    return refused("the condition must be a single ip test");
+  if (nonTestOperations.includes(operation))
+    return parseError("the condition must be a single ip test");
   if (operation !== "isInRange" && operation !== "isLoopback") {
-    return refused(
+    return parseError(
       `unsupported operation ${quoted(operation)} (an ip test uses isInRange, isLoopback or ||)`,
     );
   }
   const [tested, ...rest] = operand as readonly Expr[];
   if (!isContextIp(tested))
-    return refused("an ip test may only test context.ip");
+    return parseError("an ip test may only test context.ip");
   if (operation === "isLoopback") {
     return rest.length === 0
       ? { kind: "ok", value: loopback }
-      : refused("isLoopback takes context.ip and no argument");
+      : parseError("isLoopback takes context.ip and no argument");
   }
   const literal = rest.length === 1 ? ipLiteral(rest[0]) : null;
   if (literal === null)
-    return refused('isInRange takes context.ip and one ip("CIDR") literal');
+    return parseError('isInRange takes context.ip and one ip("CIDR") literal');
   return networkOf(literal);
 }
 
-/** Cedar writes an expression as an object with one member. */
+/** Cedar's JSON represents an expression as an object with one key. */
 function operationOf(expr: Expr | undefined): [string, unknown] {
   return Object.entries(expr ?? {})[0] ?? ["", undefined];
 }
@@ -123,7 +123,7 @@ function ipLiteral(expr: Expr | undefined): string | null {
   return kind === "Value" && typeof value === "string" ? value : null;
 }
 
-/** An address or CIDR as the network it is in, without host bits. */
+/** Converts an address or CIDR to its network CIDR, clearing the host bits. */
 function networkOf(literal: string): Parsed<readonly string[]> {
   const [address = "", length] = literal.split("/");
   try {
@@ -133,13 +133,13 @@ function networkOf(literal: string): Parsed<readonly string[]> {
     const [, bits] = ipaddr.parseCIDR(cidr);
     return { kind: "ok", value: [`${network}/${bits}`] };
   } catch (thrown) {
-    return refused(
+    return parseError(
       `${quoted(literal)} is not an ip literal: ${errorText(thrown)}`,
     );
   }
 }
 
-/** ipaddr.js also reads `127.1`, octal numbers and zones, which Cedar does not. */
+/** Rejects `127.1`, octal numbers and zones, which ipaddr.js accepts but Cedar does not. */
 function familyOf(address: string) {
   if (ipaddr.IPv4.isValidFourPartDecimal(address)) {
     return {
@@ -158,6 +158,6 @@ function familyOf(address: string) {
   throw new Error("expected an IPv4 or IPv6 address, or a CIDR");
 }
 
-function refused(message: string): { kind: "error"; message: string } {
+function parseError(message: string): { kind: "error"; message: string } {
   return { kind: "error", message };
 }

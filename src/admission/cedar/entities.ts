@@ -6,26 +6,26 @@ import type {
   EntityUidJson,
 } from "@cedar-policy/cedar-wasm";
 
-/** A resource in Cedar's terms, with the entities that its rules may look at. */
+/** A Cedar resource, with the entities that rules may read. */
 export interface CedarResource {
   readonly resource: EntityUidJson;
   readonly entities: EntityJson[];
 }
 
-/** The attributes of a question's context. */
+/** The context attributes of an authorization request. */
 export type CedarContext = Record<string, CedarValueJson>;
 
-/** A module's canonical location; null when it has too many levels. */
+/** The entity for a module's canonical location; null if it has too many path segments. */
 export function repositoryEntity(location: string): CedarResource | null {
   return entityIn("Repository", location, repositoryAncestors(location), {});
 }
 
-/** A host, or `*.domain`; null when it has too many levels. */
+/** The entity for a host or `*.domain`; null if it has too many labels. */
 export function hostEntity(host: string): CedarResource | null {
   return entityIn("HostPattern", host, hostAncestors(host), { host });
 }
 
-/** `<group>/<Kind>`, which is in its group. */
+/** The entity for `<group>/<Kind>`. Its parent is the group. */
 export function kindEntity(kind: string): CedarResource {
   const group = kind.slice(0, kind.indexOf("/"));
   const uid = { type: "Kind", id: kind };
@@ -33,7 +33,7 @@ export function kindEntity(kind: string): CedarResource {
   return { resource: uid, entities: [{ uid, attrs: {}, parents }] };
 }
 
-/** A resource of which rules know the id alone. */
+/** A resource that has only an ID: no attributes or parents. */
 export function bareEntity(
   type: "Capability" | "Credential",
   id: string,
@@ -63,15 +63,15 @@ function entityIn(
 }
 
 /**
- * How many segments a location, or labels a host, may have. No registry or name server takes as
- * many; a longer one would give Cedar an entity for each, every one nearly as long as the whole.
+ * The maximum number of segments in a location or labels in a host. No registry or DNS server
+ * accepts that many, and each level gives Cedar another entity nearly as long as the whole name.
  */
 export const maxLevels = 128;
 
 /**
- * What a `Repository` is in, besides itself: every prefix of its canonical location that ends at a
- * `/`, written with and without that slash, so that `ghcr.io/example-evil` is never under
- * `ghcr.io/example`. The scheme of a URL is no such prefix.
+ * Lists a `Repository`'s ancestors: every prefix of its canonical location that ends at a `/`, with
+ * and without that slash. `ghcr.io/example-evil` is therefore never under `ghcr.io/example`. A
+ * URL's scheme is not an ancestor.
  * @returns null when the location has more than {@link maxLevels} segments
  */
 export function repositoryAncestors(location: string): string[] | null {
@@ -90,9 +90,8 @@ export function repositoryAncestors(location: string): string[] | null {
 }
 
 /**
- * What a `HostPattern` is in, besides itself: every domain above it, and `*.` of each of those,
- * which stands for the names under it. `*.example.com` is in `example.com`; `example.com` is not in
- * `*.example.com`. An IP address is in nothing.
+ * Lists a `HostPattern`'s ancestors: every parent domain, with and without `*.`. So `*.example.com`
+ * is in `example.com`, but `example.com` is not in `*.example.com`. An IP address has no ancestors.
  * @returns null when the host has more than {@link maxLevels} labels
  */
 export function hostAncestors(host: string): string[] | null {

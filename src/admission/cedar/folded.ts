@@ -1,16 +1,16 @@
 import type { PolicyLayer } from "./actions.js";
 
-/** How rules are written so that their lines stay as they are. */
+/** How to write a policy in YAML so that its line breaks are kept. */
 const ADVICE = {
   composition: 'write "compositionPolicy: |"',
-  operator: 'write it behind "|" in its ConfigMap, not behind ">"',
+  operator: 'use "|" instead of ">" in its ConfigMap',
 } as const satisfies Record<PolicyLayer, string>;
 
 /**
- * What is wrong with a policy whose lines were joined, or null. YAML's `>` does that, and a comment
- * then swallows the rules behind it: a `forbid` falls away, and nobody hears of it.
+ * Detects a policy whose lines were joined by a YAML folded scalar (`>`). A comment then swallows
+ * the rules after it, silently dropping a `forbid`. Returns the error message, or null.
  *
- * A rule that has its comment to itself, and that comment its line, was commented out.
+ * A comment that is alone on its line and contains only one rule is taken as deliberate.
  */
 export function foldedProblem(text: string, layer: PolicyLayer): string | null {
   const start = swallowedRule(text);
@@ -21,19 +21,22 @@ export function foldedProblem(text: string, layer: PolicyLayer): string | null {
 
 const STRING = /"(?:[^"\\]+|\\[^])*"?/g;
 
-/** As Cedar reads them: a comment ends with its line, and a line with either of two characters. */
+/** Tokenizes like Cedar: a comment runs to the end of its line, and either CR or LF ends a line. */
 const TOKEN = new RegExp(
   `(?<lineEnd>[\\r\\n])|(?<comment>//[^\\r\\n]*)|${STRING.source}|[^\\s"/]+|/`,
   "g",
 );
 
-/** Where a comment starts that has a whole rule in it, and something else on its line. */
+/**
+ * Returns the offset of the first comment that contains a whole rule and shares its line with other
+ * text.
+ */
 function swallowedRule(text: string): number | null {
-  let isBehindCode = false;
+  let isAfterCode = false;
   for (const { groups, index } of text.matchAll(TOKEN)) {
     const comment = groups?.["comment"];
-    if (comment === undefined) isBehindCode = groups?.["lineEnd"] === undefined;
-    else if (hasRule(comment) && (isBehindCode || !isOneRule(comment)))
+    if (comment === undefined) isAfterCode = groups?.["lineEnd"] === undefined;
+    else if (hasRule(comment) && (isAfterCode || !isOneRule(comment)))
       return index;
   }
   return null;
@@ -41,7 +44,10 @@ function swallowedRule(text: string): number | null {
 
 const RULE_HEAD = /\b(?:permit|forbid)\s*\(/g;
 
-/** The words of a rule's head tell it from other sentences that permit or forbid. */
+/**
+ * Looks for `principal`, `action` or `resource`, to distinguish a rule from prose that uses
+ * "permit" or "forbid".
+ */
 function hasRule(comment: string): boolean {
   const upToEnd = comment.slice(0, comment.lastIndexOf(";") + 1);
   const head = upToEnd.search(RULE_HEAD);
@@ -50,7 +56,7 @@ function hasRule(comment: string): boolean {
   );
 }
 
-/** Whether nothing but a rule, with its annotations, is in a comment. */
+/** Whether a comment contains only one rule and its annotations. */
 function isOneRule(comment: string): boolean {
   const bare = comment.replace(STRING, '""').replace(/\s+/g, " ");
   return (

@@ -10,9 +10,9 @@ const DOCKER_HUB_NAMES = new Set([
 ]);
 
 /**
- * What is wrong with an entity that a rule names, or null. Cedar compares ids letter by letter, so a
- * rule that names a location in any other way than the canonical one never applies: a `forbid` that
- * forbids nothing, a signature that nobody demands.
+ * Returns an error message if a rule names a non-canonical entity; otherwise null. Cedar compares
+ * IDs exactly, so such a rule never matches: a `forbid` would forbid nothing, and a signature would
+ * never be required.
  */
 export function literalProblem(policy: PolicyJson): string | null {
   for (const { type, id } of entitiesIn(policy)) {
@@ -51,7 +51,7 @@ function kindProblem(id: string): string | null {
   if (kind === undefined)
     return `expected a group first, such as ${quoted(`core/${id}`)}`;
   if (more.length > 0)
-    return `a rule is for every version: ${quoted(`${group}/${more.at(-1) ?? ""}`)}`;
+    return `omit the version: ${quoted(`${group}/${more.at(-1) ?? ""}`)}`;
   if (kind === "" || kind === "*")
     return `expected a kind after the group; for all of them write resource in Group::${quoted(group)}`;
   return groupProblem(group);
@@ -62,12 +62,12 @@ function groupProblem(id: string): string | null {
     return 'the group of Secrets and ConfigMaps is "core"';
   if (id.includes("*")) return 'expected a whole group, without "*"';
   if (id.includes("/")) return "a group has no version";
-  return id === id.toLowerCase() ? null : "a group is in lower case";
+  return id === id.toLowerCase() ? null : "a group must be lower case";
 }
 
 function repositoryProblem(id: string): string | null {
   if (id.includes("*"))
-    return 'a location has no "*": name the prefix it is in, without it';
+    return 'a location cannot contain "*": name its prefix instead';
   if (/[?#\s]|^[^/]*@|:\/\/.*@/u.test(id))
     return "expected registry/repository or scheme://host/path, without user, query or blanks";
   const scheme = /^(?<scheme>[^/]*):\/\//u.exec(id)?.groups?.["scheme"];
@@ -77,7 +77,7 @@ function repositoryProblem(id: string): string | null {
     return "expected https:// or http://, in lower case";
   const defaultPort = scheme === "http" ? ":80" : ":443";
   if (host.endsWith(defaultPort))
-    return `the default port is left out: ${quoted(host.slice(0, -defaultPort.length))}`;
+    return `omit the default port: ${quoted(host.slice(0, -defaultPort.length))}`;
   const name = nameProblem(host);
   if (name !== null) return name;
   if (scheme !== undefined) return null;
@@ -86,9 +86,8 @@ function repositoryProblem(id: string): string | null {
   if (DOCKER_HUB_NAMES.has(host))
     return 'Docker Hub is "index.docker.io", and its own images are under "index.docker.io/library"';
   const untagged = host + rest.slice(host.length).replace(/[:@].*$/u, "");
-  if (untagged !== rest)
-    return `a rule is for a whole repository, without tag or digest: ${quoted(untagged)}`;
-  return rest === rest.toLowerCase() ? null : "a repository is in lower case";
+  if (untagged !== rest) return `omit the tag or digest: ${quoted(untagged)}`;
+  return rest === rest.toLowerCase() ? null : "a repository must be lower case";
 }
 
 function hostProblem(id: string): string | null {
@@ -103,12 +102,12 @@ function hostProblem(id: string): string | null {
 
 function nameProblem(host: string): string | null {
   if (host === "" || host.startsWith(".")) return "expected a host";
-  if (host !== host.toLowerCase()) return "a host is in lower case";
-  if (/\.(?::\d+)?$/u.test(host)) return "a host has no dot at its end";
+  if (host !== host.toLowerCase()) return "a host must be lower case";
+  if (/\.(?::\d+)?$/u.test(host)) return "a host must not end with a dot";
   return null;
 }
 
-/** Every entity in a rule's head and conditions, actions left out. */
+/** Lists every entity in a rule's scope and conditions, except the actions in its scope. */
 export function entitiesIn({
   principal,
   resource,
@@ -120,7 +119,7 @@ export function entitiesIn({
   return entities.reverse();
 }
 
-/** As Cedar writes one: `{type, id}`, in conditions wrapped in `__entity`. */
+/** Cedar's JSON writes an entity as `{type, id}`, wrapped in `__entity` inside conditions. */
 function entityOf(value: object): Entity | null {
   const { type, id } = value as Partial<Extract<EntityUidJson, Entity>>;
   return typeof type === "string" && typeof id === "string"

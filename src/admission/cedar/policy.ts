@@ -2,12 +2,12 @@ import type { DialRules, RequestScope } from "../../common/ports.js";
 import type { ActionName, PolicyLayer, Question } from "./actions.js";
 import type { ResponseRules } from "./response-rules.js";
 
-/** How long a policy may be, in bytes of UTF-8. */
+/** The maximum size of a policy, in UTF-8 bytes. */
 export const maxPolicyBytes = 1024 * 1024;
 
-/** Who asks: the observed XR; empty strings without one. */
+/** The Cedar principal: the observed XR. Its fields are empty when there is no XR. */
 export interface Principal {
-  /** Its own, and without one its claim's. */
+  /** The XR's namespace, falling back to its claim's. */
   readonly namespace: string;
   readonly xrKind: string;
   readonly claimKind: string;
@@ -16,20 +16,20 @@ export interface Principal {
 /** A policy that parses, type-checks and can be evaluated. Frozen. */
 export interface CompiledPolicy {
   readonly text: string;
-  /** SHA-256 of `text` in hex: equal policies are one. */
+  /** The hex SHA-256 of `text`, which identifies the policy in caches. */
   readonly hash: string;
-  /** 0 = it has no rule, only comments at most. */
+  /** 0 = the policy is empty or has only comments. */
   readonly ruleCount: number;
-  /** What its author may not have meant, a line each: rules that never apply, or apply to everything. */
+  /** Warnings about rules that never apply or that apply to everything, one line each. */
   readonly warnings: readonly string[];
   /** Actions that at least one rule names as `action ==` or `action in`. */
   readonly scopedActions: ReadonlySet<ActionName>;
   readonly responseRules: ResponseRules;
-  /** What its `dialAddress` rules say; `forbid` wins. */
+  /** The CIDR lists compiled from its `dialAddress` rules; `forbid` takes precedence. */
   readonly dialAddress: DialRules;
 }
 
-/** What came of compiling a policy; `message` is one line, made of Cedar's own words. */
+/** The result of compiling a policy. `message` is one line, usually from Cedar. */
 export type CompileResult =
   | { readonly kind: "ok"; readonly policy: CompiledPolicy }
   | { readonly kind: "error"; readonly message: string };
@@ -40,26 +40,28 @@ export type CompileResult =
  */
 export type DecisionMode = "allow-list" | "deny-list";
 
-/** A layer's answer. */
 export interface Decision {
   readonly allowed: boolean;
   /**
-   * Ids of the rules that decided, then of those that failed to evaluate, 32 at most: `@id("…")`,
-   * escaped and cut to 120 characters, or `policy<n>` by position.
+   * The IDs of the deciding rules, then of the rules that failed to evaluate; at most 32. An ID is
+   * the rule's `@id("…")`, escaped and truncated to 120 characters, or `policy<n>` by position.
    */
   readonly rules: readonly string[];
 }
 
-/** Cedar, out of harm's way. Work is done for all who ask for it, and only while somebody waits. */
+/**
+ * Runs Cedar in worker threads. Identical jobs are shared, and a queued job is dropped when no
+ * caller waits for it.
+ */
 export interface PolicyEngine {
   /**
-   * Compiles a policy, or recalls the result: equal texts are compiled once for a layer, failures
-   * included. Compositions' policies wait for each other, the shortest first, and nothing else waits
-   * for them; an operator's goes before all that waits.
+   * Compiles a policy. Results, including failures, are cached by layer and text. Composition
+   * policies have their own queue, shortest first, so they delay nothing else. An operator policy
+   * goes to the front of its queue.
    * @param layer default composition
-   * @param waiter the request it is for; null, the default, waits as long as it takes
-   * @throws AdmissionError policy-unavailable when Cedar cannot be started, too much waits for it, or
-   *   the request ends first
+   * @param waiter the waiting request; null, the default, means no deadline
+   * @throws AdmissionError policy-unavailable when Cedar cannot be started, its queue is full, or
+   * the request ends first
    */
   compile(
     text: string,
@@ -67,17 +69,17 @@ export interface PolicyEngine {
     waiter?: RequestScope | null,
   ): Promise<CompileResult>;
   /**
-   * Whether a policy permits something: some `permit` matches, no `forbid` does, and no `forbid`
-   * fails to evaluate. What Cedar cannot be asked is not permitted; a signature is then required,
-   * and also where Cedar gives no answer.
+   * Evaluates a request. It is allowed if a `permit` matches and no `forbid` matches or fails to
+   * evaluate. A request that Cedar cannot represent is denied. `requireSignature` fails closed: in
+   * that case, and when Cedar fails, the signature is required.
    * @param waiter as for `compile`
    * @param mode default allow-list
-   * @throws AdmissionError policy-unavailable as for `compile`, and when Cedar gives no answer
+   * @throws AdmissionError policy-unavailable as for `compile`, and when Cedar returns no decision
    */
   decide(
     policy: CompiledPolicy,
     principal: Principal,
-    question: Question,
+    request: Question,
     waiter?: RequestScope | null,
     mode?: DecisionMode,
   ): Promise<Decision>;

@@ -2,22 +2,22 @@ import type { StaticPolicySet } from "@cedar-policy/cedar-wasm";
 
 import type { Cedar } from "./cedar.js";
 
-/** Policies that Cedar has parsed and keeps, the ones used last. */
+/** An LRU cache of policy sets parsed inside Cedar. */
 export interface PreparsedPolicies {
-  /** Cedar's id for the policy of that hash; undefined when it is not there any more. */
+  /** Returns Cedar's ID for the policy with this hash; undefined if it is not cached. */
   idOf(hash: string): string | undefined;
-  /** Parses a policy that is known to parse. Returns Cedar's id for it. */
+  /** Parses and caches an already validated policy. Returns Cedar's ID for it. */
   keep(hash: string, policies: StaticPolicySet): string;
 }
 
 const maxPolicies = 16;
 
 /**
- * No policy yet, 16 at most. Cedar keeps what it is given under an id for ever, so ids are used
- * again: a new policy takes the place of the one not asked for the longest.
+ * Holds at most 16 policies. Cedar cannot delete a preparsed policy set, so a new policy reuses the
+ * ID of the least recently used one.
  */
 export function createPreparsedPolicies(cedar: Cedar): PreparsedPolicies {
-  // In the order of their last use.
+  // Ordered from least to most recently used.
   const ids = new Map<string, string>();
   return {
     idOf(hash) {
@@ -30,9 +30,9 @@ export function createPreparsedPolicies(cedar: Cedar): PreparsedPolicies {
     keep(hash, policies) {
       const id = ids.get(hash) ?? freeId(ids);
       ids.delete(hash);
-      const answer = cedar.preparsePolicySet(id, { staticPolicies: policies });
-      if (answer.type === "failure")
-        throw new Error("a policy that was vetted does not parse");
+      const result = cedar.preparsePolicySet(id, { staticPolicies: policies });
+      if (result.type === "failure")
+        throw new Error("a validated policy failed to parse");
       ids.set(hash, id);
       return id;
     },

@@ -3,44 +3,49 @@ import type { StatefulAuthorizationCall } from "@cedar-policy/cedar-wasm";
 import { actionOf, type Question } from "./actions.js";
 import type { Principal } from "./policy.js";
 
-/** A question in Cedar's terms, for whatever policy it is put to. */
+/** An authorization request in Cedar's format, independent of any policy. */
 export type CedarRequest = Omit<
   StatefulAuthorizationCall,
   "preparsedPolicySetId" | "preparsedSchemaName" | "validateRequest"
 >;
 
 /**
- * Puts a question in Cedar's terms.
- * @returns null when nobody can judge it: a location or host has too many levels, or a label no name
+ * Converts an authorization request to Cedar's format.
+ * @returns null if a location or host has too many levels, or a label key is reserved by Cedar
  */
 export function cedarRequest(
   principal: Principal,
-  question: Question,
+  request: Question,
 ): CedarRequest | null {
-  const action = actionOf(question);
-  const asked = action.inCedar(question);
-  if (asked === null) return null;
+  const action = actionOf(request);
+  const parts = action.toCedar(request);
+  if (parts === null) return null;
   const { self, attrs } =
-    action.principal === "Module" ? nobody : requestOf(principal);
+    action.principal === "Module"
+      ? modulePrincipal
+      : requestPrincipal(principal);
   return {
     principal: self,
-    action: { type: "Action", id: question.action },
-    resource: asked.resource,
-    context: asked.context,
-    entities: [{ uid: self, attrs, parents: [] }, ...asked.entities],
+    action: { type: "Action", id: request.action },
+    resource: parts.resource,
+    context: parts.context,
+    entities: [{ uid: self, attrs, parents: [] }, ...parts.entities],
   };
 }
 
-/** Only these attributes: whatever else the caller's object has is none. */
-function requestOf({ namespace, xrKind, claimKind }: Principal) {
+/**
+ * Copies only the declared attributes, so that extra properties of the caller's object do not reach
+ * Cedar.
+ */
+function requestPrincipal({ namespace, xrKind, claimKind }: Principal) {
   return {
     self: { type: "Request", id: "self" },
     attrs: { namespace, xrKind, claimKind, composition: "" },
   };
 }
 
-/** The principal of a question whose answer does not depend on who asks. */
-const nobody = {
+/** The placeholder principal for actions that do not depend on the principal. */
+const modulePrincipal = {
   self: { type: "Module", id: "module" },
   attrs: { namespace: "", xrKind: "", claimKind: "", composition: "" },
 };

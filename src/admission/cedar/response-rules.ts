@@ -45,7 +45,10 @@ const resourceAttributes = ["name", ...identityAttributes] as const;
 
 type ResourceAttribute = (typeof resourceAttributes)[number];
 
-/** What a policy's rules specify about module responses. Plain data: it crosses a thread. */
+/**
+ * A summary of a policy's rules about module responses. Plain data, because it is sent between
+ * threads.
+ */
 export interface ResponseRules {
   /**
    * For each response action or capability that no rule names in its scope: the positions of the
@@ -57,15 +60,18 @@ export interface ResponseRules {
   readonly reads: readonly ResourceAttribute[];
   /** The `Kind` literals of the policy, by their lower-case form. */
   readonly kinds: ReadonlyMap<string, readonly string[]>;
-  /** What the policy restricts at least in part. Used for warnings, never for a decision. */
+  /**
+   * The exposures that the policy restricts at least in part. Used for warnings, never for a
+   * decision.
+   */
   readonly restricted: readonly Exposure[];
 }
 
-/** @param rules in the order of the text */
+/** @param rules in text order */
 export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
   const denyLists: Partial<Record<ActionName, number[]>> = {};
   for (const action of denyListActions) {
-    if (rules.some((rule) => names(rule, action))) continue;
+    if (rules.some((rule) => namesAction(rule, action))) continue;
     const positions = rules.flatMap((rule, position) =>
       isGeneralForbidOf(rule, action) ? [position] : [],
     );
@@ -85,7 +91,7 @@ export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
   };
 }
 
-function names(rule: PolicyJson, action: ActionName): boolean {
+function namesAction(rule: PolicyJson, action: ActionName): boolean {
   return actionsNamedBy(rule).includes(action);
 }
 
@@ -108,9 +114,11 @@ function isGeneralForbidOf(rule: PolicyJson, action: ActionName): boolean {
 function attributesRead(rules: readonly PolicyJson[]): ResourceAttribute[] {
   const read = new Set<string>();
   for (const rule of rules) {
-    if (!isForEveryAction(rule) && !names(rule, "composeResource")) continue;
+    if (!isForEveryAction(rule) && !namesAction(rule, "composeResource"))
+      continue;
     for (const part of objectsIn(rule.conditions)) {
-      // `has` takes a path, too. A rule may compare the whole context with a record.
+      // `attr` is a path in a `has` expression. A rule may also compare the whole context with a
+      // record.
       const { attr = [], Record: record = {} } = part as {
         attr?: string | string[];
         Record?: object;
@@ -133,17 +141,17 @@ function kindLiterals(rules: readonly PolicyJson[]): Map<string, string[]> {
 
 /** The rules that decide an action; null when no rule names it. */
 function rulesFor(rules: readonly PolicyJson[], action: ResponseAction) {
-  if (!rules.some((rule) => names(rule, action))) return null;
+  if (!rules.some((rule) => namesAction(rule, action))) return null;
   return {
     permits: rules.filter(
       (rule) =>
         rule.effect === "permit" &&
-        (isForEveryAction(rule) || names(rule, action)),
+        (isForEveryAction(rule) || namesAction(rule, action)),
     ),
     forbids: rules.filter(
       (rule) =>
         isGeneralForbidOf(rule, action) ||
-        (rule.effect === "forbid" && names(rule, action)),
+        (rule.effect === "forbid" && namesAction(rule, action)),
     ),
   };
 }
@@ -158,7 +166,10 @@ function restrictsAction(
   return deciding.forbids.length > 0 || !deciding.permits.some(matchesAll);
 }
 
-/** A `permit` that mentions the composite target is taken to be for the XR, whose namespace is fixed. */
+/**
+ * A `permit` that mentions the `composite` target is assumed to be for the XR, whose namespace is
+ * fixed.
+ */
 function restrictsNamespaces(rules: readonly PolicyJson[]): boolean {
   const deciding = rulesFor(rules, "composeResource");
   const readsNamespace = (rule: PolicyJson) =>

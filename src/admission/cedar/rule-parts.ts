@@ -3,21 +3,21 @@ import type { PolicyJson } from "@cedar-policy/cedar-wasm";
 import type { Cedar } from "./cedar.js";
 import { cedarMessage } from "./cedar-message.js";
 
-/** Cedar's account of one rule. */
+/** Converts one rule to Cedar's JSON format. */
 export function jsonOf(cedar: Cedar, rule: string): PolicyJson {
-  const answer = cedar.policyToJson(rule);
-  if (answer.type === "success") return answer.json;
-  throw new Error(cedarMessage(answer.errors, null));
+  const result = cedar.policyToJson(rule);
+  if (result.type === "success") return result.json;
+  throw new Error(cedarMessage(result.errors, null));
 }
 
-/** Every object within what Cedar says of a rule, that included. No recursion: rules nest deeply. */
+/** Yields `whole` and every object nested in it. Iterative, because rules can nest deeply. */
 export function* objectsIn(whole: unknown): Generator<object> {
   const unread = [whole];
   while (unread.length > 0) {
     const value = unread.pop();
     if (typeof value !== "object" || value === null) continue;
     yield value;
-    // One by one: a set may have more members than a call may have arguments.
+    // Push one at a time: spreading a large set could exceed the argument limit.
     for (const part of Object.values(value) as unknown[]) unread.push(part);
   }
 }

@@ -1,18 +1,18 @@
 import { actionNamed, actionNames, type VaryingContext } from "./actions.js";
 
 /**
- * The schema that policies of both layers are checked against, in Cedar's own language.
+ * Returns the Cedar schema that policies of both layers are validated against.
  *
- * Its records have no open keys, and which labels a selector has is the module's business: those that
- * the policy looks at are declared, as texts that may be absent.
+ * Cedar records are closed, but a module can use any selector label. The schema therefore declares
+ * the labels that the policy reads, as optional strings.
  *
- * `context.repository` is required here and yet absent for most credentials: Cedar's type checker
- * would otherwise refuse every rule that reads it without asking `context has repository` first. So
- * questions are put to Cedar without checking them against this schema; a rule that reads what is
- * not there fails, and what then follows is decided in `decision.ts`.
+ * `context.repository` is declared as required although most credentials lack it. Otherwise Cedar's
+ * type checker would refuse every rule that reads it without testing `context has repository`. As a
+ * result, requests are not validated against this schema. A rule that reads a missing attribute
+ * fails to evaluate, and `decision.ts` handles the failure.
  *
- * `Module` stands in where an action has no principal or resource. It has a request's attributes,
- * all of them empty, so that a rule for every action may look at them.
+ * `Module` is a placeholder for actions without a principal or resource. It has the attributes of
+ * `Request`, all empty, so that a rule for every action may read them.
  */
 export function policySchema(
   labelKeys: readonly string[] = [],
@@ -21,7 +21,10 @@ export function policySchema(
   return schemaWith("repository: Repository", labelKeys, hasIdentity);
 }
 
-/** The same for the credentials that have no repository: what never applies there may apply here. */
+/**
+ * The schema for credentials without a repository. A rule that is impossible under
+ * {@link policySchema} may apply here.
+ */
 export function policySchemaWithoutRepository(
   labelKeys: readonly string[],
 ): string {

@@ -5,7 +5,7 @@ import type { Cedar } from "./cedar.js";
 import { jsonOf, objectsIn } from "./rule-parts.js";
 import { actionsNamedBy, inTextOrder, isForEveryAction } from "./structure.js";
 
-/** The actions that are about signatures, and so not about what modules may do. */
+/** The actions that govern signatures, as opposed to module capabilities. */
 export type SignatureAction = (typeof signatureActions)[number];
 
 const signatureActions = [
@@ -18,10 +18,10 @@ export function isSignatureAction(action: string): action is SignatureAction {
 }
 
 /**
- * The rules of a policy that decide about signatures, under Cedar's ids for them: those that name the
- * action in their head. A rule for every action means what modules may do: such a `permit` must not
- * trust every signer, and a `forbid` must not switch demands off. It does keep signers from being
- * trusted.
+ * Selects the rules whose scope names a signature action, keyed by their Cedar IDs. Rules for every
+ * action are meant for capabilities: such a `permit` must not trust every signer, and such a
+ * `forbid` must not disable signature requirements. That `forbid` does still apply to
+ * `trustSigner`.
  */
 export function signatureRules(
   cedar: Cedar,
@@ -30,31 +30,34 @@ export function signatureRules(
 ): Record<string, string> {
   const parts = cedar.policySetTextToParts(text);
   if (parts.type === "failure")
-    throw new Error("a policy that was vetted does not parse");
+    throw new Error("a validated policy failed to parse");
   const deciding = inTextOrder(parts.policies)
     .map((rule, position) => [`policy${position}`, rule] as const)
     .filter(([, rule]) => {
       if (!mayDecide(rule, action)) return false;
       const policy = jsonOf(cedar, rule);
       if (actionsNamedBy(policy).includes(action)) return true;
-      return action === "trustSigner" && forbidsAnybodyEverything(policy);
+      return action === "trustSigner" && isBlanketForbid(policy);
     });
   return Object.fromEntries(deciding);
 }
 
 /**
- * What is wrong with a rule about signatures, or null: whether a module must be signed, and by whom,
- * does not depend on who asks, so a rule that looks at the principal would never apply.
+ * Returns an error message if a signature rule refers to the principal; otherwise null. Signature
+ * decisions do not depend on the principal, so such a rule would never apply.
  */
 export function signatureProblem(policy: PolicyJson): string | null {
   const action = actionsNamedBy(policy).find(isSignatureAction);
-  if (action === undefined || isForAnybody(policy)) return null;
+  if (action === undefined || ignoresPrincipal(policy)) return null;
   return action === "requireSignature"
     ? "a requireSignature rule cannot refer to the principal: the requirement applies to every principal"
     : "a trustSigner rule cannot refer to the principal: a signer is trusted for every principal";
 }
 
-/** Whether a rule may be one of {@link signatureRules}. Never wrong about no: only an escape can hide a name. */
+/**
+ * A cheap prefilter for {@link signatureRules}. It has no false negatives, because only an escape
+ * can hide a name.
+ */
 function mayDecide(rule: string, action: SignatureAction): boolean {
   return (
     rule.includes(action) ||
@@ -63,19 +66,19 @@ function mayDecide(rule: string, action: SignatureAction): boolean {
   );
 }
 
-function forbidsAnybodyEverything(policy: PolicyJson): boolean {
+function isBlanketForbid(policy: PolicyJson): boolean {
   return (
     policy.effect === "forbid" &&
     isForEveryAction(policy) &&
-    isForAnybody(policy)
+    ignoresPrincipal(policy)
   );
 }
 
-function isForAnybody({ conditions, principal }: PolicyJson): boolean {
-  return principal.op === "All" && !looksAtPrincipal(conditions);
+function ignoresPrincipal({ conditions, principal }: PolicyJson): boolean {
+  return principal.op === "All" && !readsPrincipal(conditions);
 }
 
-function looksAtPrincipal(conditions: PolicyJson["conditions"]): boolean {
+function readsPrincipal(conditions: PolicyJson["conditions"]): boolean {
   for (const part of objectsIn(conditions))
     if ((part as { Var?: unknown }).Var === "principal") return true;
   return false;

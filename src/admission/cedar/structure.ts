@@ -3,23 +3,24 @@ import type { EntityUidJson, PolicyJson } from "@cedar-policy/cedar-wasm";
 import { escaped } from "../../common/errors.js";
 import { type ActionName, actionNames } from "./actions.js";
 
-/** One rule of a policy, in the place it has in the text. */
 export interface PolicyRule {
-  /** `@id("…")`, escaped, at most 120 characters; `policy<n>` by position without one. */
+  /**
+   * The rule's `@id("…")`, escaped, at most 120 characters. Defaults to `policy<n>` by position.
+   */
   readonly id: string;
   readonly effect: "permit" | "forbid";
 }
 
-/** What a policy's rules are, read from Cedar's own account of them. */
+/** A policy's rules and the actions that they name. */
 export interface PolicyStructure {
   readonly rules: readonly PolicyRule[];
   readonly scopedActions: readonly ActionName[];
 }
 
 /**
- * Reads what rules are called and which actions their heads name. Never from their text, in which a
- * comment or a string may say anything.
- * @param policies in the order of the text
+ * Reads rule IDs and scoped actions from Cedar's JSON, never from the policy text, where a comment
+ * or string could imitate them.
+ * @param policies in text order
  */
 export function readStructure(
   policies: readonly PolicyJson[],
@@ -34,20 +35,22 @@ export function readStructure(
   };
 }
 
-/** Whether a rule's head leaves the action open. */
+/** Whether a rule's scope leaves the action unconstrained. */
 export function isForEveryAction({ action }: PolicyJson): boolean {
   return action.op === "All";
 }
 
-/** The actions of `action == …` or `action in …` in a rule's head; a condition names none. */
+/**
+ * Lists the actions of `action == …` or `action in …` in a rule's scope. Conditions are ignored.
+ */
 export function actionsNamedBy({ action }: PolicyJson): string[] {
   if ("entities" in action) return action.entities.map(entityId);
   return "entity" in action ? [entityId(action.entity)] : [];
 }
 
 /**
- * Cedar numbers rules by position, `policy0`, `policy1`, …, and hands their parts out sorted by that
- * number as text, so that the eleventh comes before the third. This puts them in order again.
+ * Restores text order. Cedar names rules `policy0`, `policy1`, … and returns them sorted as
+ * strings, so `policy10` comes before `policy2`.
  */
 export function inTextOrder<T>(parts: readonly T[]): T[] {
   const positions = parts
@@ -60,9 +63,9 @@ export function inTextOrder<T>(parts: readonly T[]): T[] {
   return ordered;
 }
 
-/** Ids are for logs alone, so two rules may have the same. */
+/** IDs are only logged, so they need not be unique. */
 function ruleId({ annotations }: PolicyJson, position: number): string {
-  // Cedar says null for an annotation without a value.
+  // Cedar returns null for an annotation without a value.
   const id = annotations?.["id"] as string | null | undefined;
   return id ? escaped(id) : `policy${position}`;
 }

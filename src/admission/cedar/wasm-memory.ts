@@ -4,11 +4,12 @@ const memorySection = 5;
 const headerBytes = 8;
 
 /**
- * A WebAssembly binary whose one memory cannot grow beyond `maxPages` pages of 64 KiB.
+ * Rewrites a WebAssembly binary so that its single memory cannot grow beyond `maxPages` pages of
+ * 64 KiB.
  *
- * Growing is up to the code inside: nothing outside an instance can say no to it, but a maximum in
- * its own binary can.
- * @throws Error when the binary has no memory of its own, several, or one with a maximum
+ * The host cannot veto `memory.grow` on a memory that the module defines, so the maximum must be in
+ * the binary.
+ * @throws Error when the binary defines no memory, several memories, or a memory with a maximum
  */
 export function withMemoryMaximum(
   wasm: Uint8Array,
@@ -44,6 +45,6 @@ function readMinimum(wasm: Uint8Array, bodyStart: number): number {
 function readUint(wasm: Uint8Array, start: number): [number, number] {
   const cursor = { bytes: wasm, at: start };
   const value = readVarint(cursor, wasm.length);
-  if (value < 0) throw new Error("the WebAssembly binary is cut off");
+  if (value < 0) throw new Error("the WebAssembly binary is truncated");
   return [value, cursor.at];
 }

@@ -13,9 +13,9 @@ const support = new URL("../../support/policy-engine.ts", import.meta.url);
 const DECISIONS = 4_000;
 
 /**
- * V8 optimises early, and gives code up often: it ends a process without `--no-turbo-inline-js-wasm-calls` after some two
- * thousand decisions then. Left to itself it took up to 14,000, and not always did it. Later ones than that of Node 20 have neither
- * these flags nor the fault.
+ * Makes V8 optimize early and deoptimize often. Without `--no-turbo-inline-js-wasm-calls`, the
+ * process then crashes after about 2,000 decisions; with default settings it took up to 14,000 and
+ * did not always crash. V8 versions after Node 20's have neither these flags nor the bug.
  */
 const V8_FLAGS = process.versions.v8.startsWith("11.")
   ? ["--interrupt-budget=10000", "--stress-compaction"]
@@ -25,7 +25,7 @@ const PROGRAM = `
 import { createTestPolicyEngine } from ${JSON.stringify(support.href)};
 
 const engine = createTestPolicyEngine();
-const questions = [
+const requests = [
   (i) => ({ action: "pullModule", location: "ghcr.io/example/" + i }),
   (i) => ({ action: "requireSignature", location: "ghcr.io/example/" + i }),
   () => ({ action: "usePrivateTmp" }),
@@ -47,36 +47,36 @@ const policy = await compile("team-*");
 for (let i = 0; i < ${DECISIONS}; i++) {
   if (i % 1_000 === 999) await compile("other-" + i);
   const namespace = (i % 3 === 0 ? "team-" : "other-") + i;
-  const question = questions[i % questions.length](i);
-  const { allowed } = await engine.decide(policy, { namespace, xrKind: "XApp", claimKind: "App" }, question);
+  const request = requests[i % requests.length](i);
+  const { allowed } = await engine.decide(policy, { namespace, xrKind: "XApp", claimKind: "App" }, request);
   if (allowed) permitted++;
 }
 await engine.close();
 console.log(permitted);
 `;
 
-it("a process outlives thousands of different decisions", async () => {
+it("the policy engine makes thousands of distinct decisions without crashing the process", async () => {
   const dir = mkdtempSync(join(tmpdir(), "many-decisions-test-"));
   const file = join(dir, "program.mjs");
   writeFileSync(file, PROGRAM);
 
-  // Two, since not every one would end.
-  const ended = await Promise.all([run(file), run(file)]);
+  // Run twice, because the crash does not occur every time.
+  const results = await Promise.all([run(file), run(file)]);
 
   rmSync(dir, { recursive: true });
 
-  for (const process of ended) {
+  for (const process of results) {
     expect(process).toEqual({
       code: 0,
       signal: null,
-      // Every third.
+      // Every third decision is permitted.
       stdout: `${Math.ceil(DECISIONS / 3)}\n`,
       stderr: "",
     });
   }
 });
 
-/** Runs the program. What goes wrong in it is no exception, and would end the test runner. */
+/** Runs the program in a child process, because the crash would kill the test runner. */
 async function run(file: string) {
   const child = spawn(
     process.execPath,

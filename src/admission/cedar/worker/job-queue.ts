@@ -3,62 +3,64 @@ import { AdmissionError } from "../../error.js";
 import type { JobReply, PolicyJob, WorkerMessage } from "./messages.js";
 import type { PolicyWorker } from "./start-worker.js";
 
-/** How long the worker may take, and how large it may grow. */
+/** Time, memory and queue limits of a policy worker. */
 export interface JobLimits {
-  /** From starting a worker until Cedar is loaded. */
+  /** The time allowed for a new worker to load Cedar. */
   readonly startMs: number;
   readonly compileMs: number;
   readonly decideMs: number;
   /** Cedar's memory; a worker that exceeds it is replaced before the next job. */
   readonly workerMemoryBytes: number;
-  /** Jobs that wait. */
+  /** The maximum number of queued jobs. */
   readonly maxWaiting: number;
 }
 
-/** What came of a job. */
 export type JobOutcome =
   | Exclude<JobReply, { kind: "trapped" }>
-  /** The job broke the worker, or took too long. */
+  /** The job crashed the worker or timed out. */
   | {
       readonly kind: "stopped";
       readonly reason: string;
       readonly timedOut: boolean;
     };
 
-/** A job that waits or is being done. */
+/** A queued or running job. */
 export interface QueuedJob {
   /**
-   * @throws AdmissionError policy-unavailable when no worker can be started, too many jobs wait, or
-   *   the queue is closed
+   * @throws AdmissionError policy-unavailable when no worker can be started, or the queue is full
+   * or closed
    */
   readonly outcome: Promise<JobOutcome>;
-  /** Takes back a job that still waits: it has no outcome. Returns false when it waits no more. */
+  /**
+   * Removes the job from the queue; `outcome` then never settles. Returns false if it is no longer
+   * queued.
+   */
   readonly drop: () => boolean;
 }
 
-/** Jobs, done one at a time. */
+/** Runs jobs on one worker thread, one at a time. */
 export interface JobQueue {
   /**
-   * Does a job. One that breaks the worker harms no other: the next gets a new worker. A decision's
-   * text is sent only to a worker that has it no more.
-   * @param rank lower ones go first, equal ones in the order in which they came; when too many wait,
-   *   the last in that order is refused
+   * Queues a job. If it crashes the worker, the next job gets a new worker. A decision job's policy
+   * text is sent only if the worker does not have it cached.
+   * @param rank lower ranks run first, equal ranks in arrival order. When the queue is full, the
+   * last job in that order is refused.
    */
   run(job: PolicyJob, rank: number): QueuedJob;
-  /** Ends the worker and what waits for it. Idempotent. */
+  /** Terminates the worker and rejects all pending jobs. Idempotent. */
   close(): Promise<void>;
 }
 
 interface PendingJob {
   readonly job: PolicyJob;
   readonly rank: number;
-  /** The worker asked for the text. */
+  /** The worker does not have the policy cached, so the job is resent with its text. */
   needsText: boolean;
   readonly resolve: (outcome: JobOutcome) => void;
   readonly reject: (error: AdmissionError) => void;
 }
 
-/** A queue without a worker; the first job starts one. */
+/** The worker starts lazily, with the first job. */
 export function createJobQueue(
   startWorker: () => PolicyWorker,
   limits: JobLimits,
@@ -70,61 +72,63 @@ export function createJobQueue(
   let isClosed = false;
   let timer: NodeJS.Timeout | undefined;
 
-  /** Does the next job, when there is one and none is being done. */
+  /** Runs the current job, or else the next queued one. */
   function advance(): void {
     current ??= waiting.shift();
     if (current === undefined) return;
-    // A worker without a job is ready.
+    // A worker that exists at this point is idle and ready.
     if (worker === undefined) start();
-    else give(worker, current);
+    else send(worker, current);
   }
 
   function start(): void {
     try {
       worker = startWorker();
     } catch (thrown) {
-      fail(unavailable(`it cannot be started: ${errorText(thrown)}`, thrown));
+      fail(
+        unavailableError(`it cannot be started: ${errorText(thrown)}`, thrown),
+      );
       return;
     }
     listenTo(worker);
-    // Whoever waits for a job keeps the process alive, by the timer; an idle worker does not.
+    // An idle worker must not keep the process alive. While a job is pending, the timer does.
     worker.unref();
-    limitTime(limits.startMs);
+    startTimeout(limits.startMs);
   }
 
   function listenTo(started: PolicyWorker): void {
-    // What a worker says that was given up is not heard.
+    // Ignore events from a discarded worker.
     const whileInUse = <T>(listener: (value: T) => void) => {
       return (value: T) => {
         if (worker === started) listener(value);
       };
     };
-    started.on("message", whileInUse(hear));
+    started.on("message", whileInUse(onMessage));
     started.on(
       "error",
       whileInUse((thrown) => {
-        giveUp(errorText(thrown));
+        abandonWorker(errorText(thrown));
       }),
     );
     started.on(
       "exit",
       whileInUse((code) => {
-        giveUp(`its thread ended with code ${code}`);
+        abandonWorker(`its thread ended with code ${code}`);
       }),
     );
   }
 
-  function give(to: PolicyWorker, { job, needsText }: PendingJob): void {
+  function send(to: PolicyWorker, { job, needsText }: PendingJob): void {
     const isDecision = job.kind === "decide";
-    limitTime(isDecision ? limits.decideMs : limits.compileMs);
+    startTimeout(isDecision ? limits.decideMs : limits.compileMs);
     try {
       to.postMessage(isDecision && !needsText ? { ...job, text: null } : job);
     } catch (thrown) {
-      giveUp(errorText(thrown));
+      abandonWorker(errorText(thrown));
     }
   }
 
-  function hear(message: WorkerMessage): void {
+  function onMessage(message: WorkerMessage): void {
     if (message.kind === "ready") {
       isReady = true;
       clearTimeout(timer);
@@ -133,7 +137,7 @@ export function createJobQueue(
     }
     const { reply, memoryBytes } = message;
     if (reply.kind === "trapped") {
-      giveUp(reply.reason);
+      abandonWorker(reply.reason);
       return;
     }
     if (memoryBytes > limits.workerMemoryBytes) void discard();
@@ -145,19 +149,22 @@ export function createJobQueue(
     }
   }
 
-  function limitTime(limitMs: number): void {
+  function startTimeout(limitMs: number): void {
     clearTimeout(timer);
     timer = setTimeout(() => {
-      giveUp(`it takes longer than ${limitMs / 1000} s`, true);
+      abandonWorker(`it takes longer than ${limitMs / 1000} s`, true);
     }, limitMs);
   }
 
-  /** Parts with the worker, and with the job it has; one that is not ready has none yet. */
-  function giveUp(reason: string, timedOut = false): void {
+  /**
+   * Discards the worker and fails the current job. If the worker was not ready yet, this is a
+   * startup failure.
+   */
+  function abandonWorker(reason: string, timedOut = false): void {
     const wasReady = isReady;
     void discard();
     if (wasReady) settle({ kind: "stopped", reason, timedOut });
-    else fail(unavailable(`it cannot be started: ${reason}`));
+    else fail(unavailableError(`it cannot be started: ${reason}`));
   }
 
   function settle(outcome: JobOutcome): void {
@@ -189,7 +196,7 @@ export function createJobQueue(
     waiting.splice(before + 1, 0, pending);
     if (current === undefined) advance();
     if (waiting.length > limits.maxWaiting)
-      waiting.pop()?.reject(unavailable("its queue is full"));
+      waiting.pop()?.reject(unavailableError("its queue is full"));
   }
 
   function remove(pending: PendingJob): boolean {
@@ -202,7 +209,7 @@ export function createJobQueue(
   return {
     run(job, rank) {
       if (isClosed)
-        return { outcome: Promise.reject(stopped()), drop: () => false };
+        return { outcome: Promise.reject(shutdownError()), drop: () => false };
       let drop = () => false;
       const outcome = new Promise<JobOutcome>((resolve, reject) => {
         const pending = { job, rank, needsText: false, resolve, reject };
@@ -213,15 +220,18 @@ export function createJobQueue(
     },
     async close() {
       isClosed = true;
-      take()?.reject(stopped());
-      for (const { reject } of waiting.splice(0)) reject(stopped());
+      take()?.reject(shutdownError());
+      for (const { reject } of waiting.splice(0)) reject(shutdownError());
       await discard();
     },
   };
 }
 
-/** The error for work that the policy engine did not do, for a reason that may pass. */
-export function unavailable(reason: string, cause?: unknown): AdmissionError {
+/** Creates the error for a possibly transient failure of the policy engine. */
+export function unavailableError(
+  reason: string,
+  cause?: unknown,
+): AdmissionError {
   return new AdmissionError(
     "policy-unavailable",
     `the policy engine is not available: ${reason}`,
@@ -229,6 +239,6 @@ export function unavailable(reason: string, cause?: unknown): AdmissionError {
   );
 }
 
-function stopped(): AdmissionError {
-  return unavailable("the runtime is shutting down");
+function shutdownError(): AdmissionError {
+  return unavailableError("the runtime is shutting down");
 }

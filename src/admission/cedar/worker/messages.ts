@@ -2,26 +2,26 @@ import type { ActionName, PolicyLayer, Question } from "../actions.js";
 import type { CompiledPolicy, Principal } from "../policy.js";
 import type { PolicyRule } from "../structure.js";
 
-/** What a policy turned out to say. */
+/** The result of analyzing a compiled policy. */
 export interface PolicyReport {
-  /** By position in the text. */
+  /** In text order. */
   readonly rules: readonly PolicyRule[];
   readonly scopedActions: readonly ActionName[];
-  /** As in {@link CompiledPolicy.warnings}. */
+  /** See {@link CompiledPolicy.warnings}. */
   readonly warnings: readonly string[];
   readonly dialAddress: CompiledPolicy["dialAddress"];
   readonly responseRules: CompiledPolicy["responseRules"];
 }
 
-/** What Cedar answered; rules are named by their position in the text, in ascending order. */
+/** Cedar's raw decision. Rules are identified by their position in the text, in ascending order. */
 export interface Verdict {
   readonly allowed: boolean;
   readonly deciding: readonly number[];
-  /** Rules that failed to evaluate, which Cedar skips; NaN for one it did not name. */
+  /** Rules that failed to evaluate, which Cedar skips; NaN for an unidentified rule. */
   readonly failed: readonly number[];
 }
 
-/** What the worker is told to do, one at a time. */
+/** A message to the worker, which runs one job at a time. */
 export type PolicyJob =
   | {
       readonly kind: "compile";
@@ -32,30 +32,29 @@ export type PolicyJob =
   | {
       readonly kind: "decide";
       readonly hash: string;
-      /** Of a policy that compiled; null = the worker may still have it. */
+      /** The text of an already compiled policy; null = use the worker's cached copy. */
       readonly text: string | null;
       readonly principal: Principal;
-      readonly question: Question;
+      readonly request: Question;
     };
 
-/** What came of a job. */
 export type JobReply =
   | { readonly kind: "compiled"; readonly report: PolicyReport }
   /** The policy is refused. */
   | { readonly kind: "refused"; readonly message: string }
   | { readonly kind: "decided"; readonly verdict: Verdict }
-  /** The worker has no policy of that hash any more: send its text. */
+  /** The worker has no cached policy with that hash: resend the job with its text. */
   | { readonly kind: "unknown" }
-  /** Something was thrown inside Cedar, which is of no use after that. */
+  /** Cedar threw, and the instance is now unusable. */
   | { readonly kind: "trapped"; readonly reason: string };
 
-/** What the worker says. */
+/** A message from the worker. */
 export type WorkerMessage =
-  /** Once: Cedar is loaded. */
+  /** Sent once, when Cedar is loaded. */
   | { readonly kind: "ready" }
   | {
       readonly kind: "reply";
       readonly reply: JobReply;
-      /** How large Cedar's memory is now; it never shrinks. */
+      /** The current size of Cedar's memory, which never shrinks. */
       readonly memoryBytes: number;
     };

@@ -4,7 +4,7 @@ import { LRUCache } from "lru-cache";
 
 import { escaped } from "../../../common/errors.js";
 import {
-  byDenyList,
+  applyDenyList,
   decisionKey,
   decisionOf,
   signatureRequired,
@@ -13,9 +13,13 @@ import {
   createJobQueue,
   type JobLimits,
   type JobOutcome,
-  unavailable,
+  unavailableError,
 } from "./job-queue.js";
-import { createMemory, type Remembered, type Work } from "../memory.js";
+import {
+  createResultCache,
+  type Cacheable,
+  type Work,
+} from "../result-cache.js";
 import type { PolicyReport } from "./messages.js";
 import type { PolicyRule } from "../structure.js";
 import { type PolicyLayer, type Question } from "../actions.js";
@@ -32,43 +36,42 @@ import { type PolicyWorker, startPolicyWorker } from "./start-worker.js";
 
 const mebibyte = 1024 * 1024;
 
-/** What a policy engine works with. */
 export interface PolicyEngineOptions {
-  /** The clock of the requests' deadlines. */
+  /** The clock that request deadlines refer to. */
   readonly monotonicMs: () => number;
   /** For tests: the default runs `policy-worker.js`. */
   readonly startWorker?: () => PolicyWorker;
-  /** For tests: each has a default. */
+  /** For tests: overrides the default limits. */
   readonly limits?: Partial<Omit<JobLimits, "maxWaiting">>;
 }
 
 const defaultLimits = {
   startMs: 30_000,
-  // The longest policy of ordinary rules takes half of it on two slow cores.
+  // The largest policy of typical rules takes half this long on two slow cores.
   compileMs: 10_000,
   decideMs: 5_000,
-  // Leaves two thirds of the memory that Cedar may have to the next job.
+  // Leaves two thirds of Cedar's memory limit for the next job.
   workerMemoryBytes: 128 * mebibyte,
 };
 
 const maxWaitingCompiles = 64;
 const maxWaitingDecisions = 1024;
 
-/** Before all that waits. */
-const urgent = -1;
+/** The rank that puts a job at the front of the queue. */
+const urgentRank = -1;
 
-/** What was cut short may have met a busy machine. */
-const tryAgainAfterMs = 120_000;
+/** How long a crashed or timed-out job stays cached. The machine may just have been busy. */
+const retryAfterMs = 120_000;
 
-/** What asking came to. */
-type Answer =
+/** A decision, or the reason why Cedar returned none. */
+type DecisionResult =
   | { readonly kind: "decision"; readonly decision: Decision }
   | { readonly kind: "none"; readonly reason: string };
 
 /**
- * A policy engine that has compiled nothing yet. It remembers 1024 policies, whose texts have 32 MiB
- * together, and 4096 decisions: a decision follows from the policy, the principal and the question
- * alone. It has two threads, so that no decision and no operator waits for Compositions' policies.
+ * Creates the policy engine. It caches up to 1024 policies (32 MiB of text) and 4096 decisions; a
+ * decision depends only on the policy, principal and request. It uses two worker threads, so that
+ * compiling Composition policies never delays a decision or an operator policy.
  */
 export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
   const { monotonicMs } = options;
@@ -80,11 +83,11 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
     });
   const compositions = openQueue(maxWaitingCompiles);
   const decisionsAndOperator = openQueue(maxWaitingDecisions);
-  const results = createMemory<CompileResult>(
+  const results = createResultCache<CompileResult>(
     { maxKeys: 1024, maxChars: 32 * mebibyte, charsOf: charsOfResult },
     monotonicMs,
   );
-  const answers = createMemory<Answer>(
+  const decisions = createResultCache<DecisionResult>(
     { maxKeys: 4096, maxChars: 4 * mebibyte },
     monotonicMs,
   );
@@ -95,11 +98,11 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
     sizeCalculation: (_, text) => text.length + 1,
   });
 
-  /** A step's text is the same string on every request, and to hash a megabyte takes a millisecond. */
-  function lookAt(text: string): PolicyText {
+  /** Cached, because a step sends the same text on every request and hashing 1 MB takes 1 ms. */
+  function precheckCached(text: string): PolicyText {
     const known = texts.get(text);
     if (known !== undefined) return known;
-    const seen = examine(text);
+    const seen = precheck(text);
     texts.set(text, seen);
     return seen;
   }
@@ -112,17 +115,18 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
     const job = { kind: "compile", hash, text, layer } as const;
     const { outcome, drop } =
       layer === "operator"
-        ? decisionsAndOperator.run(job, urgent)
+        ? decisionsAndOperator.run(job, urgentRank)
         : compositions.run(job, text.length);
-    const resultOf = (outcome: JobOutcome): Remembered<CompileResult> => {
-      if (outcome.kind === "refused") return forEver(refusal(outcome.message));
+    const resultOf = (outcome: JobOutcome): Cacheable<CompileResult> => {
+      if (outcome.kind === "refused")
+        return withoutExpiry(refusal(outcome.message));
       if (outcome.kind !== "compiled") {
         const result = refusal(tooComplex(reasonOf(outcome)));
-        return { value: result, holdsForMs: holdsForMs(outcome, layer) };
+        return { value: result, ttlMs: failureTtlMs(outcome, layer) };
       }
       const policy = compiledPolicy(text, hash, outcome.report);
       rulesOf.set(policy, outcome.report.rules);
-      return forEver({ kind: "ok", policy });
+      return withoutExpiry({ kind: "ok", policy });
     };
     return { result: outcome.then(resultOf), drop };
   }
@@ -130,40 +134,40 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
   function beginDecision(
     policy: CompiledPolicy,
     principal: Principal,
-    question: Question,
+    request: Question,
     mode: DecisionMode,
-  ): Work<Answer> {
+  ): Work<DecisionResult> {
     const rules = rulesOf.get(policy);
     if (rules === undefined)
-      throw unavailable("it did not compile this policy");
+      throw unavailableError("it did not compile this policy");
     const { hash, text } = policy;
-    const denyList = policy.responseRules.denyLists[question.action] ?? [];
+    const denyList = policy.responseRules.denyLists[request.action] ?? [];
     const { outcome, drop } = decisionsAndOperator.run(
-      { kind: "decide", hash, text, principal, question },
+      { kind: "decide", hash, text, principal, request },
       0,
     );
-    const answerTo = (outcome: JobOutcome): Remembered<Answer> =>
+    const decisionFrom = (outcome: JobOutcome): Cacheable<DecisionResult> =>
       outcome.kind === "decided"
-        ? forEver({
+        ? withoutExpiry({
             kind: "decision",
             decision: decisionOf(
               mode === "allow-list"
                 ? outcome.verdict
-                : byDenyList(outcome.verdict, denyList),
+                : applyDenyList(outcome.verdict, denyList),
               rules,
-              question,
+              request,
             ),
           })
-        : { value: noAnswer(question, outcome), holdsForMs: tryAgainAfterMs };
-    return { result: outcome.then(answerTo), drop };
+        : { value: withoutDecision(request, outcome), ttlMs: retryAfterMs };
+    return { result: outcome.then(decisionFrom), drop };
   }
 
   return {
     async compile(text, layer = "composition", waiter = null) {
-      const { objection, hash } = lookAt(text);
-      if (objection !== null) return refusal(objection);
-      // Not shared between layers: an operator does not wait where Compositions do.
-      return await results.recall(
+      const { error, hash } = precheckCached(text);
+      if (error !== null) return refusal(error);
+      // Keyed by layer, so that an operator policy never waits on a job in the Composition queue.
+      return await results.getOrCompute(
         `${layer} ${hash}`,
         () => beginCompile(text, hash, layer),
         waiter,
@@ -172,17 +176,17 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
     async decide(
       policy,
       principal,
-      question,
+      request,
       waiter = null,
       mode = "allow-list",
     ) {
-      const answer = await answers.recall(
-        decisionKey(policy, principal, question, mode),
-        () => beginDecision(policy, principal, question, mode),
+      const result = await decisions.getOrCompute(
+        decisionKey(policy, principal, request, mode),
+        () => beginDecision(policy, principal, request, mode),
         waiter,
       );
-      if (answer.kind === "decision") return answer.decision;
-      throw unavailable(`it reached no decision: ${answer.reason}`);
+      if (result.kind === "decision") return result.decision;
+      throw unavailableError(`it reached no decision: ${result.reason}`);
     },
     async close() {
       await Promise.all([compositions.close(), decisionsAndOperator.close()]);
@@ -190,21 +194,21 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
   };
 }
 
-/** What is known of a text before Cedar sees it. */
+/** The result of the checks that run before Cedar parses a policy. */
 interface PolicyText {
-  readonly objection: string | null;
-  /** "" where there is an objection. */
+  readonly error: string | null;
+  /** "" when `error` is set. */
   readonly hash: string;
 }
 
-function examine(text: string): PolicyText {
-  const objection = objectionTo(text);
-  if (objection !== null) return { objection, hash: "" };
+function precheck(text: string): PolicyText {
+  const error = precheckError(text);
+  if (error !== null) return { error, hash: "" };
   const hash = createHash("sha256").update(text).digest("hex");
-  return { objection, hash };
+  return { error, hash };
 }
 
-function objectionTo(text: string): string | null {
+function precheckError(text: string): string | null {
   const sizeBytes = Buffer.byteLength(text);
   if (sizeBytes > maxPolicyBytes)
     return `expected at most ${maxPolicyBytes} bytes, got ${sizeBytes}`;
@@ -221,33 +225,38 @@ function tooComplex(reason: string): string {
   return `it is too complex for Cedar to evaluate: use more and simpler rules (${reason})`;
 }
 
-/** Why a job that came to nothing did. */
+/** Describes why a job failed. */
 function reasonOf(outcome: JobOutcome): string {
   return escaped(outcome.kind === "stopped" ? outcome.reason : outcome.kind);
 }
 
-/** The failure is all that is kept, so it is not the policy's text that counts. */
+/** A failed compile caches only its message, so the policy text does not add to its size. */
 function charsOfResult(result: CompileResult): number {
   return result.kind === "ok"
     ? result.policy.text.length
     : result.message.length;
 }
 
-function noAnswer(question: Question, outcome: JobOutcome): Answer {
-  // A demand that cannot be denied is a demand.
-  return question.action === "requireSignature"
+function withoutDecision(
+  request: Question,
+  outcome: JobOutcome,
+): DecisionResult {
+  // Fail closed: without a decision, the signature is required.
+  return request.action === "requireSignature"
     ? { kind: "decision", decision: signatureRequired }
     : { kind: "none", reason: reasonOf(outcome) };
 }
 
-function forEver<T>(value: T): Remembered<T> {
-  return { value, holdsForMs: null };
+function withoutExpiry<T>(value: T): Cacheable<T> {
+  return { value, ttlMs: null };
 }
 
-/** An operator tries again by itself, and what was only slow may then be quicker. */
-function holdsForMs(outcome: JobOutcome, layer: PolicyLayer): number {
+/**
+ * An operator policy's timeout is not cached: the reload has its own retries, which may succeed.
+ */
+function failureTtlMs(outcome: JobOutcome, layer: PolicyLayer): number {
   const wasSlow = outcome.kind === "stopped" && outcome.timedOut;
-  return wasSlow && layer === "operator" ? 0 : tryAgainAfterMs;
+  return wasSlow && layer === "operator" ? 0 : retryAfterMs;
 }
 
 function compiledPolicy(

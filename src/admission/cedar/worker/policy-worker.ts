@@ -1,21 +1,21 @@
 /**
- * The program of the thread that Cedar lives in: it loads Cedar, says so, and does jobs one by one.
- * Nothing imports it; `start-worker.ts` names it.
+ * Entry point of the Cedar worker thread: loads Cedar, reports readiness, then runs jobs one at a
+ * time. Nothing imports this file; `start-worker.ts` refers to it by URL.
  */
 import { parentPort } from "node:worker_threads";
 
 import { loadCedar } from "../cedar.js";
-import { createJudge } from "../judge.js";
+import { createEvaluator } from "../evaluator.js";
 import type { PolicyJob, WorkerMessage } from "./messages.js";
 
 const { cedar, memoryBytes } = await loadCedar();
-const judge = createJudge(cedar);
+const evaluate = createEvaluator(cedar);
 
 parentPort?.on("message", (job: PolicyJob) => {
-  say({ kind: "reply", reply: judge(job), memoryBytes: memoryBytes() });
+  post({ kind: "reply", reply: evaluate(job), memoryBytes: memoryBytes() });
 });
-say({ kind: "ready" });
+post({ kind: "ready" });
 
-function say(message: WorkerMessage): void {
+function post(message: WorkerMessage): void {
   parentPort?.postMessage(message);
 }

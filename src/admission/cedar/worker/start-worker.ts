@@ -3,7 +3,7 @@ import { Worker, type WorkerOptions } from "node:worker_threads";
 
 import type { PolicyJob, WorkerMessage } from "./messages.js";
 
-/** What is used of a worker thread. */
+/** The subset of Node's `Worker` in use. */
 export interface PolicyWorker {
   postMessage(job: PolicyJob): void;
   on(event: "message", listener: (message: WorkerMessage) => void): unknown;
@@ -13,14 +13,14 @@ export interface PolicyWorker {
   terminate(): Promise<unknown>;
 }
 
-/** Starts the thread that Cedar lives in. */
+/** Starts the Cedar worker thread. */
 export function startPolicyWorker(): PolicyWorker {
   return startPolicyThread(new URL("./policy-worker.js", import.meta.url));
 }
 
 /**
- * Starts a program that loads Cedar. The stack is large enough that Cedar's own inside WebAssembly
- * overflows first, and so at the same text everywhere.
+ * Starts a worker thread that loads Cedar. The thread's stack is large enough that Cedar's
+ * WebAssembly stack overflows first, so the same policies overflow on every platform.
  */
 export function startPolicyThread(
   program: string | URL,
@@ -34,28 +34,31 @@ export function startPolicyThread(
   });
 }
 
-/** Later ones may not know these flags, and would say so on stderr; none after 11 was seen to need the first. */
-const lastV8ThatKnowsTheFlags = 14;
+/**
+ * Later versions may not recognize these flags and would warn on stderr. Only V8 11 is known to
+ * need the first.
+ */
+const lastV8WithFlags = 14;
 
 /**
- * What V8 is told before Cedar's thread starts; nothing where it may not know the words. It reads both
- * whenever it makes code, so they are in time before the thread's first job.
+ * Returns the V8 flags to set before the Cedar thread starts; none if this V8 version may not
+ * recognize them. V8 reads both flags at each compilation, so they take effect before the first
+ * job.
  */
 export function wasmFlags(v8Version: string): readonly string[] {
-  return Number.parseInt(v8Version) <= lastV8ThatKnowsTheFlags
-    ? [keepCallsOut, oneCompilerThread]
+  return Number.parseInt(v8Version) <= lastV8WithFlags
+    ? [noInlinedWasmCalls, oneCompilerThread]
     : [];
 }
 
 /**
- * Keeps V8 from building the call into WebAssembly into the code of its caller. When V8 11 (Node 20)
- * has to give such code up while Cedar runs, it cannot, and ends the whole process: a few thousand
- * different decisions get there.
+ * Stops V8 from inlining JS-to-WebAssembly calls. V8 11 (Node 20) crashes the process when it must
+ * deoptimize such code while Cedar runs, which happens after a few thousand distinct decisions.
  */
-const keepCallsOut = "--no-turbo-inline-js-wasm-calls";
+const noInlinedWasmCalls = "--no-turbo-inline-js-wasm-calls";
 
 /**
- * While Cedar reads its first policy, four threads would make better code of what has just been made,
- * and keep two cores from the reading itself: it took twice as long.
+ * By default, four background threads optimize Cedar's code while it parses the first policy. On
+ * two cores, that doubled the parse time.
  */
 const oneCompilerThread = "--wasm-num-compilation-tasks=1";

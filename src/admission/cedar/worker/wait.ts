@@ -3,9 +3,9 @@ import { untilOver } from "../../../common/request-scope.js";
 import { AdmissionError } from "../../error.js";
 
 /**
- * Waits for work that others may wait for, too, but no longer than a request lasts.
+ * Waits for shared work, but only until the request is cancelled or reaches its deadline.
  * @param onLeave called when the request ends before the work does
- * @throws AdmissionError policy-unavailable, then
+ * @throws AdmissionError policy-unavailable when the request ends first
  */
 export function waitWithin<T>(
   work: Promise<T>,
@@ -13,30 +13,30 @@ export function waitWithin<T>(
   monotonicMs: () => number,
   onLeave: () => void,
 ): Promise<T> {
-  return untilOver(work, scope, { monotonicMs }, (why) => {
+  return untilOver(work, scope, { monotonicMs }, (reason) => {
     onLeave();
-    throw waitEnded(
-      why === "cancelled"
+    throw waitError(
+      reason === "cancelled"
         ? "the caller cancelled the request"
         : "deadline exceeded",
     );
   });
 }
 
-/** Why nothing need be begun for a request; null while it lasts. */
-export function whyOver(
+/** Returns the error for a request that is cancelled or past its deadline; otherwise null. */
+export function requestEndedError(
   scope: RequestScope,
   monotonicMs: () => number,
 ): AdmissionError | null {
-  if (scope.cancelled) return waitEnded("the caller cancelled the request");
+  if (scope.cancelled) return waitError("the caller cancelled the request");
   if (scope.deadlineAtMs <= monotonicMs())
-    return waitEnded("deadline exceeded");
+    return waitError("deadline exceeded");
   return null;
 }
 
-function waitEnded(why: string): AdmissionError {
+function waitError(reason: string): AdmissionError {
   return new AdmissionError(
     "policy-unavailable",
-    `waiting for the policy engine: ${why}`,
+    `waiting for the policy engine: ${reason}`,
   );
 }

@@ -6,14 +6,14 @@ import {
 } from "../../../../src/admission/cedar/cedar.js";
 
 const MEMORY_BYTES = 8 * 1024 * 1024;
-const ANSWER_BYTES = 100_000;
+const RESULT_BYTES = 100_000;
 
-// One for all tests here, because a thread can have but one. The last test breaks it.
+// Shared, because a thread can load Cedar only once. The last test corrupts the instance.
 let loaded: LoadedCedar;
 beforeAll(async () => {
   loaded = await loadCedar({
     memoryBytes: MEMORY_BYTES,
-    answerBytes: ANSWER_BYTES,
+    resultBytes: RESULT_BYTES,
   });
 });
 
@@ -27,17 +27,17 @@ describe("admission/cedar/cedar", () => {
     expect(loaded.memoryBytes()).toBeLessThan(MEMORY_BYTES / 2);
   });
 
-  it("takes an answer of the longest allowed and no longer one", () => {
+  it("accepts a result at the size limit and throws for a larger one", () => {
     const emptyBytes = JSON.stringify(parse(annotated(0))).length;
-    const longest = ANSWER_BYTES - emptyBytes;
+    const longest = RESULT_BYTES - emptyBytes;
 
     expect(parse(annotated(longest))).toMatchObject({ type: "success" });
     expect(() => parse(annotated(longest + 1))).toThrow(
-      "Cedar's answer is too long",
+      "Cedar's result is too large",
     );
   });
 
-  it("keeps its memory below the maximum", () => {
+  it("traps instead of growing its memory beyond the limit", () => {
     expect(() =>
       parse(
         `permit (principal, action, resource) when { [${"1,".repeat(50_000)}1] == [] };`,

@@ -25,82 +25,82 @@ describe("admission/cedar/decision", () => {
   describe("decisionOf", () => {
     it.each([
       {
-        name: "a permit",
+        name: "a permit matches",
         verdict: { allowed: true, deciding: [0], failed: [] },
         want: { allowed: true, rules: ["allow"] },
       },
       {
-        name: "no rule",
+        name: "no rule matches",
         verdict: { allowed: false, deciding: [], failed: [] },
         want: { allowed: false, rules: [] },
       },
       {
-        name: "a forbid",
+        name: "a forbid matches",
         verdict: { allowed: false, deciding: [1], failed: [] },
         want: { allowed: false, rules: ["deny"] },
       },
       {
-        name: "a permit, while another one fails",
+        name: "a permit matches and another permit errors",
         verdict: { allowed: true, deciding: [0], failed: [2] },
         want: { allowed: true, rules: ["allow", "policy2"] },
       },
       {
-        name: "a permit, while a forbid fails",
+        name: "a permit matches and a forbid errors",
         verdict: { allowed: true, deciding: [0, 2], failed: [1] },
         want: { allowed: false, rules: ["allow", "policy2", "deny"] },
       },
       {
-        name: "a permit, while a rule fails that Cedar does not name",
+        name: "a permit matches and an unidentified rule errors",
         verdict: { allowed: true, deciding: [0], failed: [NaN] },
         want: { allowed: false, rules: ["allow"] },
       },
       {
-        name: "a permit, while a rule fails that the policy does not have",
+        name: "a permit matches and a rule at an unknown position errors",
         verdict: { allowed: true, deciding: [0], failed: [3] },
         want: { allowed: false, rules: ["allow"] },
       },
-    ])("is right about $name", ({ verdict, want }) => {
+    ])("returns allowed=$want.allowed when $name", ({ verdict, want }) => {
       expect(decisionOf(verdict, RULES, PULL)).toEqual(want);
     });
 
     it.each([
       {
-        name: "a permit",
+        name: "a permit matches",
         verdict: { allowed: true, deciding: [0], failed: [] },
         want: true,
       },
       {
-        name: "no rule",
+        name: "no rule matches",
         verdict: { allowed: false, deciding: [], failed: [] },
         want: false,
       },
       {
-        name: "a forbid",
+        name: "a forbid matches",
         verdict: { allowed: false, deciding: [1], failed: [] },
         want: false,
       },
       {
-        name: "a permit that fails",
+        name: "a permit errors",
         verdict: { allowed: false, deciding: [], failed: [2] },
         want: true,
       },
       {
-        name: "a forbid that fails",
+        name: "a forbid errors",
         verdict: { allowed: true, deciding: [0], failed: [1] },
         want: true,
       },
       {
-        name: "a rule that fails and that Cedar does not name",
+        name: "an unidentified rule errors",
         verdict: { allowed: false, deciding: [], failed: [NaN] },
         want: true,
       },
-    ])("demands a signature by $name: $want", ({ verdict, want }) => {
+    ])("signature required is $want when $name", ({ verdict, want }) => {
       const { allowed } = decisionOf(verdict, RULES, SIGNATURE);
 
       expect(allowed).toBe(want);
     });
 
-    it("names 32 rules at most", () => {
+    it("lists at most 32 rule IDs", () => {
       const rules = Array.from({ length: 40 }, (_, i): PolicyRule => {
         return { id: `r${i}`, effect: "permit" };
       });
@@ -116,7 +116,7 @@ describe("admission/cedar/decision", () => {
       expect(decision.rules[31]).toBe("r31");
     });
 
-    it("cannot be changed by one of those who share it", () => {
+    it("returns a frozen decision, because callers share it", () => {
       const decision = decisionOf(
         { allowed: true, deciding: [0], failed: [] },
         RULES,
@@ -130,7 +130,7 @@ describe("admission/cedar/decision", () => {
 
   describe("decisionKey", () => {
     const text = fc.constantFrom("", "a", "b", 'a","b', "null", "[", "\\");
-    const question: fc.Arbitrary<Question> = fc.oneof(
+    const request: fc.Arbitrary<Question> = fc.oneof(
       fc.record({
         action: fc.constant("pullModule" as const),
         location: text,
@@ -154,15 +154,15 @@ describe("admission/cedar/decision", () => {
         port: fc.constantFrom(80, 443),
       }),
     );
-    const asked = fc.tuple(
+    const keyInputs = fc.tuple(
       fc.record({ hash: text }),
       fc.record({ namespace: text, xrKind: text, claimKind: text }),
-      question,
+      request,
     );
 
-    it("is equal for equal questions, and for no others", () => {
+    it("is equal exactly when policy, principal and request are equal", () => {
       fc.assert(
-        fc.property(asked, asked, (a, b) => {
+        fc.property(keyInputs, keyInputs, (a, b) => {
           expect(keyOf(a) === keyOf(b)).toBe(
             JSON.stringify(a) === JSON.stringify(b),
           );
@@ -216,10 +216,10 @@ describe("admission/cedar/decision", () => {
   });
 });
 
-function keyOf([policy, principal, question]: readonly [
+function keyOf([policy, principal, request]: readonly [
   Pick<CompiledPolicy, "hash">,
   Principal,
   Question,
 ]): string {
-  return decisionKey(policy as CompiledPolicy, principal, question);
+  return decisionKey(policy as CompiledPolicy, principal, request);
 }

@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 
 describe("admission/cedar/dial-address", () => {
-  describe("reads", () => {
+  describe("compiles to CIDRs", () => {
     it.each([
       {
         name: "a range",
@@ -24,7 +24,7 @@ describe("admission/cedar/dial-address", () => {
         want: ["10.0.0.0/8"],
       },
       {
-        name: "a range of IPv6",
+        name: "an IPv6 range",
         when: '{ context.ip.isInRange(ip("fd00::/8")) }',
         want: ["fd00::/8"],
       },
@@ -34,7 +34,7 @@ describe("admission/cedar/dial-address", () => {
         want: ["192.0.2.7/32"],
       },
       {
-        name: "an address of IPv6, in its shortest form",
+        name: "an IPv6 address, in its shortest form",
         when: '{ context.ip.isInRange(ip("2001:0DB8:0:0:0:0:0:1")) }',
         want: ["2001:db8::1/128"],
       },
@@ -44,7 +44,7 @@ describe("admission/cedar/dial-address", () => {
         want: ["10.0.0.0/8", "2001:db8::/32"],
       },
       {
-        name: "everything",
+        name: "0.0.0.0/0",
         when: '{ context.ip.isInRange(ip("0.0.0.0/0")) }',
         want: ["0.0.0.0/0"],
       },
@@ -65,7 +65,7 @@ describe("admission/cedar/dial-address", () => {
         ],
       },
       {
-        name: "an attribute in brackets",
+        name: 'context["ip"] in bracket syntax',
         when: '{ context["ip"].isLoopback() }',
         want: ["127.0.0.0/8", "::1/128"],
       },
@@ -76,16 +76,16 @@ describe("admission/cedar/dial-address", () => {
       });
     });
 
-    it("every address from a rule without a condition", () => {
+    it("a rule without a condition, as all addresses", () => {
       expect(cidrsOf(`${dialRule("forbid")};`)).toEqual({
         permit: [],
         forbid: ["0.0.0.0/0", "::/0"],
       });
     });
 
-    it("a long list", () => {
-      // Five times as many now and then overflow the stack of this thread, whose WebAssembly V8 has
-      // not optimised yet; policies have threads of their own.
+    it("a chain of 100 tests", () => {
+      // 500 tests sometimes overflow this thread's stack before V8 has optimized Cedar's
+      // WebAssembly. In production, policies are parsed on worker threads.
       const tests = Array.from(
         { length: 100 },
         (_, i) => `context.ip.isInRange(ip("10.1.${i}.0/24"))`,
@@ -99,7 +99,7 @@ describe("admission/cedar/dial-address", () => {
       expect(permit[99]).toBe("10.1.99.0/24");
     });
 
-    it("rules in their order, and says which rule named a prefix", () => {
+    it("several rules in order, with the rule ID of each CIDR", () => {
       const compiled = compile(`
         permit (principal, action == Action::"setEnv", resource);
         ${dialRule("permit")} when { context.ip.isInRange(ip("10.0.0.0/8")) };
@@ -121,7 +121,7 @@ describe("admission/cedar/dial-address", () => {
       });
     });
 
-    it("nothing from rules that do not name dialAddress", () => {
+    it("only the rules whose scope names dialAddress", () => {
       expect(
         cidrsOf(`permit (principal, action, resource);
           forbid (principal, action, resource) when { action == Action::"dialAddress" };
@@ -130,7 +130,7 @@ describe("admission/cedar/dial-address", () => {
     });
   });
 
-  it("holds what Cedar's own tests hold", () => {
+  it("matches the same addresses as Cedar's own evaluation", () => {
     const v4 = fc.ipV4();
     const cidr4 = fc
       .tuple(v4, fc.integer({ min: 0, max: 32 }))
@@ -185,17 +185,17 @@ describe("admission/cedar/dial-address", () => {
         want: 'must scope the action as == Action::"dialAddress", not an "in" set',
       },
       {
-        name: "an action by in",
+        name: 'an action scoped with "in"',
         rule: 'permit (principal, action in Action::"dialAddress", resource);',
         want: 'must scope the action as == Action::"dialAddress", not an "in" set',
       },
       {
-        name: "a principal",
+        name: "a constrained principal",
         rule: 'permit (principal == Module::"module", action == Action::"dialAddress", resource);',
         want: "must not constrain the principal or resource: the dial has neither identity",
       },
       {
-        name: "a type of resource",
+        name: "a constrained resource type",
         rule: 'permit (principal, action == Action::"dialAddress", resource is Module);',
         want: "must not constrain the principal or resource: the dial has neither identity",
       },
@@ -215,12 +215,12 @@ describe("admission/cedar/dial-address", () => {
         want: "may only use a when condition, not unless",
       },
       {
-        name: "a condition that tests nothing",
+        name: "a constant condition",
         rule: `${dialRule("permit")} when { true };`,
         want: "the condition must be a single ip test",
       },
       {
-        name: "another test",
+        name: "isMulticast",
         rule: `${dialRule("permit")} when { context.ip.isMulticast() };`,
         want: 'unsupported operation "isMulticast" (an ip test uses isInRange, isLoopback or ||)',
       },
@@ -240,12 +240,12 @@ describe("admission/cedar/dial-address", () => {
         want: 'unsupported operation "==" (an ip test uses isInRange, isLoopback or ||)',
       },
       {
-        name: "something unsupported on the right of ||",
+        name: "an unsupported operation on the right of ||",
         rule: `${dialRule("permit")} when { context.ip.isLoopback() || context.ip.isIpv4() };`,
         want: 'unsupported operation "isIpv4" (an ip test uses isInRange, isLoopback or ||)',
       },
       {
-        name: "arguments the wrong way round",
+        name: "isInRange with swapped arguments",
         rule: `${dialRule("permit")} when { ip("10.0.0.0/8").isInRange(context.ip) };`,
         want: "an ip test may only test context.ip",
       },
@@ -255,7 +255,7 @@ describe("admission/cedar/dial-address", () => {
         want: "an ip test may only test context.ip",
       },
       {
-        name: "a range that is no literal",
+        name: "a range that is not a literal",
         rule: `${dialRule("permit")} when { context.ip.isInRange(context.ip) };`,
         want: 'isInRange takes context.ip and one ip("CIDR") literal',
       },
@@ -266,7 +266,7 @@ describe("admission/cedar/dial-address", () => {
       });
     });
 
-    // Cedar refuses these before it is asked for the rule's structure.
+    // Cedar's validator refuses these first, so the test passes the rule as JSON.
     it.each([
       {
         name: "isLoopback with an argument",
@@ -299,7 +299,7 @@ describe("admission/cedar/dial-address", () => {
         want: "an ip test may only test context.ip",
       })),
       {
-        name: "a range that another function makes",
+        name: "a range built by a function other than ip()",
         body: { isInRange: [contextIp(), { decimal: [{ Value: "::1" }] }] },
         want: 'isInRange takes context.ip and one ip("CIDR") literal',
       },
@@ -318,7 +318,7 @@ describe("admission/cedar/dial-address", () => {
         "",
         "a\nb",
       ].map((value) => ({
-        name: `${JSON.stringify(value)} for an address`,
+        name: `${JSON.stringify(value)} as an address`,
         body: { isInRange: [contextIp(), { ip: [{ Value: value }] }] },
         want: `"${value.replace("\n", "\\u000a")}" is not an ip literal: `,
       })),
@@ -355,9 +355,9 @@ function contextIp() {
 }
 
 function compile(text: string): ReturnType<typeof compileDialAddress> {
-  const vetted = validatePolicy(cedar, text);
-  if (vetted.kind === "error") throw new Error(vetted.message);
-  const { rules } = vetted.value;
+  const validated = validatePolicy(cedar, text);
+  if (validated.kind === "error") throw new Error(validated.message);
+  const { rules } = validated.value;
   return compileDialAddress(rules, readStructure(rules).rules);
 }
 
@@ -382,7 +382,7 @@ function contains(cidrs: readonly string[], ip: string): boolean {
 function cedarPermits(text: string, ip: string): boolean {
   cedar.preparsePolicySet("dial", { staticPolicies: text });
   const module = { type: "Module", id: "module" };
-  const answer = cedar.statefulIsAuthorized({
+  const result = cedar.statefulIsAuthorized({
     principal: module,
     action: { type: "Action", id: "dialAddress" },
     resource: module,
@@ -391,6 +391,6 @@ function cedarPermits(text: string, ip: string): boolean {
     validateRequest: false,
     entities: [],
   });
-  if (answer.type === "failure") throw new Error(JSON.stringify(answer));
-  return answer.response.decision === "allow";
+  if (result.type === "failure") throw new Error(JSON.stringify(result));
+  return result.response.decision === "allow";
 }

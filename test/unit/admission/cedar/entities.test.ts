@@ -30,7 +30,7 @@ describe("admission/cedar/entities", () => {
         want: ["localhost:5000", "localhost:5000/", "localhost:5000/a/"],
       },
       {
-        name: "a URL, whose scheme is no prefix",
+        name: "a URL, excluding its scheme",
         location: "https://example.com/a/fn.wasm",
         want: [
           "https://example.com",
@@ -64,11 +64,11 @@ describe("admission/cedar/entities", () => {
         location: "ghcr.io",
         want: ["ghcr.io/"],
       },
-    ])("gives the prefixes of $name", ({ location, want }) => {
+    ])("returns the prefixes of $name", ({ location, want }) => {
       expect(repositoryAncestors(location)?.sort()).toEqual(want.sort());
     });
 
-    it("gives those that end at a slash, and no others", () => {
+    it("returns exactly the prefixes that end at a slash", () => {
       fc.assert(
         fc.property(
           fc.constantFrom("", "https://", "http://"),
@@ -91,7 +91,7 @@ describe("admission/cedar/entities", () => {
       );
     });
 
-    it("gives up on a location with too many segments", () => {
+    it("returns null for a location with too many segments", () => {
       expect(repositoryAncestors(`a${"/a".repeat(maxLevels)}`)).toHaveLength(
         2 * maxLevels + 1,
       );
@@ -112,7 +112,7 @@ describe("admission/cedar/entities", () => {
         want: ["example.com", "com", "*.com"],
       },
       {
-        name: "an apex, which is not under its own pattern",
+        name: "an apex domain, excluding its own wildcard",
         host: "example.com",
         want: ["com", "*.com"],
       },
@@ -124,11 +124,11 @@ describe("admission/cedar/entities", () => {
         host: "[::ffff:1.2.3.4]",
         want: [],
       },
-    ])("gives what $name is in", ({ host, want }) => {
+    ])("returns the ancestors of $name", ({ host, want }) => {
       expect(hostAncestors(host)).toEqual(want);
     });
 
-    it("gives whole domains above the host, and no others", () => {
+    it("returns only whole parent domains and their wildcards", () => {
       fc.assert(
         fc.property(
           fc.array(label, { minLength: 1, maxLength: 6 }),
@@ -152,7 +152,7 @@ describe("admission/cedar/entities", () => {
       );
     });
 
-    it("gives up on a host with too many labels", () => {
+    it("returns null for a host with too many labels", () => {
       expect(hostAncestors(`a${".a".repeat(maxLevels)}`)).not.toBeNull();
       expect(hostAncestors(`a${".a".repeat(maxLevels + 1)}`)).toBeNull();
     });

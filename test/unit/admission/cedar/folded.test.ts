@@ -14,66 +14,72 @@ const URL_RULE =
 
 describe("admission/cedar/folded", () => {
   it.each([
-    { name: "code before it", text: `${A} // ${B}` },
-    { name: "words between", text: `// nobody pulls: ${B}` },
-    { name: "words behind", text: `// ${B} until Friday` },
+    { name: "code before the comment", text: `${A} // ${B}` },
+    { name: "prose before the rule", text: `// nobody pulls: ${B}` },
+    { name: "prose after the rule", text: `// ${B} until Friday` },
     { name: "a second rule", text: `// ${A} ${B}` },
     { name: "a second comment", text: `// ${A} // ${B}` },
     {
-      name: "a second rule, the first without its end",
+      name: "an unterminated rule before it",
       text: `//permit (x) ${B}`,
     },
-    { name: "an annotation and words", text: `// all @id("a//b") ${B}` },
-    { name: "a quote that does not end", text: `// 5" of ${B}` },
+    { name: "prose and an annotation", text: `// all @id("a//b") ${B}` },
+    { name: "an unclosed quote", text: `// 5" of ${B}` },
     {
-      name: "a string with a comment's sign before it",
+      name: "an earlier string that contains //",
       text: `${URL_RULE} // ${B}`,
     },
     {
-      name: "a rule that began on another line",
+      name: "an earlier rule that spans lines",
       text: `permit (principal,\r\naction, resource); // ${B}`,
     },
     {
-      name: "tabs and no blanks",
+      name: "tabs instead of spaces",
       text: `${A}\t//\tno:\tforbid(principal,action,resource);`,
     },
-    { name: "more lines behind it", text: `// all ${B}\n${A}\r// ${A}\r\n` },
-  ])("finds a rule behind // with $name", ({ text }) => {
+    { name: "further lines after it", text: `// all ${B}\n${A}\r// ${A}\r\n` },
+  ])("detects a rule swallowed by a // comment with $name", ({ text }) => {
     expect(foldedProblem(text, "composition")).toMatch(
       /^line \d: a rule follows "\/\/" and is treated as a comment: the text was probably folded, write "compositionPolicy: \|"/,
     );
   });
 
   it.each([
-    { name: "no comment", text: `${A} ${B} ${URL_RULE}` },
-    { name: "a rule that was commented out", text: `${A}\n// ${B}\n${A}` },
-    { name: "one that was so twice", text: `//// // ${B} //` },
+    { name: "a policy without comments", text: `${A} ${B} ${URL_RULE}` },
+    { name: "a commented-out rule", text: `${A}\n// ${B}\n${A}` },
+    { name: "a rule that is commented out twice", text: `//// // ${B} //` },
     {
-      name: "one with annotations",
+      name: "a commented-out rule with annotations",
       text: `//@id("a;b // \\"c") @note\t@x ( "" ) ${B}\r\n${A}`,
     },
-    { name: "one with a URL", text: `\t // ${URL_RULE}\t\r${A}` },
     {
-      name: "one over many lines",
+      name: "a commented-out rule with a URL",
+      text: `\t // ${URL_RULE}\t\r${A}`,
+    },
+    {
+      name: "a commented-out multi-line rule",
       text: `${A}\n// forbid (principal,\n//   action, resource)\n// when { true };`,
     },
-    { name: "a comment behind code", text: `${A} // everybody; see "b"\n${B}` },
     {
-      name: "a sentence that permits",
+      name: "a trailing comment without a rule",
+      text: `${A} // everybody; see "b"\n${B}`,
+    },
+    {
+      name: 'a comment whose prose contains "permit"',
       text: `${A} // we permit (some) things;\n`,
     },
-    { name: "a rule in a string", text: `@id("// all ${A}") ${A}` },
-  ])("has nothing against $name", ({ text }) => {
+    { name: "a rule inside a string", text: `@id("// all ${A}") ${A}` },
+  ])("accepts $name", ({ text }) => {
     expect(foldedProblem(text, "composition")).toBeNull();
   });
 
-  it("names the line, and tells an operator where it is written", () => {
+  it("reports the line, with ConfigMap advice for an operator policy", () => {
     expect(foldedProblem(`${A}\r\n\n// all ${B}`, "operator")).toMatch(
-      /^line 3: .* write it behind "\|" in its ConfigMap, not behind ">"; /,
+      /^line 3: .* use "\|" instead of ">" in its ConfigMap; /,
     );
   });
 
-  it("reads a megabyte of anything at once", () => {
+  it("scans 1 MB of pathological input without hanging", () => {
     const million = (text: string) => text.repeat(1_000_000 / text.length);
     for (const text of [
       '"',
@@ -88,7 +94,7 @@ describe("admission/cedar/folded", () => {
       expect(foldedProblem(`// "${million(text)}`, "operator")).toBeNull();
   });
 
-  describe("with lines of all kinds", () => {
+  describe("with generated policies", () => {
     let cedar: Cedar;
     beforeAll(async () => {
       ({ cedar } = await loadCedar());
@@ -108,7 +114,7 @@ describe("admission/cedar/folded", () => {
     const line = fc.oneof(
       rule.map((text) => ({ kind: "rule", text })),
       rule.map((text) => ({ kind: "commented out", text: `// ${text}` })),
-      // Not an empty one: joined to a rule, it is one that was commented out.
+      // No empty comment: joined to a rule, it would look like a deliberately commented-out rule.
       fc
         .constantFrom("// who: ops; what", '// "', "// permit nothing;")
         .map((text) => ({ kind: "words", text })),
@@ -119,7 +125,7 @@ describe("admission/cedar/folded", () => {
       return parts.type === "success" ? parts.policies.length : parts.errors;
     };
 
-    it("finds a rule that Cedar loses when they are joined, and none before", () => {
+    it("detects every policy that loses a rule when its lines are joined, and accepts the original", () => {
       let found = 0;
       fc.assert(
         fc.property(lines, fc.constantFrom("\n", "\r\n", "\r"), (all, end) => {

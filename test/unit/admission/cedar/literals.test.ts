@@ -4,16 +4,16 @@ import {
   type Cedar,
   loadCedar,
 } from "../../../../src/admission/cedar/cedar.js";
-import { createJudge } from "../../../../src/admission/cedar/judge.js";
+import { createEvaluator } from "../../../../src/admission/cedar/evaluator.js";
 
 let cedar: Cedar;
 beforeAll(async () => {
   ({ cedar } = await loadCedar());
 });
 
-/** What compiling a policy comes to: null, or why it is refused. */
+/** Compiles a policy and returns its error message; null if it compiles. */
 function refusalOf(text: string): string | null {
-  const reply = createJudge(cedar)({
+  const reply = createEvaluator(cedar)({
     kind: "compile",
     hash: text,
     text,
@@ -45,34 +45,31 @@ describe("admission/cedar/literals", () => {
     "https://example.com/a:b",
     "https://example.com:8443/a",
     "http://localhost:8080/a",
-  ])("takes the location %s", (id) => {
+  ])("accepts the location %s", (id) => {
     expect(refusalOf(pull(id))).toBeNull();
   });
 
   it.each([
     ["docker.io/acme", 'Docker Hub is "index.docker.io"'],
     ["registry-1.docker.io/acme", 'Docker Hub is "index.docker.io"'],
-    ["GHCR.IO/secure", "a host is in lower case"],
-    ["ghcr.io/Secure", "a repository is in lower case"],
-    ["ghcr.io:443/secure", 'the default port is left out: "ghcr.io"'],
-    [
-      "https://example.com:443/a",
-      'the default port is left out: "example.com"',
-    ],
-    ["http://localhost:80/a", 'the default port is left out: "localhost"'],
-    ["https://Example.com/a", "a host is in lower case"],
+    ["GHCR.IO/secure", "a host must be lower case"],
+    ["ghcr.io/Secure", "a repository must be lower case"],
+    ["ghcr.io:443/secure", 'default port: "ghcr.io"'],
+    ["https://example.com:443/a", 'default port: "example.com"'],
+    ["http://localhost:80/a", 'omit the default port: "localhost"'],
+    ["https://Example.com/a", "host must be lower case"],
     ["HTTPS://example.com/a", "expected https:// or http://, in lower case"],
-    ["ghcr.io./secure", "a host has no dot at its end"],
-    ["ghcr.io/secure/*", 'a location has no "*"'],
-    ["ghcr.io/secure:v1", 'without tag or digest: "ghcr.io/secure"'],
-    ["ghcr.io/secure@sha256:ab", 'without tag or digest: "ghcr.io/secure"'],
-    ["reg:5000/a/b:V1@sha256:ab", 'without tag or digest: "reg:5000/a/b"'],
+    ["ghcr.io./secure", "a host must not end with a dot"],
+    ["ghcr.io/secure/*", 'a location cannot contain "*"'],
+    ["ghcr.io/secure:v1", 'omit the tag or digest: "ghcr.io/secure"'],
+    ["ghcr.io/secure@sha256:ab", 'tag or digest: "ghcr.io/secure"'],
+    ["reg:5000/a/b:V1@sha256:ab", 'tag or digest: "reg:5000/a/b"'],
     ["https://example.com/a?b", "without user, query or blanks"],
     ["https://me@example.com/a", "without user, query or blanks"],
     ["me@ghcr.io/a", "without user, query or blanks"],
     ["library/nginx", "expected a registry first"],
     ["/example", "expected a host"],
-  ])("refuses the location %s, which nothing is ever at", (id, want) => {
+  ])("refuses the non-canonical location %s", (id, want) => {
     const refusal = refusalOf(pull(id));
 
     expect(refusal).toMatch(`rule "policy0": Repository::"${id}": `);
@@ -80,21 +77,21 @@ describe("admission/cedar/literals", () => {
   });
 
   it.each(["example.com", "*.example.com", "com", "10.0.0.1", "::1", "[::1]"])(
-    "takes the host %s",
+    "accepts the host %s",
     (id) => {
       expect(refusalOf(egress(id))).toBeNull();
     },
   );
 
   it.each([
-    ["API.Example.com", "a host is in lower case"],
+    ["API.Example.com", "host must be lower case"],
     [".example.com", "expected a host"],
-    ["example.com.", "a host has no dot at its end"],
+    ["example.com.", "end with a dot"],
     ["*", 'with no other "*"'],
     ["a.*.com", 'with no other "*"'],
     ["https://example.com", "without scheme and path"],
     ["example.com:443", "the port is context.port"],
-  ])("refuses the host %s, which nothing ever asks for", (id, want) => {
+  ])("refuses the non-canonical host %s", (id, want) => {
     const refusal = refusalOf(egress(id));
 
     expect(refusal).toMatch(`rule "e": HostPattern::"${id}": `);
@@ -126,7 +123,7 @@ describe("admission/cedar/literals", () => {
     expect(refusalOf(text)).toBe(want);
   });
 
-  it("looks into sets of any length", () => {
+  it("checks every entity in a set of 20,000", () => {
     const hosts = Array.from(
       { length: 20_000 },
       (_, i) => `HostPattern::"h${i}"`,
@@ -135,11 +132,11 @@ describe("admission/cedar/literals", () => {
       `permit (principal, action == Action::"grantEgress", resource) when { [${[...hosts, `HostPattern::"${last}"`].join(",")}].contains(resource) };`;
 
     expect(refusalOf(rule("last"))).toBeNull();
-    expect(refusalOf(rule("LAST"))).toContain("a host is in lower case");
+    expect(refusalOf(rule("LAST"))).toContain("host must be lower case");
   });
 
-  it("warns of a permit for every action, and of no other rule", () => {
-    const reply = createJudge(cedar)({
+  it("warns only about a permit for every action", () => {
+    const reply = createEvaluator(cedar)({
       kind: "compile",
       hash: "h",
       layer: "composition",

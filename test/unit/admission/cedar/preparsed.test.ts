@@ -4,7 +4,7 @@ import type { Cedar } from "../../../../src/admission/cedar/cedar.js";
 import { createPreparsedPolicies } from "../../../../src/admission/cedar/preparsed.js";
 
 describe("admission/cedar/preparsed", () => {
-  it("knows what it keeps, under ids of their own", () => {
+  it("stores each policy under its own ID", () => {
     const { policies, kept } = open();
 
     const a = policies.keep("hash a", "text a");
@@ -16,7 +16,7 @@ describe("admission/cedar/preparsed", () => {
     expect(kept).toEqual({ [a]: "text a", [b]: "text b" });
   });
 
-  it("gives the id of the policy that was not used for the longest to the seventeenth", () => {
+  it("reuses the least recently used ID for the 17th policy", () => {
     const { policies, kept } = open();
     for (let n = 0; n < 16; n++) policies.keep(`hash ${n}`, `text ${n}`);
     policies.idOf("hash 0");
@@ -31,7 +31,7 @@ describe("admission/cedar/preparsed", () => {
       expect(kept[policies.idOf(`hash ${n}`) ?? ""]).toBe(`text ${n}`);
   });
 
-  it("gives a policy that it keeps already its own id again", () => {
+  it("keeps the same ID when a policy is stored again", () => {
     const { policies } = open();
 
     const first = policies.keep("hash a", "text a");
@@ -39,17 +39,17 @@ describe("admission/cedar/preparsed", () => {
     expect(policies.keep("hash a", "text a")).toBe(first);
   });
 
-  it("throws away what does not parse", () => {
+  it("throws for a policy that does not parse, and does not store it", () => {
     const { policies } = open();
 
     expect(() => policies.keep("hash", "broken")).toThrow(
-      "a policy that was vetted does not parse",
+      "a validated policy failed to parse",
     );
     expect(policies.idOf("hash")).toBeUndefined();
   });
 });
 
-/** Cedar's memory of texts by id. */
+/** Uses a fake Cedar that records policy texts by ID. */
 function open() {
   const kept: Record<string, unknown> = {};
   const preparsePolicySet: Cedar["preparsePolicySet"] = (

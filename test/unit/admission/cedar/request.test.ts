@@ -17,10 +17,10 @@ const SELF = {
 const DEEP = `a${"/a".repeat(200)}`;
 
 describe("admission/cedar/request", () => {
-  it.each<{ name: string; question: Question; want: object }>([
+  it.each<{ name: string; request: Question; want: object }>([
     {
       name: "pullModule",
-      question: { action: "pullModule", location: "ghcr.io/a" },
+      request: { action: "pullModule", location: "ghcr.io/a" },
       want: {
         resource: { type: "Repository", id: "ghcr.io/a" },
         context: {},
@@ -39,8 +39,8 @@ describe("admission/cedar/request", () => {
       },
     },
     {
-      name: "requireSignature, on behalf of nobody",
-      question: { action: "requireSignature", location: "ghcr.io" },
+      name: "requireSignature, with the placeholder principal",
+      request: { action: "requireSignature", location: "ghcr.io" },
       want: {
         principal: { type: "Module", id: "module" },
         resource: { type: "Repository", id: "ghcr.io" },
@@ -66,7 +66,7 @@ describe("admission/cedar/request", () => {
     },
     {
       name: "spendCredential for a module's repository",
-      question: {
+      request: {
         action: "spendCredential",
         credential: "registry",
         repository: "ghcr.io",
@@ -87,8 +87,8 @@ describe("admission/cedar/request", () => {
       },
     },
     {
-      name: "spendCredential for none",
-      question: {
+      name: "spendCredential without a repository",
+      request: {
         action: "spendCredential",
         credential: "db",
         repository: null,
@@ -101,7 +101,7 @@ describe("admission/cedar/request", () => {
     },
     {
       name: "usePrivateTmp",
-      question: { action: "usePrivateTmp" },
+      request: { action: "usePrivateTmp" },
       want: {
         resource: { type: "Capability", id: "privateTmp" },
         context: {},
@@ -110,7 +110,7 @@ describe("admission/cedar/request", () => {
     },
     {
       name: "setEnv",
-      question: { action: "setEnv", keys: ["A", "B"] },
+      request: { action: "setEnv", keys: ["A", "B"] },
       want: {
         resource: { type: "Capability", id: "env" },
         context: { keys: ["A", "B"] },
@@ -119,7 +119,7 @@ describe("admission/cedar/request", () => {
     },
     {
       name: "grantEgress",
-      question: {
+      request: {
         action: "grantEgress",
         host: "a.com",
         method: "GET",
@@ -143,15 +143,15 @@ describe("admission/cedar/request", () => {
         ],
       },
     },
-  ])("puts $name in Cedar's terms", ({ question, want }) => {
-    expect(cedarRequest(XR, question)).toEqual({
+  ])("converts $name to a Cedar request", ({ request, want }) => {
+    expect(cedarRequest(XR, request)).toEqual({
       principal: { type: "Request", id: "self" },
-      action: { type: "Action", id: question.action },
+      action: { type: "Action", id: request.action },
       ...want,
     });
   });
 
-  it("gives the principal these attributes and no others", () => {
+  it("copies only the declared attributes to the principal", () => {
     const xr = { ...XR, composition: "x", admin: true };
 
     expect(cedarRequest(xr, { action: "usePrivateTmp" })?.entities).toEqual([
@@ -159,14 +159,14 @@ describe("admission/cedar/request", () => {
     ]);
   });
 
-  it.each<{ name: string; question: Question }>([
+  it.each<{ name: string; request: Question }>([
     {
       name: "a location",
-      question: { action: "pullModule", location: DEEP },
+      request: { action: "pullModule", location: DEEP },
     },
     {
       name: "a credential's repository",
-      question: {
+      request: {
         action: "spendCredential",
         credential: "registry",
         repository: DEEP,
@@ -174,7 +174,7 @@ describe("admission/cedar/request", () => {
     },
     {
       name: "a host",
-      question: {
+      request: {
         action: "grantEgress",
         host: DEEP.replaceAll("/", "."),
         method: "GET",
@@ -183,7 +183,7 @@ describe("admission/cedar/request", () => {
         port: 443,
       },
     },
-  ])("has no words for $name with too many levels", ({ question }) => {
-    expect(cedarRequest(XR, question)).toBeNull();
+  ])("returns null for $name with too many levels", ({ request }) => {
+    expect(cedarRequest(XR, request)).toBeNull();
   });
 });

@@ -16,40 +16,40 @@ beforeAll(async () => {
 });
 
 describe("admission/cedar/structure", () => {
-  describe("the actions that rules name", () => {
+  describe("scopedActions", () => {
     it.each([
       {
-        name: "an action by ==",
+        name: "lists an action scoped with ==",
         text: 'permit (principal, action == Action::"setEnv", resource);',
         want: ["setEnv"],
       },
       {
-        name: "an action by in",
+        name: 'lists an action scoped with "in"',
         text: 'permit (principal, action in Action::"setEnv", resource);',
         want: ["setEnv"],
       },
       {
-        name: "several by in, in the schema's order",
+        name: "lists the actions of a set in schema order",
         text: 'forbid (principal, action in [Action::"setEnv", Action::"pullModule"], resource);',
         want: ["pullModule", "setEnv"],
       },
       {
-        name: "none by an empty set",
+        name: "is empty for an empty set",
         text: "permit (principal, action in [], resource);",
         want: [],
       },
       {
-        name: "none by any action",
+        name: "is empty for an unconstrained action",
         text: "permit (principal, action, resource);",
         want: [],
       },
       {
-        name: "none by a condition",
+        name: "ignores an action in a condition",
         text: 'permit (principal, action, resource) when { action == Action::"setEnv" };',
         want: [],
       },
       {
-        name: "none by a comment, an annotation or a string",
+        name: "ignores actions in comments, annotations and strings",
         text: `// action == Action::"pullModule"
           @id("action == Action::\\"usePrivateTmp\\"")
           permit (principal, action == Action::"setEnv", resource)
@@ -57,24 +57,24 @@ describe("admission/cedar/structure", () => {
         want: ["setEnv"],
       },
       {
-        name: "an action that is spelt with escapes",
+        name: "recognizes an action spelled with escapes",
         text: 'permit (principal, action == Action::"set\\u{45}nv", resource);',
         want: ["setEnv"],
       },
       {
-        name: "those of all rules, each once",
+        name: "lists the actions of all rules without duplicates",
         text: `permit (principal, action == Action::"setEnv", resource);
           forbid (principal, action == Action::"setEnv", resource);
           permit (principal, action == Action::"dialAddress", resource);`,
         want: ["setEnv", "dialAddress"],
       },
-    ])("are $name", ({ text, want }) => {
+    ])("$name", ({ text, want }) => {
       expect(readStructure(policiesOf(text)).scopedActions).toEqual(want);
     });
   });
 
-  describe("the rules", () => {
-    it("have the effect they have, in the order of the text", () => {
+  describe("rules", () => {
+    it("have their effect and are in text order", () => {
       const { rules } = readStructure(
         policiesOf(`permit (principal, action, resource);
           forbid (principal, action, resource);`),
@@ -86,7 +86,7 @@ describe("admission/cedar/structure", () => {
       ]);
     });
 
-    it("keep the order of the text beyond ten", () => {
+    it("stay in text order when there are more than ten", () => {
       const positions = Array.from({ length: 123 }, (_, i) => i);
       const text = positions
         .map((i) => `@id("r${i}") permit (principal, action, resource);`)
@@ -98,38 +98,38 @@ describe("admission/cedar/structure", () => {
     });
 
     it.each([
-      { name: "its @id", annotations: '@id("a b")', want: "a b" },
+      { name: "the @id", annotations: '@id("a b")', want: "a b" },
       {
-        name: "its @id among others",
+        name: "the @id among other annotations",
         annotations: '@x("y") @id("a")',
         want: "a",
       },
       {
-        name: "its position without @id",
+        name: "the position if there is no @id",
         annotations: '@ID("a")',
         want: "policy0",
       },
       {
-        name: "its position for an @id without a value",
+        name: "the position if @id has no value",
         annotations: "@id",
         want: "policy0",
       },
       {
-        name: "its position for an empty @id",
+        name: "the position if @id is empty",
         annotations: '@id("")',
         want: "policy0",
       },
       {
-        name: "an escaped @id",
+        name: "the @id with control characters escaped",
         annotations: '@id("a\\nlevel=info \\u{202e}\\"")',
         want: 'a\\u000alevel=info \\u202e\\"',
       },
       {
-        name: "the start of a long @id",
+        name: "the first 120 characters of a long @id",
         annotations: `@id("${"x".repeat(121)}")`,
         want: `${"x".repeat(120)}…`,
       },
-    ])("are called by $name", ({ annotations, want }) => {
+    ])("are identified by $name", ({ annotations, want }) => {
       const text = `${annotations} permit (principal, action, resource);`;
 
       expect(readStructure(policiesOf(text)).rules[0]?.id).toBe(want);
@@ -150,8 +150,8 @@ function policiesOf(text: string): PolicyJson[] {
   const parts = cedar.policySetTextToParts(text);
   if (parts.type === "failure") throw new Error(JSON.stringify(parts.errors));
   return inTextOrder(parts.policies).map((part) => {
-    const answer = cedar.policyToJson(part);
-    if (answer.type === "failure") throw new Error(JSON.stringify(answer));
-    return answer.json;
+    const result = cedar.policyToJson(part);
+    if (result.type === "failure") throw new Error(JSON.stringify(result));
+    return result.json;
   });
 }

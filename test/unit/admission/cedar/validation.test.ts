@@ -14,7 +14,7 @@ beforeAll(async () => {
 describe("admission/cedar/validation", () => {
   describe("accepts", () => {
     it.each([
-      { name: "no text", text: "", rules: 0 },
+      { name: "an empty policy", text: "", rules: 0 },
       {
         name: "comments only",
         text: "// nothing\n// at all",
@@ -26,7 +26,7 @@ describe("admission/cedar/validation", () => {
         rules: 1,
       },
       {
-        name: "one that asks who it is",
+        name: "a rule for every action that reads the principal",
         text: 'permit (principal, action, resource) when { principal.namespace == "a" && principal.xrKind == "X" };',
         rules: 1,
       },
@@ -41,22 +41,22 @@ describe("admission/cedar/validation", () => {
         rules: 1,
       },
       {
-        name: "one @id twice",
+        name: "two rules with the same @id",
         text: '@id("a") permit (principal, action, resource);'.repeat(2),
         rules: 2,
       },
       {
-        name: "context.repository after asking for it",
+        name: 'context.repository after a "has" test',
         text: 'permit (principal, action == Action::"spendCredential", resource) when { context has repository && context.repository in Repository::"ghcr.io" };',
         rules: 1,
       },
       {
-        name: "context.repository without asking for it",
+        name: 'context.repository without a "has" test',
         text: 'permit (principal, action == Action::"spendCredential", resource) when { context.repository in Repository::"ghcr.io" };',
         rules: 1,
       },
       {
-        name: "every attribute there is",
+        name: "every capability and source attribute",
         text: `permit (principal, action == Action::"pullModule", resource)
             when { principal.namespace == "a" && principal.xrKind == "b" && principal.composition == "" };
           permit (principal, action == Action::"usePrivateTmp", resource == Capability::"privateTmp");
@@ -70,7 +70,7 @@ describe("admission/cedar/validation", () => {
         rules: 6,
       },
       {
-        name: "the XR's attributes in a rule for every action, when it asks for the principal's type",
+        name: "a rule for every action that tests the principal's type and reads its attributes",
         text: 'permit (principal is Request, action, resource) when { principal.namespace == "a" };',
         rules: 1,
       },
@@ -80,10 +80,12 @@ describe("admission/cedar/validation", () => {
         rules: 1,
       },
     ])("$name", ({ text, rules }) => {
-      const vetted = validatePolicy(cedar, text);
+      const validated = validatePolicy(cedar, text);
 
-      expect(vetted).toMatchObject({ kind: "ok" });
-      expect(vetted.kind === "ok" && vetted.value.rules).toHaveLength(rules);
+      expect(validated).toMatchObject({ kind: "ok" });
+      expect(validated.kind === "ok" && validated.value.rules).toHaveLength(
+        rules,
+      );
     });
   });
 
@@ -96,58 +98,58 @@ describe("admission/cedar/validation", () => {
     });
   });
 
-  describe("warns of rules that never apply", () => {
-    const never =
+  describe("rules that never apply", () => {
+    const impossible =
       "policy is impossible: the policy expression evaluates to false for all valid requests";
 
     it.each([
       {
-        name: "a forbid of another resource's type",
+        name: "warns about a forbid whose resource type does not match its action",
         text: '\nforbid (principal, action == Action::"setEnv", resource in Repository::"ghcr.io/a");',
         want: [
           "line 2: for policy `policy0`, unable to find an applicable action given the policy scope constraints",
-          `line 2: for policy \`policy0\`, ${never}`,
+          `line 2: for policy \`policy0\`, ${impossible}`,
         ],
       },
       {
-        name: "a condition that is never true",
+        name: "warns about a condition that is always false",
         text: 'permit (principal, action == Action::"setEnv", resource) when { false };',
-        want: [`line 1: for policy \`policy0\`, ${never}`],
+        want: [`line 1: for policy \`policy0\`, ${impossible}`],
       },
       {
-        name: "no rule that only asks for a repository",
+        name: "does not warn about rules that test for context.repository",
         text: `permit (principal, action == Action::"spendCredential", resource) when { context has repository };
           permit (principal, action == Action::"spendCredential", resource) unless { context has repository };
           permit (principal, action == Action::"spendCredential", resource) when { context.repository in Repository::"ghcr.io/a" };`,
         want: [],
       },
     ])("$name", ({ text, want }) => {
-      const vetted = validatePolicy(cedar, text);
+      const validated = validatePolicy(cedar, text);
 
-      expect(vetted.kind === "ok" && [...vetted.value.warnings].sort()).toEqual(
-        [...want].sort(),
-      );
+      expect(
+        validated.kind === "ok" && [...validated.value.warnings].sort(),
+      ).toEqual([...want].sort());
     });
   });
 
-  it("gives the rules in the order of the text", () => {
+  it("returns the rules in text order", () => {
     const text = Array.from(
       { length: 12 },
       (_, i) => `@id("${i}") permit (principal, action, resource);`,
     ).join("");
 
-    const vetted = validatePolicy(cedar, text);
+    const validated = validatePolicy(cedar, text);
 
     expect(
-      vetted.kind === "ok" &&
-        vetted.value.rules.map(({ annotations }) => annotations?.["id"]),
+      validated.kind === "ok" &&
+        validated.value.rules.map(({ annotations }) => annotations?.["id"]),
     ).toEqual(Array.from({ length: 12 }, (_, i) => String(i)));
   });
 
-  describe("refuses, in Cedar's words and with the line,", () => {
+  describe("refuses with Cedar's message and the line number", () => {
     it.each([
       {
-        name: "what does not parse",
+        name: "a syntax error",
         text: "permit (principal,\naction, resource)\n\n",
         want: "line 2: unexpected end of input (expected `;` or identifier)",
       },
@@ -167,7 +169,7 @@ describe("admission/cedar/validation", () => {
         want: "line 1: for policy `policy0`, unrecognized entity type `Repositry`; did you mean `Repository`?",
       },
       {
-        name: "a user for the principal",
+        name: "a User principal",
         text: 'permit (principal == User::"alice", action == Action::"setEnv", resource);',
         want: "line 1: for policy `policy0`, unrecognized entity type `User`; the principal is the composite resource, not a user: write `principal`, and in `when` what its namespace, xrKind or claimKind must be",
       },
@@ -182,7 +184,7 @@ describe("admission/cedar/validation", () => {
         want: "line 1: for policy `policy0`, attribute `namespce` on entity type `Request` not found; did you mean `namespace`?",
       },
       {
-        name: "an attribute of the context that does not exist, beside a broad permit",
+        name: "an unknown context attribute, next to a broad permit",
         text: 'permit (principal, action, resource);\nforbid (principal, action == Action::"setEnv", resource) when { context.nope == 1 };',
         want: 'line 2: for policy `policy1`, attribute `nope` in context for Action::"setEnv" not found; did you mean `keys`?',
       },
@@ -192,12 +194,12 @@ describe("admission/cedar/validation", () => {
         want: "line 1: the types Long and String are not compatible; for policy `policy0`, both operands to a `==` expression must have compatible types. Types must be exactly equal to be compatible",
       },
       {
-        name: "an address that is none",
+        name: "an invalid IP address",
         text: 'permit (principal, action == Action::"dialAddress", resource) when { context.ip.isInRange(ip("10.0.0")) };',
         want: 'line 1: for policy `policy0`, error during extension function argument validation: failed to parse as IP address: `"10.0.0"`; valid IP strings are IPv4/IPv6 addresses or CIDR ranges like `127.0.0.1`, `127.0.0.1/24`, or `ffee::/64`',
       },
       {
-        name: "the first of several misfits",
+        name: "a policy with several errors, reporting the first",
         text: 'permit (principal, action == Action::"setEnv", resource) when { principal.namespce == "a" };\npermit (principal, action == Action::"b", resource);',
         want: "line 1: for policy `policy0`, attribute `namespce` on entity type `Request` not found; did you mean `namespace`?",
       },
@@ -207,22 +209,22 @@ describe("admission/cedar/validation", () => {
         want: "line 1: invalid token \\u{feff}",
       },
       {
-        name: "a text of UTF-16",
+        name: "UTF-16 text",
         text: "\np\0e\0r\0m\0i\0t\0",
         want: "line 2: invalid token \\u{0}; this may be UTF-16, save it as UTF-8",
       },
       {
-        name: "the quotes of a word processor",
+        name: "curly quotes",
         text: "permit (principal, action, resource)\nwhen { principal.namespace == “é” };",
         want: 'line 2: invalid token “; strings must use straight quotes (")',
       },
       {
-        name: "a Markdown fence",
+        name: "a Markdown code fence",
         text: "```cedar\npermit (principal, action, resource);\n```\n",
-        want: "line 1: invalid token `; leave out the lines of the Markdown fence",
+        want: "line 1: invalid token `; remove the Markdown code fence",
       },
       {
-        name: "a rule without its end",
+        name: "a rule without a closing semicolon",
         text: "permit (principal, action, resource)\nwhen { true }\npermit (principal, action, resource);",
         want: "line 3: unexpected token `(` (expected `{`); the rule before may lack the `;` at its end",
       },
@@ -232,12 +234,12 @@ describe("admission/cedar/validation", () => {
         want: "line 2: unexpected token `{` (expected `@` or identifier); this is JSON, expected rules in Cedar's own language",
       },
       {
-        name: "a page that was downloaded in its stead",
+        name: "an HTML page",
         text: "<!DOCTYPE html>",
         want: "line 1: unexpected token `<` (expected `@` or identifier); this is a page of HTML or XML, expected rules in Cedar's own language",
       },
       {
-        name: "the ConfigMap around a policy",
+        name: "a whole ConfigMap",
         text: "apiVersion: v1\ndata:\n  a.cedar: |\n    permit (principal, action, resource);",
         want: "line 3: invalid token |; this is a Kubernetes object, expected the rules alone",
       },
@@ -247,7 +249,7 @@ describe("admission/cedar/validation", () => {
         want: "line 3: failed to parse policy from string: expected a static policy, got a template containing the slot ?principal; try removing the template slot(s) from this policy",
       },
       {
-        name: "a template with ?resource, whose line is not known when a comment quotes it",
+        name: "a template with ?resource, omitting the line if a comment repeats it",
         text: "// permit (principal, action, resource in ?resource);\npermit (principal, action, resource in ?resource);",
         want: "failed to parse policy from string: expected a static policy, got a template containing the slot ?resource; try removing the template slot(s) from this policy",
       },
@@ -263,7 +265,7 @@ describe("admission/cedar/validation", () => {
       });
     });
 
-    it("the same of many, whatever order Cedar finds them in", () => {
+    it("a rule with many errors, always reporting the same one", () => {
       const text = "permit (principal, action, resource) when { context.x };";
       const messages = Array.from({ length: 20 }, () =>
         validatePolicy(cedar, text),

@@ -4,11 +4,11 @@ import { describe, expect, it } from "vitest";
 import { withMemoryMaximum } from "../../../../src/admission/cedar/wasm-memory.js";
 
 const header = [0x00, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
-/** A custom section of 200 bytes, whose size takes two bytes; it is full of memory sections. */
+/** A 200-byte custom section with a two-byte size. It is filled with the memory section's ID. */
 const custom = [0, 0xc8, 0x01, 1, 0x78, ...Array<number>(198).fill(5)];
 
 describe("admission/cedar/wasm-memory", () => {
-  it("puts a maximum to the memory and leaves everything else", () => {
+  it("adds a maximum to the memory and keeps the other sections", () => {
     const memory = [5, 3, 1, 0, 2];
     const wasm = bytes(header, custom, memory, custom);
 
@@ -20,7 +20,7 @@ describe("admission/cedar/wasm-memory", () => {
     ]);
   });
 
-  it("writes numbers of any length", () => {
+  it("encodes page counts of any LEB128 length", () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 65_536 }),
@@ -58,9 +58,9 @@ describe("admission/cedar/wasm-memory", () => {
       want: "expected one memory without a maximum",
     },
     {
-      name: "an end in the middle of a number",
+      name: "a truncated integer",
       sections: [5, 0x80],
-      want: "the WebAssembly binary is cut off",
+      want: "the WebAssembly binary is truncated",
     },
   ])("refuses a binary with $name", ({ sections, want }) => {
     expect(() => withMemoryMaximum(bytes(header, sections), 1)).toThrow(want);
@@ -71,7 +71,7 @@ function bytes(...parts: readonly number[][]): Uint8Array {
   return Uint8Array.from(parts.flat());
 }
 
-/** LEB128, the long way round. */
+/** An independent LEB128 encoder. */
 function uint(value: number): number[] {
   const groups = value.toString(2).padStart(35, "0").match(/.{7}/g) ?? [];
   const low = groups.reverse().map((group) => parseInt(group, 2));

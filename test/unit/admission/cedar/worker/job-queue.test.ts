@@ -43,7 +43,7 @@ afterEach(() => {
 });
 
 describe("admission/cedar/worker/job-queue", () => {
-  it("starts a worker with the first job, and no other", async () => {
+  it("starts one worker with the first job and reuses it", async () => {
     const { queue, workers } = open();
     expect(workers).toHaveLength(0);
 
@@ -66,7 +66,7 @@ describe("admission/cedar/worker/job-queue", () => {
     expect(workers[0]?.unreferenced).toBe(true);
   });
 
-  it("gives a worker nothing before it is ready", () => {
+  it("sends no job before the worker is ready", () => {
     const { queue, workers } = open();
 
     void run(queue, compileJob("a"));
@@ -76,7 +76,7 @@ describe("admission/cedar/worker/job-queue", () => {
     expect(workers[0]?.jobs).toEqual([compileJob("a")]);
   });
 
-  it("does jobs one at a time, in the order in which they came", async () => {
+  it("runs jobs one at a time, in arrival order", async () => {
     const { queue, workers } = open();
 
     const outcomes = ["a", "b", "c"].map((hash) =>
@@ -95,7 +95,7 @@ describe("admission/cedar/worker/job-queue", () => {
     expect(worker?.jobs.map(({ hash }) => hash)).toEqual(["a", "b", "c"]);
   });
 
-  it("lets a job wait for the one that is being done", async () => {
+  it("queues a job while another is running", async () => {
     const { queue, workers } = open();
     const first = run(queue, compileJob("a"));
     workers[0]?.ready();
@@ -110,14 +110,14 @@ describe("admission/cedar/worker/job-queue", () => {
     expect(workers[0]?.jobs).toEqual([compileJob("a"), compileJob("b")]);
   });
 
-  describe("a worker that is broken", () => {
+  describe("a crashed worker", () => {
     it.each<{
       name: string;
       breakIt: (worker: ReturnType<typeof open>["workers"][0]) => void;
       want: object;
     }>([
       {
-        name: "says so",
+        name: "reports a trap",
         breakIt: (worker) => {
           worker.reply({ kind: "trapped", reason: "memory access" });
         },
@@ -131,21 +131,21 @@ describe("admission/cedar/worker/job-queue", () => {
         want: { reason: "out of memory", timedOut: false },
       },
       {
-        name: "ends",
+        name: "exits",
         breakIt: (worker) => {
           worker.exit(1);
         },
         want: { reason: "its thread ended with code 1", timedOut: false },
       },
       {
-        name: "does not end",
+        name: "times out",
         breakIt: () => {
           vi.advanceTimersByTime(10_000);
         },
         want: { reason: "it takes longer than 10 s", timedOut: true },
       },
     ])(
-      "and $name takes its job with it, and no other",
+      "fails only its current job when it $name",
       async ({ breakIt, want }) => {
         const { queue, workers } = open();
         const bad = run(queue, compileJob("bad"));
@@ -168,7 +168,7 @@ describe("admission/cedar/worker/job-queue", () => {
       },
     );
 
-    it("is not heard any more", async () => {
+    it("has its late events ignored", async () => {
       const { queue, workers } = open();
       const bad = run(queue, compileJob("bad"));
       const good = run(queue, compileJob("good"));
@@ -188,7 +188,7 @@ describe("admission/cedar/worker/job-queue", () => {
       expect(second?.terminated).toBe(false);
     });
 
-    it("is replaced only when there is a job for the next one", async () => {
+    it("is replaced only when the next job arrives", async () => {
       const { queue, workers } = open();
       const first = run(queue, compileJob("a"));
       workers[0]?.ready();
@@ -205,7 +205,7 @@ describe("admission/cedar/worker/job-queue", () => {
     });
   });
 
-  it("stops a job that cannot be sent to a worker, and no other", async () => {
+  it("fails only the job that cannot be sent to the worker", async () => {
     const { workers, startWorker } = createScriptedWorkers();
     const queue = createJobQueue(() => {
       const worker = startWorker();
@@ -234,25 +234,28 @@ describe("admission/cedar/worker/job-queue", () => {
     it.each([
       { name: "a compile", job: compileJob("a"), limitMs: 10_000 },
       { name: "a decision", job: decideJob("a"), limitMs: 5_000 },
-    ])("of $name starts when the worker gets it", async ({ job, limitMs }) => {
-      const { queue, workers } = open();
-      const outcome = run(queue, job);
-      vi.advanceTimersByTime(29_999);
-      workers[0]?.ready();
+    ])(
+      "of $name starts when the worker receives the job",
+      async ({ job, limitMs }) => {
+        const { queue, workers } = open();
+        const outcome = run(queue, job);
+        vi.advanceTimersByTime(29_999);
+        workers[0]?.ready();
 
-      vi.advanceTimersByTime(limitMs - 1);
-      expect(workers[0]?.terminated).toBe(false);
-      vi.advanceTimersByTime(1);
+        vi.advanceTimersByTime(limitMs - 1);
+        expect(workers[0]?.terminated).toBe(false);
+        vi.advanceTimersByTime(1);
 
-      expect(workers[0]?.terminated).toBe(true);
-      await expect(outcome).resolves.toEqual({
-        kind: "stopped",
-        reason: `it takes longer than ${limitMs / 1000} s`,
-        timedOut: true,
-      });
-    });
+        expect(workers[0]?.terminated).toBe(true);
+        await expect(outcome).resolves.toEqual({
+          kind: "stopped",
+          reason: `it takes longer than ${limitMs / 1000} s`,
+          timedOut: true,
+        });
+      },
+    );
 
-    it("ends with the job", async () => {
+    it("is cleared when the job finishes", async () => {
       const { queue, workers } = open();
       const outcome = run(queue, compileJob("a"));
       workers[0]?.ready();
@@ -263,11 +266,19 @@ describe("admission/cedar/worker/job-queue", () => {
     });
   });
 
-  describe("a worker that has grown", () => {
+  describe("the worker memory limit", () => {
     it.each([
-      { name: "to the bound stays", memoryBytes: 1_000, workersInAll: 1 },
-      { name: "beyond it goes", memoryBytes: 1_001, workersInAll: 2 },
-    ])("$name", async ({ memoryBytes, workersInAll }) => {
+      {
+        name: "keeps a worker at the limit",
+        memoryBytes: 1_000,
+        workerCount: 1,
+      },
+      {
+        name: "replaces a worker above the limit",
+        memoryBytes: 1_001,
+        workerCount: 2,
+      },
+    ])("$name", async ({ memoryBytes, workerCount }) => {
       const { queue, workers } = open();
 
       const first = run(queue, compileJob("a"));
@@ -279,12 +290,12 @@ describe("admission/cedar/worker/job-queue", () => {
 
       await expect(first).resolves.toEqual(REFUSED);
       await expect(second).resolves.toEqual(COMPILED);
-      expect(workers).toHaveLength(workersInAll);
-      expect(workers[0]?.terminated).toBe(workersInAll === 2);
+      expect(workers).toHaveLength(workerCount);
+      expect(workers[0]?.terminated).toBe(workerCount === 2);
     });
   });
 
-  describe("a worker that cannot be started", () => {
+  describe("a worker that fails to start", () => {
     it.each<{
       name: string;
       breakIt: (worker: ReturnType<typeof open>["workers"][0]) => void;
@@ -298,39 +309,42 @@ describe("admission/cedar/worker/job-queue", () => {
         want: "no such program",
       },
       {
-        name: "ends",
+        name: "exits",
         breakIt: (worker) => {
           worker.exit(7);
         },
         want: "its thread ended with code 7",
       },
       {
-        name: "never gets ready",
+        name: "never becomes ready",
         breakIt: () => {
           vi.advanceTimersByTime(30_000);
         },
         want: "it takes longer than 30 s",
       },
-    ])("and $name fails its job, and the next one tries again", async (row) => {
-      const { queue, workers } = open();
-      const failed = run(queue, compileJob("a"));
-      const next = run(queue, compileJob("b"));
+    ])(
+      "fails the current job when it $name, and the next job starts a new worker",
+      async (row) => {
+        const { queue, workers } = open();
+        const failed = run(queue, compileJob("a"));
+        const next = run(queue, compileJob("b"));
 
-      if (workers[0]) row.breakIt(workers[0]);
-      await expect(failed).rejects.toThrow(
-        new AdmissionError(
-          "policy-unavailable",
-          `the policy engine is not available: it cannot be started: ${row.want}`,
-        ),
-      );
-      workers[1]?.ready();
-      workers[1]?.reply(REFUSED);
+        if (workers[0]) row.breakIt(workers[0]);
+        await expect(failed).rejects.toThrow(
+          new AdmissionError(
+            "policy-unavailable",
+            `the policy engine is not available: it cannot be started: ${row.want}`,
+          ),
+        );
+        workers[1]?.ready();
+        workers[1]?.reply(REFUSED);
 
-      await expect(next).resolves.toEqual(REFUSED);
-      expect(workers[0]?.terminated).toBe(true);
-    });
+        await expect(next).resolves.toEqual(REFUSED);
+        expect(workers[0]?.terminated).toBe(true);
+      },
+    );
 
-    it("at all fails every job, and not for ever", async () => {
+    it("fails every job while startWorker throws, then recovers", async () => {
       const { workers, startWorker } = createScriptedWorkers();
       let isBroken = true;
       const queue = createJobQueue(() => {
@@ -354,7 +368,7 @@ describe("admission/cedar/worker/job-queue", () => {
     });
   });
 
-  it("lets three jobs wait, and no more", async () => {
+  it("refuses a job when maxWaiting jobs are queued", async () => {
     const { queue, workers } = open();
 
     const taken = ["a", "b", "c", "d"].map((hash) =>
@@ -370,7 +384,7 @@ describe("admission/cedar/worker/job-queue", () => {
     await expect(Promise.all(taken)).resolves.toHaveLength(4);
   });
 
-  it("does jobs of a lower rank first", async () => {
+  it("runs jobs with a lower rank first", async () => {
     const { queue, workers } = open();
 
     const ranks = { current: 9, a: 2, b: 1, urgent: -1 };
@@ -389,7 +403,7 @@ describe("admission/cedar/worker/job-queue", () => {
     ]);
   });
 
-  it("refuses the last of too many, which may not be the one that came last", async () => {
+  it("refuses the job with the highest rank when full, even if it arrived earlier", async () => {
     const { queue, workers } = open();
 
     const outcomes = [0, 5, 7, 6, 1].map(
@@ -411,8 +425,8 @@ describe("admission/cedar/worker/job-queue", () => {
     ]);
   });
 
-  describe("a job that is taken back", () => {
-    it("is not done, and leaves its place to another", async () => {
+  describe("dropping a job", () => {
+    it("removes a queued job and frees its slot", async () => {
       const { queue, workers } = open();
       const [first, dropped, ...others] = ["a", "b", "c", "d"].map((hash) =>
         queue.run(compileJob(hash), 0),
@@ -434,7 +448,7 @@ describe("admission/cedar/worker/job-queue", () => {
       ]);
     });
 
-    it("is done all the same when it has begun", async () => {
+    it("has no effect once the job has started", async () => {
       const { queue, workers } = open();
       const job = queue.run(compileJob("a"), 0);
       workers[0]?.ready();
@@ -447,8 +461,8 @@ describe("admission/cedar/worker/job-queue", () => {
     });
   });
 
-  describe("a decision's text", () => {
-    it("is sent only to a worker that asks for it, at once", async () => {
+  describe("the policy text of a decision job", () => {
+    it('is sent only after the worker replies "unknown", before the next job', async () => {
       const { queue, workers } = open();
       const outcome = run(queue, decideJob("a"));
       const next = run(queue, decideJob("b"));
@@ -467,7 +481,7 @@ describe("admission/cedar/worker/job-queue", () => {
       ]);
     });
 
-    it("goes to the next worker when the one that asked has grown too large", async () => {
+    it("is sent to the replacement when the worker exceeds its memory limit", async () => {
       const { queue, workers } = open();
       const outcome = run(queue, decideJob("a"));
       workers[0]?.ready();
@@ -479,7 +493,7 @@ describe("admission/cedar/worker/job-queue", () => {
       expect(workers[1]?.jobs).toMatchObject([{ text: "text of a" }]);
     });
 
-    it("is sent once", async () => {
+    it("is sent only once", async () => {
       const { queue, workers } = open();
       const outcome = run(queue, decideJob("a"));
       workers[0]?.ready();
@@ -491,7 +505,7 @@ describe("admission/cedar/worker/job-queue", () => {
   });
 
   describe("close", () => {
-    it("ends the worker and all jobs, done or not", async () => {
+    it("terminates the worker and rejects running, queued and later jobs", async () => {
       const { queue, workers } = open();
       const running = run(queue, compileJob("a"));
       const waiting = run(queue, compileJob("b"));
@@ -511,7 +525,7 @@ describe("admission/cedar/worker/job-queue", () => {
       expect(vi.getTimerCount()).toBe(0);
     });
 
-    it("can be called again, and without a worker", async () => {
+    it("is idempotent and works without a worker", async () => {
       const { queue, workers } = open();
 
       await queue.close();
@@ -541,6 +555,6 @@ function decideJob(hash: string): PolicyJob {
     hash,
     text: `text of ${hash}`,
     principal: { namespace: "", xrKind: "", claimKind: "" },
-    question: { action: "usePrivateTmp" },
+    request: { action: "usePrivateTmp" },
   };
 }

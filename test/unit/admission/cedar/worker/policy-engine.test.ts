@@ -28,7 +28,7 @@ import { createScriptedWorkers } from "./scripted-worker.js";
 
 const monotonicMs = () => performance.now();
 
-const NOBODY: Principal = { namespace: "", xrKind: "", claimKind: "" };
+const NO_PRINCIPAL: Principal = { namespace: "", xrKind: "", claimKind: "" };
 const PERMIT_ALL = "permit (principal, action, resource);";
 const PULL = { action: "pullModule", location: "ghcr.io/example/a" } as const;
 const TOO_COMPLEX =
@@ -44,7 +44,7 @@ describe("admission/cedar/worker/policy-engine", () => {
           workersStarted++;
           return startSourceWorker();
         },
-        // Not what is tested here, and the machine may be busy.
+        // Generous timeouts, because the machine may be busy.
         limits: { compileMs: 60_000, decideMs: 60_000 },
       });
     });
@@ -77,18 +77,18 @@ describe("admission/cedar/worker/policy-engine", () => {
       expect(Object.isFrozen(policy.dialAddress.forbid[0])).toBe(true);
     });
 
-    it("compiles a policy that is only comments, and it permits nothing", async () => {
+    it("compiles a comment-only policy, which permits nothing", async () => {
       const policy = await compiled("// nothing yet\n");
 
       expect(policy.ruleCount).toBe(0);
       expect(policy.scopedActions.size).toBe(0);
-      await expect(engine.decide(policy, NOBODY, PULL)).resolves.toEqual({
+      await expect(engine.decide(policy, NO_PRINCIPAL, PULL)).resolves.toEqual({
         allowed: false,
         rules: [],
       });
     });
 
-    it("refuses a policy that does not fit the schema", async () => {
+    it("refuses a policy that does not match the schema", async () => {
       await expect(
         engine.compile(
           `${PERMIT_ALL}\nforbid (principal, action, resource) when { context.nope == 1 };`,
@@ -101,7 +101,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       });
     });
 
-    it("refuses a policy whose lines were joined, with advice for its layer", async () => {
+    it("refuses a YAML-folded policy, with advice for its layer", async () => {
       const text = `${PERMIT_ALL} // not from outside: forbid (principal, action, resource);`;
       const refusal = (advice: string) => ({
         kind: "error",
@@ -114,18 +114,18 @@ describe("admission/cedar/worker/policy-engine", () => {
         refusal('write "compositionPolicy: |"'),
       );
       await expect(engine.compile(text, "operator")).resolves.toEqual(
-        refusal('write it behind "|" in its ConfigMap'),
+        refusal('use "|" instead of ">" in its ConfigMap'),
       );
     });
 
-    it("knows the address rules of a policy that scopes nothing else", async () => {
+    it("derives no scoped actions or address ranges from a rule for every action", async () => {
       const { scopedActions, dialAddress } = await compiled(PERMIT_ALL);
 
       expect(scopedActions.size).toBe(0);
       expect(dialAddress).toEqual({ permit: [], forbid: [] });
     });
 
-    describe("decides", () => {
+    describe("decide", () => {
       const TEAM: Principal = {
         namespace: "team-a",
         xrKind: "XApp",
@@ -141,142 +141,215 @@ describe("admission/cedar/worker/policy-engine", () => {
         name: string;
         policy: string;
         principal?: Principal;
-        question: Question;
+        request: Question;
         want: boolean;
       }>([
-        // Boundaries of Repository.
-        pull("the repository itself", EXAMPLE, "ghcr.io/example", true),
-        pull("what is under it", EXAMPLE, "ghcr.io/example/a/b", true),
+        // Repository boundaries.
         pull(
-          "a name that starts alike",
+          "pull of the permitted repository itself",
+          EXAMPLE,
+          "ghcr.io/example",
+          true,
+        ),
+        pull(
+          "pull from below the permitted repository",
+          EXAMPLE,
+          "ghcr.io/example/a/b",
+          true,
+        ),
+        pull(
+          "pull from a sibling with the same name prefix",
           EXAMPLE,
           "ghcr.io/example-evil/a",
           false,
         ),
-        pull("what is above it", EXAMPLE, "ghcr.io", false),
-        pull("another registry", EXAMPLE, "evil.test/ghcr.io/example/a", false),
         pull(
-          "a prefix with a slash",
+          "pull from the parent of the permitted repository",
+          EXAMPLE,
+          "ghcr.io",
+          false,
+        ),
+        pull(
+          "pull from another registry",
+          EXAMPLE,
+          "evil.test/ghcr.io/example/a",
+          false,
+        ),
+        pull(
+          "pull from below a prefix with a trailing slash",
           scoped("pullModule", 'in Repository::"ghcr.io/example/"'),
           "ghcr.io/example/a",
           true,
         ),
         pull(
-          "the repository itself by a prefix with a slash",
+          "pull of the repository itself when the rule has a trailing slash",
           scoped("pullModule", 'in Repository::"ghcr.io/example/"'),
           "ghcr.io/example",
           true,
         ),
         pull(
-          "a repository by ==, not what is under it",
+          "pull from below a repository permitted with ==",
           scoped("pullModule", '== Repository::"ghcr.io/example"'),
           "ghcr.io/example/a",
           false,
         ),
         pull(
-          "a URL by its host",
+          "pull of a URL on a permitted host",
           scoped("pullModule", 'in Repository::"https://example.com"'),
           "https://example.com/a/fn.wasm",
           true,
         ),
         pull(
-          "a URL by its path",
+          "pull of a URL below a permitted path",
           scoped("pullModule", 'in Repository::"https://example.com/a"'),
           "https://example.com/a/fn.wasm",
           true,
         ),
         pull(
-          "a URL of another port",
+          "pull of a URL on another port",
           scoped("pullModule", 'in Repository::"https://example.com"'),
           "https://example.com:8443/a",
           false,
         ),
         pull(
-          "a URL by a scheme",
+          "pull of a URL when the rule names only the scheme",
           scoped("pullModule", 'in Repository::"https:"'),
           "https://example.com/a",
           false,
         ),
         pull(
-          "a location with too many levels, even where all are permitted",
+          "pull of a location with too many levels under a permit-all policy",
           PERMIT_ALL,
           `ghcr.io${"/a".repeat(200)}`,
           false,
         ),
-        // Boundaries of HostPattern.
-        egress("the host itself", HOST, { host: "example.com" }, true),
-        egress("a host under it", HOST, { host: "a.b.example.com" }, true),
-        egress("its pattern", HOST, { host: "*.example.com" }, true),
+        // HostPattern boundaries.
         egress(
-          "a name that ends alike",
+          "egress to the permitted domain itself",
+          HOST,
+          { host: "example.com" },
+          true,
+        ),
+        egress(
+          "egress to a subdomain",
+          HOST,
+          { host: "a.b.example.com" },
+          true,
+        ),
+        egress(
+          "egress to the domain's wildcard",
+          HOST,
+          { host: "*.example.com" },
+          true,
+        ),
+        egress(
+          "egress to another domain with the same suffix",
           HOST,
           { host: "badexample.com" },
           false,
         ),
         egress(
-          "a host below another",
+          "egress to a host that only starts with the permitted domain",
           HOST,
           { host: "example.com.evil.test" },
           false,
         ),
-        egress("what is above it", HOST, { host: "com" }, false),
+        egress("egress to the parent domain", HOST, { host: "com" }, false),
         egress(
-          "a host under a pattern",
+          "egress to a host under a permitted wildcard",
           UNDER,
           { host: "a.example.com" },
           true,
         ),
-        egress("the pattern itself", UNDER, { host: "*.example.com" }, true),
-        egress("a pattern under it", UNDER, { host: "*.a.example.com" }, true),
-        egress("a pattern's apex", UNDER, { host: "example.com" }, false),
-        egress("a pattern above it", UNDER, { host: "*.com" }, false),
         egress(
-          "an address by its last number",
+          "egress to the permitted wildcard itself",
+          UNDER,
+          { host: "*.example.com" },
+          true,
+        ),
+        egress(
+          "egress to a narrower wildcard",
+          UNDER,
+          { host: "*.a.example.com" },
+          true,
+        ),
+        egress(
+          "egress to the apex of a permitted wildcard",
+          UNDER,
+          { host: "example.com" },
+          false,
+        ),
+        egress("egress to a broader wildcard", UNDER, { host: "*.com" }, false),
+        egress(
+          "egress to an IP address when the rule names its last octet",
           scoped("grantEgress", 'in HostPattern::"1"'),
           { host: "10.0.0.1" },
           false,
         ),
         egress(
-          "an address by itself",
+          "egress to a permitted IP address",
           scoped("grantEgress", '== HostPattern::"10.0.0.1"'),
           { host: "10.0.0.1" },
           true,
         ),
         egress(
-          "a host by its attribute",
+          "egress to a host matched by resource.host",
           `permit (principal, action == Action::"grantEgress", resource) when { resource.host == "a.test" };`,
           { host: "a.test" },
           true,
         ),
-        // The rest of grantEgress.
+        // grantEgress context attributes.
         ...[
-          { name: "everything that fits", asked: {}, want: true },
-          { name: "another method", asked: { method: "POST" }, want: false },
-          { name: "another path", asked: { path: "/v2" }, want: false },
-          { name: "another scheme", asked: { scheme: "http" }, want: false },
-          { name: "another port", asked: { port: 80 }, want: false },
-        ].map(({ name, asked, want }) =>
+          {
+            name: "egress with the permitted method, path, scheme and port",
+            overrides: {},
+            want: true,
+          },
+          {
+            name: "egress with another method",
+            overrides: { method: "POST" },
+            want: false,
+          },
+          {
+            name: "egress with another path",
+            overrides: { path: "/v2" },
+            want: false,
+          },
+          {
+            name: "egress with another scheme",
+            overrides: { scheme: "http" },
+            want: false,
+          },
+          {
+            name: "egress with another port",
+            overrides: { port: 80 },
+            want: false,
+          },
+        ].map(({ name, overrides, want }) =>
           egress(
             name,
             `permit (principal, action == Action::"grantEgress", resource)
              when { context.method == "GET" && context.path == "/v1" && context.scheme == "https" && context.port == 443 };`,
-            { path: "/v1", ...asked },
+            { path: "/v1", ...overrides },
             want,
           ),
         ),
-        // spendCredential.
         ...[
-          { name: "the credential", credential: "db", want: true },
-          { name: "another credential", credential: "db2", want: false },
+          {
+            name: "use of the permitted credential",
+            credential: "db",
+            want: true,
+          },
+          { name: "use of another credential", credential: "db2", want: false },
         ].map(({ name, credential, want }) => ({
           name,
           policy: scoped("spendCredential", '== Credential::"db"'),
-          question: spend(credential, null),
+          request: spend(credential, null),
           want,
         })),
         ...[
           {
-            name: "for its repository",
+            name: "for the permitted repository",
             repository: "ghcr.io/example/a",
             want: true,
           },
@@ -285,260 +358,278 @@ describe("admission/cedar/worker/policy-engine", () => {
             repository: "ghcr.io/other",
             want: false,
           },
-          { name: "for no repository", repository: null, want: false },
+          { name: "without a repository", repository: null, want: false },
         ].flatMap(({ name, repository, want }) =>
           ["context has repository && ", ""].map((guard) => ({
-            name: `a credential ${name}, ${guard === "" ? "without asking" : "after asking"} whether there is one`,
+            name: `use of a credential ${name}, ${guard === "" ? "without" : "with"} a has guard`,
             policy: `permit (principal, action == Action::"spendCredential", resource)
               when { ${guard}context.repository in Repository::"ghcr.io/example" };`,
-            question: spend("registry", repository),
+            request: spend("registry", repository),
             want,
           })),
         ),
         ...[
-          { name: "for no repository", repository: null, want: true },
+          { name: "without a repository", repository: null, want: true },
           { name: "for a repository", repository: "ghcr.io/a", want: false },
         ].map(({ name, repository, want }) => ({
-          name: `a credential ${name}, when that is what the rule asks for`,
+          name: `use of a credential ${name}, when the rule requires no repository`,
           policy: `permit (principal, action == Action::"spendCredential", resource)
             unless { context has repository };`,
-          question: spend("db", repository),
+          request: spend("db", repository),
           want,
         })),
-        // usePrivateTmp.
         {
-          name: "the private /tmp",
+          name: "a private /tmp with a matching permit",
           policy: scoped("usePrivateTmp", '== Capability::"privateTmp"'),
-          question: { action: "usePrivateTmp" },
+          request: { action: "usePrivateTmp" },
           want: true,
         },
         {
-          name: "the private /tmp by a rule for another action",
+          name: "a private /tmp with a permit for another action",
           policy: scoped("setEnv", '== Capability::"env"'),
-          question: { action: "usePrivateTmp" },
+          request: { action: "usePrivateTmp" },
           want: false,
         },
-        // setEnv.
         ...[
-          { name: "all of the variables", keys: ["A", "B"], want: true },
-          { name: "some of the variables", keys: ["B"], want: true },
-          { name: "one variable too many", keys: ["A", "C"], want: false },
+          {
+            name: "setEnv with all permitted variables",
+            keys: ["A", "B"],
+            want: true,
+          },
+          {
+            name: "setEnv with some of the permitted variables",
+            keys: ["B"],
+            want: true,
+          },
+          {
+            name: "setEnv with an extra variable",
+            keys: ["A", "C"],
+            want: false,
+          },
         ].map(({ name, keys, want }) => ({
           name,
           policy: `permit (principal, action == Action::"setEnv", resource)
             when { ["A", "B"].containsAll(context.keys) };`,
-          question: { action: "setEnv" as const, keys },
+          request: { action: "setEnv" as const, keys },
           want,
         })),
-        // The principal.
+        // Principal attributes.
         ...[
-          { name: "its namespace and kind", principal: TEAM, want: true },
+          { name: "the permitted principal", principal: TEAM, want: true },
           {
             name: "another namespace",
             principal: { ...TEAM, namespace: "team-b" },
             want: false,
           },
           {
-            name: "another kind",
+            name: "another XR kind",
             principal: { ...TEAM, xrKind: "XDb" },
             want: false,
           },
           {
-            name: "another claim's kind",
+            name: "another claim kind",
             principal: { ...TEAM, claimKind: "Db" },
             want: false,
           },
-          { name: "nobody", principal: NOBODY, want: false },
+          { name: "an empty principal", principal: NO_PRINCIPAL, want: false },
         ].map(({ name, principal, want }) => ({
-          name: `by ${name}`,
+          name: `pull by ${name}`,
           policy: `permit (principal == Request::"self", action == Action::"pullModule", resource)
             when { principal.namespace == "team-a" && principal.xrKind == "XApp" && principal.claimKind == "App" && principal.composition == "" };`,
           principal,
-          question: PULL,
+          request: PULL,
           want,
         })),
-        // How rules go together.
-        pull("by a rule for every action", PERMIT_ALL, PULL.location, true),
-        pull("by no rule at all", "", PULL.location, false),
+        // Combinations of rules.
         pull(
-          "by a forbid beside a permit",
+          "pull under a permit for every action",
+          PERMIT_ALL,
+          PULL.location,
+          true,
+        ),
+        pull("pull under an empty policy", "", PULL.location, false),
+        pull(
+          "pull when both a permit and a forbid match",
           `${PERMIT_ALL} ${scoped("pullModule", 'in Repository::"ghcr.io"').replace("permit", "forbid")}`,
           PULL.location,
           false,
         ),
         pull(
-          "by a forbid that does not match",
+          "pull when a permit matches and a forbid does not",
           `${PERMIT_ALL} ${scoped("pullModule", 'in Repository::"quay.io"').replace("permit", "forbid")}`,
           PULL.location,
           true,
         ),
-        // Rules that fail.
+        // Rules that fail to evaluate.
         egress(
-          "by a forbid that fails",
+          "egress when a forbid errors",
           `${PERMIT_ALL} ${OVERFLOW}`,
           {},
           false,
         ),
         egress(
-          "by a forbid for another action that would fail",
+          "egress when a forbid for another action would error",
           `${PERMIT_ALL} ${OVERFLOW.replaceAll("grantEgress", "setEnv").replace("context.port", "9223372036854775807")}`,
           {},
           true,
         ),
         egress(
-          "by a permit that fails beside one that does not",
+          "egress when one permit errors and another matches",
           `${PERMIT_ALL} ${OVERFLOW.replace("forbid", "permit")}`,
           {},
           true,
         ),
         egress(
-          "by a permit that fails",
+          "egress when the only permit errors",
           OVERFLOW.replace("forbid", "permit"),
           {},
           false,
         ),
         {
-          name: "by a forbid that reads a repository where there is none",
+          name: "use of a credential when a forbid reads a missing context.repository",
           policy: `${PERMIT_ALL}
             forbid (principal, action == Action::"spendCredential", resource)
             when { context.repository in Repository::"ghcr.io/evil" };`,
-          question: spend("db", null),
+          request: spend("db", null),
           want: false,
         },
         {
-          name: "by a forbid that asks for a repository first",
+          name: "use of a credential when a forbid guards context.repository with has",
           policy: `${PERMIT_ALL}
             forbid (principal, action == Action::"spendCredential", resource)
             when { context has repository && context.repository in Repository::"ghcr.io/evil" };`,
-          question: spend("db", null),
+          request: spend("db", null),
           want: true,
         },
 
-        // A demand for signatures: what cannot be judged is demanded.
+        // requireSignature fails closed: if evaluation fails, the signature is required.
         {
-          name: "a signature, under a repository",
+          name: "requireSignature below a listed repository",
           policy: scoped("requireSignature", 'in Repository::"ghcr.io/secure"'),
-          question: signature("ghcr.io/secure/a"),
+          request: signature("ghcr.io/secure/a"),
           want: true,
         },
         {
-          name: "a signature, elsewhere",
+          name: "requireSignature outside the listed repository",
           policy: scoped("requireSignature", 'in Repository::"ghcr.io/secure"'),
-          question: signature("ghcr.io/open/a"),
+          request: signature("ghcr.io/open/a"),
           want: false,
         },
         {
-          name: "no signature, by a rule for every action",
+          name: "requireSignature with only a permit for every action",
           policy: PERMIT_ALL,
-          question: signature("ghcr.io/open/a"),
+          request: signature("ghcr.io/open/a"),
           want: false,
         },
         {
-          name: "a signature, whatever a forbid of every action says",
+          name: "requireSignature despite a forbid for every action",
           policy: `${scoped("requireSignature", 'in Repository::"ghcr.io/secure"')}
             forbid (principal, action, resource) unless { principal.namespace like "prod-*" };`,
-          question: signature("ghcr.io/secure/a"),
+          request: signature("ghcr.io/secure/a"),
           want: true,
         },
         {
-          name: "a signature, by a rule that names several actions",
+          name: "requireSignature from a rule that names several actions",
           policy:
             'permit (principal, action in [Action::"setEnv", Action::"requireSignature"], resource);',
-          question: signature("ghcr.io/open/a"),
+          request: signature("ghcr.io/open/a"),
           want: true,
         },
         {
-          name: "a signature, by a name that is spelt with an escape",
+          name: "requireSignature from an action name spelled with an escape",
           policy:
             'permit (principal, action == Action::"require\\u{53}ignature", resource);',
-          question: signature("ghcr.io/open/a"),
+          request: signature("ghcr.io/open/a"),
           want: true,
         },
         {
-          name: "a signature, where a forbid excepts a repository",
+          name: "requireSignature for a repository that a forbid exempts",
           policy: `permit (principal, action == Action::"requireSignature", resource);
             forbid (principal, action == Action::"requireSignature", resource in Repository::"ghcr.io/open");`,
-          question: signature("ghcr.io/open/a"),
+          request: signature("ghcr.io/open/a"),
           want: false,
         },
         {
-          name: "a signature, where a permit fails",
+          name: "requireSignature when a permit errors",
           policy:
             'permit (principal, action == Action::"requireSignature", resource) when { 9223372036854775807 + 1 > 0 };',
-          question: signature("ghcr.io/open/a"),
+          request: signature("ghcr.io/open/a"),
           want: true,
         },
         {
-          name: "a signature, of a location with too many levels",
+          name: "requireSignature for a location with too many levels",
           policy: scoped("requireSignature", 'in Repository::"ghcr.io/secure"'),
-          question: signature(`ghcr.io${"/a".repeat(200)}`),
+          request: signature(`ghcr.io${"/a".repeat(200)}`),
           want: true,
         },
 
-        // Trust in a signer: what cannot be judged is not trusted.
+        // trustSigner fails closed: if evaluation fails, the signer is not trusted.
         {
-          name: "a signer, by his whole identity",
+          name: "trustSigner for a matching identity",
           policy: TRUST_RELEASES,
-          question: signer("https://ci/release.yml@refs/tags/v1"),
+          request: signer("https://ci/release.yml@refs/tags/v1"),
           want: true,
         },
         {
-          name: "another signer, whose identity has that in it",
+          name: "trustSigner for an identity that only contains the trusted one",
           policy: TRUST_RELEASES,
-          question: signer("https://evil/https://ci/release.yml@refs/tags/v1"),
+          request: signer("https://evil/https://ci/release.yml@refs/tags/v1"),
           want: false,
         },
         {
-          name: "a signer without a rule",
+          name: "trustSigner without a trustSigner rule",
           policy: scoped("requireSignature", 'in Repository::"ghcr.io"'),
-          question: signer("me"),
+          request: signer("me"),
           want: false,
         },
         {
-          name: "a signer, by a rule that permits every action",
+          name: "trustSigner with only a permit for every action",
           policy: PERMIT_ALL,
-          question: signer("me"),
+          request: signer("me"),
           want: false,
         },
         {
-          name: "a signer whom a forbid names",
+          name: "trustSigner for an identity that a forbid names",
           policy: `permit (principal, action == Action::"trustSigner", resource);
             forbid (principal, action == Action::"trustSigner", resource) when { context.identity == "me" };`,
-          question: signer("me"),
+          request: signer("me"),
           want: false,
         },
         {
-          name: "a signer, where a forbid is for every action",
+          name: "trustSigner when a forbid for every action matches",
           policy: `permit (principal, action == Action::"trustSigner", resource);
             forbid (principal, action, resource in Repository::"ghcr.io/secure");`,
-          question: signer("me"),
+          request: signer("me"),
           want: false,
         },
         {
-          name: "a signer, whatever a forbid of every action says of who asks",
+          name: "trustSigner despite a forbid for every action that reads the principal",
           policy: `permit (principal, action == Action::"trustSigner", resource);
             forbid (principal, action, resource) unless { principal.namespace like "prod-*" };`,
-          question: signer("me"),
+          request: signer("me"),
           want: true,
         },
         {
-          name: "a signer, where another rule fails",
+          name: "trustSigner when another rule errors",
           policy: `permit (principal, action == Action::"trustSigner", resource);
             permit (principal, action == Action::"trustSigner", resource) when { 9223372036854775807 + 1 > 0 };`,
-          question: signer("me"),
+          request: signer("me"),
           want: false,
         },
-      ])("$want: $name", async ({ policy, principal, question, want }) => {
-        const { allowed } = await engine.decide(
-          await compiled(policy),
-          principal ?? NOBODY,
-          question,
-        );
+      ])(
+        "returns $want for $name",
+        async ({ policy, principal, request, want }) => {
+          const { allowed } = await engine.decide(
+            await compiled(policy),
+            principal ?? NO_PRINCIPAL,
+            request,
+          );
 
-        expect(allowed).toBe(want);
-      });
+          expect(allowed).toBe(want);
+        },
+      );
 
-      it("and names the rules that decided, then those that failed", async () => {
+      it("lists the deciding rules, then the rules that errored", async () => {
         const policy = await compiled(`
           @id("first") permit (principal, action, resource);
           permit (principal, action == Action::"grantEgress", resource);
@@ -546,14 +637,14 @@ describe("admission/cedar/worker/policy-engine", () => {
           @id("broken") ${OVERFLOW}`);
 
         await expect(
-          engine.decide(policy, NOBODY, egress("", "", {}, true).question),
+          engine.decide(policy, NO_PRINCIPAL, egress("", "", {}, true).request),
         ).resolves.toEqual({
           allowed: false,
           rules: ["first", "policy1", "broken"],
         });
       });
 
-      it("by the right one of more policies than the worker keeps", async () => {
+      it("uses the right policy when there are more than the worker caches", async () => {
         const policies = await Promise.all(
           Array.from({ length: 20 }, (_, i) =>
             compiled(
@@ -570,7 +661,7 @@ describe("admission/cedar/worker/policy-engine", () => {
             ]) {
               const location = `ghcr.io/${j}/${at}`;
               await expect(
-                engine.decide(policy, NOBODY, {
+                engine.decide(policy, NO_PRINCIPAL, {
                   action: "pullModule",
                   location,
                 }),
@@ -584,7 +675,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       });
     });
 
-    it("compiles a text once, and the same text is the same policy", async () => {
+    it("returns the same policy object for the same text", async () => {
       const [first, ...others] = await Promise.all(
         Array.from({ length: 100 }, () => compiled(`// once\n${PERMIT_ALL}`)),
       );
@@ -592,7 +683,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       for (const other of others) expect(other).toBe(first);
     });
 
-    describe("outlives", () => {
+    describe("recovers from a stack overflow caused by", () => {
       it.each([
         {
           name: "ten thousand nested parentheses",
@@ -609,8 +700,8 @@ describe("admission/cedar/worker/policy-engine", () => {
           ),
         },
         {
-          // Parses and fits the schema: found by the trial question.
-          name: "five hundred conditions joined by ||, which overflow when they are evaluated",
+          // This policy parses and validates; only the sample request exposes the overflow.
+          name: "five hundred conditions joined by ||, which overflow only during evaluation",
           text: when(
             Array.from(
               { length: 500 },
@@ -628,31 +719,31 @@ describe("admission/cedar/worker/policy-engine", () => {
           kind: "error",
           message: expect.stringContaining(TOO_COMPLEX) as unknown,
         });
-        // As good as new, with the policies of before.
+        // The replacement worker still evaluates previously compiled policies.
         const location = text.slice(0, 200);
         await expect(
-          engine.decide(good, NOBODY, { action: "pullModule", location }),
+          engine.decide(good, NO_PRINCIPAL, { action: "pullModule", location }),
         ).resolves.toMatchObject({ allowed: true });
         await expect(engine.compile(`${text}]`)).resolves.toMatchObject({
           kind: "error",
         });
         expect(workersStarted).toBeGreaterThan(before);
 
-        // A failure that is recalled costs no worker.
-        await engine.decide(good, NOBODY, {
+        // A cached failure does not crash another worker.
+        await engine.decide(good, NO_PRINCIPAL, {
           ...PULL,
           location: `${location}2`,
         });
         const after = workersStarted;
         await expect(engine.compile(text)).resolves.toBe(result);
-        await engine.decide(good, NOBODY, {
+        await engine.decide(good, NO_PRINCIPAL, {
           ...PULL,
           location: `${location}3`,
         });
         expect(workersStarted).toBe(after);
       });
 
-      it("policies that wait behind a bad one, which do not notice", async () => {
+      it("one policy, without failing the policies queued behind it", async () => {
         const bad = when(`${"[".repeat(5_000)}1${"]".repeat(5_000)} == [1]`);
 
         const results = await Promise.all([
@@ -671,7 +762,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       });
     });
 
-    it("comes to no decision when only that overflows Cedar's stack, and goes on", async () => {
+    it("rejects a request whose evaluation overflows Cedar's stack, and serves the next one", async () => {
       const deep = Array.from(
         { length: 500 },
         (_, i) => `resource in Repository::"ghcr.io/e/${i}"`,
@@ -683,21 +774,21 @@ describe("admission/cedar/worker/policy-engine", () => {
       const location = "quay.io/deep";
 
       await expect(
-        engine.decide(bad, NOBODY, { action: "pullModule", location }),
+        engine.decide(bad, NO_PRINCIPAL, { action: "pullModule", location }),
       ).rejects.toMatchObject({
         code: "policy-unavailable",
         message: expect.stringMatching(
           /^the policy engine is not available: it reached no decision: /,
         ) as unknown,
       });
-      await expect(engine.decide(bad, NOBODY, PULL)).resolves.toEqual({
+      await expect(engine.decide(bad, NO_PRINCIPAL, PULL)).resolves.toEqual({
         allowed: true,
         rules: ["policy0"],
       });
       expect(workersStarted).toBe(before + 1);
     });
 
-    it("compiles a policy of a megabyte", async () => {
+    it("compiles a 1 MiB policy", async () => {
       const rule = scoped("pullModule", 'in Repository::"ghcr.io/example/a"');
       const text = `${rule} //`.padEnd(1023, " x").concat("\n").repeat(1024);
 
@@ -705,7 +796,9 @@ describe("admission/cedar/worker/policy-engine", () => {
 
       expect(text).toHaveLength(maxPolicyBytes);
       expect(policy.ruleCount).toBe(1024);
-      await expect(engine.decide(policy, NOBODY, PULL)).resolves.toMatchObject({
+      await expect(
+        engine.decide(policy, NO_PRINCIPAL, PULL),
+      ).resolves.toMatchObject({
         allowed: true,
       });
     });
@@ -717,23 +810,23 @@ describe("admission/cedar/worker/policy-engine", () => {
     }
   });
 
-  describe("refuses without Cedar", () => {
+  describe("refuses before starting a worker", () => {
     const { workers, startWorker } = createScriptedWorkers();
     const engine = createPolicyEngine({ startWorker, monotonicMs });
 
     it.each([
       {
-        name: "a byte more than a mebibyte",
+        name: "a policy one byte over 1 MiB",
         text: "x".repeat(maxPolicyBytes + 1),
         want: "expected at most 1048576 bytes, got 1048577",
       },
       {
-        name: "five megabytes",
+        name: "a 5 MB policy",
         text: PERMIT_ALL.repeat(140_000),
         want: "expected at most 1048576 bytes, got 5180000",
       },
       {
-        name: "fewer characters with too many bytes",
+        name: "a policy that is under the limit in characters but over it in bytes",
         text: "€".repeat(maxPolicyBytes / 2),
         want: "expected at most 1048576 bytes, got 1572864",
       },
@@ -760,7 +853,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       vi.useRealTimers();
     });
 
-    it("compiles one text once, however many ask for it", async () => {
+    it("compiles a text once for 100 concurrent callers", async () => {
       const { engine, worker } = open();
 
       const all = Array.from({ length: 100 }, () => engine.compile("a"));
@@ -771,16 +864,16 @@ describe("admission/cedar/worker/policy-engine", () => {
       expect(worker.jobs()).toHaveLength(1);
     });
 
-    it("decides one question once", async () => {
+    it("evaluates identical requests once", async () => {
       const { engine, worker } = open();
       const policy = await compile(engine, worker);
 
-      const both = [1, 2].map(() => engine.decide(policy, NOBODY, PULL));
+      const both = [1, 2].map(() => engine.decide(policy, NO_PRINCIPAL, PULL));
       await worker.reply(1, ALLOWED);
       const [first, second] = await Promise.all(both);
       const third = await engine.decide(
         { ...policy },
-        { ...NOBODY },
+        { ...NO_PRINCIPAL },
         { ...PULL },
       );
 
@@ -790,11 +883,11 @@ describe("admission/cedar/worker/policy-engine", () => {
       expect(worker.jobs()).toHaveLength(2);
     });
 
-    it("sends a text only to a worker that does not have it", async () => {
+    it("sends the policy text only to a worker that has not cached it", async () => {
       const { engine, worker } = open();
       const policy = await compile(engine, worker);
 
-      const decision = engine.decide(policy, NOBODY, PULL);
+      const decision = engine.decide(policy, NO_PRINCIPAL, PULL);
       await worker.reply(1, { kind: "unknown" });
       await worker.reply(1, ALLOWED);
 
@@ -805,18 +898,21 @@ describe("admission/cedar/worker/policy-engine", () => {
       ]);
     });
 
-    describe("a decision that the worker does not survive", () => {
-      it("is none, and is not tried again for two minutes", async () => {
+    describe("a decision that crashes the worker", () => {
+      it("is rejected, and not retried for two minutes", async () => {
         vi.useFakeTimers();
         const { engine, worker } = open();
         const policy = await compile(engine, worker);
 
-        const decision = engine.decide(policy, NOBODY, PULL);
+        const decision = engine.decide(policy, NO_PRINCIPAL, PULL);
         await worker.reply(1, {
           kind: "trapped",
           reason: "memory\u001b access",
         });
-        for (const one of [decision, engine.decide(policy, NOBODY, PULL)]) {
+        for (const one of [
+          decision,
+          engine.decide(policy, NO_PRINCIPAL, PULL),
+        ]) {
           await expect(one).rejects.toMatchObject({
             code: "policy-unavailable",
             message:
@@ -826,30 +922,33 @@ describe("admission/cedar/worker/policy-engine", () => {
         expect(worker.started()).toBe(2);
 
         vi.advanceTimersByTime(120_000);
-        const again = engine.decide(policy, NOBODY, PULL);
+        const again = engine.decide(policy, NO_PRINCIPAL, PULL);
         await worker.reply(2, ALLOWED);
 
         await expect(again).resolves.toMatchObject({ allowed: true });
       });
 
-      it("demands a signature, where that is the question", async () => {
+      it("requires a signature if the action is requireSignature", async () => {
         const { engine, worker } = open();
         const policy = await compile(engine, worker);
-        const question = signature("ghcr.io/a");
+        const request = signature("ghcr.io/a");
 
-        const decision = engine.decide(policy, NOBODY, question);
+        const decision = engine.decide(policy, NO_PRINCIPAL, request);
         await worker.reply(1, { kind: "trapped", reason: "memory access" });
 
-        for (const one of [decision, engine.decide(policy, NOBODY, question)])
+        for (const one of [
+          decision,
+          engine.decide(policy, NO_PRINCIPAL, request),
+        ])
           await expect(one).resolves.toEqual({ allowed: true, rules: [] });
       });
     });
 
-    it("comes to no decision when a worker does not know a policy whose text it was sent", async () => {
+    it('rejects a decision if the worker replies "unknown" after receiving the text', async () => {
       const { engine, worker } = open();
       const policy = await compile(engine, worker);
 
-      const decision = engine.decide(policy, NOBODY, PULL);
+      const decision = engine.decide(policy, NO_PRINCIPAL, PULL);
       await worker.reply(1, { kind: "unknown" });
       await worker.reply(1, { kind: "unknown" });
 
@@ -859,7 +958,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       });
     });
 
-    it("refuses a policy that breaks the worker, and does not try it again", async () => {
+    it("refuses a policy that crashes the worker, and caches the failure", async () => {
       const { engine, worker } = open();
 
       const result = engine.compile("a");
@@ -874,15 +973,15 @@ describe("admission/cedar/worker/policy-engine", () => {
       expect(worker.started()).toBe(1);
     });
 
-    describe("a compile that takes too long", () => {
+    describe("a compile that times out", () => {
       it.each([
         {
-          name: "is tried again after two minutes",
+          name: "is retried after two minutes for a compositionPolicy",
           layer: "composition" as const,
           afterMs: 120_000,
         },
         {
-          name: "is tried again at once when it is the operator's",
+          name: "is retried immediately for an operator policy",
           layer: "operator" as const,
           afterMs: 0,
         },
@@ -910,14 +1009,18 @@ describe("admission/cedar/worker/policy-engine", () => {
       });
     });
 
-    describe("keeps what Compositions compile out of the way", () => {
-      it("of decisions and of the operator's policy", async () => {
+    describe("compiling a compositionPolicy does not delay", () => {
+      it("decisions or the operator policy", async () => {
         const { engine, worker } = open();
         const policy = await compile(engine, worker);
         void engine.compile("large");
 
-        const decision = engine.decide(policy, NOBODY, PULL);
-        const next = engine.decide(policy, NOBODY, signature("ghcr.io/a"));
+        const decision = engine.decide(policy, NO_PRINCIPAL, PULL);
+        const next = engine.decide(
+          policy,
+          NO_PRINCIPAL,
+          signature("ghcr.io/a"),
+        );
         const operators = engine.compile("operator's", "operator");
         await worker.reply(1, ALLOWED);
         await worker.reply(1, COMPILED);
@@ -928,13 +1031,13 @@ describe("admission/cedar/worker/policy-engine", () => {
         await expect(next).resolves.toMatchObject({ allowed: true });
         expect(worker.jobs(0)).toMatchObject([{}, { text: "large" }]);
         expect(worker.jobs(1)).toMatchObject([
-          { question: PULL },
+          { request: PULL },
           { text: "operator's" },
-          { question: { action: "requireSignature" } },
+          { request: { action: "requireSignature" } },
         ]);
       });
 
-      it("of the operator's, even when it is the same text", async () => {
+      it("an operator policy with the same text", async () => {
         const { engine, worker } = open();
         void engine.compile("a");
 
@@ -944,7 +1047,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         await expect(operators).resolves.toMatchObject({ kind: "ok" });
       });
 
-      it("of shorter ones", async () => {
+      it("shorter queued compositionPolicies", async () => {
         const { engine, worker } = open();
         for (const text of ["first", "longest", "long", "a"])
           void engine.compile(text);
@@ -956,20 +1059,20 @@ describe("admission/cedar/worker/policy-engine", () => {
       });
     });
 
-    describe("refuses what is too much to wait", () => {
-      const TOO_MUCH = {
+    describe("queue limits", () => {
+      const QUEUE_FULL = {
         code: "policy-unavailable",
         message: "the policy engine is not available: its queue is full",
       };
 
-      it("beyond 64 policies of Compositions, and takes the operator's", async () => {
+      it("refuses the 65th queued compositionPolicy, but accepts an operator policy", async () => {
         const { engine, worker } = open();
         void engine.compile("a");
         const waiting = Array.from({ length: 64 }, (_, i) =>
           engine.compile(`b${i + 10}`),
         );
 
-        await expect(engine.compile("b99")).rejects.toMatchObject(TOO_MUCH);
+        await expect(engine.compile("b99")).rejects.toMatchObject(QUEUE_FULL);
         const operators = engine.compile("b99", "operator");
         await worker.reply(1, COMPILED);
         await expect(operators).resolves.toMatchObject({ kind: "ok" });
@@ -978,16 +1081,16 @@ describe("admission/cedar/worker/policy-engine", () => {
         await expect(Promise.all(waiting)).resolves.toHaveLength(64);
       });
 
-      it("beyond 1024 decisions, and takes the operator's policy for one of them", async () => {
+      it("refuses the 1025th queued decision, and evicts one for an operator policy", async () => {
         const { engine, worker } = open();
         const policy = await compile(engine, worker);
-        const ask = (i: number) =>
-          engine.decide(policy, NOBODY, signature(`ghcr.io/${i}`));
-        const waiting = Array.from({ length: 1025 }, (_, i) => ask(i));
+        const decide = (i: number) =>
+          engine.decide(policy, NO_PRINCIPAL, signature(`ghcr.io/${i}`));
+        const waiting = Array.from({ length: 1025 }, (_, i) => decide(i));
 
-        await expect(ask(1025)).rejects.toMatchObject(TOO_MUCH);
+        await expect(decide(1025)).rejects.toMatchObject(QUEUE_FULL);
         const operators = engine.compile("operator's", "operator");
-        await expect(waiting.pop()).rejects.toMatchObject(TOO_MUCH);
+        await expect(waiting.pop()).rejects.toMatchObject(QUEUE_FULL);
         await worker.reply(1, ALLOWED);
         await worker.reply(1, COMPILED);
         await expect(operators).resolves.toMatchObject({ kind: "ok" });
@@ -998,7 +1101,7 @@ describe("admission/cedar/worker/policy-engine", () => {
     });
 
     describe("for a request that has ended", () => {
-      it("does not begin to compile or to decide", async () => {
+      it("starts no compile or decision", async () => {
         vi.useFakeTimers();
         const { engine, worker } = open();
         const policy = await compile(engine, worker);
@@ -1007,17 +1110,17 @@ describe("admission/cedar/worker/policy-engine", () => {
         });
         const started = [
           engine.compile("started"),
-          engine.decide(policy, NOBODY, PULL),
+          engine.decide(policy, NO_PRINCIPAL, PULL),
         ];
         const waits = [
           engine.compile("waits", "composition", scope),
-          engine.decide(policy, NOBODY, signature("ghcr.io/a"), scope),
+          engine.decide(policy, NO_PRINCIPAL, signature("ghcr.io/a"), scope),
         ];
 
         vi.advanceTimersByTime(1_000);
         waits.push(
           engine.compile("late", "composition", scope),
-          engine.decide(policy, NOBODY, signature("ghcr.io/b"), scope),
+          engine.decide(policy, NO_PRINCIPAL, signature("ghcr.io/b"), scope),
         );
         for (const wait of waits) {
           await expect(wait).rejects.toMatchObject({
@@ -1033,37 +1136,40 @@ describe("admission/cedar/worker/policy-engine", () => {
       });
     });
 
-    describe("forgets", () => {
+    describe("cache eviction", () => {
       const LARGE = 1_000_000;
 
       it.each([
-        { name: "policies beyond 1024", lengths: Array<number>(1024).fill(9) },
         {
-          name: "policies beyond 32 MiB",
+          name: "evicts policies beyond 1024 entries",
+          lengths: Array<number>(1024).fill(9),
+        },
+        {
+          name: "evicts policies beyond 32 MiB",
           lengths: Array<number>(34).fill(LARGE),
         },
       ])("$name", async ({ lengths }) => {
         const { engine, worker } = open();
         const texts = lengths.map((length, i) => `${i} `.padEnd(length));
-        const compileNow = async (text: string) => {
+        const compileAndReply = async (text: string) => {
           const result = engine.compile(text);
           await worker.reply(0, COMPILED);
           await result;
         };
 
-        await compileNow("first");
-        for (const text of texts.slice(0, -1)) await compileNow(text);
+        await compileAndReply("first");
+        for (const text of texts.slice(0, -1)) await compileAndReply(text);
         await engine.compile("first");
-        await compileNow(texts.at(-1) ?? "");
+        await compileAndReply(texts.at(-1) ?? "");
         expect(worker.jobs()).toHaveLength(texts.length + 1);
 
-        // Asked for once more than the others, so it is the second that goes.
+        // "first" was used again, so the second policy is the one that was evicted.
         await engine.compile("first");
-        await compileNow(texts[0] ?? "");
+        await compileAndReply(texts[0] ?? "");
         expect(worker.jobs()).toHaveLength(texts.length + 2);
       });
 
-      it("not the failures of as many bytes, whose texts it does not keep", async () => {
+      it("does not count the text of failed compiles toward the size limit", async () => {
         const { engine, worker } = open();
         const texts = Array.from({ length: 40 }, (_, i) =>
           `${i} `.padEnd(LARGE),
@@ -1082,44 +1188,48 @@ describe("admission/cedar/worker/policy-engine", () => {
       });
 
       it.each([
-        { name: "decisions beyond 4096", count: 4096, locationLength: 9 },
         {
-          name: "decisions beyond 4 MiB of questions",
+          name: "evicts decisions beyond 4096 entries",
+          count: 4096,
+          locationLength: 9,
+        },
+        {
+          name: "evicts decisions beyond 4 MiB of keys",
           count: 41,
           locationLength: 100_000,
         },
       ])("$name", async ({ count, locationLength }) => {
         const { engine, worker } = open();
         const policy = await compile(engine, worker);
-        const ask = (i: number) =>
-          engine.decide(policy, NOBODY, {
+        const decide = (i: number) =>
+          engine.decide(policy, NO_PRINCIPAL, {
             action: "pullModule",
             location: `${i}/`.padEnd(locationLength, "a"),
           });
-        const askNow = async (i: number) => {
-          const decision = ask(i);
+        const decideAndReply = async (i: number) => {
+          const decision = decide(i);
           await worker.reply(1, ALLOWED);
           await decision;
         };
 
-        for (let i = 0; i < count; i++) await askNow(i);
-        await ask(0);
-        await askNow(count);
+        for (let i = 0; i < count; i++) await decideAndReply(i);
+        await decide(0);
+        await decideAndReply(count);
         expect(worker.jobs(1)).toHaveLength(count + 1);
 
-        // Asked for once more than the others, so it is the second that goes.
-        await ask(0);
-        await askNow(1);
+        // Decision 0 was used again, so decision 1 is the one that was evicted.
+        await decide(0);
+        await decideAndReply(1);
         expect(worker.jobs(1)).toHaveLength(count + 2);
       });
     });
 
-    it("does not decide by a policy that another engine compiled", async () => {
+    it("rejects a policy that another engine compiled", async () => {
       const { engine, worker } = open();
       const policy = await compile(engine, worker);
 
       await expect(
-        open().engine.decide(policy, NOBODY, PULL),
+        open().engine.decide(policy, NO_PRINCIPAL, PULL),
       ).rejects.toMatchObject({
         code: "policy-unavailable",
         message:
@@ -1127,13 +1237,13 @@ describe("admission/cedar/worker/policy-engine", () => {
       });
     });
 
-    it("ends what waits when it is closed", async () => {
+    it("rejects pending and later jobs when it is closed", async () => {
       const { engine, worker } = open();
       const policy = await compile(engine, worker);
 
       const waiting = [
         engine.compile("b"),
-        engine.decide(policy, NOBODY, PULL),
+        engine.decide(policy, NO_PRINCIPAL, PULL),
       ];
       await engine.close();
       await engine.close();
@@ -1143,7 +1253,7 @@ describe("admission/cedar/worker/policy-engine", () => {
     });
   });
 
-  it("is not available when its thread cannot be started, and says why", async () => {
+  it("reports policy-unavailable with the cause when its worker cannot start", async () => {
     const program = new URL("./no-such-program.js", import.meta.url);
     const engine = createPolicyEngine({
       monotonicMs,
@@ -1172,7 +1282,7 @@ function when(condition: string): string {
 interface Row {
   readonly name: string;
   readonly policy: string;
-  readonly question: Question;
+  readonly request: Question;
   readonly want: boolean;
 }
 
@@ -1182,25 +1292,25 @@ function pull(
   location: string,
   want: boolean,
 ): Row {
-  return { name, policy, question: { action: "pullModule", location }, want };
+  return { name, policy, request: { action: "pullModule", location }, want };
 }
 
 function egress(
   name: string,
   policy: string,
-  asked: Partial<Extract<Question, { action: "grantEgress" }>>,
+  overrides: Partial<Extract<Question, { action: "grantEgress" }>>,
   want: boolean,
 ): Row {
-  const question: Question = {
+  const request: Question = {
     action: "grantEgress",
     host: "example.com",
     method: "GET",
     path: "",
     scheme: "https",
     port: 443,
-    ...asked,
+    ...overrides,
   };
-  return { name, policy, question, want };
+  return { name, policy, request, want };
 }
 
 function signature(location: string): Question {
@@ -1224,7 +1334,10 @@ function spend(credential: string, repository: string | null): Question {
   return { action: "spendCredential", credential, repository };
 }
 
-/** An engine and its workers; after a Composition's policy, number 0 is for those. */
+/**
+ * Creates an engine with scripted workers. If a compositionPolicy is compiled first, worker 0
+ * serves those.
+ */
 function open() {
   const { workers, startWorker } = createScriptedWorkers();
   const engine = createPolicyEngine({
@@ -1232,7 +1345,7 @@ function open() {
     monotonicMs,
   });
   const isReady = new Set<number>();
-  const answer = {
+  const controls = {
     started: () => workers.length,
     jobs: (number?: number) =>
       workers.flatMap(({ jobs }, i) =>
@@ -1242,15 +1355,18 @@ function open() {
       if (!isReady.has(number)) workers[number]?.ready();
       isReady.add(number);
     },
-    /** Lets the worker of that number do its next job; the engine may only just be about to give it. */
+    /**
+     * Sends a worker's reply to its current job. Yields first, because the engine may not have sent
+     * the job yet.
+     */
     async reply(number: number, reply: JobReply) {
       await Promise.resolve();
-      answer.ready(number);
+      controls.ready(number);
       workers[number]?.reply(reply);
       await Promise.resolve();
     },
   };
-  return { engine, worker: answer };
+  return { engine, worker: controls };
 }
 
 const COMPILED: JobReply = {

@@ -21,8 +21,8 @@ describe("admission/cedar/worker/policy-worker", () => {
     await worker.terminate();
   });
 
-  it("answers one job after the other, and says how much memory it has", async () => {
-    const compiled = await answer(compileJob(PERMIT_ALL));
+  it("replies to each job in order, and reports its memory size", async () => {
+    const compiled = await runJob(compileJob(PERMIT_ALL));
     expect(compiled).toMatchObject({
       reply: {
         kind: "compiled",
@@ -32,33 +32,33 @@ describe("admission/cedar/worker/policy-worker", () => {
     expect(compiled.memoryBytes).toBeGreaterThan(MEBIBYTE);
 
     await expect(
-      answer({
+      runJob({
         kind: "decide",
         hash: PERMIT_ALL,
         text: null,
         principal: { namespace: "", xrKind: "", claimKind: "" },
-        question: { action: "pullModule", location: "ghcr.io/a" },
+        request: { action: "pullModule", location: "ghcr.io/a" },
       }),
     ).resolves.toMatchObject({
       reply: { kind: "decided", verdict: { allowed: true } },
     });
   });
 
-  it("says when it is broken, and stays broken", async () => {
+  it('replies "trapped" after a stack overflow, and to every later job', async () => {
     await expect(
-      answer(
+      runJob(
         compileJob(when(`${"(".repeat(10_000)}true${")".repeat(10_000)}`)),
       ),
     ).resolves.toMatchObject({ reply: { kind: "trapped" } });
 
-    // Why every trap costs the worker its life.
-    await expect(answer(compileJob(PERMIT_ALL))).resolves.toMatchObject({
+    // This is why the queue replaces the worker after every trap.
+    await expect(runJob(compileJob(PERMIT_ALL))).resolves.toMatchObject({
       reply: { kind: "trapped" },
     });
   });
 });
 
-/** The text is its own hash. */
+/** Uses the text as its own hash. */
 function compileJob(text: string): PolicyJob {
   return { kind: "compile", hash: text, text, layer: "composition" };
 }
@@ -67,7 +67,7 @@ function when(condition: string): string {
   return `permit (principal, action, resource) when { ${condition} };`;
 }
 
-async function answer(job: PolicyJob) {
+async function runJob(job: PolicyJob) {
   const next = nextMessage();
   worker.postMessage(job);
   const message = await next;

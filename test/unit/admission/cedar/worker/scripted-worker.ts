@@ -7,9 +7,9 @@ import type {
 } from "../../../../../src/admission/cedar/worker/messages.js";
 import type { PolicyWorker } from "../../../../../src/admission/cedar/worker/start-worker.js";
 
-/** A worker that does and says what a test has it do. */
+/** A fake policy worker whose messages and failures the test controls. */
 export interface ScriptedWorker {
-  /** What it was given. */
+  /** The jobs that it received. */
   readonly jobs: readonly PolicyJob[];
   readonly terminated: boolean;
   readonly unreferenced: boolean;
@@ -19,12 +19,12 @@ export interface ScriptedWorker {
   exit(code: number): void;
 }
 
-/** Makes scripted workers and lists them in the order in which they were started. */
+/** Creates scripted workers and lists them in start order. */
 export function createScriptedWorkers() {
   const workers: ScriptedWorker[] = [];
   const startWorker = (): PolicyWorker => {
     const events = new EventEmitter();
-    const say = (message: WorkerMessage) => events.emit("message", message);
+    const post = (message: WorkerMessage) => events.emit("message", message);
     const jobs: PolicyJob[] = [];
     const state = { terminated: false, unreferenced: false };
     workers.push({
@@ -35,9 +35,9 @@ export function createScriptedWorkers() {
       get unreferenced() {
         return state.unreferenced;
       },
-      ready: () => say({ kind: "ready" }),
+      ready: () => post({ kind: "ready" }),
       reply: (reply, memoryBytes = 0) =>
-        say({ kind: "reply", reply, memoryBytes }),
+        post({ kind: "reply", reply, memoryBytes }),
       throw: (error) => events.emit("error", error),
       exit: (code) => events.emit("exit", code),
     });

@@ -7,8 +7,8 @@ describe("admission/cedar/worker/start-worker", () => {
     { name: "Node 20", version: "11.3.244.8-node.38", want: true },
     { name: "Node 22", version: "12.4.254.21-node.56", want: true },
     { name: "Node 26", version: "14.6.202.34-node.40", want: true },
-    // Would be told on stderr that it is unknown, were it gone.
-    { name: "a V8 nobody has seen", version: "15.0.1", want: false },
+    // A newer V8 may have removed the flags, and would warn on stderr.
+    { name: "an unknown newer V8", version: "15.0.1", want: false },
   ])("sets flags for $name: $want", ({ version, want }) => {
     expect(wasmFlags(version)).toEqual(
       want

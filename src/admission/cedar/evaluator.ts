@@ -29,33 +29,33 @@ import {
 } from "./structure.js";
 import { validatePolicy } from "./validation.js";
 
-/** Does jobs one after the other, whatever comes of them; of no use after `trapped`. */
-export type Judge = (job: PolicyJob) => JobReply;
+/** Runs one policy job synchronously and never throws. Unusable after a `trapped` reply. */
+export type Evaluator = (job: PolicyJob) => JobReply;
 
-/** A judge that works with one instance of Cedar. */
-export function createJudge(cedar: Cedar): Judge {
+export function createEvaluator(cedar: Cedar): Evaluator {
   const preparsed = createPreparsedPolicies(cedar);
 
   function compile({ hash, text, layer }: JobOf<"compile">): JobReply {
-    // First: where a rule is cut in two, Cedar only says what it misses.
+    // Check this first: for a rule truncated by a comment, Cedar reports only a missing token.
     const folded = foldedProblem(text, layer);
     if (folded !== null) return { kind: "refused", message: folded };
-    const vetted = validatePolicy(cedar, text);
-    if (vetted.kind === "error")
-      return { kind: "refused", message: vetted.message };
-    const { rules } = vetted.value;
+    const validated = validatePolicy(cedar, text);
+    if (validated.kind === "error")
+      return { kind: "refused", message: validated.message };
+    const { rules } = validated.value;
     const structure = readStructure(rules);
     const problem = problemIn(rules, structure.rules);
     if (problem !== null) return { kind: "refused", message: problem };
     const dialAddress = compileDialAddress(rules, structure.rules);
     if (dialAddress.kind === "error")
       return { kind: "refused", message: dialAddress.message };
-    // What overflows Cedar's stack when it is evaluated is better found now than by a request.
-    for (const question of trialQuestions(layer))
-      decideBy(idFor(hash, text, question), trialPrincipal, question);
+    // Evaluate sample requests, so that a stack overflow surfaces at compile time, not during a
+    // request.
+    for (const request of sampleRequests(layer))
+      decideBy(idFor(hash, text, request), samplePrincipal, request);
     const warnings = [
-      ...vetted.value.warnings,
-      ...generalPermits(rules, structure.rules),
+      ...validated.value.warnings,
+      ...generalPermitWarnings(rules, structure.rules),
     ];
     const report = {
       ...structure,
@@ -66,35 +66,38 @@ export function createJudge(cedar: Cedar): Judge {
     return { kind: "compiled", report };
   }
 
-  /** Cedar's id for the rules that a question is put to; undefined when it has them no more. */
-  function idFor(hash: string, text: string | null, question: Question) {
-    const { action } = question;
-    const isOfSignatures = isSignatureAction(action);
-    const key = isOfSignatures ? `${hash} ${action}` : hash;
+  /**
+   * Returns Cedar's ID for the policy set that evaluates a request; undefined if it was evicted and
+   * `text` is null.
+   */
+  function idFor(hash: string, text: string | null, request: Question) {
+    const { action } = request;
+    const isSignatureRequest = isSignatureAction(action);
+    const key = isSignatureRequest ? `${hash} ${action}` : hash;
     const known = preparsed.idOf(key);
     if (known !== undefined || text === null) return known;
     return preparsed.keep(
       key,
-      isOfSignatures ? signatureRules(cedar, text, action) : text,
+      isSignatureRequest ? signatureRules(cedar, text, action) : text,
     );
   }
 
   function decideBy(
     id: string | undefined,
     principal: Principal,
-    question: Question,
+    request: Question,
   ): JobReply {
     if (id === undefined) return { kind: "unknown" };
-    const request = cedarRequest(principal, question);
-    const verdict = request === null ? unjudged : evaluate(cedar, id, request);
+    const call = cedarRequest(principal, request);
+    const verdict = call === null ? failedVerdict : evaluate(cedar, id, call);
     return { kind: "decided", verdict };
   }
 
   return (job) => {
     try {
       if (job.kind === "compile") return compile(job);
-      const { hash, text, principal, question } = job;
-      return decideBy(idFor(hash, text, question), principal, question);
+      const { hash, text, principal, request } = job;
+      return decideBy(idFor(hash, text, request), principal, request);
     } catch (thrown) {
       return { kind: "trapped", reason: errorText(thrown) };
     }
@@ -103,24 +106,27 @@ export function createJudge(cedar: Cedar): Judge {
 
 type JobOf<K extends PolicyJob["kind"]> = Extract<PolicyJob, { kind: K }>;
 
-/** As if a rule had failed that Cedar did not name. */
-const unjudged: Verdict = { allowed: false, deciding: [], failed: [NaN] };
+/** Equivalent to an evaluation error in an unidentified rule, which fails closed. */
+const failedVerdict: Verdict = { allowed: false, deciding: [], failed: [NaN] };
 
-/** What every new policy of a layer is tried with. */
-function trialQuestions(layer: PolicyLayer): readonly Question[] {
+/** The sample requests that every new policy of a layer is test-evaluated with. */
+function sampleRequests(layer: PolicyLayer): readonly Question[] {
   return actionNames
     .map(actionNamed)
     .filter(({ layers }) => layers.includes(layer))
-    .flatMap(({ trials }) => trials);
+    .flatMap(({ sampleRequests: trials }) => trials);
 }
 
-const trialPrincipal: Principal = {
+const samplePrincipal: Principal = {
   namespace: "team",
   xrKind: "XApp",
   claimKind: "App",
 };
 
-/** The first rule that cannot mean what it says. */
+/**
+ * Returns an error message for the first rule that could never match as written; null if there is
+ * none.
+ */
 function problemIn(
   rules: readonly PolicyJson[],
   named: readonly PolicyRule[],
@@ -133,8 +139,11 @@ function problemIn(
   return null;
 }
 
-/** Rules that permit every action, a line each: more than most authors mean, for each opens every fence. */
-function generalPermits(
+/**
+ * Warns about each `permit` for every action, which lifts more restrictions than most authors
+ * intend.
+ */
+function generalPermitWarnings(
   rules: readonly PolicyJson[],
   named: readonly PolicyRule[],
 ): string[] {
@@ -148,15 +157,15 @@ function generalPermits(
 }
 
 function evaluate(cedar: Cedar, id: string, request: CedarRequest): Verdict {
-  const answer = cedar.statefulIsAuthorized({
+  const result = cedar.statefulIsAuthorized({
     ...request,
     preparsedPolicySetId: id,
     // See policySchema.
     validateRequest: false,
   });
-  if (answer.type === "failure")
-    throw new Error(cedarMessage(answer.errors, null));
-  const { decision, diagnostics } = answer.response;
+  if (result.type === "failure")
+    throw new Error(cedarMessage(result.errors, null));
+  const { decision, diagnostics } = result.response;
   return {
     allowed: decision === "allow",
     deciding: positions(diagnostics.reason),
@@ -164,7 +173,7 @@ function evaluate(cedar: Cedar, id: string, request: CedarRequest): Verdict {
   };
 }
 
-/** Cedar calls the rules of a text `policy0`, `policy1`, …, and lists them in any order. */
+/** Cedar names rules `policy0`, `policy1`, … and lists them in arbitrary order. */
 function positions(ids: readonly string[]): number[] {
   return ids
     .map((id) => Number(/^policy(\d+)$/.exec(id)?.[1] ?? NaN))

@@ -4,7 +4,7 @@ import {
   type Cedar,
   loadCedar,
 } from "../../../../src/admission/cedar/cedar.js";
-import { createJudge } from "../../../../src/admission/cedar/judge.js";
+import { createEvaluator } from "../../../../src/admission/cedar/evaluator.js";
 import type { PolicyJob } from "../../../../src/admission/cedar/worker/messages.js";
 import type { Question } from "../../../../src/admission/cedar/actions.js";
 
@@ -16,9 +16,9 @@ beforeAll(async () => {
   ({ cedar } = await loadCedar());
 });
 
-describe("admission/cedar/judge", () => {
-  it("reports what a policy says", () => {
-    const reply = createJudge(cedar)(
+describe("admission/cedar/evaluator", () => {
+  it("reports the rules, scoped actions and address ranges of a compiled policy", () => {
+    const reply = createEvaluator(cedar)(
       compileJob(`@id("a") permit (principal, action == Action::"pullModule", resource);
         forbid (principal, action == Action::"dialAddress", resource) when { context.ip.isInRange(ip("10.0.0.0/8")) };`),
     );
@@ -48,60 +48,60 @@ describe("admission/cedar/judge", () => {
 
   it.each([
     {
-      name: "a policy that does not fit",
+      name: "a policy that fails type checking",
       text: "permit (principal, action, resource) when { resource };",
       want: "line 1: ",
     },
     {
-      name: "dialAddress rules that are no prefixes",
+      name: "a dialAddress rule that cannot be expressed as CIDRs",
       text: 'permit (principal, action == Action::"dialAddress", resource) when { context.ip.isMulticast() };',
       want: 'dialAddress rule "policy0": ',
     },
-  ])("refuses $name, and does not keep it", ({ text, want }) => {
-    const judge = createJudge(cedar);
+  ])("refuses $name and does not cache it", ({ text, want }) => {
+    const evaluate = createEvaluator(cedar);
 
-    expect(judge(compileJob(text))).toMatchObject({
+    expect(evaluate(compileJob(text))).toMatchObject({
       kind: "refused",
       message: expect.stringContaining(want) as unknown,
     });
-    expect(judge(decideJob(text, null, PULL))).toEqual({ kind: "unknown" });
+    expect(evaluate(decideJob(text, null, PULL))).toEqual({ kind: "unknown" });
   });
 
-  it("decides by a policy that it has compiled", () => {
-    const judge = createJudge(cedar);
-    judge(compileJob(PERMIT_ALL));
+  it("evaluates a compiled policy without receiving its text again", () => {
+    const evaluate = createEvaluator(cedar);
+    evaluate(compileJob(PERMIT_ALL));
 
-    expect(judge(decideJob(PERMIT_ALL, null, PULL))).toEqual({
+    expect(evaluate(decideJob(PERMIT_ALL, null, PULL))).toEqual({
       kind: "decided",
       verdict: { allowed: true, deciding: [0], failed: [] },
     });
   });
 
-  it("asks for the text of one that it does not have, and keeps it", () => {
-    const judge = createJudge(cedar);
+  it('replies "unknown" for an uncached policy, and caches it once it receives the text', () => {
+    const evaluate = createEvaluator(cedar);
     const decided = {
       kind: "decided",
       verdict: { allowed: true, deciding: [0], failed: [] },
     };
 
-    expect(judge(decideJob(PERMIT_ALL, null, PULL))).toEqual({
+    expect(evaluate(decideJob(PERMIT_ALL, null, PULL))).toEqual({
       kind: "unknown",
     });
-    expect(judge(decideJob(PERMIT_ALL, PERMIT_ALL, PULL))).toEqual(decided);
-    expect(judge(decideJob(PERMIT_ALL, null, PULL))).toEqual(decided);
+    expect(evaluate(decideJob(PERMIT_ALL, PERMIT_ALL, PULL))).toEqual(decided);
+    expect(evaluate(decideJob(PERMIT_ALL, null, PULL))).toEqual(decided);
   });
 
-  it("names rules by their position, in order", () => {
+  it("lists deciding and failed rules by position, in ascending order", () => {
     const text = Array.from({ length: 13 }, (_, i) =>
       i % 2 === 0
         ? PERMIT_ALL
         : 'permit (principal, action == Action::"grantEgress", resource) when { context.port + 9223372036854775807 > 0 };',
     ).join("");
-    const judge = createJudge(cedar);
-    judge(compileJob(text));
+    const evaluate = createEvaluator(cedar);
+    evaluate(compileJob(text));
 
     expect(
-      judge(
+      evaluate(
         decideJob(text, null, {
           action: "grantEgress",
           host: "a.com",
@@ -121,13 +121,13 @@ describe("admission/cedar/judge", () => {
     });
   });
 
-  it("permits nothing for a location with too many levels, whatever the policy", () => {
-    const judge = createJudge(cedar);
-    judge(compileJob(PERMIT_ALL));
+  it("denies a location with too many levels, even under a permit-all policy", () => {
+    const evaluate = createEvaluator(cedar);
+    evaluate(compileJob(PERMIT_ALL));
     const location = `ghcr.io${"/a".repeat(200)}`;
 
     expect(
-      judge(decideJob(PERMIT_ALL, null, { action: "pullModule", location })),
+      evaluate(decideJob(PERMIT_ALL, null, { action: "pullModule", location })),
     ).toEqual({
       kind: "decided",
       verdict: { allowed: false, deciding: [], failed: [NaN] },
@@ -145,14 +145,14 @@ describe("admission/cedar/judge", () => {
       want: "memory access out of bounds",
     },
     {
-      name: "Cedar cannot put a vetted rule into JSON",
+      name: "Cedar cannot convert a validated rule to JSON",
       broken: {
         policyToJson: () => ({ type: "failure", errors: [cedarError("no")] }),
       },
       want: "no",
     },
     {
-      name: "Cedar cannot answer a trial question",
+      name: "Cedar fails on a sample request",
       broken: {
         statefulIsAuthorized: () => ({
           type: "failure",
@@ -162,10 +162,10 @@ describe("admission/cedar/judge", () => {
       },
       want: "no",
     },
-  ])("says that it is of no use any more when $name", ({ broken, want }) => {
-    const judge = createJudge({ ...cedar, ...broken });
+  ])('replies "trapped" when $name', ({ broken, want }) => {
+    const evaluate = createEvaluator({ ...cedar, ...broken });
 
-    expect(judge(compileJob(PERMIT_ALL))).toEqual({
+    expect(evaluate(compileJob(PERMIT_ALL))).toEqual({
       kind: "trapped",
       reason: want,
     });
@@ -177,23 +177,23 @@ describe("admission/cedar/judge", () => {
     "usePrivateTmp",
     "setEnv",
     "grantEgress",
-  ])("tries %s before it accepts a policy", (action) => {
-    const asked: string[] = [];
-    const judge = createJudge({
+  ])("evaluates a sample %s request before accepting a policy", (action) => {
+    const evaluated: string[] = [];
+    const evaluate = createEvaluator({
       ...cedar,
       statefulIsAuthorized(call) {
-        asked.push((call.action as { id: string }).id);
+        evaluated.push((call.action as { id: string }).id);
         return cedar.statefulIsAuthorized(call);
       },
     });
 
-    judge(compileJob(PERMIT_ALL));
+    evaluate(compileJob(PERMIT_ALL));
 
-    expect(asked).toContain(action);
+    expect(evaluated).toContain(action);
   });
 });
 
-/** The text is its own hash. */
+/** Uses the text as its own hash. */
 function compileJob(text: string): PolicyJob {
   return { kind: "compile", hash: text, text, layer: "composition" };
 }
@@ -201,10 +201,10 @@ function compileJob(text: string): PolicyJob {
 function decideJob(
   hash: string,
   text: string | null,
-  question: Question,
+  request: Question,
 ): PolicyJob {
   const principal = { namespace: "", xrKind: "", claimKind: "" };
-  return { kind: "decide", hash, text, principal, question };
+  return { kind: "decide", hash, text, principal, request };
 }
 
 function cedarError(message: string) {

@@ -1,0 +1,114 @@
+/** The authorization request types, one per Cedar action. */
+
+/** An authorization request to a policy layer. Locations and hosts are already canonical. */
+export type Question =
+  | PullModuleRequest
+  | SpendCredentialRequest
+  | { readonly action: "usePrivateTmp" }
+  | { readonly action: "setEnv"; readonly keys: readonly string[] }
+  | GrantEgressRequest
+  | ComposeResourceRequest
+  | RequireResourceRequest
+  | SetConditionRequest
+  | SetContextRequest
+  | RequireSignatureRequest
+  | TrustSignerRequest;
+
+/** Whether an XR-chosen module may be pulled from a location. */
+interface PullModuleRequest {
+  readonly action: "pullModule";
+  readonly location: string;
+}
+
+interface SpendCredentialRequest {
+  readonly action: "spendCredential";
+  readonly credential: string;
+  /**
+   * The location of an XR-chosen module, for its pull credential; null for any other credential.
+   */
+  readonly repository: string | null;
+}
+
+interface GrantEgressRequest {
+  readonly action: "grantEgress";
+  /** A host, or `*.domain`. */
+  readonly host: string;
+  readonly method: string;
+  /** The rule's pathPrefix, "" when it has none. */
+  readonly path: string;
+  readonly scheme: string;
+  readonly port: number;
+}
+
+/** `<group>/<Kind>` without version, for example `apps/Deployment`; the core group is `core`. */
+export type ResourceKind = string;
+
+/** Whether a module may make one change to the desired state. */
+export interface ComposeResourceRequest {
+  readonly action: "composeResource";
+  readonly kind: ResourceKind;
+  readonly change: "add" | "modify" | "remove";
+  /** The composition resource name; "" for the composite resource. */
+  readonly name: string;
+  readonly target: "composite" | "composed";
+  /**
+   * The name of the object that Crossplane applies. Absent when it has none, or no rule reads it.
+   */
+  readonly objectName?: string | undefined;
+  readonly objectNamespace?: string | undefined;
+  /** Absent when no rule reads it. */
+  readonly nameGenerated?: boolean | undefined;
+  /** Includes the group, as written in the resource. Absent when no rule reads it. */
+  readonly apiVersion?: string | undefined;
+}
+
+/** The context attributes of `composeResource` that identify the object in the cluster. */
+export const identityAttributes = [
+  "objectName",
+  "objectNamespace",
+  "nameGenerated",
+  "apiVersion",
+] as const satisfies readonly (keyof ComposeResourceRequest)[];
+
+/** Whether a module may require the objects that a selector matches, or a kind's schema. */
+export interface RequireResourceRequest {
+  readonly action: "requireResource";
+  readonly kind: ResourceKind;
+  /**
+   * `name`, `labels` and `namespace` are null when the selector omits them. A schema selector omits
+   * all three.
+   */
+  readonly name: string | null;
+  /** Sorted by key; empty for a list of all objects. */
+  readonly labels: readonly (readonly [key: string, value: string])[] | null;
+  readonly namespace: string | null;
+}
+
+/** Whether a module may set one status condition of the composite resource. */
+export interface SetConditionRequest {
+  readonly action: "setCondition";
+  readonly type: string;
+  readonly status: "True" | "False" | "Unknown";
+  readonly target: "composite" | "compositeAndClaim";
+}
+
+/** Whether a module may change one key of the pipeline context. */
+export interface SetContextRequest {
+  readonly action: "setContext";
+  readonly key: string;
+  readonly change: ComposeResourceRequest["change"];
+}
+
+/** Whether a module at a location must be signed. */
+interface RequireSignatureRequest {
+  readonly action: "requireSignature";
+  readonly location: string;
+}
+
+/** Whether a keyless signer is trusted for a module at a location. */
+interface TrustSignerRequest {
+  readonly action: "trustSigner";
+  readonly location: string;
+  readonly issuer: string;
+  readonly identity: string;
+}
