@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import type { Digest } from "../common/ports.js";
 
-/** Bytes that are here already, as a stream. */
+/** Wraps in-memory bytes as a single-chunk stream. */
 // eslint-disable-next-line @typescript-eslint/require-await -- nothing to wait for
 export async function* chunksOf(
   bytes: Uint8Array,
@@ -9,13 +9,13 @@ export async function* chunksOf(
   yield bytes;
 }
 
-/** The whole of a stream that somebody else has bounded. */
+/** Reads a whole stream into memory. The caller must limit the stream's size. */
 export async function collect(
   chunks: AsyncIterable<Uint8Array>,
 ): Promise<Uint8Array> {
-  const taken: Uint8Array[] = [];
-  for await (const chunk of chunks) taken.push(Buffer.from(chunk));
-  return Buffer.concat(taken);
+  const buffers: Uint8Array[] = [];
+  for await (const chunk of chunks) buffers.push(Buffer.from(chunk));
+  return Buffer.concat(buffers);
 }
 
 export function digestOf(bytes: Uint8Array): Digest {

@@ -4,73 +4,77 @@ import {
   WasmFunctionError,
 } from "../common/errors.js";
 
-/**
- * Why a module's bytes could not be found. `docs/errors.md` says what to do about each.
- */
+/** Why a module could not be resolved or fetched. `docs/errors.md` gives the fix for each code. */
 export type LoaderErrorCode =
-  /** A Path source, but the runtime has no --module-dir. */
+  /** The step uses a Path source, but the runtime has no --module-dir. */
   | "module-dir-unset"
   /** --module-dir itself cannot be read. */
   | "module-dir-unreadable"
-  /** The path is empty, too long, or holds a NUL. */
+  /** The path is empty, too long, or contains a NUL. */
   | "path-invalid"
-  /** The path, or the symbolic link it names, leads out of --module-dir. */
+  /** The path or its symbolic link target is outside --module-dir. */
   | "path-outside-module-dir"
-  /** No such file. */
+  /** The file, repository, tag or digest does not exist. */
   | "module-not-found"
-  /** A directory, FIFO, socket or device. */
+  /** The path is a directory, FIFO, socket or device. */
   | "module-not-regular"
-  /** Above --max-module-size. */
+  /** The module exceeds --max-module-size. */
   | "module-too-large"
-  /** The file has no bytes. */
+  /** The file is empty. */
   | "module-empty"
-  /** The operating system refused to open or read the file. */
+  /** Opening or reading the file failed. */
   | "module-unreadable"
-  /** The file was written to while it was being read. */
+  /** The file was modified while it was being read. */
   | "module-changed"
-  /** The caller went away. */
+  /** The caller cancelled the request. */
   | "resolve-cancelled"
-  /** The request's deadline came while its module was being found or fetched, which goes on. */
+  /**
+   * The request's deadline passed while the module was being resolved or downloaded. That work
+   * continues in the background.
+   */
   | "still-resolving"
-  /** No answer: DNS, connection, time-out, reset, or a status 408, 429 or 5xx. The only one that caches make up for. */
+  /**
+   * A DNS, connection, timeout or reset failure, or status 408, 429 or 5xx. This is the only code
+   * that allows a fallback to stale cached data.
+   */
   | "registry-unreachable"
-  /** The server's certificate does not verify. */
+  /** The server's certificate failed verification. */
   | "tls-failed"
-  /** http to a host that is neither loopback nor in --insecure-registry. */
+  /** The URL uses plain HTTP for a host that is neither loopback nor in --insecure-registry. */
   | "plain-http-refused"
-  /** Too many redirects, or one to where none may lead. */
+  /** Too many redirects, or a redirect to a target that is not allowed. */
   | "redirect-refused"
-  /** Any other status, such as 400, 405 or 410. */
+  /** The server returned another error status, such as 400, 405 or 410. */
   | "registry-refused"
-  /** The registry wants a credential, or another one. */
+  /** The registry requires a credential, or rejected the one that was sent. */
   | "registry-auth-failed"
-  /** The registry sends for tokens to a host that is none of its own. */
+  /** The registry's token realm is on a host that is not trusted for that registry. */
   | "token-realm-refused"
-  /** A pull credential or the Docker config cannot be used as it is. */
+  /** A pull credential or the Docker config is malformed or unusable. */
   | "pull-credential-invalid"
-  /** The step does not have the credential that its module is to be pulled with. */
+  /** The step lacks the pull credential that its Input names. */
   | "pull-credential-missing"
-  /** An answer above its bound. */
+  /** A response exceeds its size limit. */
   | "answer-too-large"
-  /** An answer that is not what the protocol says. */
+  /** A response violates the protocol. */
   | "answer-invalid"
-  /** Bytes that are not those of the digest asked for. */
+  /** The content does not match the requested digest. */
   | "digest-mismatch"
-  /** A tag leads to another manifest than expectedDigest. */
+  /** A tag resolves to a digest other than expectedDigest. */
   | "expected-digest-mismatch"
-  /** What the reference leads to holds no module this runtime can take. */
+  /** The OCI artifact contains no module that this runtime supports. */
   | "artifact-invalid"
-  /** The module is here, but nothing proves that this request could have pulled it. */
+  /** The module is cached, but there is no proof that this request is allowed to pull it. */
   | "access-unproven"
-  /** The operator demands a signature, and the module has none. */
+  /** The operator requires a signature, and the module has none. */
   | "signature-missing"
-  /** What it has beside it is no signature that counts. */
+  /** The module has signatures, but none is valid and trusted. */
   | "signature-invalid"
-  /** Its registry did not say whether it has one. */
+  /** The signature lookup in the registry failed. */
   | "signature-unchecked"
-  /** --cosign-key or --cosign-trusted-root cannot be used; the program does not start. */
+  /** The --cosign-key or --cosign-trusted-root file is invalid, so the program does not start. */
   | "signature-trust-invalid"
-  /** Nothing on this machine can be written. */
+  /** Neither the cache directory nor the temporary directory is writable. */
   | "cache-unwritable"
   /** The module does not fit into --max-cache-size, after all possible evictions. */
   | "cache-full"
@@ -80,27 +84,27 @@ export type LoaderErrorCode =
   | "load-failed";
 
 /**
- * Thrown by everything in `src/loader/`. The message becomes a result, and a changed result triggers a
- * reconcile, so it must be the same on every call and replica. Whatever can vary goes in `detail`: text
- * from a server, times, redirect targets, and the state of this replica's cache.
+ * The error type of `src/loader/`. The message becomes a result, and a changed result triggers a
+ * reconcile, so it must be the same on every call and replica. Anything that can vary goes in
+ * `detail`: text from a server, times, redirect targets, and the state of this replica's cache.
  */
 export class LoaderError extends WasmFunctionError<LoaderErrorCode> {
   override readonly name = "LoaderError";
 }
 
-/** No answer, and only that: what caches may make up for. */
+/** Whether the server was unavailable. Only then may a caller fall back to stale cached data. */
 export function isUnreachable(thrown: unknown): thrown is LoaderError {
   return (
     thrown instanceof LoaderError && thrown.code === "registry-unreachable"
   );
 }
 
-/** Nothing could be written here, or no more half-way: then the next try writes elsewhere. */
+/** Whether a cache write failed, at the start or midway. A retry uses the fallback directory. */
 export function isUnwritable(thrown: unknown): thrown is LoaderError {
   return thrown instanceof LoaderError && thrown.code === "cache-unwritable";
 }
 
-/** The server answered, and not with what was asked for: 400, 401, 403, 404, 405, 410. */
+/** Whether the server rejected the request with status 400, 401, 403, 404, 405 or 410. */
 export function isRefusal(thrown: unknown): thrown is LoaderError {
   return (
     thrown instanceof LoaderError &&
@@ -110,14 +114,14 @@ export function isRefusal(thrown: unknown): thrown is LoaderError {
   );
 }
 
-/** What a digest names is nothing that could be run, however often it is asked for. */
+/** Whether the digest identifies an artifact without a runnable module. Retrying cannot help. */
 export function isWithoutModule(thrown: unknown): thrown is LoaderError {
   return thrown instanceof LoaderError && thrown.code === "artifact-invalid";
 }
 
 /**
- * Makes the error from a code and the reason alone; whoever asked for the module puts its name before it.
- * The detail of a LoaderError `cause` is kept.
+ * Creates an error whose message is only the reason; the caller prefixes the module's name. The
+ * detail of a LoaderError `cause` is kept.
  */
 export function refuse(
   code: LoaderErrorCode,
@@ -153,7 +157,8 @@ export function textWithDetail(thrown: unknown): string {
 }
 
 /**
- * A server did not respond before a deadline. Several timers race to report that, so they share one message.
+ * The error for a server that did not respond before a deadline. Several timers race to report it,
+ * so they share one message.
  * @param detail which limit was reached
  */
 export function timedOut(
@@ -168,9 +173,9 @@ export function timedOut(
 }
 
 /**
- * Adds the host that a request was redirected to. It stays out of the message because storage and CDN
- * hosts differ between requests.
- * @param host null = there was no redirect
+ * Adds the redirect target's host to the detail. It stays out of the message because storage and
+ * CDN hosts differ between requests.
+ * @param host null if there was no redirect
  */
 export function withRedirect(
   error: LoaderError,
@@ -179,17 +184,20 @@ export function withRedirect(
   return host === null ? error : withDetail(error, `redirected to ${host}`);
 }
 
-/** Runs `work`; what it refuses becomes a refusal that names the module. */
-export async function namingSource<T>(
+/** Runs `work`, and prefixes the message of any LoaderError with the module's description. */
+export async function withModulePrefix<T>(
   description: string,
   work: () => Promise<T>,
 ): Promise<T> {
-  return await naming(`cannot resolve module: module ${description}`, work);
+  return await withErrorPrefix(
+    `cannot resolve module: module ${description}`,
+    work,
+  );
 }
 
-/** Runs `work`; what it refuses becomes a refusal that begins with `what`. */
-export async function naming<T>(
-  what: string,
+/** Runs `work`, and prefixes the message of any LoaderError with `prefix`. */
+export async function withErrorPrefix<T>(
+  prefix: string,
   work: () => Promise<T>,
 ): Promise<T> {
   try {
@@ -197,7 +205,7 @@ export async function naming<T>(
   } catch (thrown) {
     if (!(thrown instanceof LoaderError)) throw thrown;
     const { code, message, cause, detail } = thrown;
-    throw new LoaderError(code, `${what}: ${message}`, {
+    throw new LoaderError(code, `${prefix}: ${message}`, {
       cause: cause ?? thrown,
       ...(detail === undefined ? {} : { detail }),
     });

@@ -1,15 +1,13 @@
 /**
- * Where a module's bytes, and those of its manifest, come from: OCI registries, web servers, and
- * files under --module-dir.
+ * Fetches modules and module manifests from OCI registries, web servers and --module-dir.
  *
- * Owns: reading references and URLs into what is fenced and fetched, finding a module, proving which
- * bytes it is (its digest) and that whoever asks could have had them from there, the caches on disk,
- * and the words for what it could not find.
- * Every request to a registry passes oci/auth/authorizer.ts, and every one that goes out
+ * This package parses references and URLs, resolves them to digests, verifies content, checks that
+ * the requester is allowed to pull cached content, and manages the download caches on disk. Every
+ * registry request goes through oci/auth/authorizer.ts, and every outbound request through
  * transport/undici-transport.ts.
- * Never: decides whether a step may name the module (src/admission), looks inside it or runs it
- * (src/engine).
- * Who decides instead: the operator, by what lies in --module-dir and by flags.
+ *
+ * It does not decide whether a step may use a module (src/admission), and does not inspect or run
+ * modules (src/engine). The operator controls it through flags and the contents of --module-dir.
  */
 export { LoaderError, type LoaderErrorCode } from "./error.js";
 export {

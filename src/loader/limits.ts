@@ -1,14 +1,16 @@
 /**
- * What is read of an image manifest. Registries take 4 MiB; one with a module has a few KB, and
- * reading 4 MiB of JSON keeps everybody else waiting for more than a second.
+ * Size limit for an OCI manifest. Registries accept 4 MiB, but a module's OCI manifest is a few KB,
+ * and parsing 4 MiB of JSON blocks the event loop for over a second.
  */
 export const MAX_IMAGE_MANIFEST_BYTES = 256 * 1024;
 
-/** What a module's manifest may have, wherever it comes from. */
+/** Size limit for a module manifest from any source. */
 export const MAX_MODULE_MANIFEST_BYTES = 64 * 1024;
 
-/** How long a server is asked before a request has to do without, or goes away without an answer. */
+/**
+ * How long a request waits for a server to respond before it falls back to cached data or fails.
+ */
 export const RESOLVE_BUDGET_MS = 5_000;
 
-/** As {@link RESOLVE_BUDGET_MS}, for somebody who waits at a command line and has nothing to do without. */
+/** Replaces {@link RESOLVE_BUDGET_MS} for CLI commands, which have no fallback. */
 export const COMMAND_BUDGET_MS = 30_000;

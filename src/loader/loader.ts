@@ -18,7 +18,7 @@ import { createProofs } from "./cache/access-checks.js";
 import { createBlobs } from "./cache/blobs.js";
 import { createDownloads } from "./cache/downloads.js";
 import { createHttpModules } from "./sources/http.js";
-import { type Proxies, readProxies, type Way } from "../util/proxies.js";
+import { type Proxies, readProxies, type ProxyRoute } from "../util/proxies.js";
 import { RESOLVE_BUDGET_MS } from "./limits.js";
 import { createModuleManifestBlobs } from "./cache/module-manifest-blobs.js";
 import { createModuleManifestFiles } from "./sources/path/module-manifest-file.js";
@@ -49,96 +49,105 @@ import { createSignatures } from "./signatures/signatures.js";
 import type { Trust } from "./signatures/evidence.js";
 import { createUseLog, type DigestUse } from "./cache/use-log.js";
 import { startTimer } from "../common/request-scope.js";
-import { refuse, namingSource } from "./error.js";
+import { refuse, withModulePrefix } from "./error.js";
 
-/** What the operator set. Sizes in bytes, times in milliseconds. */
+/** The operator's settings. Sizes are in bytes and times in milliseconds. */
 export interface LoaderOptions extends SchemeOptions, MirrorOptions {
-  /** Where Path sources lie, a local directory; null = they are refused. */
+  /** The local directory for Path sources. If null, Path sources are refused. */
   readonly moduleDir: string | null;
   readonly maxModuleBytes: number;
-  /** Holds `blobs/`, `manifests/`, `refs/`, `access/` and `signatures/`; made when missing. */
+  /** Contains `blobs/`, `manifests/`, `refs/`, `access/` and `signatures/`. Created if missing. */
   readonly cacheDir: string;
   /**
-   * Authenticates what is written down of large files under `moduleDir`, so that a restart need not
-   * hash them; empty = whatever lies in the cache directory is trusted. Without one nothing is written down.
+   * HMAC key for the stored digests of large files under `moduleDir`, which avoid rehashing them
+   * after a restart. An empty key means that the cache directory is trusted. Without a key, no
+   * digests are stored.
    */
   readonly fileDigestKey?: Uint8Array | null;
   readonly tags: TagOptions;
-  /** How long a credential's proofs to what is in the cache counts as proved. */
+  /** How long a credential's access to cached content stays valid before it is checked again. */
   readonly accessRecheckIntervalMs: number;
-  /** How long a registry has to say what a reference leads to; by default as long as a request waits. */
+  /** Timeout for resolving a reference at a registry. Default: {@link RESOLVE_BUDGET_MS}. */
   readonly resolveBudgetMs?: number;
-  /** The runtime's own Docker config; null = none. */
+  /** Path of the runtime's own Docker config, or null. */
   readonly dockerConfigFile: string | null;
-  /** Names other files with credentials, and proxies; it is what credential helpers are run with. */
+  /**
+   * The environment: locates other credential files, configures proxies, and is passed to
+   * credential helpers.
+   */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-/** The outside world, as far as finding modules needs it. */
-export interface LoaderParts {
+/** The loader's dependencies. */
+export interface LoaderDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** What signatures are verified with; null = none is, and then none may be demanded. */
+  /**
+   * Keys and trusted root for signature verification. If null, requests must not require a
+   * signature.
+   */
   readonly trust?: Pick<Followed<Trust>, "current"> | null;
-  /** The keys whose compiled code is run; null = nobody's, the default. */
+  /**
+   * Public keys trusted for precompiled code. If null (the default), precompiled code is not used.
+   */
   readonly codeKeys?: Pick<Followed<readonly CodeKey[]>, "current"> | null;
-  /** Null = the cache may grow without limit between sweeps, the default. */
+  /** If null (the default), the cache can grow without limit between sweeps. */
   readonly quota?: CacheQuota | null;
 }
 
-/** What a request brings along for finding its module. */
+/** Per-request credentials and policy for resolving a module. */
 export interface PullContext {
-  /** The data of a step credential; null = the step has none of that name. */
+  /** Returns a step credential's data, or null if the step has no credential of that name. */
   readonly credentialOf: CredentialReader;
-  /** Where redirects may lead; null = the Input's author chose the module, not the XR's. */
+  /** Restricts redirect targets. Null if the Input, rather than the XR, chose the module. */
   readonly redirectFence: RedirectFence | null;
-  /** Null = the module may run unsigned, which is the default. */
+  /** If null (the default), the module may run unsigned. */
   readonly signature?: SignatureDemand | null;
 }
 
-/** A module that was found, and what came with it. */
+/** A resolved module and its metadata. */
 export interface ResolvedModule {
   readonly module: FoundModule;
-  /** Of the OCI manifest that names it; null for other sources. */
+  /** The digest of the module's OCI manifest; null for other source types. */
   readonly imageDigest: Digest | null;
-  /** What users should know; null = nothing. */
+  /** A warning to show to users, or null. */
   readonly warning: Warning | null;
   /**
-   * The manifest that came with the module; null = none. Its bytes are shared: nobody may write to
-   * them.
+   * Returns the module manifest, or null if there is none. The bytes are shared and must not be
+   * modified.
    * @throws LoaderError
    */
   readModuleManifest(scope: RequestScope): Promise<ModuleManifestBytes | null>;
 }
 
-/** Finds modules and their manifests. */
+/** Resolves sources to modules and module manifests. */
 export interface Loader {
   /**
-   * Finds out which module a source names. A pinned one that was here before needs no network.
-   * @throws LoaderError; what the context's fence throws
+   * Resolves a source to a module. A pinned module that is already cached needs no network access.
+   * @throws LoaderError, or any error from the context's redirect policy
    */
   resolve(
     source: ModuleSource,
     context: PullContext,
     scope: RequestScope,
   ): Promise<ResolvedModule>;
-  /** The digests of everything that was used since a time of the monotonic clock. */
+  /** The digests of all content used since `atMs` on the monotonic clock. */
   usedSince(atMs: number): Iterable<Digest>;
-  /** The same, once for each tenant that used it. */
+  /** Like {@link usedSince}, with one entry per digest and tenant. */
   usesSince(atMs: number): Iterable<DigestUse>;
-  /** Where blobs and manifests lie at the moment. */
+  /** The directories that currently contain blobs and OCI manifests. */
   directories(): readonly SweptDirectory[];
   close(): Promise<void>;
 }
 
 /**
- * A loader; it opens its caches and asks nobody.
- * @throws LoaderError cache-unwritable when the cache directory cannot be opened
+ * Creates a loader and opens its caches. Sends no requests.
+ * @throws LoaderError cache-unwritable if the cache directory cannot be opened
  */
 export function createLoader(
   options: LoaderOptions,
-  parts: LoaderParts,
+  parts: LoaderDeps,
 ): Loader {
   const { cacheDir, fileDigestKey, maxModuleBytes, moduleDir } = options;
   const {
@@ -162,7 +171,7 @@ export function createLoader(
   );
   const credentialFiles = credentialPlaces(options).map((at) => at.filePath);
   const proxies = readProxies(options.env);
-  sayProxies(proxies, logger);
+  logProxies(proxies, logger);
   const resolveBudgetMs = options.resolveBudgetMs ?? RESOLVE_BUDGET_MS;
   const network = createNetwork(
     { ...options, credentialFiles, proxies, resolveBudgetMs },
@@ -231,8 +240,8 @@ export function createLoader(
     logger,
     metrics,
   };
-  const freshTags = { ...options.tags, usesEarlier: false };
-  const inRegistries = createMirroredModules(options, {
+  const freshTags: TagOptions = { ...options.tags, usesEarlier: false };
+  const ociModules = createMirroredModules(options, {
     modules: createOciModules({
       ...ociParts,
       tags: createTags(options.tags, tagsParts),
@@ -246,7 +255,7 @@ export function createLoader(
     logger,
   });
   const parsers = createSourceParsers(options);
-  const onServers = createHttpModules({
+  const httpModules = createHttpModules({
     send: network.send,
     proofs,
     blobs,
@@ -263,47 +272,51 @@ export function createLoader(
         metrics.moduleFetched("path", seconds);
       },
       ...(fileDigestKey && {
-        written: createFileDigests(cacheDir, fileDigestKey, logger),
+        digestStore: createFileDigests(cacheDir, fileDigestKey, logger),
       }),
     },
     clock,
   );
   const manifestFiles = createModuleManifestFiles(moduleDir, clock);
 
-  /** On the way of most requests, which have nothing to wait for and need no timer. */
-  async function findFile(
+  /** Hot path: most requests hit the path cache and need no timer. */
+  async function resolvePath(
     { path, manifestPath }: Extract<ModuleSource, { type: "Path" }>,
     scope: RequestScope,
   ): Promise<ResolvedModule> {
     const file =
-      files.recall(path) ??
-      (await inTime(files.resolve(path, scope), scope, clock));
+      files.getCached(path) ??
+      (await withDeadline(files.resolve(path, scope), scope, clock));
     return {
       module: { locate: () => Promise.resolve(file), ...file },
       imageDigest: null,
       warning: null,
-      readModuleManifest: (asking) =>
+      readModuleManifest: (readScope) =>
         manifestPath === null
           ? NO_MANIFEST
-          : inTime(manifestFiles.read(manifestPath, asking), asking, clock),
+          : withDeadline(
+              manifestFiles.read(manifestPath, readScope),
+              readScope,
+              clock,
+            ),
     };
   }
 
-  async function findRemote(
+  async function resolveRemote(
     source: RemoteSource,
     { credentialOf, redirectFence, signature = null }: PullContext,
     scope: RequestScope,
   ): Promise<ResolvedModule> {
     switch (source.type) {
       case "OCI":
-        return await inRegistries.resolve(
+        return await ociModules.resolve(
           source,
           { credentialOf, signature },
           scope,
         );
       case "HTTP": {
         const description = describeSource(source);
-        const found = await onServers.resolve(
+        const found = await httpModules.resolve(
           source,
           redirectFence,
           description,
@@ -316,23 +329,26 @@ export function createLoader(
     }
   }
 
-  /** Its refusals name the module; those about a file do anyway. */
-  async function findNamed(
+  /**
+   * Resolves a remote source and prefixes errors with its description. Path errors already include
+   * it.
+   */
+  async function resolveRemoteWithPrefix(
     source: RemoteSource,
     context: PullContext,
     scope: RequestScope,
   ): Promise<ResolvedModule> {
     const name = describeSource(source);
-    const found = await namingSource(name, () =>
-      inTime(findRemote(source, context, scope), scope, clock),
+    const found = await withModulePrefix(name, () =>
+      withDeadline(resolveRemote(source, context, scope), scope, clock),
     );
     const { location } = source.type === "OCI" ? source.ref : source.url;
     return {
       ...found,
       module: { ...found.module, repository: location },
-      readModuleManifest: (asking) =>
-        namingSource(name, () =>
-          inTime(found.readModuleManifest(asking), asking, clock),
+      readModuleManifest: (readScope) =>
+        withModulePrefix(name, () =>
+          withDeadline(found.readModuleManifest(readScope), readScope, clock),
         ),
     };
   }
@@ -341,16 +357,16 @@ export function createLoader(
     async resolve(source, context, scope) {
       const found =
         source.type === "Path"
-          ? await findFile(source, scope)
-          : await findNamed(source, context, scope);
+          ? await resolvePath(source, scope)
+          : await resolveRemoteWithPrefix(source, context, scope);
       used.used(found.module.digest, scope.demand?.tenant);
       return found;
     },
     usedSince: (atMs) => used.since(atMs),
     usesSince: (atMs) => used.usesSince(atMs),
     directories: () => [
-      ...placesOf("blob", blobStore),
-      ...placesOf("manifest", manifestStore),
+      ...directoriesOf("blob", blobStore),
+      ...directoriesOf("manifest", manifestStore),
     ],
     async close() {
       await network.close();
@@ -360,45 +376,49 @@ export function createLoader(
   };
 }
 
-/** Once, at the start; a proxy's password is not in its name. */
-function sayProxies(
+/** Logs the proxy configuration at startup. Proxy names contain no password. */
+function logProxies(
   { forHttps, forHttp, noProxy }: Proxies,
   logger: Logger,
 ): void {
-  const nameOf = (way: Way) => (way.kind === "proxy" ? way.proxy.name : null);
+  const nameOf = (route: ProxyRoute) =>
+    route.kind === "proxy" ? route.proxy.name : null;
   const https = nameOf(forHttps);
   const http = nameOf(forHttp);
   if (https !== null || http !== null)
     logger.info(
       { https, http, noProxy },
-      "registries and web servers are asked through a proxy",
+      "using a proxy for registries and web servers",
     );
-  for (const way of [forHttps, forHttp])
-    if (way.kind === "unusable")
+  for (const route of [forHttps, forHttp])
+    if (route.kind === "unusable")
       logger.warn(
-        { variable: way.variable },
-        "a variable names no proxy that can be used",
+        { variable: route.variable },
+        "invalid proxy URL in environment variable",
       );
 }
 
 const NO_MANIFEST = Promise.resolve(null);
 
-/** After the deadline: whoever can say what he waits for has done so by then. */
-const SPEAK_MS = 20;
+/**
+ * Grace period after the deadline, so that inner operations can report a more specific timeout
+ * first.
+ */
+const DEADLINE_GRACE_MS = 20;
 
 /**
- * What the work brings, unless the deadline passes without a word of it: nobody watches the clock for
- * who waits for a file.
- * @throws LoaderError still-resolving; what the work throws
+ * Rejects if `work` is still pending after the deadline. File operations have no timeout of their
+ * own.
+ * @throws LoaderError still-resolving, or any error from `work`
  */
-function inTime<T>(
+function withDeadline<T>(
   work: Promise<T>,
   { deadlineAtMs }: RequestScope,
   clock: Clock,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const leftMs = deadlineAtMs - clock.monotonicMs();
-    const stopTimer = startTimer(leftMs + SPEAK_MS, () => {
+    const stopTimer = startTimer(leftMs + DEADLINE_GRACE_MS, () => {
       const message =
         "the request's deadline passed while reading files: check that the --cache-dir volume is responding";
       reject(refuse("still-resolving", message));
@@ -407,6 +427,9 @@ function inTime<T>(
   });
 }
 
-function placesOf(kind: string, store: BlobStore): readonly SweptDirectory[] {
+function directoriesOf(
+  kind: string,
+  store: BlobStore,
+): readonly SweptDirectory[] {
   return store.directories().map((directory) => ({ kind, directory }));
 }

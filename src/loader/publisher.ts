@@ -14,7 +14,7 @@ import { retrying, sleep } from "./transport/retries.js";
 import type { HttpResponse, Send } from "./transport/transport.js";
 import { createTransport } from "./transport/undici-transport.js";
 import { COMMAND_BUDGET_MS } from "./limits.js";
-import { type LoaderError, naming } from "./error.js";
+import { type LoaderError, withErrorPrefix } from "./error.js";
 import { buildArtifact, type PublishedModule } from "./oci/images/artifact.js";
 import { createAuthorizer, type Authorized } from "./oci/auth/authorizer.js";
 import { createCredentials } from "./oci/credentials/credentials.js";
@@ -48,41 +48,45 @@ import {
 } from "./reference/registry-scheme.js";
 import {
   createMirrorLookup,
-  isMadeUpFor,
+  allowsFallback,
   type MirrorOptions,
-  withMirror,
+  withMirrorFailure,
 } from "./sources/mirror-lookup.js";
 
 /** A module to be published. */
 export interface Publication {
-  /** Without digest; without tag it can be found by its digest only. */
+  /** Must not contain a digest. Without a tag, the module can only be pulled by digest. */
   readonly ref: OciReference;
   readonly module: PublishedModule;
-  /** A file with the module's bytes. */
+  /** Path of the module file. */
   readonly modulePath: string;
-  /** The module's manifest as JSON; null = it has none. */
+  /** The module manifest as JSON, or null if there is none. */
   readonly manifestJson: Uint8Array | null;
   readonly annotations: ReadonlyMap<string, string>;
-  /** Those of them that a tag's artifact must have, too, to be taken for the same one. */
+  /**
+   * The subset of `annotations` that an existing artifact at the tag must also have to be
+   * considered identical.
+   */
   readonly givenAnnotations: ReadonlyMap<string, string>;
   readonly created: Date;
-  /** Whether a tag that leads to something else may be moved. */
+  /** Whether to move a tag that points to a different artifact. */
   readonly overwrite: boolean;
   readonly onProgress: (event: PushProgress) => void;
 }
 
-/** Puts modules into registries, and looks at what is there, as the owner of a Docker config. */
+/** Pushes and inspects OCI artifacts, using the credentials in a Docker config. */
 export interface Publisher {
   /**
-   * Publishes a module as an OCI artifact. Nothing is pushed twice.
-   * @returns what its manifest is pinned by; where an earlier version of this program published the
-   *   same, that one's digest
+   * Pushes a module as an OCI artifact, skipping content that the registry already has.
+   * @returns the OCI manifest digest; if an earlier version of this program pushed the same
+   * content, the digest of that artifact
    * @throws LoaderError whose message begins with `cannot push`
    */
   push(publication: Publication, scope: RequestScope): Promise<Digest>;
   /**
-   * What a reference with a tag or digest leads to, without its module.
-   * @param maxModuleBytes of a module in the layers of an image, which are looked into
+   * Describes the artifact at a tag or digest, without returning the module's bytes.
+   * @param maxModuleBytes size limit for a module inside a container image, whose layers must be
+   * read
    * @throws LoaderError whose message begins with `cannot inspect`
    */
   inspect(
@@ -91,12 +95,13 @@ export interface Publisher {
     scope: RequestScope,
   ): Promise<InspectedArtifact>;
   /**
-   * The digest that a tag leads to now.
+   * Resolves a tag to its current digest.
    * @throws LoaderError whose message begins with `cannot look up`
    */
   digestOf(ref: TaggedReference, scope: RequestScope): Promise<Digest>;
   /**
-   * The wanted kinds of code that none of the keys has signed for a module.
+   * Returns the entries of `wanted` for which the module has no precompiled code signed by one of
+   * `keys`.
    * @throws LoaderError whose message begins with `cannot inspect`
    */
   missingCode<T extends Pick<CodeStatement, "compatibilityHash">>(
@@ -107,13 +112,13 @@ export interface Publisher {
     scope: RequestScope,
   ): Promise<readonly T[]>;
   /**
-   * Publishes machine code beside a module.
+   * Pushes precompiled code as a referrer of a module.
    * @throws LoaderError whose message begins with `cannot push`
    */
   pushCode(publication: CodePublication, scope: RequestScope): Promise<Digest>;
   /**
-   * All code that was published for a module.
-   * @param keys those that count
+   * Lists all precompiled code that is published for a module.
+   * @param keys the trusted keys
    * @throws LoaderError whose message begins with `cannot inspect`
    */
   listCode(
@@ -125,10 +130,10 @@ export interface Publisher {
   close(): Promise<void>;
 }
 
-/** A reference whose tag is asked for, whatever digest it has. */
+/** A reference that is resolved by its tag; any digest is ignored. */
 export type TaggedReference = OciReference & { readonly tag: string };
 
-/** Machine code that is to be published. */
+/** Precompiled code to push. */
 export interface CodePublication {
   /** The repository of the module. */
   readonly ref: OciReference;
@@ -138,15 +143,21 @@ export interface CodePublication {
   readonly onProgress: (event: PushProgress) => void;
 }
 
-/** How registries are spoken to, and who speaks. Mirrors apply to `inspect`, `digestOf` and `listCode`. */
+/**
+ * Registry connection and credential settings. Mirrors apply to `inspect`, `digestOf` and
+ * `listCode`.
+ */
 export interface PublisherOptions extends SchemeOptions, MirrorOptions {
-  /** As `dockerConfigFileOf` gives it; null = none. */
+  /** The path returned by `dockerConfigFileOf`, or null. */
   readonly dockerConfigFile: string | null;
-  /** Names other files with credentials, and proxies; it is what credential helpers are run with. */
+  /**
+   * The environment: locates other credential files, configures proxies, and is passed to
+   * credential helpers.
+   */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-/** Makes a publisher; nothing is sent. */
+/** Creates a publisher. Sends no requests. */
 export function createPublisher(
   options: PublisherOptions,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
@@ -156,7 +167,7 @@ export function createPublisher(
   const proxies = readProxies(options.env);
   const transport = createTransport({ ...options, proxies }, clock);
   const retry = { clock, sleep, random: Math.random };
-  const send = retrying(patient(transport.send, clock), retry);
+  const send = retrying(withCommandTimeout(transport.send, clock), retry);
   const authorizer = createAuthorizer(
     following(send, () => undefined),
     {
@@ -172,27 +183,27 @@ export function createPublisher(
   const credentialFor = (ref: OciReference, scope: RequestScope) =>
     credentials.credentialFor(ref.registry, ref.repository, null, scope);
 
-  /** How a repository is pushed to by the owner of a credential. */
+  /** The dependencies for pushing to a repository with a credential. */
   function partsFor(
     ref: OciReference,
     credential: Credential | null,
   ): Omit<PushParts, "onProgress"> {
     const access = { ...ref, actions: "pull,push", credential } as const;
-    const said = new WeakMap<HttpResponse, Authorized["wordsOf"]>();
+    const errorReaders = new WeakMap<HttpResponse, Authorized["wordsOf"]>();
     return {
-      async send(request, asking) {
-        const sent = await authorizer.send(request, access, asking);
-        said.set(sent.response, sent.wordsOf);
+      async send(request, requestScope) {
+        const sent = await authorizer.send(request, access, requestScope);
+        errorReaders.set(sent.response, sent.wordsOf);
         return sent.response;
       },
-      wordsOf: (response, start) => said.get(response)?.(start) ?? "",
+      wordsOf: (response, start) => errorReaders.get(response)?.(start) ?? "",
       sendElsewhere: send,
       retry,
       plainHttp: isPlainHttp(ref.registry),
     };
   }
 
-  async function placeOf(
+  async function openRepository(
     ref: OciReference,
     scope: RequestScope,
   ): Promise<Place & { readonly credential: Credential | null }> {
@@ -202,34 +213,36 @@ export function createPublisher(
     return { registry, puller, scope, credential };
   }
 
-  const atMirrorOf = createMirrorLookup(options, isPlainHttp);
+  const mirrorRefOf = createMirrorLookup(options, isPlainHttp);
 
   /** Reads from the mirror, then from the registry if that fails or its result is not `isEnough`. */
   async function readMirrored<T>(
     ref: OciReference,
     scope: RequestScope,
-    read: (place: Place) => Promise<T>,
+    read: (repo: Place) => Promise<T>,
     isEnough: (result: T) => boolean = () => true,
   ): Promise<T> {
-    const mirror = atMirrorOf(ref);
+    const mirror = mirrorRefOf(ref);
     let failure: LoaderError | null = null;
     try {
       if (mirror !== null) {
-        const result = await read(await placeOf(mirror, scope));
+        const result = await read(await openRepository(mirror, scope));
         if (options.mirrorOnly || isEnough(result)) return result;
       }
     } catch (thrown) {
-      if (options.mirrorOnly || !isMadeUpFor(thrown)) throw thrown;
+      if (options.mirrorOnly || !allowsFallback(thrown)) throw thrown;
       failure = thrown;
     }
-    return await read(await placeOf(ref, scope)).catch((thrown: unknown) => {
-      throw withMirror(thrown, failure);
-    });
+    return await read(await openRepository(ref, scope)).catch(
+      (thrown: unknown) => {
+        throw withMirrorFailure(thrown, failure);
+      },
+    );
   }
 
   return {
     push: (publication, scope) =>
-      naming(`cannot push ${publication.ref.text}`, async () => {
+      withErrorPrefix(`cannot push ${publication.ref.text}`, async () => {
         const { givenAnnotations, modulePath, onProgress, overwrite, ref } =
           publication;
         const credential = await credentialFor(ref, scope);
@@ -244,41 +257,44 @@ export function createPublisher(
       }),
 
     inspect: (ref, maxModuleBytes, scope) =>
-      naming(`cannot inspect ${ref.text}`, () =>
+      withErrorPrefix(`cannot inspect ${ref.text}`, () =>
         readMirrored(ref, scope, ({ puller }) =>
           inspectArtifact(ref, registry, puller, maxModuleBytes, scope),
         ),
       ),
 
     digestOf: (ref, scope) =>
-      naming(`cannot look up ${ref.location}:${ref.tag}`, () =>
+      withErrorPrefix(`cannot look up ${ref.location}:${ref.tag}`, () =>
         readMirrored(ref, scope, ({ puller }) =>
           digestOfTag(ref.tag, registry, puller, scope),
         ),
       ),
 
     missingCode: (ref, subject, wanted, keys, scope) =>
-      naming(`cannot inspect ${ref.text}`, async () => {
-        const place = await placeOf(ref, scope);
-        return await missingCode(wanted, subject, keys, place);
+      withErrorPrefix(`cannot inspect ${ref.text}`, async () => {
+        const repo = await openRepository(ref, scope);
+        return await missingCode(wanted, subject, keys, repo);
       }),
 
     pushCode: ({ files, onProgress, ref, signingKey, subject }, scope) =>
-      naming(`cannot push compiled code to ${ref.location}`, async () => {
-        const { credential, ...place } = await placeOf(ref, scope);
-        const repository = pushRepository(ref, partsFor(ref, credential));
-        return await pushCode(
-          ...[files, subject, signingKey, place, repository],
-          onProgress,
-        );
-      }),
+      withErrorPrefix(
+        `cannot push compiled code to ${ref.location}`,
+        async () => {
+          const { credential, ...repo } = await openRepository(ref, scope);
+          const repository = pushRepository(ref, partsFor(ref, credential));
+          return await pushCode(
+            ...[files, subject, signingKey, repo, repository],
+            onProgress,
+          );
+        },
+      ),
 
     listCode: (ref, subject, keys, scope) =>
-      naming(`cannot inspect ${ref.text}`, () =>
+      withErrorPrefix(`cannot inspect ${ref.text}`, () =>
         readMirrored(
           ref,
           scope,
-          (place) => listCode(place, subject, keys),
+          (repo) => listCode(repo, subject, keys),
           (code) => code.length > 0,
         ),
       ),
@@ -288,10 +304,10 @@ export function createPublisher(
 }
 
 /**
- * Gives up on a server that does not begin to answer. What is large takes as long as its line needs;
- * the transport gives up on it when nothing moves any more.
+ * Applies a timeout for the response headers. File uploads are exempt, because their duration
+ * depends on bandwidth; the transport aborts them when they stall.
  */
-function patient(send: Send, clock: Clock): Send {
+function withCommandTimeout(send: Send, clock: Clock): Send {
   const bounded = answeringWithin(send, COMMAND_BUDGET_MS, clock);
   return (request, scope) =>
     request.body?.kind === "file"

@@ -4,13 +4,13 @@ import type { Clock, RequestScope } from "../common/ports.js";
 import { createRequestScope, untilOver } from "../common/request-scope.js";
 import { refuse, withDetail } from "./error.js";
 
-/** Work that everybody who asks for the same thing at once shares. */
-export interface Flights<T> {
+/** Single-flight: concurrent calls with the same key share one execution. */
+export interface SingleFlight<T> {
   /**
-   * Joins the work called `key`, or starts it. The work has a budget of its own, whoever began it,
-   * and goes on when those who wait have gone: the next request finds what it brought. The log names
-   * who began it. A failure is remembered for a while and told to whoever asks meanwhile.
-   * @throws what the work throws; LoaderError resolve-cancelled, still-resolving
+   * Joins the running work for `key`, or starts it. The work has its own timeout and continues
+   * after all callers have left, so that the next request benefits from it. Its log lines carry the
+   * fields of the request that started it. A failure is cached briefly and thrown to later callers.
+   * @throws any error from `work`; LoaderError resolve-cancelled, still-resolving
    */
   share(
     key: string,
@@ -19,11 +19,11 @@ export interface Flights<T> {
   ): Promise<T>;
 }
 
-/** How long work may take, and how long which of its failures is remembered. */
-export interface FlightsOptions {
+/** The timeout for the work, and which failures are cached for how long. */
+export interface SingleFlightOptions {
   readonly budgetMs: number;
   readonly failureHoldsMs: number;
-  /** By default every one that this program throws on purpose. */
+  /** Whether to cache a failure. By default, every WasmFunctionError is cached. */
   readonly isRemembered?: (thrown: unknown) => boolean;
 }
 
@@ -31,21 +31,22 @@ interface Flight<T> {
   readonly done: Promise<T>;
   readonly demand: SharedDemand;
   readonly startedAtMs: number;
-  /** When its failure is forgotten; null = it has not failed. */
+  /** When the cached failure expires; null if the work has not failed. */
   failedUntilMs: number | null;
 }
 
-/** A few seconds: long enough to spare who fails, short enough to notice that he is well again. */
+/**
+ * Long enough to reduce load on a failing server, and short enough to notice its recovery quickly.
+ */
 export const FAILURE_HOLDS_MS = 5_000;
-const MAX_REMEMBERED = 1_000;
+const MAX_ENTRIES = 1_000;
 
-/** Flights of one kind; none is under way. */
 export function createFlights<T>(
-  options: FlightsOptions,
+  options: SingleFlightOptions,
   clock: Clock,
-): Flights<T> {
-  // A fault of ours is no answer to the next one who asks.
-  const { budgetMs, failureHoldsMs, isRemembered = isOnPurpose } = options;
+): SingleFlight<T> {
+  // Unexpected errors are bugs, so they are not cached for later callers.
+  const { budgetMs, failureHoldsMs, isRemembered = isExpectedError } = options;
   const flights = new Map<string, Flight<T>>();
 
   function start(
@@ -55,13 +56,13 @@ export function createFlights<T>(
   ): Flight<T> {
     const demand = new SharedDemand(demandOf(scope));
     const startedAtMs = clock.monotonicMs();
-    const own = createRequestScope({
+    const workScope = createRequestScope({
       deadlineAtMs: startedAtMs + budgetMs,
       logFields: scope.logFields,
       demand,
     });
     const flight: Flight<T> = {
-      done: work(own),
+      done: work(workScope),
       demand,
       startedAtMs,
       failedUntilMs: null,
@@ -75,7 +76,7 @@ export function createFlights<T>(
           return;
         }
         flight.failedUntilMs = clock.monotonicMs() + failureHoldsMs;
-        dropForgotten();
+        evictFailures();
       },
     );
     return flight;
@@ -89,11 +90,14 @@ export function createFlights<T>(
     return undefined;
   }
 
-  /** Failures are few; somebody who makes them on purpose must not fill the memory with them. */
-  function dropForgotten(): void {
-    if (flights.size <= MAX_REMEMBERED) return;
+  /**
+   * Bounds the number of cached failures, so that deliberately failing requests cannot exhaust
+   * memory.
+   */
+  function evictFailures(): void {
+    if (flights.size <= MAX_ENTRIES) return;
     for (const [key, { failedUntilMs }] of flights) {
-      if (flights.size <= MAX_REMEMBERED) return;
+      if (flights.size <= MAX_ENTRIES) return;
       if (failedUntilMs !== null) flights.delete(key);
     }
   }
@@ -122,6 +126,6 @@ export function createFlights<T>(
   };
 }
 
-function isOnPurpose(thrown: unknown): boolean {
+function isExpectedError(thrown: unknown): boolean {
   return thrown instanceof WasmFunctionError;
 }

@@ -2,120 +2,128 @@ import { LRUCache } from "lru-cache";
 import type { Clock, Digest } from "../../common/ports.js";
 import type { AccessStore } from "../store/access-store.js";
 
-/** Bytes, the place they are asked for at, and who asks. */
+/** An identity's request for a digest at a location. */
 export interface Claim {
-  /** A canonical location or a URL; the same bytes may be elsewhere, too. */
+  /** A canonical repository location or a URL. The same digest may exist at several locations. */
   readonly place: string;
   readonly digest: Digest;
-  /** `anonymous`, or what stands for a credential. */
+  /** `anonymous`, or the hash of a credential. */
   readonly identity: string;
 }
 
-/** How far a claim is proved. */
-export type Standing =
-  /** What is in the cache may be served without a question. */
+/** The status of the proof for an access request. */
+export type ProofStatus =
+  /** Cached content may be served without contacting the server. */
   | "proved"
-  /** It was proved once; ask again, and serve only where nobody answers. */
+  /**
+   * The proof has expired. Check again, and serve cached content only if the server is unreachable.
+   */
   | "stale"
   | "unproved";
 
 /**
- * Who has shown that he can get what is in the cache: content that one step pulled must not become
- * another's only because it lies here. A fence permits a place, so what counts is that the bytes
- * were delivered at that very place; and a private repository gives them to some only.
+ * Records which identities have proved that they can pull cached content, so that a step cannot use
+ * a module only because another step cached it. Proofs are per location, because policies allow
+ * locations, and per identity, because private repositories serve only some clients.
  */
 export interface Proofs {
-  standing(claim: Claim): Promise<Standing>;
-  /** Whether it was ever proved, however long ago. */
-  wasProved(claim: Claim): Promise<boolean>;
-  /** @param isPublic whether the place gave them away without a credential */
-  prove(claim: Claim, isPublic: boolean): Promise<void>;
-  /** The place refused. */
-  disprove(claim: Claim): Promise<void>;
-  /** Whether the last answer of a place to this identity was a refusal; survives restarts. */
+  standing(access: Claim): Promise<ProofStatus>;
+  /** Whether access was ever proved, regardless of the proof's age. */
+  wasProved(access: Claim): Promise<boolean>;
+  /**
+   * Records a successful pull.
+   * @param isPublic whether the location served the content without a credential
+   */
+  prove(access: Claim, isPublic: boolean): Promise<void>;
+  /** Deletes the proof, after the location denied access. */
+  disprove(access: Claim): Promise<void>;
+  /**
+   * Whether the location's last response to this identity was a refusal. Persists across restarts.
+   */
   wasRefused(request: Refusable): Promise<boolean>;
   setRefused(request: Refusable, isRefused: boolean): Promise<void>;
 }
 
-/** What may be refused without being known by a digest: a tag. */
+/** An access request without a digest, as used for tags. */
 export type Refusable = Omit<Claim, "digest">;
 
 export const ANONYMOUS = "anonymous";
-/** How long a place that gives no answer may leave a proof as it is. */
-const STALE_HOLDS_MS = 7 * 24 * 3_600_000;
-const MAX_REMEMBERED = 10_000;
+/** The maximum age of a stale proof that is still accepted while its location is unreachable. */
+const MAX_STALE_MS = 7 * 24 * 3_600_000;
+const MAX_CACHED = 10_000;
 const DAY_MS = 86_400_000;
 
-interface Remembered {
+interface CachedProof {
   readonly provedAtMs: number;
-  /** When the store was asked or told last, on `Clock.monotonicMs`: it keeps what is asked for. */
-  readonly askedAtMs: number;
+  /** The last store access, on `Clock.monotonicMs`. The store removes records that go unused. */
+  readonly accessedAtMs: number;
 }
 
 /**
- * What was given away without a credential stays proved: bytes do not become secret again. A proof
- * by credential holds for `recheckIntervalMs`.
+ * Anonymous proofs never expire, because content that was public cannot become secret again. A
+ * proof for a credential is valid for `recheckIntervalMs`.
  */
 export function createProofs(
   store: AccessStore,
   recheckIntervalMs: number,
   clock: Clock,
 ): Proofs {
-  /** So that most requests do not look into the store. */
-  const known = new LRUCache<string, Remembered>({ max: MAX_REMEMBERED });
+  /** In-memory cache, so that most requests do not access the store. */
+  const known = new LRUCache<string, CachedProof>({ max: MAX_CACHED });
 
   let changes = 0;
 
-  async function provedAt(claim: Claim): Promise<number | null> {
-    const key = claimKey(claim);
-    const remembered = known.get(key);
-    const askedAtMs = clock.monotonicMs();
-    if (remembered !== undefined && askedAtMs - remembered.askedAtMs < DAY_MS)
-      return remembered.provedAtMs;
+  async function provedAt(access: Claim): Promise<number | null> {
+    const key = claimKey(access);
+    const cached = known.get(key);
+    const accessedAtMs = clock.monotonicMs();
+    if (cached !== undefined && accessedAtMs - cached.accessedAtMs < DAY_MS)
+      return cached.provedAtMs;
     const before = changes;
-    const stored = await store.provedAt(claim);
-    // What was disproved meanwhile must not come back.
+    const stored = await store.provedAt(access);
+    // Do not cache a proof that was deleted during the read.
     if (stored !== null && before === changes)
-      known.set(key, { provedAtMs: stored, askedAtMs });
+      known.set(key, { provedAtMs: stored, accessedAtMs });
     return stored;
   }
 
-  async function record(claim: Claim): Promise<void> {
+  async function record(access: Claim): Promise<void> {
     const nowMs = clock.nowMs();
-    const askedAtMs = clock.monotonicMs();
-    known.set(claimKey(claim), { provedAtMs: nowMs, askedAtMs });
-    await store.record(claim, nowMs);
+    const accessedAtMs = clock.monotonicMs();
+    known.set(claimKey(access), { provedAtMs: nowMs, accessedAtMs });
+    await store.record(access, nowMs);
   }
 
-  async function forget(claim: Claim): Promise<void> {
+  async function forget(access: Claim): Promise<void> {
     changes += 1;
-    known.delete(claimKey(claim));
-    await store.forget(claim);
+    known.delete(claimKey(access));
+    await store.forget(access);
   }
 
   return {
-    async standing(claim) {
-      const anybodys = { ...claim, identity: ANONYMOUS };
-      if (claim.identity === ANONYMOUS)
-        return (await provedAt(anybodys)) === null ? "unproved" : "proved";
-      // Its own proof first: it is in memory whenever the claim is made often.
-      const atMs = await provedAt(claim);
+    async standing(access) {
+      const anonymous = { ...access, identity: ANONYMOUS };
+      if (access.identity === ANONYMOUS)
+        return (await provedAt(anonymous)) === null ? "unproved" : "proved";
+      // Check the identity's own proof first, because it is in memory for frequent requests.
+      const atMs = await provedAt(access);
       const ageMs = atMs === null ? Infinity : clock.nowMs() - atMs;
-      // A clock that was set back makes no proof fresh.
+      // A negative age means that the clock was set back, which must not refresh a proof.
       if (ageMs >= 0 && ageMs < recheckIntervalMs) return "proved";
-      if ((await provedAt(anybodys)) !== null) return "proved";
-      return ageMs < STALE_HOLDS_MS ? "stale" : "unproved";
+      if ((await provedAt(anonymous)) !== null) return "proved";
+      return ageMs < MAX_STALE_MS ? "stale" : "unproved";
     },
 
-    async wasProved(claim) {
-      const anybodys = { ...claim, identity: ANONYMOUS };
+    async wasProved(access) {
+      const anonymous = { ...access, identity: ANONYMOUS };
       return (
-        (await provedAt(claim)) !== null || (await provedAt(anybodys)) !== null
+        (await provedAt(access)) !== null ||
+        (await provedAt(anonymous)) !== null
       );
     },
 
-    async prove(claim, isPublic) {
-      await record(isPublic ? { ...claim, identity: ANONYMOUS } : claim);
+    async prove(access, isPublic) {
+      await record(isPublic ? { ...access, identity: ANONYMOUS } : access);
     },
 
     disprove: forget,
@@ -133,14 +141,14 @@ export function createProofs(
   };
 }
 
-/** Tells claims apart in memory. */
+/** A string key for in-memory maps. */
 export function claimKey({ place, digest, identity }: Claim): string {
   return `${identity} ${digest} ${place}`;
 }
 
 const NO_DIGEST: Digest = `sha256:${"0".repeat(64)}`;
 
-/** A record like the others; no place is named so. */
+/** Stores a refusal as an ordinary record, under a prefix that no real location can have. */
 function refusalOf({ place, identity }: Refusable): Claim {
   return { place: `refused ${place}`, digest: NO_DIGEST, identity };
 }

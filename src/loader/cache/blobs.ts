@@ -11,7 +11,7 @@ import {
   isUnwritable,
   LoaderError,
   refuse,
-  naming,
+  withErrorPrefix,
   textWithDetail,
   withDetail,
   withRedirect,
@@ -21,42 +21,48 @@ import type { BlobStore, StoredBlob } from "../store/blob-store.js";
 import type { Downloads, WithinQuota } from "./downloads.js";
 import type { Received } from "../transport/delivered-bytes.js";
 
-/** How bytes that are not here can be had. */
+/** The source from which an uncached blob can be downloaded. */
 export interface BlobOrigin {
   readonly type: Lowercase<RemoteSource["type"]>;
-  /** Tells origins apart: the place and who asks. */
+  /**
+   * Identifies the location and the requesting identity. Only downloads with the same key are
+   * shared.
+   */
   readonly key: string;
   /** Absent when the source does not state it. */
   readonly sizeBytes?: number;
   /**
-   * Whether the bytes must come from there even when they are here already, because nothing shows
-   * yet that they can be had from there. Looked at again where the fetch is shared.
+   * Whether the blob must be downloaded even if it is cached, because access to this origin is not
+   * yet proved. Checked again inside the shared download.
    */
   mustDeliver(): Promise<boolean>;
-  /** Begins to deliver the bytes. Throws LoaderError, its reason alone, and what a fence throws. */
+  /**
+   * Starts the download. Throws LoaderError without a module prefix, or any error from a redirect
+   * policy.
+   */
   fetch(scope: RequestScope): Promise<Delivery>;
 }
 
-/** Bytes on their way. */
+/** A download in progress. */
 export interface Delivery {
-  /** From their beginning; throws LoaderError, its reason alone. */
+  /** The content from its first byte. Iteration throws LoaderError without a module prefix. */
   readonly chunks: AsyncIterable<Uint8Array>;
-  /** The server that delivers in the stead of the one that was asked; null = that one does. Escaped. */
+  /** The escaped host that the request was redirected to, or null. */
   readonly sentOnTo: string | null;
-  /** What the chunks were, for messages about a digest that does not fit. */
-  readonly whatCame?: () => Received;
-  /** To be called once they have turned out to be those of the digest. */
+  /** Describes the received content, for digest mismatch errors. */
+  readonly describe?: () => Received;
+  /** Call this once the content has matched the digest. */
   verified(): Promise<void>;
-  /** Throws away what was not read. Never rejects. */
+  /** Discards any unread content. Never rejects. */
   discard(): Promise<void>;
 }
 
-/** Large content on this machine, by digest. */
+/** The local cache of large blobs, keyed by digest. */
 export interface Blobs {
   /**
-   * The file of a blob: verified when it is here and need not be delivered, else fetched. Whoever
-   * asks for the same meanwhile shares the fetch, which has 10 minutes.
-   * @throws LoaderError, its reason alone
+   * Returns a blob's file. A cached file is verified and used unless the origin requires a
+   * download. Concurrent callers share one download, which times out after 10 minutes.
+   * @throws LoaderError without a module prefix
    */
   obtain(
     digest: Digest,
@@ -84,7 +90,7 @@ export function createBlobs(
     origin: BlobOrigin,
     scope: RequestScope,
   ): Promise<StoredBlob> {
-    // What must be delivered is as good as not here.
+    // A required download is treated as a cache miss.
     const found = (await origin.mustDeliver())
       ? null
       : await store.find(digest, scope.signal);
@@ -105,7 +111,7 @@ export function createBlobs(
     withinQuota: WithinQuota,
   ): Promise<StoredBlob> {
     const startedAtMs = clock.monotonicMs();
-    const blob = await fetchTwice(digest, origin, scope, withinQuota);
+    const blob = await fetchWithRetry(digest, origin, scope, withinQuota);
     const elapsedMs = clock.monotonicMs() - startedAtMs;
     metrics.moduleFetched(origin.type, elapsedMs / 1000);
     logger.info(
@@ -121,8 +127,8 @@ export function createBlobs(
     return blob;
   }
 
-  /** A connection or a disk that fails in the middle is worth a second try; nothing else is. */
-  async function fetchTwice(
+  /** Retries once if the connection or the disk fails midway. Other failures are not retried. */
+  async function fetchWithRetry(
     digest: Digest,
     origin: BlobOrigin,
     scope: RequestScope,
@@ -130,32 +136,36 @@ export function createBlobs(
   ): Promise<StoredBlob> {
     const first = await origin.fetch(scope);
     try {
-      return await take(digest, first, withinQuota);
+      return await storeDownload(digest, first, withinQuota);
     } catch (thrown) {
       if (!isUnreachable(thrown) && !isUnwritable(thrown)) throw thrown;
       if (scope.deadlineAtMs <= clock.monotonicMs()) throw thrown;
       logger.warn(
         { ...scope.logFields, digest, reason: textWithDetail(thrown) },
-        "fetching a blob again",
+        "retrying a blob download",
       );
-      return await take(digest, await origin.fetch(scope), withinQuota);
+      return await storeDownload(
+        digest,
+        await origin.fetch(scope),
+        withinQuota,
+      );
     }
   }
 
-  async function take(
+  async function storeDownload(
     digest: Digest,
-    delivery: Delivery,
+    response: Delivery,
     withinQuota: WithinQuota,
   ): Promise<StoredBlob> {
     let blob: StoredBlob;
     try {
-      blob = await store.write(digest, withinQuota(delivery.chunks));
+      blob = await store.write(digest, withinQuota(response.chunks));
     } catch (thrown) {
-      throw explained(thrown, delivery);
+      throw toDownloadError(thrown, response);
     } finally {
-      await delivery.discard();
+      await response.discard();
     }
-    await delivery.verified();
+    await response.verified();
     return blob;
   }
 
@@ -163,7 +173,7 @@ export function createBlobs(
     async obtain(digest, origin, scope) {
       return await flights.share(
         `${digest} ${origin.key}`,
-        (own) => findOrFetch(digest, origin, own),
+        (workScope) => findOrFetch(digest, origin, workScope),
         scope,
       );
     },
@@ -171,32 +181,41 @@ export function createBlobs(
 }
 
 /**
- * The origin of a module's manifest: what it refuses names the manifest, for else the module would be
- * looked for where nothing is wrong.
- * @param place where the manifest is, fit for messages
+ * Prefixes an origin's errors with the module manifest's location, so that they are not mistaken
+ * for errors about the module itself.
+ * @param location the module manifest's location, safe to show in messages
  */
-export function manifestOrigin(origin: BlobOrigin, place: string): BlobOrigin {
+export function manifestOrigin(
+  origin: BlobOrigin,
+  location: string,
+): BlobOrigin {
   return {
     ...origin,
     fetch: (scope) =>
-      naming(`its manifest ${place}`, () => origin.fetch(scope)),
+      withErrorPrefix(`its manifest ${location}`, () => origin.fetch(scope)),
   };
 }
 
-/** A failure to take what was delivered, as whoever asked for it may hear it. */
-export function explained(thrown: unknown, delivery: Delivery): unknown {
+/**
+ * Converts a download error into one that is safe to show to the requester, adding a hint about the
+ * received content if one is available.
+ */
+export function toDownloadError(thrown: unknown, response: Delivery): unknown {
   if (
-    delivery.whatCame === undefined ||
+    response.describe === undefined ||
     !(thrown instanceof LoaderError) ||
     thrown.code !== "digest-mismatch"
   )
-    return withoutContent(thrown, delivery);
-  const { kind, size } = delivery.whatCame();
+    return withoutContent(thrown, response);
+  const { kind, size } = response.describe();
   const hint = kind === null ? "" : `: received ${kind}`;
   return withDetail(refuse(thrown.code, thrown.message + hint, thrown), size);
 }
 
-/** What other bytes there are, and how many, is not for who had us led there. */
+/**
+ * Removes the digest and size of content served by a redirect target, so that a registry cannot use
+ * redirects to probe other servers.
+ */
 export function withoutContent(
   thrown: unknown,
   { sentOnTo }: Pick<Delivery, "sentOnTo">,

@@ -14,21 +14,24 @@ import type { StoredBlob } from "../store/blob-store.js";
 import type { UseLog } from "./use-log.js";
 
 const MAX_PER_TENANT = 2;
-/** Beyond this many in total, a tenant gets only its first. Slow downloads thus never block another tenant. */
+/**
+ * Above this many concurrent downloads, each tenant is limited to one. Slow downloads therefore
+ * never block another tenant.
+ */
 const MAX_BUSY = 16;
 const MAX_RESERVATION_STEP_BYTES = 8 * 1024 * 1024;
 
-/** Passes chunks on, once there is room for them in the cache. Throws LoaderError cache-full. */
+/** Yields each chunk after reserving cache space for it. Throws LoaderError cache-full. */
 export type WithinQuota = (
   chunks: AsyncIterable<Uint8Array>,
 ) => AsyncIterable<Uint8Array>;
 
-/** Schedules what writes a module to the cache: downloading it, and unpacking it from a layer. */
+/** Schedules the jobs that write a module to the cache: downloads and layer extractions. */
 export interface Downloads {
   /**
    * Calls `write` in the tenant's turn.
-   * @param expectedBytes reserved in the cache before it starts; 0 = unknown
-   * @throws LoaderError cache-full, download-queue-full, resolve-cancelled; what `write` throws
+   * @param expectedBytes cache space to reserve before starting; 0 if unknown
+   * @throws LoaderError cache-full, download-queue-full, resolve-cancelled; any error from `write`
    */
   run(
     digest: Digest,
@@ -67,23 +70,26 @@ export function createDownloads(
           "too many of the tenant's modules are waiting to be downloaded",
         );
       }
-      const room = quota && new Room(quota, digest, demand.tenant);
+      const reservation =
+        quota && new Reservation(quota, digest, demand.tenant);
       try {
-        await room?.reserve(expectedBytes);
-        const blob = await write((chunks) => room?.meter(chunks) ?? chunks);
-        // The request that wanted it may have ended, and the file is the tenant's all the same.
+        await reservation?.reserve(expectedBytes);
+        const blob = await write(
+          (chunks) => reservation?.meter(chunks) ?? chunks,
+        );
+        // Attribute the file to the tenant even if its request has already ended.
         uses.used(blob.digest, demand.tenant);
         return blob;
       } finally {
-        room?.release();
+        reservation?.release();
         turn.end();
       }
     },
   };
 }
 
-/** The room in the cache for one file, which grows with the file. */
-class Room {
+/** A cache space reservation for one file, which grows as the file is written. */
+class Reservation {
   readonly #reserve: (bytes: number) => ReturnType<CacheQuota["reserve"]>;
   readonly #releases: (() => void)[] = [];
   #bytes = 0;

@@ -6,18 +6,19 @@ import type {
   ModuleManifestBytes,
   RequestScope,
 } from "../../common/ports.js";
-import { type BlobOrigin, type Delivery, explained } from "./blobs.js";
+import { type BlobOrigin, type Delivery, toDownloadError } from "./blobs.js";
 import { chunksOf, collect, digestOf } from "../chunks.js";
 import { createFlights, FAILURE_HOLDS_MS } from "../single-flight.js";
 import { MAX_MODULE_MANIFEST_BYTES } from "../limits.js";
 import { refuse, withDetail } from "../error.js";
 import { type BlobStore, storeIfPossible } from "../store/blob-store.js";
 
-/** Module manifests that come over the network, by digest: in memory, on disk, or fetched. */
+/** Caches remote module manifests by digest, in memory and on disk. */
 export interface ModuleManifestBlobs {
   /**
-   * The bytes of a manifest; shared, nobody may write to them.
-   * @throws LoaderError, its reason alone
+   * Returns a module manifest, downloading it if necessary. The bytes are shared and must not be
+   * modified.
+   * @throws LoaderError without a module prefix
    */
   obtain(
     digest: Digest,
@@ -27,21 +28,24 @@ export interface ModuleManifestBlobs {
   ): Promise<ModuleManifestBytes>;
 }
 
-const MAX_REMEMBERED_BYTES = 4 * 1024 * 1024;
+const MAX_CACHED_BYTES = 4 * 1024 * 1024;
 
-/** @param answerBudgetMs how long a server has to begin its answer, which is waited for twice */
+/**
+ * @param responseTimeoutMs how long a server may take to start responding; a fetch gets twice this
+ * time
+ */
 export function createModuleManifestBlobs(
   store: BlobStore,
-  answerBudgetMs: number,
+  responseTimeoutMs: number,
   clock: Clock,
   logger: Logger,
 ): ModuleManifestBlobs {
   const known = new LRUCache<Digest, Uint8Array>({
-    maxSize: MAX_REMEMBERED_BYTES,
+    maxSize: MAX_CACHED_BYTES,
     sizeCalculation: (bytes) => bytes.length + 1,
   });
   const flights = createFlights<Uint8Array>(
-    { budgetMs: 2 * answerBudgetMs, failureHoldsMs: FAILURE_HOLDS_MS },
+    { budgetMs: 2 * responseTimeoutMs, failureHoldsMs: FAILURE_HOLDS_MS },
     clock,
   );
 
@@ -63,19 +67,19 @@ export function createModuleManifestBlobs(
     origin: BlobOrigin,
     scope: RequestScope,
   ): Promise<Uint8Array> {
-    const delivery = await origin.fetch(scope);
-    const bytes = await collectAs(digest, delivery);
+    const download = await origin.fetch(scope);
+    const bytes = await collectVerified(digest, download);
     await storeIfPossible(store, digest, chunksOf(bytes), logger);
-    await delivery.verified();
+    await download.verified();
     return bytes;
   }
 
-  async function collectAs(
+  async function collectVerified(
     digest: Digest,
-    delivery: Delivery,
+    download: Delivery,
   ): Promise<Uint8Array> {
     try {
-      const bytes = await collect(delivery.chunks);
+      const bytes = await collect(download.chunks);
       const got = digestOf(bytes);
       if (got === digest) return bytes;
       throw withDetail(
@@ -86,20 +90,20 @@ export function createModuleManifestBlobs(
         `got ${got}`,
       );
     } catch (thrown) {
-      throw explained(thrown, delivery);
+      throw toDownloadError(thrown, download);
     }
   }
 
   return {
     async obtain(digest, form, origin, scope) {
-      const remembered = (await origin.mustDeliver())
+      const cached = (await origin.mustDeliver())
         ? undefined
         : known.get(digest);
       const bytes =
-        remembered ??
+        cached ??
         (await flights.share(
           `${digest} ${origin.key}`,
-          (own) => readOrFetch(digest, origin, own),
+          (workScope) => readOrFetch(digest, origin, workScope),
           scope,
         ));
       return { form, bytes, digest };

@@ -5,25 +5,28 @@ import type { Clock, Digest, Tenant } from "../../common/ports.js";
 export interface DigestUse {
   readonly digest: Digest;
   readonly tenant: Tenant;
-  /** By the monotonic clock. */
+  /** On the monotonic clock. */
   readonly atMs: number;
 }
 
-/** Which content was used lately and by whom, so that a sweep does not take it from under a running step. */
+/**
+ * Tracks which tenants recently used which content, so that a sweep does not evict files that a
+ * running step needs.
+ */
 export interface UseLog {
   /** @param tenant default: the platform */
   used(digest: Digest, tenant?: Tenant): void;
-  /** What was used at or after that time, by the monotonic clock. */
+  /** The digests used at or after `atMs` on the monotonic clock. */
   since(atMs: number): Iterable<Digest>;
-  /** The same, once for each user. */
+  /** Like {@link since}, with one entry per digest and tenant. */
   usesSince(atMs: number): Iterable<DigestUse>;
 }
 
-const MAX_REMEMBERED = 10_000;
+const MAX_DIGESTS = 10_000;
 
 export function createUseLog(clock: Clock): UseLog {
   const uses = new LRUCache<Digest, Map<Tenant, number>>({
-    max: MAX_REMEMBERED,
+    max: MAX_DIGESTS,
   });
   function* usesSince(sinceMs: number): Iterable<DigestUse> {
     for (const [digest, users] of uses)

@@ -1,29 +1,32 @@
 /**
- * How code lies beside a module in a registry: an OCI artifact that refers to it, with a layer for each
- * piece of code, packed with zstd. A layer's annotation has what is signed of it.
+ * The registry format of precompiled code: an OCI artifact whose subject is the module, with one
+ * zstd-compressed layer per build. Each layer's annotation contains its signed statement.
  */
 import type { Digest } from "../../common/ports.js";
 import { digestOf } from "../chunks.js";
 import { IMAGE_MANIFEST } from "../oci/images/artifact.js";
 import type { Descriptor } from "../oci/images/descriptor.js";
 
-/** The type of the artifact. */
+/** The OCI `artifactType` of precompiled code. */
 export const CODE_ARTIFACT = "application/vnd.wasmfn.compiled.v1";
-/** The annotation of a layer that has its signed statement. */
+/** The layer annotation that contains the signed statement. */
 export const STATEMENT = "io.wasmfn.compiled.statement";
 
-/** The annotation of the artifact, for lists: what its code is compatible with, separated by commas. */
+/**
+ * The artifact annotation with its comma-separated compatibility hashes, used to filter referrer
+ * lists.
+ */
 export const COMPATIBILITY = "io.wasmfn.compiled.compatibility";
 
 const CODE_LAYER = "application/vnd.wasmfn.compiled.code.v1+zstd";
 const EMPTY_CONFIG = Buffer.from("{}");
 
-/** A piece of code that is to be published. */
+/** One build of precompiled code to push. */
 export interface CodeLayer {
-  /** Of the packed file. */
+  /** The digest of the compressed file. */
   readonly digest: Digest;
   readonly sizeBytes: number;
-  /** As `signStatement` makes it. */
+  /** The envelope returned by `signStatement`. */
   readonly statement: string;
   readonly compatibilityHash: string;
 }
@@ -36,7 +39,7 @@ export interface CodeArtifact {
   readonly config: { readonly bytes: Uint8Array; readonly digest: Digest };
 }
 
-/** Equal layers make equal bytes. */
+/** Deterministic: the same layers produce the same OCI manifest. */
 export function buildCodeArtifact(
   subject: Pick<Descriptor, "digest" | "mediaType" | "sizeBytes">,
   layers: readonly CodeLayer[],
@@ -49,7 +52,7 @@ export function buildCodeArtifact(
       schemaVersion: 2,
       mediaType: IMAGE_MANIFEST,
       artifactType: CODE_ARTIFACT,
-      // Registries that know no artifactType list this instead.
+      // Registries without artifactType support list the config's media type instead.
       config: descriptor(CODE_ARTIFACT, config.digest, EMPTY_CONFIG.length),
       layers: layers.map(({ digest, sizeBytes, statement }) => ({
         ...descriptor(CODE_LAYER, digest, sizeBytes),

@@ -8,7 +8,7 @@ import {
   type FlagFile,
   readFlagFile,
   readKeyFile,
-  unusable,
+  flagFileError,
 } from "../signatures/key-file.js";
 import type { CodeKey } from "./statement.js";
 
@@ -16,11 +16,13 @@ const EXPECTED = "Ed25519 public keys in PEM";
 const MAX_BYTES = 64 * 1024;
 
 /**
- * Reads the keys whose compiled code is run.
+ * Reads the public keys that are trusted for precompiled code.
  * @throws LoaderError signature-trust-invalid
  */
-export async function readCodeKeys(one: FlagFile): Promise<readonly CodeKey[]> {
-  const { keys } = await readKeyFile(one, EXPECTED, (publicKey) =>
+export async function readCodeKeys(
+  flagFile: FlagFile,
+): Promise<readonly CodeKey[]> {
+  const { keys } = await readKeyFile(flagFile, EXPECTED, (publicKey) =>
     publicKey.asymmetricKeyType === "ed25519"
       ? { publicKey, fingerprint: fingerprintOf(publicKey) }
       : (publicKey.asymmetricKeyType ?? "another kind"),
@@ -29,46 +31,46 @@ export async function readCodeKeys(one: FlagFile): Promise<readonly CodeKey[]> {
 }
 
 /**
- * The same, and follows the file.
- * @param onChange called when other keys count than before
+ * Like {@link readCodeKeys}, and reloads the keys when the file changes.
+ * @param onChange called after the set of keys has changed
  * @throws LoaderError signature-trust-invalid
  */
 export async function followCodeKeys(
-  one: FlagFile,
+  flagFile: FlagFile,
   watch: (file: string, listener: () => void) => () => void,
   onChange: () => void,
   logger: Logger,
 ): Promise<Followed<readonly CodeKey[]>> {
-  const { file } = one;
+  const { file } = flagFile;
   const namesOf = (keys: readonly CodeKey[]) =>
     keys.map(({ fingerprint }) => fingerprint).join();
   return await follow({
-    read: () => readCodeKeys(one),
+    read: () => readCodeKeys(flagFile),
     watch: (listener) => watch(file, listener),
     isSame: (next, last) => namesOf(next) === namesOf(last),
     onNext(next) {
       logger.info(
         { file, keys: next.length },
-        "the keys of published code were reloaded",
+        "reloaded the public keys for precompiled code",
       );
-      // When they count.
+      // Deferred, because the new keys take effect only after this callback returns.
       queueMicrotask(onChange);
     },
     onFailure(thrown) {
       logger.error(
         { file, reason: errorText(thrown) },
-        "cannot reload the keys of published code, the last good ones stay",
+        "cannot reload the public keys for precompiled code; keeping the last valid keys",
       );
     },
   });
 }
 
 /**
- * Reads the key that published code is signed with.
- * @throws LoaderError signature-trust-invalid; no message has anything of it
+ * Reads the private key for signing precompiled code.
+ * @throws LoaderError signature-trust-invalid; the message never contains key material
  */
-export async function readSigningKey(one: FlagFile): Promise<KeyObject> {
-  const text = await readFlagFile(one, MAX_BYTES);
+export async function readSigningKey(flagFile: FlagFile): Promise<KeyObject> {
+  const text = await readFlagFile(flagFile, MAX_BYTES);
   const expected = "expected an Ed25519 private key in PEM";
   let key: KeyObject;
   try {
@@ -79,22 +81,21 @@ export async function readSigningKey(one: FlagFile): Promise<KeyObject> {
       : text.includes("ENCRYPTED")
         ? "one that is encrypted"
         : "none";
-    throw unusable(one, `${expected}, got ${got}`);
+    throw flagFileError(flagFile, `${expected}, got ${got}`);
   }
   if (key.asymmetricKeyType === "ed25519") return key;
   const got = key.asymmetricKeyType ?? "another kind";
-  throw unusable(
-    one,
+  throw flagFileError(
+    flagFile,
     `${expected}, got ${got}: make one with \`openssl genpkey -algorithm ed25519\``,
   );
 }
 
-/** What keys are known by. */
 export function fingerprintsOf(keys: readonly CodeKey[]): ReadonlySet<string> {
   return new Set(keys.map(({ fingerprint }) => fingerprint));
 }
 
-/** The public half of a signing key. */
+/** Derives the public key from a signing key. */
 export function codeKeyOf(privateKey: KeyObject): CodeKey {
   const publicKey = createPublicKey(privateKey);
   return { publicKey, fingerprint: fingerprintOf(publicKey) };

@@ -28,26 +28,27 @@ import {
   readStatement,
 } from "./statement.js";
 
-/** Finds code that was published beside modules. */
+/** Looks up precompiled code among a module's referrers. */
 export interface CodeFinder {
   /**
-   * The first code that is compatible with one of the hashes, signed by a key that counts. Never rejects.
-   * @param subject what the module's reference leads to
-   * @param places repositories that may have it, in the order in which they are asked
+   * Returns the first code that matches a compatibility hash and is signed by a trusted key. Never
+   * rejects.
+   * @param subject the digest that the module's reference resolves to
+   * @param repositories the repositories to query, in order
    */
   find(
     subject: Digest,
     module: Digest,
-    places: readonly (() => Promise<Puller>)[],
+    repositories: readonly (() => Promise<Puller>)[],
     compatibilityHashes: readonly string[],
     scope: RequestScope,
   ): Promise<CodeSearch>;
 }
 
-/** A piece of code in a repository. */
+/** One build of precompiled code in a repository. */
 export interface ListedCode {
   readonly statement: CodeStatement;
-  /** Null = none of the keys that count. */
+  /** The fingerprint of the trusted key that signed it, or null if none did. */
   readonly signedBy: string | null;
   readonly layer: Descriptor;
 }
@@ -55,7 +56,7 @@ export interface ListedCode {
 const FIND_BUDGET_MS = 5_000;
 const FETCH_BUDGET_MS = 120_000;
 const MAX_ARTIFACTS = 50;
-const AT_ONCE = 8;
+const CONCURRENCY = 8;
 
 export function createCodeFinder(
   registry: Registry,
@@ -69,19 +70,19 @@ export function createCodeFinder(
     });
 
   async function findAt(
-    place: Place,
+    repo: Place,
     subject: Digest,
     module: Digest,
     compatibilityHashes: readonly string[],
   ): Promise<CodeSearch> {
-    const all = await listCode(place, subject, keys(), compatibilityHashes);
+    const all = await listCode(repo, subject, keys(), compatibilityHashes);
     const listed = all.filter(({ statement }) => statement.module === module);
     if (listed.length === 0) return none("none was published");
-    const fitting = compatibilityHashes.flatMap((hash) =>
+    const compatible = compatibilityHashes.flatMap((hash) =>
       listed.filter(({ statement }) => statement.compatibilityHash === hash),
     );
-    if (fitting.length === 0) return none(otherThan(listed));
-    const plain = fitting.find(
+    if (compatible.length === 0) return none(incompatibleReason(listed));
+    const plain = compatible.find(
       ({ signedBy, statement }) =>
         signedBy !== null && statement.variant === "plain",
     );
@@ -91,7 +92,7 @@ export function createCodeFinder(
         reason:
           "it is not signed with a key of --compiled-code-public-key, or was changed",
       };
-    const snapshot = fitting.find(
+    const snapshot = compatible.find(
       ({ signedBy, statement }) =>
         signedBy === plain.signedBy &&
         statement.variant === "snapshot" &&
@@ -99,21 +100,26 @@ export function createCodeFinder(
     );
     return {
       kind: "found",
-      plain: codeAt(place, plain),
-      snapshot: snapshot === undefined ? null : codeAt(place, snapshot),
+      plain: codeAt(repo, plain),
+      snapshot: snapshot === undefined ? null : codeAt(repo, snapshot),
     };
   }
 
-  function codeAt(place: Place, { layer, signedBy, statement }: ListedCode) {
+  function codeAt(repo: Place, { layer, signedBy, statement }: ListedCode) {
     const { digest, kind, sizeBytes } = statement;
     return {
       ...{ digest, kind, sizeBytes, signedBy: signedBy ?? "" },
       async writeTo(filePath) {
-        const { puller, scope } = place;
-        const own = scopeFor(FETCH_BUDGET_MS, scope);
-        // What does not get smaller is not worth packing.
+        const { puller, scope } = repo;
+        const timeoutScope = scopeFor(FETCH_BUDGET_MS, scope);
+        // Compressed code cannot be much larger than the signed, uncompressed size.
         const maxBytes = Math.min(layer.sizeBytes, sizeBytes + 1024);
-        const blob = await registry.blob(layer.digest, maxBytes, puller, own);
+        const blob = await registry.blob(
+          layer.digest,
+          maxBytes,
+          puller,
+          timeoutScope,
+        );
         const file = createWriteStream(filePath, { flags: "wx", mode: 0o600 });
         await pipeline(blob.chunks, file);
       },
@@ -121,14 +127,14 @@ export function createCodeFinder(
   }
 
   return {
-    async find(subject, module, places, compatibilityHashes, scope) {
+    async find(subject, module, repositories, compatibilityHashes, scope) {
       let last = none("no registry was queried");
-      for (const place of places) {
+      for (const repo of repositories) {
         try {
-          const puller = await place();
-          const own = scopeFor(FIND_BUDGET_MS, scope);
+          const puller = await repo();
+          const timeoutScope = scopeFor(FIND_BUDGET_MS, scope);
           const found = await findAt(
-            { registry, puller, scope: own },
+            { registry, puller, scope: timeoutScope },
             subject,
             module,
             compatibilityHashes,
@@ -145,12 +151,13 @@ export function createCodeFinder(
 }
 
 /**
- * Code that was published for what a reference leads to.
- * @param wanted the hashes that matter: where a list says which artifacts have them, no other is read
- * @throws LoaderError when the registry does not answer
+ * Lists the precompiled code that refers to `subject`.
+ * @param wanted compatibility hashes; if the referrer annotations match any, only those artifacts
+ * are read
+ * @throws LoaderError if the registry is unavailable
  */
 export async function listCode(
-  place: Place,
+  repo: Place,
   subject: Digest,
   keys: readonly CodeKey[],
   wanted: readonly string[] = [],
@@ -159,7 +166,7 @@ export async function listCode(
   for (const list of [listReferrers, listTagged]) {
     let hasCode = false;
     try {
-      for await (const page of list(place, subject))
+      for await (const page of list(repo, subject))
         for (const referrer of page) {
           const { artifactType, digest } = referrer;
           hasCode ||= artifactType === CODE_ARTIFACT;
@@ -172,21 +179,24 @@ export async function listCode(
       const isAbsent = list === listReferrers ? isRefusal : isNothingThere;
       if (!isAbsent(thrown)) throw thrown;
     }
-    // Where the registry has a list, nobody keeps one under the tag.
+    // A registry with the referrers API does not need the fallback tag.
     if (hasCode) break;
   }
-  const fits = ({ annotations }: Referrer) =>
+  const isCompatible = ({ annotations }: Referrer) =>
     (annotations.get(COMPATIBILITY) ?? "")
       .split(",")
       .some((hash) => wanted.includes(hash));
   const all = [...artifacts.values()];
-  const fitting = all.filter(fits);
-  const read = (fitting.length > 0 ? fitting : all).slice(0, MAX_ARTIFACTS);
+  const compatible = all.filter(isCompatible);
+  const read = (compatible.length > 0 ? compatible : all).slice(
+    0,
+    MAX_ARTIFACTS,
+  );
   const listed: ListedCode[] = [];
-  for (let start = 0; start < read.length; start += AT_ONCE) {
-    const some = read.slice(start, start + AT_ONCE);
+  for (let start = 0; start < read.length; start += CONCURRENCY) {
+    const some = read.slice(start, start + CONCURRENCY);
     const codes = await Promise.all(
-      some.map(({ digest }) => codeIn(place, digest, keys)),
+      some.map(({ digest }) => codeIn(repo, digest, keys)),
     );
     listed.push(...codes.flat());
   }
@@ -194,12 +204,12 @@ export async function listCode(
 }
 
 async function codeIn(
-  place: Place,
+  repo: Place,
   digest: Digest,
   keys: readonly CodeKey[],
 ): Promise<readonly ListedCode[]> {
   try {
-    const manifest = await readReferrer(place, digest);
+    const manifest = await readReferrer(repo, digest);
     return (manifest?.layers ?? []).flatMap((layer) => {
       const text = layer.annotations.get(STATEMENT);
       const read = text === undefined ? null : readStatement(text, keys);
@@ -213,11 +223,11 @@ async function codeIn(
   }
 }
 
-function otherThan(listed: readonly ListedCode[]): string {
+function incompatibleReason(listed: readonly ListedCode[]): string {
   const names = listed.map(({ statement: { cpu, wasmtime } }) =>
     escaped(`wasmtime ${wasmtime} on ${cpu}`),
   );
-  return `what was published is for another runtime or processor: ${[...new Set(names)].slice(0, 5).join(", ")}`;
+  return `the published code is for another runtime or processor: ${[...new Set(names)].slice(0, 5).join(", ")}`;
 }
 
 function none(reason: string): CodeSearch {

@@ -31,37 +31,37 @@ import {
   signStatement,
 } from "./statement.js";
 
-/** Code in a file that is to lie beside a module. */
+/** A file of precompiled code to push as a referrer of a module. */
 export interface CodeFile extends Omit<CodeStatement, "module"> {
-  /** Packed with zstd. */
+  /** Path of the zstd-compressed file. */
   readonly packedPath: string;
 }
 
-/** What the code is beside. */
+/** The OCI subject that the precompiled code refers to. */
 export interface CodeSubject {
-  /** Of what the module's reference leads to. */
+  /** The digest that the module's reference resolves to. */
   readonly digest: Digest;
   readonly mediaType: string;
   readonly sizeBytes: number;
-  /** Of the module's own bytes. */
+  /** The digest of the WebAssembly module itself. */
   readonly module: Digest;
 }
 
-/** How often the list under a tag is written, when somebody else writes it as well. */
+/** Maximum attempts to update the referrers tag while other clients also write to it. */
 const MAX_TRIES = 5;
 
-/** The wanted kinds of code that none of the keys has signed. */
+/** Returns the entries of `wanted` for which no code is signed by one of `keys`. */
 export async function missingCode<
   T extends Pick<CodeStatement, "compatibilityHash">,
 >(
   wanted: readonly T[],
   { digest, module }: CodeSubject,
   keys: readonly CodeKey[],
-  place: Place,
+  repo: Place,
 ): Promise<readonly T[]> {
   const hashes = wanted.map(({ compatibilityHash }) => compatibilityHash);
-  const listed = await listCode(place, digest, keys, hashes);
-  const there = new Set(
+  const listed = await listCode(repo, digest, keys, hashes);
+  const existing = new Set(
     listed
       .filter(({ signedBy, statement }) => {
         return signedBy !== null && statement.module === module;
@@ -69,25 +69,26 @@ export async function missingCode<
       .map(({ statement }) => statement.compatibilityHash),
   );
   return wanted.filter(
-    ({ compatibilityHash }) => !there.has(compatibilityHash),
+    ({ compatibilityHash }) => !existing.has(compatibilityHash),
   );
 }
 
 /**
- * Publishes code beside a module, and makes sure that it is found.
+ * Pushes precompiled code as a referrer of a module. If the referrers API does not list it, adds it
+ * to the referrers tag.
  * @throws LoaderError
  */
 export async function pushCode(
   files: readonly CodeFile[],
   subject: CodeSubject,
   signingKey: KeyObject,
-  place: Place,
+  repo: Place,
   repository: PushRepository,
   onProgress: (event: PushProgress) => void,
 ): Promise<Digest> {
-  const { scope } = place;
+  const { scope } = repo;
   const layers: CodeLayer[] = [];
-  for (const { packedPath, ...said } of files) {
+  for (const { packedPath, ...fields } of files) {
     const { digest, sizeBytes } = await findModuleFile(
       ...[packedPath, Infinity, scope],
     );
@@ -99,10 +100,10 @@ export async function pushCode(
     );
     onProgress({ kind: `blob-${done}`, digest, sizeBytes });
     const statement = signStatement(
-      { ...said, module: subject.module },
+      { ...fields, module: subject.module },
       signingKey,
     );
-    const { compatibilityHash } = said;
+    const { compatibilityHash } = fields;
     layers.push({ digest, sizeBytes, statement, compatibilityHash });
   }
   const artifact = buildCodeArtifact(subject, layers);
@@ -123,8 +124,8 @@ export async function pushCode(
   onProgress({
     ...{ kind: "manifest-pushed", digest, sizeBytes: manifestBytes.length },
   });
-  if (!(await isListed(place, subject.digest, digest)))
-    await listUnderTag(
+  if (!(await isListed(repo, subject.digest, digest)))
+    await addToReferrersTag(
       subject.digest,
       {
         ...{ mediaType: IMAGE_MANIFEST, digest },
@@ -132,46 +133,46 @@ export async function pushCode(
         annotations,
       },
       repository,
-      place,
+      repo,
     );
   return digest;
 }
 
-/** Whether the registry itself lists what refers to a manifest. */
+/** Whether the registry's referrers API lists `digest` for `subject`. */
 async function isListed(
-  place: Place,
+  repo: Place,
   subject: Digest,
   digest: Digest,
 ): Promise<boolean> {
   try {
-    for await (const page of listReferrers(place, subject))
+    for await (const page of listReferrers(repo, subject))
       if (page.some((referrer) => referrer.digest === digest)) return true;
   } catch {
-    // It has no such list, or a broken one.
+    // The registry has no working referrers API.
   }
   return false;
 }
 
 /**
- * Adds an entry to the list under a tag, which cosign and others write to as well: what they put there
- * stays, and ours is added again when one of them has written over it.
+ * Adds an entry to the index at the referrers tag. Cosign and other clients also write to that tag,
+ * so this keeps their entries and retries if they overwrite the new one.
  */
-async function listUnderTag(
+async function addToReferrersTag(
   subject: Digest,
   entry: JsonObject & { readonly digest: Digest },
   repository: PushRepository,
   { scope }: Place,
 ): Promise<void> {
   const tag = tagFor(subject);
-  const entriesNow = async (): Promise<readonly JsonValue[]> => {
+  const readEntries = async (): Promise<readonly JsonValue[]> => {
     const found = await findTag(tag, repository, scope);
     return found === null ? [] : entriesIn(found.bytes);
   };
-  let wanted = [...(await entriesNow())];
+  let wanted = [...(await readEntries())];
   for (let tries = 0; tries < MAX_TRIES; tries++) {
-    const there = await entriesNow();
-    wanted = merged([...there, ...wanted, entry]);
-    if (there.length === wanted.length) return;
+    const existing = await readEntries();
+    wanted = uniqueByDigest([...existing, ...wanted, entry]);
+    if (existing.length === wanted.length) return;
     const manifests = {
       schemaVersion: 2,
       mediaType: OCI_INDEX,
@@ -190,12 +191,12 @@ async function listUnderTag(
   }
   throw refuse(
     "registry-refused",
-    `${repository.who}: other clients keep overwriting the tag ${tag}, which lists what belongs to the module: try again`,
+    `${repository.who}: other clients keep overwriting the referrers tag ${tag}: try again`,
   );
 }
 
-/** Each digest once. */
-function merged(entries: readonly JsonValue[]): JsonValue[] {
+/** Deduplicates entries by digest. */
+function uniqueByDigest(entries: readonly JsonValue[]): JsonValue[] {
   const byDigest = new Map<JsonValue, JsonValue>();
   for (const entry of entries) {
     const digest = isJsonObject(entry) ? member(entry, "digest") : entry;
@@ -204,18 +205,18 @@ function merged(entries: readonly JsonValue[]): JsonValue[] {
   return [...byDigest.values()];
 }
 
-/** @throws LoaderError for what is no list: it is not ours to write over */
+/** @throws LoaderError if the content is not an OCI index, which must not be overwritten */
 function entriesIn(bytes: Uint8Array): readonly JsonValue[] {
   let index: JsonValue = null;
   try {
     index = JSON.parse(Buffer.from(bytes).toString()) as JsonValue;
   } catch {
-    // It is said below.
+    // Reported below.
   }
   const list = isJsonObject(index) ? member(index, "manifests") : null;
   if (Array.isArray(list)) return list as readonly JsonValue[];
   throw refuse(
     "answer-invalid",
-    "the tag that lists what belongs to the module leads to something else",
+    "the module's referrers tag does not point to an OCI index",
   );
 }

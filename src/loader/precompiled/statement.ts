@@ -11,33 +11,33 @@ import {
   member,
 } from "../../util/json.js";
 
-/** What is said, and signed, of machine code that was compiled for others. */
+/** The signed description of precompiled code. */
 export interface CodeStatement {
-  /** Of the module's own bytes. */
+  /** The digest of the WebAssembly module itself. */
   readonly module: Digest;
   readonly kind: ModuleKind;
-  /** `snapshot` is the module as it is when it has started. */
+  /** `snapshot` code includes the module's state after initialization. */
   readonly variant: "plain" | "snapshot";
-  /** Names every setting and version that the code depends on. */
+  /** A hash of every setting and version that the code depends on. */
   readonly compatibilityHash: string;
-  /** For people, as the next one. */
+  /** `cpu` and `wasmtime` are only for display. */
   readonly cpu: string;
   readonly wasmtime: string;
-  /** Of the code before it was packed. */
+  /** The digest of the uncompressed code. */
   readonly digest: Digest;
   readonly sizeBytes: number;
 }
 
-/** A public key whose code is run. */
+/** A public key that is trusted for precompiled code. */
 export interface CodeKey {
   readonly publicKey: KeyObject;
-  /** `sha256:` and the hex of its SPKI. */
+  /** `sha256:` followed by the hex digest of the key's SPKI. */
   readonly fingerprint: string;
 }
 
 const PAYLOAD_TYPE = "application/vnd.wasmfn.compiled.v1+json";
 
-/** The JSON of an envelope with a statement, signed with an Ed25519 key. */
+/** Signs a statement with an Ed25519 key and returns the DSSE envelope as JSON. */
 export function signStatement(
   statement: CodeStatement,
   privateKey: KeyObject,
@@ -48,10 +48,10 @@ export function signStatement(
   return writeEnvelope({ ...content, signature });
 }
 
-/** What an envelope says, and who says so; null = it is no statement. */
+/** A parsed statement and its signer. */
 export interface SignedStatement {
   readonly statement: CodeStatement;
-  /** Null = none of the keys signed it. */
+  /** The fingerprint of the trusted key that signed it, or null if none did. */
   readonly signedBy: string | null;
 }
 

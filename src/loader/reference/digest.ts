@@ -5,7 +5,7 @@ const EXPECTED = "expected sha256: and 64 lower-case hex digits";
 /** The algorithm part of the OCI image specification's digest grammar. */
 const ALGORITHM = /^(?<algorithm>[a-z0-9]+(?:[+._-][a-z0-9]+)*):/u;
 
-/** Reads a digest; sha256 is the only algorithm, and there is one way to write it. */
+/** Parses a digest. Only sha256 in lower-case hex is accepted. */
 export function parseDigest(text: string): Parsed<Digest> {
   if (isDigest(text)) return { kind: "ok", value: text };
   const algorithm = ALGORITHM.exec(text)?.groups?.["algorithm"];

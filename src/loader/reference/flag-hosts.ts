@@ -7,14 +7,14 @@ const HOST_AND_PORT = /^(?<host>\[[^\]]*\]|[^:[\]]*)(?::(?<port>.*))?$/u;
 const PORT = /^[1-9][0-9]{0,4}$/u;
 const MAX_PORT = 65_535;
 
-/** A host that has certificate authorities of its own, and the file they are in. */
+/** A host and the file that contains its CA certificates. */
 export interface RegistryCa {
   /** `host` or `host:port`, canonical. */
   readonly host: string;
   readonly file: string;
 }
 
-/** Reads `host[:port]`, one or more with commas between; hosts come out as parseHost writes them. */
+/** Parses a comma-separated list of `host[:port]`. Hosts are canonicalized by parseHost. */
 export function parseInsecureHosts(text: string): Parsed<readonly string[]> {
   const hosts: string[] = [];
   for (const entry of text.split(",")) {
@@ -25,7 +25,7 @@ export function parseInsecureHosts(text: string): Parsed<readonly string[]> {
   return { kind: "ok", value: hosts };
 }
 
-/** Reads `host[:port]=path`, one or more with commas between, each host once. */
+/** Parses a comma-separated list of `host[:port]=path`. Each host may appear only once. */
 export function parseRegistryCas(text: string): Parsed<readonly RegistryCa[]> {
   const cas: RegistryCa[] = [];
   for (const entry of text.split(",")) {
@@ -40,7 +40,10 @@ export function parseRegistryCas(text: string): Parsed<readonly RegistryCa[]> {
   return { kind: "ok", value: cas };
 }
 
-/** Reads `host[:port]=host[:port]`, one or more with commas between: registries and their token servers. */
+/**
+ * Parses a comma-separated list of `host[:port]=host[:port]`, which maps registries to their token
+ * servers.
+ */
 export function parseTokenServers(
   text: string,
 ): Parsed<ReadonlyMap<string, string>> {
@@ -60,8 +63,8 @@ export function parseTokenServers(
 }
 
 /**
- * Reads `host[:port]=host[:port][/path]`, one or more with commas between: registries, each once, and
- * where their repositories are, too.
+ * Parses a comma-separated list of `host[:port]=host[:port][/path]`, which maps registries to their
+ * mirrors. Each registry may appear only once.
  */
 export function parseMirrors(
   text: string,
@@ -69,15 +72,16 @@ export function parseMirrors(
   const mirrors = new Map<string, string>();
   for (const entry of text.split(",")) {
     const { name, value } = splitAtEquals(entry.trim());
-    const place = value.replace(/\/$/u, "");
-    if (place === "") return error(`no mirror for ${quoted(entry)}`);
-    if (place.includes("://")) return error(`${quoted(place)} has a scheme`);
+    const location = value.replace(/\/$/u, "");
+    if (location === "") return error(`no mirror for ${quoted(entry)}`);
+    if (location.includes("://"))
+      return error(`${quoted(location)} has a scheme`);
     const registry = parseHostAndPort(name);
     if (registry.kind === "error") return registry;
-    const [host = "", ...path] = place.split("/");
+    const [host = "", ...path] = location.split("/");
     const mirror = parseHostAndPort(host);
     if (mirror.kind === "error") return mirror;
-    // What is no registry to a reference would lead to Docker Hub.
+    // In a reference, a host without a dot or port would be parsed as a Docker Hub repository.
     for (const each of [registry.value, mirror.value])
       if (!/[.:]|^localhost$/u.test(each))
         return error(
@@ -86,7 +90,7 @@ export function parseMirrors(
     const at = [mirror.value, ...path].join("/");
     const repository = parseReference(`${at}/a`);
     if (repository.kind === "error") return repository;
-    // Docker Hub has several names.
+    // Canonicalize the registry, because Docker Hub has several aliases.
     const known = parseReference(`${registry.value}/a`);
     if (known.kind === "error") return known;
     if (mirrors.has(known.value.registry))

@@ -4,33 +4,36 @@ import type { Parsed } from "../../common/ports.js";
 
 const AUTHORITY = /^(?<host>\[[^\]]*\]|[^:]*)(?::(?<port>[0-9]+))?$/u;
 
-/** Reads a host without its port, in its one spelling: see {@link canonicalHost}. */
+/** Parses a host without a port into its canonical form; see {@link canonicalHost}. */
 export function parseHost(text: string): Parsed<string> {
   const found = canonicalHost(text);
   switch (found.kind) {
     case "ok":
       return { kind: "ok", value: found.host };
     case "no-host":
-      return refused(text, "is not a valid host name");
+      return parseError(text, "is not a valid host name");
     case "other-spelling":
-      return refused(text, `is another spelling of ${found.host}, write that`);
+      return parseError(
+        text,
+        `is another spelling of ${found.host}, write that`,
+      );
     case "ipv4-inside-ipv6":
-      return refused(
+      return parseError(
         text,
         "is an IPv6 address with an IPv4 address inside, write the IPv4 address",
       );
   }
 }
 
-/** What messages call the server of a URL: its host, and its port unless that is the default. */
+/** The server's name for messages: its host, and its port unless that is the default. */
 export function hostOf(url: URL): string {
   return url.host;
 }
 
 /**
- * Whether a server may be spoken to in the clear: it is this very machine, or the operator named it.
- * @param authority `host` or `host:port`, as parseHost writes the host; no port is port 80
- * @param insecureHosts each `host`, which is for every port, or `host:port`
+ * Whether plain HTTP is allowed: the host is loopback or listed in `insecureHosts`.
+ * @param authority `host` or `host:port`, with a canonical host; the default port is 80
+ * @param insecureHosts entries of `host:port`, or `host` to match every port
  */
 export function allowsPlainHttp(
   authority: string,
@@ -47,7 +50,7 @@ export function allowsPlainHttp(
   );
 }
 
-/** What is set for the server of a URL: by `host:port` if there is that, else by `host`. */
+/** Looks up a per-server setting by `host:port`, then by `host`. */
 export function settingFor<T>(
   url: URL,
   settings: ReadonlyMap<string, T>,
@@ -57,6 +60,6 @@ export function settingFor<T>(
   return settings.get(`${url.hostname}:${port}`) ?? settings.get(url.hostname);
 }
 
-function refused(text: string, reason: string): Parsed<string> {
+function parseError(text: string, reason: string): Parsed<string> {
   return { kind: "error", message: `host ${quoted(text)} ${reason}` };
 }

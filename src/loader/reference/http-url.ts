@@ -4,26 +4,29 @@ import { allowsPlainHttp, parseHost } from "./host.js";
 
 const MAX_CHARS = 4096;
 const SCHEME = /^(?<scheme>[a-z][a-z0-9+.-]*):\/\//iu;
-/** A URL parser drops or rewrites these without a word. */
+/** A URL parser silently drops or rewrites these characters. */
 const NOT_ALLOWED = /[\s\p{C}\\]/u;
-/** Characters a path may hold as they are; `+` is left out, for some servers take it for a blank. */
+/**
+ * Characters that need no escaping in a path. `+` stays escaped, because some servers treat it as a
+ * space.
+ */
 const NEEDLESSLY_ENCODED = /%(?:24|26|2C|3A|3B|3D|40)/gu;
 
 /**
- * Reads the URL of a module or manifest: https, or http to this very machine and to hosts in
- * `insecureHosts` (--insecure-registry).
+ * Parses the URL of a module or module manifest. It must use https, or http with a loopback host or
+ * a host in `insecureHosts` (--insecure-registry).
  *
- * A WHATWG parser reads it once, so `..`, `%2e%2e` and the host's spellings are resolved before
- * anything judges or fetches it; the path is then written in the only way that is left for it. What
- * servers read in more than one way is refused: an encoded slash, backslash or control character,
- * an empty segment, a dot segment with parameters. No message repeats user info or query.
+ * The WHATWG parser resolves `..`, `%2e%2e` and alternative host spellings before any policy check
+ * or fetch, and the path is then canonicalized. Paths that servers interpret differently are
+ * refused: an encoded slash, backslash or control character, an empty segment, or a dot segment
+ * with parameters. Error messages never include user info or the query string.
  */
 export function parseHttpUrl(
   text: string,
   insecureHosts: readonly string[] = [],
 ): Parsed<HttpUrl> {
   if (text.length > MAX_CHARS) return tooLong(text);
-  const problem = problemWith(text);
+  const problem = findSyntaxProblem(text);
   if (problem !== undefined) return error(problem);
   const { protocol, username, password, hostname, port, pathname, search } =
     new URL(text);
@@ -42,20 +45,21 @@ export function parseHttpUrl(
   if (path.kind === "error") return path;
   const location = `${protocol}//${authority}${path.value}`;
   const href = `${location}${search}`;
-  // Escaping makes text up to nine times as long.
+  // Percent-encoding can make the URL up to nine times longer.
   if (href.length > MAX_CHARS) return tooLong(href);
   return { kind: "ok", value: { href, location } };
 }
 
-/** What can be told without the parser; the rest is a URL. */
-function problemWith(text: string): string | undefined {
+/** Checks the raw string. If this finds no problem, `new URL` accepts it. */
+function findSyntaxProblem(text: string): string | undefined {
   const scheme = SCHEME.exec(text)?.groups?.["scheme"];
   if (scheme === undefined)
     return "expected a URL such as https://example.com/fn.wasm";
   if (!/^https?$/iu.test(scheme))
     return `expected a URL with https, got ${quoted(scheme)}`;
   const character = NOT_ALLOWED.exec(text)?.[0];
-  if (character !== undefined) return `a URL has no ${quoted(character)} in it`;
+  if (character !== undefined)
+    return `a URL must not contain ${quoted(character)}`;
   if (text.includes("#")) return "a URL with a fragment (#) is refused";
   if (!URL.canParse(text))
     return "the URL does not parse, expected one such as https://example.com/fn.wasm";
@@ -63,38 +67,41 @@ function problemWith(text: string): string | undefined {
 }
 
 /**
- * Each segment is decoded and encoded again: `/s%65cure` and `/secure` are one path to a server, so
- * they must be one to a fence.
+ * Decodes and re-encodes each segment. Servers treat `/s%65cure` and `/secure` as the same path, so
+ * policies must too.
  */
 function canonicalPath(pathname: string): Parsed<string> {
   const segments = pathname.slice(1).split("/");
-  const written: string[] = [];
+  const encoded: string[] = [];
   for (const [at, segment] of segments.entries()) {
     const decoded = decode(segment);
     if (decoded === undefined)
-      return error("the path has a percent sign that encodes no UTF-8");
+      return error(
+        "the path has a percent-encoded sequence that is not valid UTF-8",
+      );
     if (/[/\\\p{Cc}]/u.test(decoded)) {
       return error(
         "the path has an encoded slash, backslash or control character, which servers read in different ways",
       );
     }
-    // Many servers merge slashes, so `//secure` would be a second name of `/secure`.
+    // Many servers merge slashes, so `//secure` would be an alias of `/secure`.
     if (decoded === "" && at < segments.length - 1)
       return error('the path has an empty segment ("//")');
-    // Servlet containers drop what follows the `;`, then resolve: `/a/..;/secure` is `/secure`.
+    // Servlet containers drop everything after `;` before resolving, so `/a/..;/secure` is
+    // `/secure`.
     if (/^\.{0,2};/u.test(decoded)) {
       return error(
         'the path has a segment "", "." or ".." with parameters after it (";"), which servers read in different ways',
       );
     }
-    written.push(
+    encoded.push(
       encodeURIComponent(decoded).replace(
         NEEDLESSLY_ENCODED,
         decodeURIComponent,
       ),
     );
   }
-  return { kind: "ok", value: `/${written.join("/")}` };
+  return { kind: "ok", value: `/${encoded.join("/")}` };
 }
 
 function decode(segment: string): string | undefined {

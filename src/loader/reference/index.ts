@@ -1,6 +1,6 @@
 /**
- * The parsers of what names a module or a server. They are by themselves, since commands that speak to
- * nobody need no more of the loader, and start in half the time.
+ * Parsers for module references, URLs and hosts. This is a separate entry point, so that offline
+ * commands need not import the rest of the loader and start in half the time.
  */
 export {
   parseInsecureHosts,

@@ -16,33 +16,36 @@ const DOCKER_HUB_ALIASES = new Set([
   DOCKER_HUB,
 ]);
 
-/** What an Input is to have. */
+/** The reference format that an Input requires, for error messages. */
 export const PINNED_FORM = "registry/repository[:tag]@sha256:<64 hex digits>";
 const SCHEME = /^[a-z][a-z0-9+.-]*:\/\//iu;
-/** Everything the grammar uses; what is not here could mean something to a URL parser. */
+/**
+ * Any character outside the reference grammar. Such characters could be significant to a URL
+ * parser.
+ */
 const NOT_ALLOWED = /[^A-Za-z0-9._:/@[\]+-]/u;
 const HOST_AND_PORT = /^(?<host>\[[^\]]*\]|[^:[\]]*)(?::(?<port>.*))?$/u;
 const PORT = /^[1-9][0-9]{0,4}$/u;
-/** One path component and the tag, by the OCI distribution specification. */
+/** The grammar of a path component and of a tag, from the OCI distribution specification. */
 const COMPONENT = /^[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*$/u;
 const TAG = /^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$/u;
 
 /**
- * Reads an OCI reference, `[registry/]repository[:tag][@sha256:…]`, the way Docker and
- * go-containerregistry do: the first component is a registry when it has a dot or a colon or is
- * `localhost`, else the registry is Docker Hub, whose own repositories lie in `library/`.
+ * Parses an OCI reference, `[registry/]repository[:tag][@sha256:…]`, as Docker and
+ * go-containerregistry do. The first component is the registry if it contains a dot or colon or is
+ * `localhost`. Otherwise the registry is Docker Hub, whose official images are under `library/`.
  *
- * Equal places come out equal: the host in lower case and without a trailing dot, the default port
- * gone, Docker Hub's other names as `index.docker.io`. User info, a query, a fragment, an escape, a
- * blank and everything else outside the grammar are refused, and the message repeats none of it.
- * @param form what messages say is expected
+ * The result is canonical: the host is lower case without a trailing dot or default port, and
+ * Docker Hub aliases become `index.docker.io`. User info, queries, fragments, escapes, whitespace
+ * and anything else outside the grammar are refused, and never repeated in the error message.
+ * @param form the expected format, for error messages
  */
 export function parseReference(
   text: string,
   isPlainHttp: IsPlainHttp = plainOnLoopback,
   form = PINNED_FORM,
 ): Parsed<OciReference> {
-  const problem = problemWith(text);
+  const problem = findSyntaxProblem(text);
   if (problem !== undefined) return error(`${problem}, expected ${form}`);
   const [name = "", digestText] = text.split("@");
   const digest = digestText === undefined ? none : parseDigest(digestText);
@@ -72,18 +75,19 @@ export function parseReference(
   });
 }
 
-/** What can be told without taking the text apart. */
-function problemWith(text: string): string | undefined {
+/** Checks the raw string before it is split into parts. */
+function findSyntaxProblem(text: string): string | undefined {
   if (text.length > MAX_CHARS)
     return `the reference is ${text.length} characters long, at most ${MAX_CHARS} are allowed`;
   const scheme = SCHEME.exec(text)?.[0];
-  if (scheme !== undefined) return `a reference has no ${quoted(scheme)}`;
+  if (scheme !== undefined)
+    return `a reference must not start with ${quoted(scheme)}`;
   const character = NOT_ALLOWED.exec(text)?.[0];
   if (character !== undefined)
-    return `a reference has no ${quoted(character)} in it`;
+    return `a reference must not contain ${quoted(character)}`;
   const [, ...afterAt] = text.split("@");
   if (afterAt.length > 1 || afterAt.join("").includes("/"))
-    return 'a reference has no user name or password, and one "@" at most';
+    return 'a reference must not contain a user name, a password or more than one "@"';
   return undefined;
 }
 
@@ -113,21 +117,21 @@ function parseRegistry(text: string, isPlainHttp: IsPlainHttp): Parsed<string> {
 }
 
 /**
- * The default port goes, which is 80 where a registry is spoken to in the clear: one place must not
- * have two names. A host without a dot keeps it, or its name would be read as part of a repository.
+ * Removes the default port (80 for plain HTTP, otherwise 443), so that each registry has one name.
+ * A host without a dot keeps its port, or it would be parsed as part of the repository.
  */
 function withPort(
   host: string,
   port: string | undefined,
   isPlainHttp: IsPlainHttp,
 ): string {
-  const isNoRegistryAlone = !/[.:]/u.test(host) && host !== "localhost";
+  const needsPort = !/[.:]/u.test(host) && host !== "localhost";
   const isPlain = isPlainHttp(host);
   const defaultPort = isPlain ? "80" : "443";
   const shown = port ?? defaultPort;
   const isDefault =
     shown === defaultPort && isPlainHttp(`${host}:${shown}`) === isPlain;
-  return isDefault && !isNoRegistryAlone ? host : `${host}:${shown}`;
+  return isDefault && !needsPort ? host : `${host}:${shown}`;
 }
 
 function parseRepository(path: string, registry: string): Parsed<string> {
@@ -150,7 +154,7 @@ function parseRepository(path: string, registry: string): Parsed<string> {
   return ok(repository);
 }
 
-/** @param texts what follows each colon after the repository */
+/** @param texts the colon-separated parts after the repository */
 function parseTag(texts: readonly string[]): Parsed<string | null> {
   if (texts.length === 0) return none;
   const text = texts.join(":");

@@ -1,18 +1,20 @@
 import { allowsPlainHttp } from "./host.js";
 
-/** Whom the operator trusts, and how they are spoken to. */
+/** The operator's per-registry TLS and authentication settings. */
 export interface SchemeOptions {
-  /** `--insecure-registry`: each `host`, which is for every port, or `host:port`. */
+  /** `--insecure-registry`: entries of `host:port`, or `host` to match every port. */
   readonly insecureHosts: readonly string[];
-  /** `--registry-ca`: hosts, or `host:port`, that have a certificate authority, and so TLS. */
+  /** `--registry-ca`: CAs by `host` or `host:port`. These registries always use TLS. */
   readonly registryCas: ReadonlyMap<string, string>;
-  /** `--registry-token-server`: where a registry may have its credential sent to, by registry. */
+  /**
+   * `--registry-token-server`: for each registry, the token server that may receive its credential.
+   */
   readonly tokenServers: ReadonlyMap<string, string>;
 }
 
 /**
- * Whether a registry, `host` or `host:port`, is spoken to in the clear: it is this very machine or
- * the operator named it, and he gave no certificate authority for it.
+ * Whether a registry (`host` or `host:port`) uses plain HTTP: it is loopback or in
+ * `--insecure-registry`, and has no `--registry-ca`.
  */
 export type IsPlainHttp = (authority: string) => boolean;
 
@@ -27,7 +29,7 @@ export function createIsPlainHttp({
   };
 }
 
-/** Where the operator said nothing: this very machine, and no other. */
+/** The default without flags: plain HTTP only for loopback hosts. */
 export const plainOnLoopback = createIsPlainHttp({
   insecureHosts: [],
   registryCas: new Map(),

@@ -5,8 +5,8 @@ import { parseReference, PINNED_FORM } from "./reference.js";
 import { createIsPlainHttp, type SchemeOptions } from "./registry-scheme.js";
 
 /**
- * The parsers of what a source names, for a runtime that speaks to servers in this way.
- * @param referenceForm what messages say is expected of a reference
+ * Creates the source parsers for the given registry settings.
+ * @param referenceForm the expected reference format, for error messages
  */
 export function createSourceParsers(
   options: SchemeOptions,

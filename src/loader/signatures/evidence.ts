@@ -1,4 +1,4 @@
-/** One signature against one digest, with what is trusted at the moment. Nothing here waits or asks anybody. */
+/** Verifies one signature against one digest. Everything here is synchronous and offline. */
 import { type KeyObject, verify } from "node:crypto";
 
 import { errorText, escaped, quoted } from "../../common/errors.js";
@@ -12,123 +12,126 @@ import {
   member,
 } from "../../util/json.js";
 
-/** What signatures are verified with at the moment. */
+/** The current trust material for signature verification. */
 export interface Trust {
-  /** Equal for the same keys and root. */
+  /** Cache key: the same keys and root produce the same value. */
   readonly key: string;
-  /** Null = no --cosign-key. */
+  /** Null if --cosign-key is not set. */
   readonly keys: readonly TrustedKey[] | null;
-  /** Null = no --cosign-trusted-root. */
+  /** Null if --cosign-trusted-root is not set. */
   readonly root: TrustedRoot | null;
 }
 
-/** A public key of --cosign-key. */
+/** A public key from --cosign-key. */
 export interface TrustedKey {
   readonly publicKey: KeyObject;
-  /** Cosign's default for the key, which is tried first. */
+  /** Cosign's default hash for this key type, which is tried first. */
   readonly hash: "sha256" | "sha384";
-  /** `sha256:` and the hex of its SPKI, for the log. */
+  /** `sha256:` followed by the hex digest of the key's SPKI, for logging. */
   readonly fingerprint: string;
 }
 
-/** What keyless signatures are verified against. */
+/** The Sigstore trusted root, which verifies keyless signatures. */
 export interface TrustedRoot {
   /**
-   * Whose signature is on a Sigstore bundle, as read from JSON.
-   * @throws Error that says what does not hold
+   * Verifies a Sigstore bundle, given as parsed JSON, and returns its signer.
+   * @throws Error that describes the failed check
    */
   signerOf(bundle: unknown): Signer;
 }
 
-/** What a registry has beside a module to show that it is signed. */
+/** An unverified signature of a module, as stored in a registry. */
 export type Evidence =
-  /** A Sigstore bundle, as cosign 3 makes it. */
+  /** A Sigstore bundle, as created by cosign 3. */
   | { readonly kind: "bundle"; readonly text: string }
-  /** A layer under a .sig tag, as cosign 2 makes it. */
+  /** A layer under a .sig tag, as created by cosign 2. */
   | {
       readonly kind: "payload";
       readonly text: string;
-      /** In base64. */
+      /** Base64-encoded. */
       readonly signature: string;
-      /** Whether it has a certificate beside it. */
+      /** Whether the layer has a certificate annotation. */
       readonly isKeyless: boolean;
     };
 
-/** What a piece of evidence comes to. */
-export type Finding =
+/** The result of verifying one signature. */
+export type VerifyResult =
   /** Signed with a trusted key. */
   | { readonly kind: "by-key"; readonly fingerprint: string }
-  /** Signed by somebody whom the policy may trust. */
+  /** A valid keyless signature. The policy still has to decide whether the signer is trusted. */
   | { readonly kind: "by-signer"; readonly signer: Signer }
-  | { readonly kind: "useless"; readonly reason: string };
+  | { readonly kind: "invalid"; readonly reason: string };
 
-/** Why a bundle is of no use that is none, and what is under a .sig tag. */
+/** The failure reasons for a malformed bundle and a malformed .sig tag. */
 export const UNREADABLE = "its bundle cannot be read";
 export const UNREADABLE_SIG_TAG = "its .sig tag cannot be read";
 
 const IN_TOTO = "application/vnd.in-toto+json";
 
-/** What a statement says that is a signature and no other attestation. */
+/** The in-toto predicate type of a cosign signature, as opposed to other attestations. */
 export const SIGNATURE_PREDICATE = "https://sigstore.dev/cosign/sign/v1";
 
-/** Whether evidence shows that a digest is signed, and by whom. */
-export function examine(
+/** Verifies that `evidence` is a signature of `digest`, and identifies the signer. */
+export function verifyEvidence(
   evidence: Evidence,
   digest: Digest,
   trust: Trust,
-): Finding {
+): VerifyResult {
   return evidence.kind === "bundle"
-    ? examineBundle(evidence.text, digest, trust)
-    : examinePayload(evidence, digest, trust);
+    ? verifyBundle(evidence.text, digest, trust)
+    : verifyPayload(evidence, digest, trust);
 }
 
-function examineBundle(text: string, digest: Digest, trust: Trust): Finding {
-  const bundle = objectIn(Buffer.from(text));
+function verifyBundle(
+  text: string,
+  digest: Digest,
+  trust: Trust,
+): VerifyResult {
+  const bundle = parseObject(Buffer.from(text));
   const envelope =
     bundle && readEnvelope(member(bundle, "dsseEnvelope"), IN_TOTO);
-  const statement = envelope && objectIn(envelope.payload);
-  if (!bundle || !envelope || !statement) return useless(UNREADABLE);
-  // What is signed as something else is no signature of the module, whoever signed it.
+  const statement = envelope && parseObject(envelope.payload);
+  if (!bundle || !envelope || !statement) return invalid(UNREADABLE);
+  // Other attestation types are not signatures of the module, even from a trusted signer.
   const predicate = member(statement, "predicateType");
   if (predicate !== SIGNATURE_PREDICATE) {
     const got = typeof predicate === "string" ? quoted(predicate, 200) : '""';
-    return useless(
+    return invalid(
       `signed statement's predicate type is ${got}, not ${SIGNATURE_PREDICATE}`,
     );
   }
-  // A signature by a key may have a certificate too, which `cosign verify --key` ignores.
+  // A key-based signature may also have a certificate, which `cosign verify --key` ignores.
   const byKey = findKey(signedBytes(envelope), envelope.signature, trust);
-  const finding =
-    byKey.kind === "useless" && isKeyless(bundle)
+  const result =
+    byKey.kind === "invalid" && isKeyless(bundle)
       ? findSigner(bundle, trust)
       : byKey;
-  if (finding.kind === "useless" || namesSubject(statement, digest))
-    return finding;
-  return useless(OTHER_DIGEST);
+  if (result.kind === "invalid" || hasSubject(statement, digest)) return result;
+  return invalid(OTHER_DIGEST);
 }
 
 const OTHER_DIGEST = "signed statement is for another digest";
 
-function examinePayload(
+function verifyPayload(
   { isKeyless, signature, text }: Extract<Evidence, { kind: "payload" }>,
   digest: Digest,
   trust: Trust,
-): Finding {
+): VerifyResult {
   const signed = Buffer.from(text);
-  const payload = objectIn(signed);
+  const payload = parseObject(signed);
   const bytes = fromBase64(signature);
-  if (bytes === null || payload === null) return useless(UNREADABLE_SIG_TAG);
-  const finding = findKey(signed, bytes, trust);
-  if (finding.kind === "useless")
+  if (bytes === null || payload === null) return invalid(UNREADABLE_SIG_TAG);
+  const result = findKey(signed, bytes, trust);
+  if (result.kind === "invalid")
     return isKeyless
-      ? useless(
+      ? invalid(
           "keyless signature under a .sig tag is not supported: sign again with cosign 3",
         )
-      : finding;
+      : result;
   const path = ["critical", "image", "docker-manifest-digest"];
   return path.reduce(goField, payload) === digest
-    ? finding
-    : useless(OTHER_DIGEST);
+    ? result
+    : invalid(OTHER_DIGEST);
 }
 
 /** Reads a field as cosign does with Go's encoding/json: case-insensitively, and the last one wins. */
@@ -140,14 +143,14 @@ function goField(value: JsonValue, name: string): JsonValue {
 /** Cosign up to 2.5 uses SHA-256 for every key. A KMS key has a fixed hash, which may be any of these. */
 const HASHES = ["sha256", "sha384", "sha512"];
 
-/** The one of the trusted keys that signed these bytes. */
+/** Finds the trusted key that signed these bytes. */
 function findKey(
   signed: Uint8Array,
   signature: Uint8Array,
   { keys }: Trust,
-): Finding {
+): VerifyResult {
   if (keys === null)
-    return useless(
+    return invalid(
       "key-based signature cannot be verified: the runtime has no --cosign-key",
     );
   const key = keys.find(({ hash, publicKey }) =>
@@ -156,25 +159,28 @@ function findKey(
     ),
   );
   return key === undefined
-    ? useless("signature does not verify with the configured keys")
+    ? invalid("signature does not verify with the configured keys")
     : { kind: "by-key", fingerprint: key.fingerprint };
 }
 
-function findSigner(bundle: JsonObject, { root }: Trust): Finding {
+function findSigner(bundle: JsonObject, { root }: Trust): VerifyResult {
   if (root === null)
-    return useless(
+    return invalid(
       "keyless signature cannot be verified: the runtime has no --cosign-trusted-root",
     );
   try {
     return { kind: "by-signer", signer: root.signerOf(bundle) };
   } catch (thrown) {
-    return useless(
+    return invalid(
       `keyless signature does not verify against the trusted root: ${escaped(errorText(thrown), 200)}`,
     );
   }
 }
 
-/** A bundle has a certificate, or the hint of a key, which proves nothing. */
+/**
+ * A bundle contains either a certificate (keyless) or a public key hint, which is not
+ * authenticated.
+ */
 function isKeyless(bundle: JsonObject): boolean {
   const material = objectOf(member(bundle, "verificationMaterial"));
   return (
@@ -185,7 +191,7 @@ function isKeyless(bundle: JsonObject): boolean {
   );
 }
 
-function namesSubject(statement: JsonObject, digest: Digest): boolean {
+function hasSubject(statement: JsonObject, digest: Digest): boolean {
   const hex = digest.slice("sha256:".length);
   const subjects = member(statement, "subject");
   return (
@@ -198,7 +204,7 @@ function namesSubject(statement: JsonObject, digest: Digest): boolean {
   );
 }
 
-function objectIn(bytes: Uint8Array): JsonObject | null {
+function parseObject(bytes: Uint8Array): JsonObject | null {
   const parsed = parseStrictJson(bytes);
   return parsed.kind === "ok" ? objectOf(parsed.value) : null;
 }
@@ -207,6 +213,6 @@ function objectOf(value: JsonValue): JsonObject | null {
   return isJsonObject(value) ? value : null;
 }
 
-function useless(reason: string): Finding {
-  return { kind: "useless", reason };
+function invalid(reason: string): VerifyResult {
+  return { kind: "invalid", reason };
 }

@@ -1,4 +1,4 @@
-/** Files of public keys that a flag names. No message has anything of their text. */
+/** Reads public key files named by flags. Error messages never include file contents. */
 import { createHash, createPublicKey, type KeyObject } from "node:crypto";
 
 import { readBoundedFile } from "../../util/bounded-file.js";
@@ -6,20 +6,21 @@ import { errorText, escaped } from "../../common/errors.js";
 import { asUtf8 } from "../../util/utf8.js";
 import { type LoaderError, refuse } from "../error.js";
 
-/** A file, and who named it. */
+/** A file path and the flag that specified it. */
 export interface FlagFile {
-  /** What messages call it, such as `--cosign-key (COSIGN_KEY)`. */
+  /** The flag's name for messages, such as `--cosign-key (COSIGN_KEY)`. */
   readonly flag: string;
   readonly file: string;
 }
 
 /** @throws LoaderError signature-trust-invalid */
 export async function readFlagFile(
-  one: FlagFile,
+  flagFile: FlagFile,
   maxBytes: number,
 ): Promise<string> {
-  const { file, flag } = one;
-  // Cosign takes the key itself from a variable of that name, and messages name the file.
+  const { file, flag } = flagFile;
+  // Cosign accepts the key itself in a variable of the same name. Later messages would print it as
+  // a file name.
   if (file.includes("-----BEGIN"))
     throw refuse(
       "signature-trust-invalid",
@@ -29,13 +30,13 @@ export async function readFlagFile(
   try {
     text = asUtf8(await readBoundedFile(file, maxBytes)).toString();
   } catch (cause) {
-    throw unusable(one, errorText(cause), cause);
+    throw flagFileError(flagFile, errorText(cause), cause);
   }
-  if (text.trim() === "") throw unusable(one, "it is empty");
+  if (text.trim() === "") throw flagFileError(flagFile, "it is empty");
   return text;
 }
 
-export function unusable(
+export function flagFileError(
   { file, flag }: FlagFile,
   reason: string,
   cause?: unknown,
@@ -48,52 +49,52 @@ const MAX_KEYS_BYTES = 256 * 1024;
 const PEM_BLOCK =
   /-----BEGIN (?<label>[A-Z0-9 ]+)-----(?<body>[^-]*)-----END \k<label>-----/giu;
 
-/** What a file of keys came to. */
+/** A key file's text and its parsed keys. */
 export interface KeyFile<T> {
   readonly text: string;
   readonly keys: readonly T[];
 }
 
 /**
- * Reads one or more public keys in PEM, whatever stands between them.
- * @param expected what messages say there should be
- * @param accept what is made of a key; text = what it is, for it will not do
+ * Reads one or more PEM public keys, ignoring any text between the blocks.
+ * @param expected the expected key types, for error messages
+ * @param accept converts a key, or returns a description of it if it is unsupported
  * @throws LoaderError signature-trust-invalid
  */
 export async function readKeyFile<T extends object>(
-  one: FlagFile,
+  flagFile: FlagFile,
   expected: string,
   accept: (key: KeyObject) => T | string,
 ): Promise<KeyFile<T>> {
-  const text = await readFlagFile(one, MAX_KEYS_BYTES);
-  const refused = (got: string) =>
-    unusable(one, `expected ${expected}, got ${got}`);
-  // First, and whatever else is there: it has to leave the cluster.
-  if (/PRIVATE KEY-----/iu.test(text)) throw refused("a private key");
+  const text = await readFlagFile(flagFile, MAX_KEYS_BYTES);
+  const unexpected = (got: string) =>
+    flagFileError(flagFile, `expected ${expected}, got ${got}`);
+  // Report a private key before any other problem, because it must be removed from the cluster.
+  if (/PRIVATE KEY-----/iu.test(text)) throw unexpected("a private key");
   const blocks = [...text.matchAll(PEM_BLOCK)];
   if (blocks.length !== text.split(/-----BEGIN /iu).length - 1)
-    throw refused("a block that is cut off");
-  if (blocks.length === 0) throw refused("none");
+    throw unexpected("a block that is cut off");
+  if (blocks.length === 0) throw unexpected("none");
   const keys = blocks.map(({ groups }) => {
     const label = groups?.["label"]?.toUpperCase() ?? "";
     if (label !== "PUBLIC KEY" && label !== "RSA PUBLIC KEY")
-      throw refused(`a block called ${escaped(label, 40)}`);
+      throw unexpected(`a block called ${escaped(label, 40)}`);
     const der = Buffer.from(groups?.["body"] ?? "", "base64");
     const type = label === "PUBLIC KEY" ? "spki" : "pkcs1";
     let key: KeyObject;
     try {
       key = createPublicKey({ key: der, format: "der", type });
     } catch {
-      throw refused(`a block called ${label} that is not a valid key`);
+      throw unexpected(`a block called ${label} that is not a valid key`);
     }
     const accepted = accept(key);
-    if (typeof accepted === "string") throw refused(accepted);
+    if (typeof accepted === "string") throw unexpected(accepted);
     return accepted;
   });
   return { text, keys };
 }
 
-/** `sha256:` and the hex of a key's SPKI. */
+/** `sha256:` followed by the hex digest of a key's SPKI. */
 export function fingerprintOf(key: KeyObject): string {
   const spki = key.export({ type: "spki", format: "der" });
   return `sha256:${createHash("sha256").update(spki).digest("hex")}`;

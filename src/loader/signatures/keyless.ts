@@ -1,6 +1,6 @@
 /**
- * The one file that knows Sigstore's libraries. It is loaded when there is a trusted root. The two
- * that it verifies with never fetch anything.
+ * The only file that imports the Sigstore libraries. It is loaded only if a trusted root is
+ * configured. The two libraries used for verification never access the network.
  */
 import { bundleFromJSON } from "@sigstore/bundle";
 import { TrustedRoot as RootMessage } from "@sigstore/protobuf-specs";
@@ -12,22 +12,25 @@ const MEDIA_TYPE = /^application\/vnd\.dev\.sigstore\.trustedroot[.+]/u;
 const UNREADABLE = "it has a value that cannot be read";
 
 /**
- * Reads the text of a trusted_root.json.
- * @throws Error that says what is wrong with it
+ * Parses the contents of a trusted_root.json.
+ * @throws Error that describes the problem
  */
 export function openTrustedRoot(text: string): TrustedRoot {
-  const value = inOwnWords("it is not JSON", () => JSON.parse(text) as unknown);
-  const root = inOwnWords(UNREADABLE, () => RootMessage.fromJSON(value));
+  const value = withFixedError(
+    "it is not JSON",
+    () => JSON.parse(text) as unknown,
+  );
+  const root = withFixedError(UNREADABLE, () => RootMessage.fromJSON(value));
   if (!MEDIA_TYPE.test(root.mediaType))
     throw new Error("it has no such mediaType");
-  const material = inOwnWords(UNREADABLE, () => toTrustMaterial(root));
+  const material = withFixedError(UNREADABLE, () => toTrustMaterial(root));
   for (const [name, found] of [
     ["certificateAuthorities", material.certificateAuthorities],
     ["ctlogs", material.ctlogs],
     ["tlogs", material.tlogs],
   ] as const)
     if (found.length === 0) throw new Error(`it has no ${name}`);
-  // One of each: an entry in the certificate log and in Rekor, and a time that somebody vouches for.
+  // Require one certificate transparency log entry, one Rekor entry and one verified timestamp.
   const verifier = new Verifier(material, {
     ctlogThreshold: 1,
     tlogThreshold: 1,
@@ -35,7 +38,7 @@ export function openTrustedRoot(text: string): TrustedRoot {
   });
   return {
     signerOf(bundle) {
-      // Without a policy: the library would take an identity for a regular expression.
+      // Pass no policy, because the library would treat the identity as a regular expression.
       const { identity } = withCause(() =>
         verifier.verify(toSignedEntity(bundleFromJSON(bundle))),
       );
@@ -48,7 +51,7 @@ export function openTrustedRoot(text: string): TrustedRoot {
   };
 }
 
-/** The library puts the better half of what it has to say into the cause. */
+/** Appends the cause's message, where the library puts the useful detail. */
 function withCause<T>(work: () => T): T {
   try {
     return work();
@@ -61,8 +64,8 @@ function withCause<T>(work: () => T): T {
   }
 }
 
-/** What readers throw may quote the text. */
-function inOwnWords<T>(failure: string, read: () => T): T {
+/** Replaces parser errors with a fixed message, because they may quote the file's contents. */
+function withFixedError<T>(failure: string, read: () => T): T {
   try {
     return read();
   } catch {

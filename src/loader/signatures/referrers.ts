@@ -19,76 +19,79 @@ import {
   UNREADABLE_SIG_TAG,
 } from "./evidence.js";
 
-/** What was found in a repository. */
-export type Found =
+/** One result of searching a repository for signatures. */
+export type SearchResult =
   | {
       readonly kind: "evidence";
-      /** For the log. */
+      /** Where the signature was found, for logging. */
       readonly where: string;
       readonly evidence: Evidence;
     }
-  /** What should be evidence and is none. */
-  | { readonly kind: "useless"; readonly reason: string }
-  /** The registry did not answer, or not this puller: there may be more. */
-  | { readonly kind: "unanswered"; readonly error: LoaderError };
+  /** A signature that is malformed or cannot be read. */
+  | { readonly kind: "invalid"; readonly reason: string }
+  /** The registry was unavailable or denied access, so more signatures may exist. */
+  | { readonly kind: "unavailable"; readonly error: LoaderError };
 
-/** A hundred may lie beside the one that counts. */
+/** Allows 100 other referrers in addition to the valid signature. */
 const MAX_BUNDLES = 101;
 const MAX_EVIDENCE_BYTES = 256 * 1024;
-const AT_ONCE = 8;
+const CONCURRENCY = 8;
 /** Cosign appends the new signature to those of the .sig tag, so the last ones are read. */
 const MAX_PAYLOADS_PER_REFERRER = 8;
 
 const BUNDLE = "application/vnd.dev.sigstore.bundle.v0.3+json";
-/** What some registries call whatever has no configuration, bundles too. */
+/** Some registries report this type for every artifact with an empty config, including bundles. */
 const EMPTY = "application/vnd.oci.empty.v1+json";
 /** With `--registry-referrers-mode oci-1-1`, the layers of a .sig tag are in a referrer of this type. */
 const COSIGN_SIGNATURE = "application/vnd.dev.cosign.artifact.sig.v1+json";
 const SIMPLE_SIGNING = "application/vnd.dev.cosign.simplesigning.v1+json";
 
 /**
- * Everything in a repository that may show that a digest is signed, the likeliest first: the bundles
- * that refer to it, by the registry's list and then by the tag that stands in for one, and what lies
- * under a .sig tag. Whoever has found what he looks for stops, and the rest is not asked for.
+ * Yields the candidate signatures of a digest, most likely first: bundles from the referrers API,
+ * then from the referrers tag, then the layers of the .sig tag. Candidates are fetched lazily, so
+ * the caller can stop at the first valid one.
  */
 export async function* findEvidence(
-  place: Place,
+  repo: Place,
   digest: Digest,
-): AsyncGenerator<Found, void, undefined> {
+): AsyncGenerator<SearchResult, void, undefined> {
   const seen = new Set<Digest>();
   for (const list of [listReferrers, listTagged]) {
-    // Pages overlap where something was added meanwhile.
+    // Deduplicate, because pages overlap if a referrer is added during pagination.
     const listed = new Map<Digest, Referrer>();
     yield* await attempt(null, async () => {
-      for await (const page of list(place, digest))
+      for await (const page of list(repo, digest))
         for (const referrer of page) listed.set(referrer.digest, referrer);
       return [];
     });
-    const news = [...listed.values()]
+    const unseen = [...listed.values()]
       .filter((referrer) => !seen.has(referrer.digest))
       .sort((a, b) => rankOf(a) - rankOf(b));
-    const looked = news.slice(0, MAX_BUNDLES - seen.size);
-    for (const referrer of looked) seen.add(referrer.digest);
-    yield* inTurn(looked, (referrer) => signaturesIn(place, referrer));
-    if (looked.length < news.length)
-      yield useless(`it has more referrers than the ${MAX_BUNDLES} looked at`);
+    const selected = unseen.slice(0, MAX_BUNDLES - seen.size);
+    for (const referrer of selected) seen.add(referrer.digest);
+    yield* inBatches(selected, (referrer) => signaturesIn(repo, referrer));
+    if (selected.length < unseen.length)
+      yield invalid(`it has more referrers than the ${MAX_BUNDLES} looked at`);
   }
-  yield* underSigTag(place, digest);
+  yield* underSigTag(repo, digest);
 }
 
-/** The first by itself, for mostly that is it; then some at once. */
-async function* inTurn<T>(
+/**
+ * Fetches the first item alone, because it is usually the valid one, and the rest in concurrent
+ * batches.
+ */
+async function* inBatches<T>(
   items: readonly T[],
-  look: (item: T) => Promise<readonly Found[]>,
-): AsyncGenerator<Found, void, undefined> {
+  fetchItem: (item: T) => Promise<readonly SearchResult[]>,
+): AsyncGenerator<SearchResult, void, undefined> {
   let end = 1;
-  for (let at = 0; at < items.length; at = end, end += AT_ONCE) {
-    const found = await Promise.all(items.slice(at, end).map(look));
+  for (let at = 0; at < items.length; at = end, end += CONCURRENCY) {
+    const found = await Promise.all(items.slice(at, end).map(fetchItem));
     yield* found.flat();
   }
 }
 
-/** When a referrer is looked at, the likeliest signature first; what a list says decides nothing else. */
+/** Sort order for referrers, most likely signature first. List metadata affects only the order. */
 function rankOf({ annotations, artifactType }: Referrer): number {
   const predicate = annotations.get("dev.sigstore.bundle.predicateType");
   if (predicate === SIGNATURE_PREDICATE || artifactType === COSIGN_SIGNATURE)
@@ -98,13 +101,13 @@ function rankOf({ annotations, artifactType }: Referrer): number {
 }
 
 async function signaturesIn(
-  place: Place,
+  repo: Place,
   { digest }: Referrer,
-): Promise<readonly Found[]> {
+): Promise<readonly SearchResult[]> {
   return await attempt(UNREADABLE, async () => {
-    const manifest = await readReferrer(place, digest);
-    if (manifest === null) return [useless(UNREADABLE)];
-    // There is one; whoever puts more there has no need to have them read.
+    const manifest = await readReferrer(repo, digest);
+    if (manifest === null) return [invalid(UNREADABLE)];
+    // A signature has one bundle layer, so any further ones are ignored.
     const layer = manifest.layers.find(({ mediaType }) => mediaType === BUNDLE);
     if (layer === undefined) {
       const payloads = manifest.layers
@@ -112,22 +115,22 @@ async function signaturesIn(
         .slice(-MAX_PAYLOADS_PER_REFERRER)
         .map((payload) =>
           attempt(UNREADABLE, () =>
-            payloadIn(place, payload, "a signature that refers to the module"),
+            payloadIn(repo, payload, "a signature that refers to the module"),
           ),
         );
       return (await Promise.all(payloads)).flat();
     }
-    const text = await readLayer(place, layer);
+    const text = await readLayer(repo, layer);
     const where = "a bundle that refers to the module";
     return [{ kind: "evidence", where, evidence: { kind: "bundle", text } }];
   });
 }
 
 async function* underSigTag(
-  place: Place,
+  repo: Place,
   digest: Digest,
-): AsyncGenerator<Found, void, undefined> {
-  const { puller, registry, scope } = place;
+): AsyncGenerator<SearchResult, void, undefined> {
+  const { puller, registry, scope } = repo;
   const layers: Descriptor[] = [];
   yield* await attempt(UNREADABLE_SIG_TAG, async () => {
     const tag = `${tagFor(digest)}.sig`;
@@ -135,29 +138,29 @@ async function* underSigTag(
     layers.push(...readImageManifest(bytes, contentType).layers);
     return [];
   });
-  yield* inTurn(layers.slice(0, MAX_BUNDLES), (layer) =>
-    attempt(UNREADABLE_SIG_TAG, () => payloadIn(place, layer, "the .sig tag")),
+  yield* inBatches(layers.slice(0, MAX_BUNDLES), (layer) =>
+    attempt(UNREADABLE_SIG_TAG, () => payloadIn(repo, layer, "the .sig tag")),
   );
 }
 
 async function payloadIn(
-  place: Place,
+  repo: Place,
   layer: Descriptor,
   where: string,
-): Promise<readonly Found[]> {
+): Promise<readonly SearchResult[]> {
   const { annotations } = layer;
   const signature = annotations.get("dev.cosignproject.cosign/signature");
-  if (signature === undefined) return [useless(UNREADABLE_SIG_TAG)];
+  if (signature === undefined) return [invalid(UNREADABLE_SIG_TAG)];
   const evidence: Evidence = {
     kind: "payload",
-    text: await readLayer(place, layer),
+    text: await readLayer(repo, layer),
     signature,
     isKeyless: annotations.has("dev.sigstore.cosign/certificate"),
   };
   return [{ kind: "evidence", where, evidence }];
 }
 
-/** @throws LoaderError also when its bytes are others */
+/** @throws LoaderError if the download fails or does not match its digest */
 async function readLayer(
   { puller, registry, scope }: Place,
   { digest }: Descriptor,
@@ -175,31 +178,32 @@ async function readLayer(
 }
 
 /**
- * What `work` finds, or what its failure is worth. What is not there is nothing.
- * @param unreadable what is said of something that is there and no good; null = nothing
+ * Runs `work` and converts a LoaderError into a search result. Missing content yields no result.
+ * @param unreadable the reason to report for malformed content; if null, it is reported as
+ * `unavailable`
  */
 async function attempt(
   unreadable: string | null,
-  work: () => Promise<readonly Found[]>,
-): Promise<readonly Found[]> {
+  work: () => Promise<readonly SearchResult[]>,
+): Promise<readonly SearchResult[]> {
   try {
     return await work();
   } catch (thrown) {
     if (!(thrown instanceof LoaderError)) throw thrown;
     if (isNothingThere(thrown)) return [];
 
-    return unreadable !== null && NO_GOOD.includes(thrown.code)
-      ? [useless(unreadable)]
-      : [{ kind: "unanswered", error: thrown }];
+    return unreadable !== null && MALFORMED_CODES.includes(thrown.code)
+      ? [invalid(unreadable)]
+      : [{ kind: "unavailable", error: thrown }];
   }
 }
 
-const NO_GOOD: readonly LoaderErrorCode[] = [
+const MALFORMED_CODES: readonly LoaderErrorCode[] = [
   "answer-too-large",
   "artifact-invalid",
   "digest-mismatch",
 ];
 
-function useless(reason: string): Found {
-  return { kind: "useless", reason };
+function invalid(reason: string): SearchResult {
+  return { kind: "invalid", reason };
 }

@@ -19,27 +19,28 @@ import type {
   SignatureStore,
   SignedSubject,
 } from "../store/signature-store.js";
-import { type Evidence, examine, type Trust } from "./evidence.js";
+import { type Evidence, verifyEvidence, type Trust } from "./evidence.js";
 import { findEvidence } from "./referrers.js";
 
-/** Holds modules to the operator's demand that they be signed. */
+/** Enforces the operator's signature requirements. */
 export interface Signatures {
   /**
-   * Returns when a signature of the digest is good enough for the demand: from memory; else one that was
-   * kept on disk; else one from a repository. A signature counts only for the demand's repository.
-   * @param places repositories that may have it, in the order in which they are asked
-   * @throws LoaderError signature-missing, signature-invalid, signature-unchecked, its reason alone
+   * Resolves if the digest has a signature that meets the requirement. Checks memory first, then
+   * signatures stored on disk, then the repositories. A signature is valid only for the
+   * requirement's repository.
+   * @param repositories the repositories to query, in order
+   * @throws LoaderError signature-missing, signature-invalid or signature-unchecked, without a
+   * module prefix
    */
   check(
     digest: Digest,
-    places: readonly (() => Promise<Puller>)[],
-    demand: SignatureDemand,
+    repositories: readonly (() => Promise<Puller>)[],
+    requirement: SignatureDemand,
     scope: RequestScope,
   ): Promise<void>;
 }
 
-/** What {@link createSignatures} works with. */
-export interface SignaturesParts {
+export interface SignaturesDeps {
   readonly trust: Pick<Followed<Trust>, "current">;
   readonly registry: Registry;
   readonly store: SignatureStore;
@@ -47,10 +48,10 @@ export interface SignaturesParts {
   readonly logger: Logger;
 }
 
-/** A digest that is to be signed, and what its signatures are held to. */
-interface Case {
+/** A digest, with the requirement and trust material that its signatures are verified against. */
+interface SignatureCheck {
   readonly digest: Digest;
-  readonly demand: SignatureDemand;
+  readonly requirement: SignatureDemand;
   readonly trusted: Trust;
 }
 
@@ -58,12 +59,15 @@ const BUDGET_MS = 10_000;
 const MAX_ACCEPTED = 10_000;
 const MAX_REASONS = 5;
 const DAY_MS = 86_400_000;
-/** How long a record without a repository counts before the registry is tried again. */
+/** How long a record without a repository is accepted before the registry is tried again. */
 const OUTAGE_RETRY_MS = 300_000;
 
-export function createSignatures(parts: SignaturesParts): Signatures {
-  const { clock, logger, registry, store, trust } = parts;
-  /** When each accepted record was last marked as used, by repository, digest, demand and trust. */
+export function createSignatures(deps: SignaturesDeps): Signatures {
+  const { clock, logger, registry, store, trust } = deps;
+  /**
+   * When each accepted record was last marked as used, keyed by repository, digest, requirement and
+   * trust material.
+   */
   const accepted = new LRUCache<string, number>({ max: MAX_ACCEPTED });
   /** When a record without a repository was accepted during an outage, by the same key. */
   const acceptedInOutage = new LRUCache<string, number>({ max: MAX_ACCEPTED });
@@ -72,158 +76,160 @@ export function createSignatures(parts: SignaturesParts): Signatures {
     clock,
   );
 
-  /** Whose good signature it is; else why it is none. */
-  async function judge(
+  /** Returns the signer of a valid, trusted signature, or the reason for rejecting it. */
+  async function evaluate(
     evidence: Evidence,
-    { demand, digest, trusted }: Case,
+    { requirement, digest, trusted }: SignatureCheck,
   ): Promise<{ readonly signer: string } | { readonly reason: string }> {
-    const finding = examine(evidence, digest, trusted);
-    switch (finding.kind) {
-      case "useless":
-        return finding;
+    const result = verifyEvidence(evidence, digest, trusted);
+    switch (result.kind) {
+      case "invalid":
+        return result;
       case "by-key":
-        return { signer: `key ${finding.fingerprint}` };
+        return { signer: `key ${result.fingerprint}` };
       case "by-signer": {
-        const { identity, issuer } = finding.signer;
+        const { identity, issuer } = result.signer;
         const signer = `${escaped(identity, 400)} (issuer ${escaped(issuer, 400)})`;
-        return (await demand.trusts(finding.signer))
+        return (await requirement.trusts(result.signer))
           ? { signer }
           : {
-              reason: `keyless signature by ${signer} is not trusted for ${demand.location}: no trustSigner rule in the operator policy permits it`,
+              reason: `keyless signature by ${signer} is not trusted for ${requirement.location}: no trustSigner rule in the operator policy permits it`,
             };
       }
     }
   }
 
-  async function keptIsGood(
-    one: Case,
+  async function hasValidStored(
+    target: SignatureCheck,
     subject: SignedSubject,
     { logFields }: RequestScope,
   ): Promise<boolean> {
     for (const evidence of (await store.read(subject)) ?? []) {
-      const judged = await judge(evidence, one);
-      if ("reason" in judged) continue;
-      sayWhose(judged.signer, "the cache directory", one, logFields);
+      const verdict = await evaluate(evidence, target);
+      if ("reason" in verdict) continue;
+      logSigner(verdict.signer, "the cache directory", target, logFields);
       await store.touch(subject);
       return true;
     }
     return false;
   }
 
-  /** Returns when one is good, whatever lies beside it. */
+  /** Resolves as soon as one signature is valid, regardless of any invalid ones. */
   async function find(
-    one: Case,
+    target: SignatureCheck,
     puller: Puller,
     scope: RequestScope,
   ): Promise<undefined> {
-    const { digest } = one;
+    const { digest } = target;
     const reasons = new Set<string>();
-    let unanswered: LoaderError | null = null;
-    if (await keptIsGood(one, subjectOf(one), scope)) return undefined;
+    let lookupError: LoaderError | null = null;
+    if (await hasValidStored(target, subjectOf(target), scope))
+      return undefined;
     for await (const found of findEvidence(
       { registry, puller, scope },
       digest,
     )) {
-      if (found.kind === "unanswered") unanswered ??= found.error;
-      if (found.kind === "useless") reasons.add(found.reason);
+      if (found.kind === "unavailable") lookupError ??= found.error;
+      if (found.kind === "invalid") reasons.add(found.reason);
       if (found.kind !== "evidence") continue;
-      const judged = await judge(found.evidence, one);
-      if ("reason" in judged) {
-        reasons.add(judged.reason);
-        // A keyless one takes some 10 ms to verify, and others wait for the same thread.
+      const verdict = await evaluate(found.evidence, target);
+      if ("reason" in verdict) {
+        reasons.add(verdict.reason);
+        // Yield to the event loop, because verifying a keyless signature takes about 10 ms.
         await nextTurn();
         continue;
       }
-      sayWhose(judged.signer, found.where, one, scope.logFields);
-      await store.keep(subjectOf(one), found.evidence);
+      logSigner(verdict.signer, found.where, target, scope.logFields);
+      await store.keep(subjectOf(target), found.evidence);
       return undefined;
     }
-    throw refusalFor(reasons, unanswered);
+    throw refusalFor(reasons, lookupError);
   }
 
   /**
-   * Falls back to a record of an earlier release, which names no repository. It counts only during
-   * an outage, and only until the repository has responded once. The caller still has to prove that
-   * the repository delivered the module.
+   * Falls back to a record from an earlier release, which names no repository. It is accepted only
+   * during an outage, and only until the repository has responded once. The caller still has to
+   * prove that the repository served the module.
    */
-  async function legacyIsGood(
-    one: Case,
+  async function hasValidLegacyRecord(
+    target: SignatureCheck,
     refusal: LoaderError,
     scope: RequestScope,
   ): Promise<boolean> {
-    const legacy = { location: null, digest: one.digest };
-    if ((await store.read(subjectOf(one))) !== null) return false;
-    if (isUnreachable(refusal.cause)) return keptIsGood(one, legacy, scope);
+    const legacy = { location: null, digest: target.digest };
+    if ((await store.read(subjectOf(target))) !== null) return false;
+    if (isUnreachable(refusal.cause))
+      return hasValidStored(target, legacy, scope);
     const hasResponded = refusal.code !== "signature-unchecked";
     if (hasResponded && (await store.read(legacy)) !== null)
-      await store.keep(subjectOf(one), null);
+      await store.keep(subjectOf(target), null);
     return false;
   }
 
-  function sayWhose(
+  function logSigner(
     signer: string,
     where: string,
-    { demand, digest }: Case,
+    { requirement, digest }: SignatureCheck,
     logFields: LogFields,
   ): void {
     logger.info(
-      { ...logFields, ref: demand.location, digest, signer, where },
-      "the signature of a module is good",
+      { ...logFields, ref: requirement.location, digest, signer, where },
+      "module signature verified",
     );
   }
 
   return {
-    async check(digest, places, demand, scope) {
+    async check(digest, repositories, requirement, scope) {
       const trusted = trust.current();
-      const one = { demand, digest, trusted };
-      const key = `${demand.location} ${digest} ${trusted.key} ${demand.key}`;
+      const target = { requirement, digest, trusted };
+      const key = `${requirement.location} ${digest} ${trusted.key} ${requirement.key}`;
       const usedAtMs = accepted.get(key);
       const nowMs = clock.monotonicMs();
       if (usedAtMs !== undefined) {
         if (nowMs - usedAtMs < DAY_MS) return;
         accepted.set(key, nowMs);
-        await store.touch(subjectOf(one));
+        await store.touch(subjectOf(target));
         return;
       }
       if (nowMs - (acceptedInOutage.get(key) ?? -Infinity) < OUTAGE_RETRY_MS)
         return;
       const refusals: LoaderError[] = [];
-      for (const place of places) {
-        const puller = await place();
+      for (const getPuller of repositories) {
+        const puller = await getPuller();
         const { at, identity } = puller;
         try {
           await flights.share(
             `${key} ${at.location} ${identity}`,
-            (own) => find(one, puller, own),
+            (workScope) => find(target, puller, workScope),
             scope,
           );
           accepted.set(key, nowMs);
           return;
         } catch (thrown) {
-          if (!isAboutSignature(thrown)) throw thrown;
+          if (!isSignatureError(thrown)) throw thrown;
           refusals.push(thrown);
         }
       }
       const refusal = worstOf(refusals);
-      if (!(await legacyIsGood(one, refusal, scope))) throw refusal;
+      if (!(await hasValidLegacyRecord(target, refusal, scope))) throw refusal;
       acceptedInOutage.set(key, nowMs);
     },
   };
 }
 
-function subjectOf({ demand, digest }: Case): SignedSubject {
-  return { location: demand.location, digest };
+function subjectOf({ requirement, digest }: SignatureCheck): SignedSubject {
+  return { location: requirement.location, digest };
 }
 
 function refusalFor(
   reasons: ReadonlySet<string>,
-  unanswered: LoaderError | null,
+  lookupError: LoaderError | null,
 ): LoaderError {
-  if (unanswered !== null)
+  if (lookupError !== null)
     return refuse(
       "signature-unchecked",
-      `its signature could not be checked: ${unanswered.message}`,
-      unanswered,
+      `its signature could not be checked: ${lookupError.message}`,
+      lookupError,
     );
   if (reasons.size === 0)
     return refuse(
@@ -236,14 +242,16 @@ function refusalFor(
   );
 }
 
-/** One place that did not answer may have the signature that the others lack. */
+/**
+ * In order of precedence: an unavailable repository may have the signature that the others lack.
+ */
 const CODES = [
   "signature-unchecked",
   "signature-invalid",
   "signature-missing",
 ] as const;
 
-function isAboutSignature(thrown: unknown): thrown is LoaderError {
+function isSignatureError(thrown: unknown): thrown is LoaderError {
   return (
     thrown instanceof LoaderError &&
     (CODES as readonly string[]).includes(thrown.code)

@@ -9,21 +9,22 @@ import {
   type FlagFile,
   readFlagFile,
   readKeyFile,
-  unusable,
+  flagFileError,
 } from "./key-file.js";
 import type { Trust, TrustedKey, TrustedRoot } from "./evidence.js";
 
-/** The two files; null = the flag is not set. */
+/** The --cosign-key and --cosign-trusted-root files; null if the flag is not set. */
 export interface TrustFiles {
   readonly keys: FlagFile | null;
   readonly root: FlagFile | null;
 }
 
-/** The public one has 7 KB. */
+/** The public Sigstore trusted root is about 7 KB. */
 const MAX_ROOT_BYTES = 1024 * 1024;
 
 /**
- * Reads the files, then follows them: one that cannot be used leaves the last good one.
+ * Reads the files and reloads them when they change. An invalid update keeps the last valid
+ * version.
  * @throws LoaderError signature-trust-invalid
  */
 export async function followTrust(
@@ -31,7 +32,9 @@ export async function followTrust(
   watch: (file: string, listener: () => void) => () => void,
   logger: Logger,
 ): Promise<Followed<Trust>> {
-  const watched = [files.keys, files.root].flatMap((one) => one?.file ?? []);
+  const watched = [files.keys, files.root].flatMap(
+    (flagFile) => flagFile?.file ?? [],
+  );
   return await follow({
     read: () => readTrust(files),
     watch(listener) {
@@ -44,13 +47,13 @@ export async function followTrust(
     onNext({ keys }) {
       logger.info(
         { files: watched, keys: keys?.length },
-        "what signatures are verified with was reloaded",
+        "reloaded the signature keys and trusted root",
       );
     },
     onFailure(thrown) {
       logger.error(
         { reason: errorText(thrown) },
-        "cannot reload what signatures are verified with, the last good one stays",
+        "cannot reload the signature keys or trusted root; keeping the last valid version",
       );
     },
   });
@@ -58,7 +61,7 @@ export async function followTrust(
 
 /**
  * Reads the files once.
- * @throws LoaderError signature-trust-invalid; no message has anything of a file's text
+ * @throws LoaderError signature-trust-invalid; the message never includes file contents
  */
 export async function readTrust({ keys, root }: TrustFiles): Promise<Trust> {
   const keyFile = keys && (await readKeyFile(keys, EXPECTED, acceptKey));
@@ -80,7 +83,7 @@ function acceptKey(publicKey: KeyObject): TrustedKey | string {
 
 const MIN_RSA_BITS = 2048;
 
-/** What a key signs the hash of, as cosign does it; null = cosign makes no such signatures. */
+/** The hash that cosign uses with this key, or null if the key type is unsupported. */
 function hashOf(key: KeyObject): TrustedKey["hash"] | null {
   const { asymmetricKeyDetails: details, asymmetricKeyType: type } = key;
   if (type === "rsa")
@@ -98,14 +101,18 @@ function kindOf(key: KeyObject): string {
   return `${kind}: P-256 is what \`cosign generate-key-pair\` makes`;
 }
 
-async function readRoot(text: string, one: FlagFile): Promise<TrustedRoot> {
-  // Most runtimes have none, and it takes as long to load as a quarter of all the rest.
+async function readRoot(
+  text: string,
+  flagFile: FlagFile,
+): Promise<TrustedRoot> {
+  // Loaded lazily: most runtimes have no trusted root, and this import adds about 25% to the load
+  // time.
   const { openTrustedRoot } = await import("./keyless.js");
   try {
     return openTrustedRoot(text);
   } catch (cause) {
-    throw unusable(
-      one,
+    throw flagFileError(
+      flagFile,
       `expected a trusted_root.json of Sigstore: ${escaped(errorText(cause), 200)}`,
       cause,
     );

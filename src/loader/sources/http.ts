@@ -22,7 +22,7 @@ import {
   LoaderError,
   type LoaderErrorCode,
   refuse,
-  namingSource,
+  withModulePrefix,
   withDetail,
   withRedirect,
 } from "../error.js";
@@ -35,34 +35,34 @@ import { MAX_MODULE_MANIFEST_BYTES } from "../limits.js";
 import type { ModuleManifestBlobs } from "../cache/module-manifest-blobs.js";
 import { detachedScope } from "../../common/request-scope.js";
 
-/** What a step names on a web server. */
+/** A module source on a web server. */
 export type HttpSource = Extract<ModuleSource, { type: "HTTP" }>;
 
-/** A module that was found, and how to have its manifest. */
-export interface FoundOnServer {
+/** A resolved HTTP module, with access to its module manifest. */
+export interface ResolvedHttpModule {
   readonly module: FoundModule;
-  /** `null` = the step names none. Nobody may write to its bytes. */
+  /** Returns `null` if the step specifies no module manifest. The bytes must not be modified. */
   readModuleManifest(scope: RequestScope): Promise<ModuleManifestBytes | null>;
 }
 
-/** Finds modules on web servers. */
+/** Resolves modules on web servers. */
 export interface HttpModules {
   /**
-   * A module that was not delivered from its URL before is fetched whole, even when bytes of that
-   * digest are here: a fence permits a URL, and this is how it is known what is behind it.
-   * @param fence null = the Input's author chose the URL, who is trusted with where it leads
-   * @throws LoaderError, its reason alone
+   * Downloads the whole module unless this URL has served it before, even if the digest is already
+   * cached. Policies allow URLs, and only a download proves what a URL serves.
+   * @param redirectPolicy null if the Input's author chose the URL and is trusted with its
+   * redirects
+   * @throws LoaderError without a module prefix
    */
   resolve(
     source: HttpSource,
-    fence: RedirectFence | null,
+    redirectPolicy: RedirectFence | null,
     description: string,
     scope: RequestScope,
-  ): Promise<FoundOnServer>;
+  ): Promise<ResolvedHttpModule>;
 }
 
-/** What {@link createHttpModules} works with. */
-export interface HttpModulesParts {
+export interface HttpModulesDeps {
   readonly send: Send;
   readonly proofs: Proofs;
   readonly blobs: Blobs;
@@ -71,72 +71,73 @@ export interface HttpModulesParts {
   readonly maxModuleBytes: number;
 }
 
-/** A URL and the digest of what is to be behind it. */
+/** A URL and the expected digest of its content. */
 interface Target {
   readonly url: HttpUrl;
   readonly digest: Digest;
 }
 
-/** What a body may have. */
-interface Bound {
+/** A size limit for a response body. */
+interface SizeLimit {
   readonly maxBytes: number;
   readonly what: string;
-  /** Of a body that has more. */
+  /** The error code for a body that exceeds the limit. */
   readonly code: LoaderErrorCode;
 }
 
-/** Where a redirect led; null = to what a module's own URL could not be. */
+/** A redirect target, or null if it is not a valid module URL. */
 type Hop = HttpUrl | null;
 
-const MAX_REMEMBERED = 1_000;
+const MAX_REDIRECT_CHAINS = 1_000;
 
-const MANIFEST_BOUND: Bound = {
+const MANIFEST_LIMIT: SizeLimit = {
   maxBytes: MAX_MODULE_MANIFEST_BYTES,
   what: "its manifest",
   code: "module-too-large",
 };
 
-export function createHttpModules(parts: HttpModulesParts): HttpModules {
-  const { send, proofs, blobs, manifests } = parts;
-  const moduleBound: Bound = {
-    maxBytes: parts.maxModuleBytes,
+export function createHttpModules(deps: HttpModulesDeps): HttpModules {
+  const { send, proofs, blobs, manifests } = deps;
+  const moduleLimit: SizeLimit = {
+    maxBytes: deps.maxModuleBytes,
     what: "the file, by --max-module-size,",
     code: "module-too-large",
   };
-  /** Where a delivery was sent on to, by what was asked for. */
+  /** The redirect chain of each verified download, keyed by digest and URL. */
   const hopsOf = new LRUCache<string, readonly Hop[]>({
-    max: MAX_REMEMBERED,
+    max: MAX_REDIRECT_CHAINS,
   });
 
   function originOf(
     target: Target,
-    bound: Bound,
-    fence: RedirectFence | null,
+    limit: SizeLimit,
+    redirectPolicy: RedirectFence | null,
   ): BlobOrigin {
     return {
       type: "http",
-      // A fetch under one fence is none under another.
-      key: `${fence?.key ?? ""} ${target.url.href}`,
-      mustDeliver: async () => !(await isProved(target, fence)),
-      fetch: (scope) => fetch(target, bound, fence, scope),
+      // Downloads under different redirect policies must not be shared.
+      key: `${redirectPolicy?.key ?? ""} ${target.url.href}`,
+      mustDeliver: async () => !(await isProved(target, redirectPolicy)),
+      fetch: (scope) => fetch(target, limit, redirectPolicy, scope),
     };
   }
 
   async function fetch(
     target: Target,
-    bound: Bound,
-    fence: RedirectFence | null,
+    limit: SizeLimit,
+    redirectPolicy: RedirectFence | null,
     scope: RequestScope,
   ): Promise<Delivery> {
     const first = new URL(target.url.href);
     const hops: Hop[] = [];
     const get = following(send, async (url) => {
-      const hop = parts.parseUrl(url.href);
+      const hop = deps.parseUrl(url.href);
       hops.push(hop.kind === "ok" ? hop.value : null);
-      if (fence === null) return url;
-      if (hop.kind === "error") throw noModuleUrl(first, url, hop.message);
-      await fence.admit(hop.value);
-      // What was judged is what is asked.
+      if (redirectPolicy === null) return url;
+      if (hop.kind === "error")
+        throw invalidRedirectError(first, url, hop.message);
+      await redirectPolicy.admit(hop.value);
+      // Request exactly the canonical URL that the policy allowed.
       return new URL(hop.value.href);
     });
 
@@ -147,71 +148,79 @@ export function createHttpModules(parts: HttpModulesParts): HttpModules {
     if (response.status !== 200)
       throw await refusalAfterRedirects(response, first, () => "");
     return {
-      ...watched(bounded(response, bound)),
+      ...watched(readLimited(response, limit)),
       sentOnTo: null,
       discard: () => response.discard(),
       async verified() {
         hopsOf.set(keyOf(target), hops);
         const place =
-          hops.length === 0 ? target.url.href : redirectedPlace(target.url);
+          hops.length === 0 ? target.url.href : redirectedLocation(target.url);
         const { digest } = target;
         await proofs.prove({ place, digest, identity: ANONYMOUS }, true);
       },
     };
   }
 
-  /** Whether the URL delivered these bytes before, by a way that the fence permits. */
+  /** Whether the URL served this digest before, through redirects that the policy allows. */
   async function isProved(
     target: Target,
-    fence: RedirectFence | null,
+    redirectPolicy: RedirectFence | null,
   ): Promise<boolean> {
     const { url, digest } = target;
-    const claim = { digest, identity: ANONYMOUS };
-    const direct = await proofs.standing({ ...claim, place: url.href });
+    const access = { digest, identity: ANONYMOUS };
+    const direct = await proofs.standing({ ...access, place: url.href });
     if (direct === "proved") return true;
-    const place = redirectedPlace(url);
-    if ((await proofs.standing({ ...claim, place })) !== "proved") return false;
-    if (fence === null) return true;
-    // Which ones is known until the next start.
+    const place = redirectedLocation(url);
+    if ((await proofs.standing({ ...access, place })) !== "proved")
+      return false;
+    if (redirectPolicy === null) return true;
+    // Redirect chains are kept only in memory, so a restart requires a new download.
     const hops = hopsOf.get(keyOf(target));
     if (hops === undefined) return false;
     for (const hop of hops) {
       if (hop === null) return false;
-      await fence.admit(hop);
+      await redirectPolicy.admit(hop);
     }
     return true;
   }
 
   return {
-    async resolve(source, fence, description, scope) {
+    async resolve(source, redirectPolicy, description, scope) {
       const { digest, manifest } = source;
-      const origin = originOf(source, moduleBound, fence);
-      const delivered = (await origin.mustDeliver())
+      const origin = originOf(source, moduleLimit, redirectPolicy);
+      const downloaded = (await origin.mustDeliver())
         ? await blobs.obtain(digest, origin, scope)
         : null;
-      const here = { ...origin, mustDeliver: () => Promise.resolve(false) };
+      const provedOrigin: BlobOrigin = {
+        ...origin,
+        mustDeliver: () => Promise.resolve(false),
+      };
       return {
         module: {
           digest,
           description,
           locate: () =>
-            namingSource(description, async (): Promise<ModuleFile> => {
+            withModulePrefix(description, async (): Promise<ModuleFile> => {
               const blob =
-                delivered ??
-                (await blobs.obtain(digest, here, detachedScope(scope)));
+                downloaded ??
+                (await blobs.obtain(
+                  digest,
+                  provedOrigin,
+                  detachedScope(scope),
+                ));
               return { ...blob, description };
             }),
         },
-        async readModuleManifest(asking) {
+        async readModuleManifest(readScope) {
           if (manifest === null) return null;
           return await manifests.obtain(
             manifest.digest,
             "file",
             manifestOrigin(
-              originOf(manifest, MANIFEST_BOUND, fence),
+              originOf(manifest, MANIFEST_LIMIT, redirectPolicy),
               manifest.url.location,
             ),
-            asking,
+            readScope,
           );
         },
       };
@@ -219,10 +228,10 @@ export function createHttpModules(parts: HttpModulesParts): HttpModules {
   };
 }
 
-/** As much of a body as may be, and the refusal of one that has more. */
-async function* bounded(
+/** Streams a response body, and throws if it exceeds the limit. */
+async function* readLimited(
   response: HttpResponse,
-  { code, maxBytes, what }: Bound,
+  { code, maxBytes, what }: SizeLimit,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   try {
     yield* streamBounded(response, maxBytes, what);
@@ -233,7 +242,11 @@ async function* bounded(
   }
 }
 
-function noModuleUrl(first: URL, target: URL, reason: string): LoaderError {
+function invalidRedirectError(
+  first: URL,
+  target: URL,
+  reason: string,
+): LoaderError {
   const error = refuse(
     "redirect-refused",
     `${escaped(first.host)}: redirect to a URL that is not a valid module URL`,
@@ -245,7 +258,10 @@ function keyOf({ url, digest }: Target): string {
   return `${digest} ${url.href}`;
 }
 
-/** Tells a delivery by another server from the URL's own. A URL has no blank in it. */
-function redirectedPlace({ href }: HttpUrl): string {
+/**
+ * The proof location for a redirected download. It cannot collide with a URL, which never contains
+ * a space.
+ */
+function redirectedLocation({ href }: HttpUrl): string {
   return `${href} redirected`;
 }

@@ -9,44 +9,45 @@ import {
 import { parseReference } from "../reference/reference.js";
 import type { IsPlainHttp } from "../reference/registry-scheme.js";
 
-/** What the operator set. */
+/** The operator's mirror settings. */
 export interface MirrorOptions {
-  /** `--registry-mirror`: where the repositories of a registry are, too, by registry. */
+  /** `--registry-mirror`: the mirror location for each registry. */
   readonly mirrors?: ReadonlyMap<string, string>;
-  /** `--registry-mirror-only`: whether a registry that has a mirror is never asked itself. */
+  /** `--registry-mirror-only`: never contact a registry that has a mirror. */
   readonly mirrorOnly?: boolean;
 }
 
 /**
- * Maps a reference to its mirror. The result is null when there is none, or the name there is too long.
- * @throws LoaderError module-not-found when the name is too long and the registry may not be used
+ * Returns a function that maps a reference to its mirror. It returns null if there is no mirror or
+ * the mirrored name is too long.
+ * @throws LoaderError module-not-found if the name is too long and `mirrorOnly` is set
  */
 export function createMirrorLookup(
   { mirrors = new Map(), mirrorOnly = false }: MirrorOptions,
   isPlainHttp: IsPlainHttp,
 ): (ref: OciReference) => OciReference | null {
-  const places = new Map(
-    [...mirrors].map(([registry, place]) => {
+  const locations = new Map(
+    [...mirrors].map(([registry, location]) => {
       const ref = parseReference(`${registry}/a/b`, isPlainHttp);
-      return [ref.kind === "ok" ? ref.value.registry : registry, place];
+      return [ref.kind === "ok" ? ref.value.registry : registry, location];
     }),
   );
   return ({ digest, registry, repository, tag }) => {
-    const place = places.get(registry);
-    if (place === undefined) return null;
+    const location = locations.get(registry);
+    if (location === undefined) return null;
     const end = `${tag === null ? "" : `:${tag}`}${digest === null ? "" : `@${digest}`}`;
-    const ref = parseReference(`${place}/${repository}${end}`, isPlainHttp);
+    const ref = parseReference(`${location}/${repository}${end}`, isPlainHttp);
     if (ref.kind === "ok") return ref.value;
     if (!mirrorOnly) return null;
     throw refuse(
       "module-not-found",
-      `--registry-mirror ${place}: ${ref.message}`,
+      `--registry-mirror ${location}: ${ref.message}`,
     );
   };
 }
 
-/** What a mirror may fail with and another registry make up for. */
-const MADE_UP_FOR: readonly LoaderErrorCode[] = [
+/** Mirror failures that allow a fallback to the upstream registry. */
+const FALLBACK_CODES: readonly LoaderErrorCode[] = [
   "registry-unreachable",
   "registry-auth-failed",
   "module-not-found",
@@ -54,12 +55,12 @@ const MADE_UP_FOR: readonly LoaderErrorCode[] = [
   "access-unproven",
 ];
 
-export function isMadeUpFor(thrown: unknown): thrown is LoaderError {
-  return thrown instanceof LoaderError && MADE_UP_FOR.includes(thrown.code);
+export function allowsFallback(thrown: unknown): thrown is LoaderError {
+  return thrown instanceof LoaderError && FALLBACK_CODES.includes(thrown.code);
 }
 
-/** The operator is told why the mirror did not help either. */
-export function withMirror(
+/** Adds the mirror's failure to the detail of the upstream registry's error. */
+export function withMirrorFailure(
   thrown: unknown,
   failure: LoaderError | null,
 ): unknown {

@@ -3,56 +3,63 @@ import type { Clock, Digest, Logger } from "../../common/ports.js";
 import { isUnreachable, LoaderError, textWithDetail } from "../error.js";
 import {
   createMirrorLookup,
-  isMadeUpFor,
+  allowsFallback,
   type MirrorOptions,
-  withMirror,
+  withMirrorFailure,
 } from "./mirror-lookup.js";
-import type { FoundInRegistry, OciModules, OciSource } from "./oci.js";
+import type {
+  OciContext,
+  OciModules,
+  OciSource,
+  ResolvedOciModule,
+} from "./oci.js";
 import type { IsPlainHttp } from "../reference/registry-scheme.js";
 import { detachedScope } from "../../common/request-scope.js";
 import { createLogOnce } from "../../util/log-once.js";
 
-/** What {@link createMirroredModules} works with. */
-export interface MirroredModulesParts {
-  /** Finds modules where a source says. */
+export interface MirroredModulesDeps {
+  /** Resolves a source at the registry that it names. */
   readonly modules: OciModules;
-  /** The same, without falling back to what a tag led to before: there is somebody else to ask. */
+  /**
+   * Like `modules`, but never falls back to a tag's last known digest, because the upstream
+   * registry can still be tried.
+   */
   readonly freshModules: OciModules;
   readonly isPlainHttp: IsPlainHttp;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** How long a mirror is not asked again for a digest that it did not give. */
-const PASSED_OVER_MS = 10 * 60_000;
-const SAID_AGAIN_MS = 10 * 60_000;
-const MAX_REMEMBERED = 2_000;
+/** How long a mirror is skipped for a digest that it failed to serve. */
+const SKIP_MIRROR_MS = 10 * 60_000;
+const WARN_INTERVAL_MS = 10 * 60_000;
+const MAX_SKIPPED = 2_000;
 
 /**
- * Finds modules in the mirrors of their registries first. A mirror is a place of its own, and so are
- * the proofs of who may have what it delivered; it is asked with the runtime's own credential for it.
- * What is found is called by the name that the step gave it.
+ * Resolves modules at their registry's mirror first. A mirror is a separate location with its own
+ * access proofs, and is accessed with the runtime's own credential for it. The result keeps the
+ * reference that the step specified.
  */
 export function createMirroredModules(
   options: MirrorOptions,
-  parts: MirroredModulesParts,
+  deps: MirroredModulesDeps,
 ): OciModules {
-  const { clock, freshModules, isPlainHttp, logger, modules } = parts;
-  const atMirrorOf = createMirrorLookup(options, isPlainHttp);
-  const passedOverAtMs = new LRUCache<string, number>({ max: MAX_REMEMBERED });
+  const { clock, freshModules, isPlainHttp, logger, modules } = deps;
+  const mirrorRefOf = createMirrorLookup(options, isPlainHttp);
+  const skippedAtMs = new LRUCache<string, number>({ max: MAX_SKIPPED });
   const logOnce = createLogOnce({
-    afterMs: SAID_AGAIN_MS,
+    afterMs: WARN_INTERVAL_MS,
     nowMs: () => clock.monotonicMs(),
   });
 
   function isRecent(atMs: number | undefined): boolean {
-    return atMs !== undefined && clock.monotonicMs() - atMs < PASSED_OVER_MS;
+    return atMs !== undefined && clock.monotonicMs() - atMs < SKIP_MIRROR_MS;
   }
 
-  /** Whoever set a mirror up wants to know that it is of no use, and not for every module. */
-  function passOver({ ref }: OciSource, failure: LoaderError): void {
-    if (ref.digest !== null) passedOverAtMs.set(ref.text, clock.monotonicMs());
-    // That a mirror lacks something is its everyday life.
+  /** Skips the mirror for this digest for a while, and logs a rate-limited warning per mirror. */
+  function skipMirror({ ref }: OciSource, failure: LoaderError): void {
+    if (ref.digest !== null) skippedAtMs.set(ref.text, clock.monotonicMs());
+    // A missing module is normal for a mirror.
     if (failure.code === "module-not-found") return;
 
     if (!logOnce.shouldLog(ref.registry)) return;
@@ -62,50 +69,56 @@ export function createMirroredModules(
         code: failure.code,
         reason: textWithDetail(failure),
       },
-      "a mirror was of no use, the registry itself is asked",
+      "mirror failed; falling back to the upstream registry",
     );
   }
 
   return {
     async resolve(source, context, scope) {
       const { credentials: name } = source;
-      // That the step lacks a credential it names is said whoever has the module.
+      // A missing step credential must be reported even if the mirror has the module.
       const lacksCredential =
         name !== null && context.credentialOf(name) === null;
-      const ref = lacksCredential ? null : atMirrorOf(source.ref);
+      const ref = lacksCredential ? null : mirrorRefOf(source.ref);
       if (ref === null) return await modules.resolve(source, context, scope);
       const atMirror = { ...source, ref, credentials: null };
       if (options.mirrorOnly)
-        return named(source, await modules.resolve(atMirror, context, scope));
+        return withOriginalName(
+          source,
+          await modules.resolve(atMirror, context, scope),
+        );
 
-      const atOrigin = (digest: Digest) =>
+      const resolveUpstream = (digest: Digest) =>
         modules.resolve(
           pinnedTo(source, digest),
           context,
           detachedScope(scope),
         );
-      const either = { ...context, alsoAt: source };
+      const either: OciContext = { ...context, upstream: source };
       let failure: LoaderError | null = null;
-      if (!isRecent(passedOverAtMs.get(atMirror.ref.text))) {
+      if (!isRecent(skippedAtMs.get(atMirror.ref.text))) {
         try {
           const found = await freshModules.resolve(atMirror, either, scope);
-          return named(source, orElse(found, atOrigin));
+          return withOriginalName(
+            source,
+            withUpstreamFallback(found, resolveUpstream),
+          );
         } catch (thrown) {
-          if (!isMadeUpFor(thrown)) throw thrown;
-          passOver(atMirror, thrown);
+          if (!allowsFallback(thrown)) throw thrown;
+          skipMirror(atMirror, thrown);
           failure = thrown;
         }
       }
       try {
         return await modules.resolve(source, context, scope);
       } catch (thrown) {
-        if (!isSilence(thrown)) throw withMirror(thrown, failure);
-        // Nobody answers: now what the mirror said before is good enough.
+        if (!isOutage(thrown)) throw withMirrorFailure(thrown, failure);
+        // The upstream registry is unavailable too, so accept the mirror's cached data.
         return await modules
           .resolve(atMirror, either, scope)
-          .then((found) => named(source, found))
+          .then((found) => withOriginalName(source, found))
           .catch(() => {
-            throw withMirror(thrown, failure);
+            throw withMirrorFailure(thrown, failure);
           });
       }
     },
@@ -123,8 +136,11 @@ function pinnedTo(source: OciSource, digest: Digest): OciSource {
   return { ...source, ref, expectedDigest: null };
 }
 
-/** With the name that the step gave it, which policies, signatures and people go by. */
-function named({ ref }: OciSource, found: FoundInRegistry): FoundInRegistry {
+/** Restores the step's original reference, which policies, signatures and messages use. */
+function withOriginalName(
+  { ref }: OciSource,
+  found: ResolvedOciModule,
+): ResolvedOciModule {
   const digest = ref.digest === null ? `@${found.imageDigest}` : "";
   const description = `OCI ${ref.text}${digest}`;
   const { module } = found;
@@ -138,19 +154,22 @@ function named({ ref }: OciSource, found: FoundInRegistry): FoundInRegistry {
   };
 }
 
-/** What the mirror does not deliver when it is needed comes from where it is kept. */
-function orElse(
-  found: FoundInRegistry,
-  atOrigin: (digest: Digest) => Promise<FoundInRegistry>,
-): FoundInRegistry {
+/**
+ * Falls back to the upstream registry if the mirror later fails to serve the module or its
+ * manifest.
+ */
+function withUpstreamFallback(
+  found: ResolvedOciModule,
+  resolveUpstream: (digest: Digest) => Promise<ResolvedOciModule>,
+): ResolvedOciModule {
   const either = async <T>(
-    take: (from: FoundInRegistry) => Promise<T>,
+    take: (from: ResolvedOciModule) => Promise<T>,
   ): Promise<T> => {
     try {
       return await take(found);
     } catch (thrown) {
-      if (!isMadeUpFor(thrown)) throw thrown;
-      return await take(await atOrigin(found.imageDigest));
+      if (!allowsFallback(thrown)) throw thrown;
+      return await take(await resolveUpstream(found.imageDigest));
     }
   };
   return {
@@ -159,13 +178,13 @@ function orElse(
       ...found.module,
       locate: () => either(({ module }) => module.locate()),
     },
-    readModuleManifest: (asking) =>
-      either((from) => from.readModuleManifest(asking)),
+    readModuleManifest: (readScope) =>
+      either((from) => from.readModuleManifest(readScope)),
   };
 }
 
-/** Nobody answered, whether or not the module is here. */
-function isSilence(thrown: unknown): boolean {
+/** Whether the registry was unavailable, whether or not the module is cached. */
+function isOutage(thrown: unknown): boolean {
   return (
     isUnreachable(thrown) ||
     (thrown instanceof LoaderError && thrown.code === "access-unproven")

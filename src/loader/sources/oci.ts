@@ -11,7 +11,7 @@ import type {
 } from "../../common/ports.js";
 import { type BlobOrigin, type Blobs, manifestOrigin } from "../cache/blobs.js";
 import type { ModuleManifestBlobs } from "../cache/module-manifest-blobs.js";
-import { refuse, namingSource } from "../error.js";
+import { refuse, withModulePrefix } from "../error.js";
 import type { StoredBlob } from "../store/blob-store.js";
 import { detachedScope } from "../../common/request-scope.js";
 import type { UseLog } from "../cache/use-log.js";
@@ -29,49 +29,50 @@ import type { Tags } from "../oci/tags.js";
 import type { CodeFinder } from "../precompiled/find-code.js";
 import type { Signatures } from "../signatures/signatures.js";
 
-/** What a step names in a registry. */
+/** A module source in an OCI registry. */
 export type OciSource = Extract<ModuleSource, { type: "OCI" }>;
 
-/** The data of a step credential by its name; null = the step has none of that name. */
+/** Returns a step credential's data, or null if the step has no credential of that name. */
 export type CredentialReader = (name: string) => StepCredential["data"] | null;
 
-/** A module that was found, and what came with it. */
-export interface FoundInRegistry {
+/** A resolved OCI module and its metadata. */
+export interface ResolvedOciModule {
   readonly module: FoundModule;
   readonly imageDigest: Digest;
-  /** What users should know; null = nothing. */
+  /** A warning to show to users, or null. */
   readonly warning: Warning | null;
-  /** The manifest in the artifact; null = there is none. Nobody may write to its bytes. */
+  /**
+   * Returns the artifact's module manifest, or null if it has none. The bytes must not be modified.
+   */
   readModuleManifest(scope: RequestScope): Promise<ModuleManifestBytes | null>;
 }
 
-/** What a step brings along for finding its module in a registry. */
+/** A step's credentials and signature requirement for resolving an OCI module. */
 export interface OciContext {
   readonly credentialOf: CredentialReader;
-  /** Null = the module may run unsigned. */
+  /** If null, the module may run unsigned. */
   readonly signature: SignatureDemand | null;
-  /** Where what refers to it may be, too: at the registry that a mirror stands in for. */
-  readonly alsoAt?: OciSource;
+  /** When resolving at a mirror: the upstream source, which is also searched for referrers. */
+  readonly upstream?: OciSource;
 }
 
-/** Finds modules in OCI registries. */
+/** Resolves modules in OCI registries. */
 export interface OciModules {
-  /** @throws LoaderError, its reason alone */
+  /** @throws LoaderError without a module prefix */
   resolve(
     source: OciSource,
     context: OciContext,
     scope: RequestScope,
-  ): Promise<FoundInRegistry>;
+  ): Promise<ResolvedOciModule>;
 }
 
-/** What {@link createOciModules} works with. */
-export interface OciModulesParts {
+export interface OciModulesDeps {
   readonly credentials: Credentials;
   readonly images: Images;
   readonly layers: LayerAccess;
-  /** Null = no signature can be verified, and admission lets none be demanded. */
+  /** Null if no trust material is configured. Admission then rejects signature requirements. */
   readonly signatures: Signatures | null;
-  /** Null = nobody's compiled code is run. */
+  /** Null if precompiled code is not used. */
   readonly code: CodeFinder | null;
   readonly tags: Tags;
   readonly blobs: Blobs;
@@ -81,21 +82,21 @@ export interface OciModulesParts {
   readonly used: Pick<UseLog, "used">;
 }
 
-/** The module of an image. */
+/** The module inside an image. */
 interface Content {
   readonly digest: Digest;
-  /** What it is in. */
+  /** The layer that contains the module. */
   readonly layer: Layer;
   readonly locate: () => Promise<StoredBlob>;
 }
 
-const MAX_REMEMBERED = 2_000;
+const MAX_CACHED_IMAGES = 2_000;
 
-export function createOciModules(parts: OciModulesParts): OciModules {
-  const { code, credentials, images, layers, tags, blobs, packed } = parts;
-  /** Where in an image its module is. */
+export function createOciModules(deps: OciModulesDeps): OciModules {
+  const { code, credentials, images, layers, tags, blobs, packed } = deps;
+  /** The module's layer and path, keyed by image digest. */
   const files = new LRUCache<Digest, FileInLayer<Layer>>({
-    max: MAX_REMEMBERED,
+    max: MAX_CACHED_IMAGES,
   });
 
   async function pullerOf(
@@ -121,7 +122,8 @@ export function createOciModules(parts: OciModulesParts): OciModules {
   ): Promise<{ image: Image; warning: Warning | null }> {
     const { digest, tag } = ref;
     if (digest !== null) {
-      // The tag beside a digest is for people. Admission holds the two digests to be equal.
+      // The tag in a pinned reference is informational. Admission also checks that the two digests
+      // match.
       if (expectedDigest !== null && expectedDigest !== digest)
         throw refuse(
           "expected-digest-mismatch",
@@ -138,7 +140,7 @@ export function createOciModules(parts: OciModulesParts): OciModules {
     return await tags.resolve({ ...ref, tag }, expectedDigest, puller, scope);
   }
 
-  /** Which module an image holds; where it is packed, its layer must be here to tell. */
+  /** Identifies an image's module. For a tar image, this requires downloading the layer. */
   async function contentOf(
     image: Image,
     puller: Puller,
@@ -148,13 +150,18 @@ export function createOciModules(parts: OciModulesParts): OciModules {
       return await packedContentOf(image, puller, scope);
     const [layer] = image.modules;
     if (layer === undefined) throw new Error("an image without a layer");
-    const { delivered, here } = await deliver(layer, puller, scope);
+    const { downloaded, provedOrigin } = await proveLayerAccess(
+      layer,
+      puller,
+      scope,
+    );
     const { digest } = layer;
     return {
       digest,
       layer,
       locate: async () =>
-        delivered ?? (await blobs.obtain(digest, here, detachedScope(scope))),
+        downloaded ??
+        (await blobs.obtain(digest, provedOrigin, detachedScope(scope))),
     };
   }
 
@@ -163,21 +170,26 @@ export function createOciModules(parts: OciModulesParts): OciModules {
     puller: Puller,
     scope: RequestScope,
   ): Promise<Content> {
-    const maxExpandedBytes = 8 * parts.maxModuleBytes;
+    const maxExpandedBytes = 8 * deps.maxModuleBytes;
     const unpack = async (
       { layer, path }: FileInLayer<Layer>,
       maxBytes: number,
     ): Promise<Content> => {
-      const { here } = await deliver(layer, puller, scope);
+      const { provedOrigin } = await proveLayerAccess(layer, puller, scope);
       const file = { layer: layer.digest, path };
       const module =
         packed.known(file) ??
-        (await packed.unpack(file, maxBytes, here, scope));
+        (await packed.unpack(file, maxBytes, provedOrigin, scope));
       return {
         digest: module.digest,
         layer,
         locate: () =>
-          packed.unpack(file, maxExpandedBytes, here, detachedScope(scope)),
+          packed.unpack(
+            file,
+            maxExpandedBytes,
+            provedOrigin,
+            detachedScope(scope),
+          ),
       };
     };
     const known = files.get(digest);
@@ -187,34 +199,37 @@ export function createOciModules(parts: OciModulesParts): OciModules {
     return found.unpacked;
   }
 
-  /** A layer that this puller has shown he may have. */
-  async function deliver(
+  /** Proves that the puller may access a layer, downloading it if necessary. */
+  async function proveLayerAccess(
     layer: Layer,
     puller: Puller,
     scope: RequestScope,
-  ): Promise<{ delivered: StoredBlob | null; here: BlobOrigin }> {
-    checkLayerSize(layer, parts.maxModuleBytes);
+  ): Promise<{ downloaded: StoredBlob | null; provedOrigin: BlobOrigin }> {
+    checkLayerSize(layer, deps.maxModuleBytes);
     const origin = await layers.originOf(layer, puller, scope);
-    const delivered = (await origin.mustDeliver())
+    const downloaded = (await origin.mustDeliver())
       ? await blobs.obtain(layer.digest, origin, scope)
       : null;
-    const here = { ...origin, mustDeliver: () => Promise.resolve(false) };
-    return { delivered, here };
+    const provedOrigin: BlobOrigin = {
+      ...origin,
+      mustDeliver: () => Promise.resolve(false),
+    };
+    return { downloaded, provedOrigin };
   }
 
   return {
     async resolve(source, context, scope) {
-      const { credentialOf, signature, alsoAt } = context;
+      const { credentialOf, signature, upstream } = context;
       const puller = await pullerOf(source, credentialOf, scope);
       const { image, warning } = await imageOf(source, puller, scope);
-      const places = [() => Promise.resolve(puller)];
-      if (alsoAt !== undefined)
-        places.push(() => pullerOf(alsoAt, credentialOf, scope));
-      // Before any byte of the module is asked for or used.
+      const repositories = [() => Promise.resolve(puller)];
+      if (upstream !== undefined)
+        repositories.push(() => pullerOf(upstream, credentialOf, scope));
+      // Verify the signature before any module bytes are downloaded or used.
       if (signature !== null) {
-        const { signatures } = parts;
+        const { signatures } = deps;
         if (signatures === null) throw new Error("nothing to verify with");
-        await signatures.check(image.digest, places, signature, scope);
+        await signatures.check(image.digest, repositories, signature, scope);
       }
       const { manifest: manifestLayer } = image;
       const { digest, layer, locate } = await contentOf(image, puller, scope);
@@ -224,34 +239,34 @@ export function createOciModules(parts: OciModulesParts): OciModules {
         layer.digest,
         manifestLayer?.digest,
       ])
-        if (each) parts.used.used(each, scope.demand?.tenant);
+        if (each) deps.used.used(each, scope.demand?.tenant);
       const description = describeImage(source, image);
       return {
         module: {
           digest,
           description,
           locate: () =>
-            namingSource(description, async (): Promise<ModuleFile> => ({
+            withModulePrefix(description, async (): Promise<ModuleFile> => ({
               ...(await locate()),
               description,
             })),
           ...(code !== null && {
             findCode: (hashes) =>
-              code.find(image.digest, digest, places, hashes, scope),
+              code.find(image.digest, digest, repositories, hashes, scope),
           }),
         },
         imageDigest: image.digest,
         warning,
-        async readModuleManifest(asking) {
+        async readModuleManifest(readScope) {
           if (manifestLayer === null) return null;
-          return await parts.manifests.obtain(
+          return await deps.manifests.obtain(
             manifestLayer.digest,
             "layer",
             manifestOrigin(
-              await layers.originOf(manifestLayer, puller, asking),
+              await layers.originOf(manifestLayer, puller, readScope),
               manifestLayer.digest,
             ),
-            asking,
+            readScope,
           );
         },
       };
@@ -259,7 +274,7 @@ export function createOciModules(parts: OciModulesParts): OciModules {
   };
 }
 
-/** Before any request: a reference to a credential that is not there is no wish to be anonymous. */
+/** Fails before any request: a missing credential must not fall back to anonymous access. */
 function stepCredential(
   name: string,
   credentialOf: CredentialReader,
@@ -272,7 +287,7 @@ function stepCredential(
   );
 }
 
-/** With the digest that a tag led to, so that every message and log line tells which one it was. */
+/** Includes the resolved digest for a tag, so that messages and logs identify the exact version. */
 function describeImage({ ref }: OciSource, { digest }: Image): string {
   return ref.digest === null ? `OCI ${ref.text}@${digest}` : `OCI ${ref.text}`;
 }

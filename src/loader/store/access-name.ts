@@ -2,27 +2,30 @@ import { createHmac, scrypt } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import type { Digest } from "../../common/ports.js";
 
-/** That certain bytes were delivered at a certain place to a certain identity. */
+/** Identifies an access proof: a location served a digest to an identity. */
 export interface AccessKey {
-  /** A canonical location, or a URL's href, whose query may be a secret. */
+  /** A canonical repository location, or a full URL whose query string may be a secret. */
   readonly place: string;
   readonly digest: Digest;
-  /** `anonymous`, or the sha256 of a credential in hex. */
+  /** `anonymous`, or the hex SHA-256 of a credential. */
   readonly identity: string;
 }
 
-/** 64 hex digits for a key. */
+/** Derives a record's file name, 64 hex digits, from its key. */
 export type AccessName = (key: AccessKey) => Promise<string>;
 
 const MAX_IDENTITIES = 1000;
-/** Some 10 ms and 4 MiB for each guess at a weak password by who reads the directory, salt and all. */
+/**
+ * An attacker who can read the directory, including the salt, needs about 10 ms and 4 MiB per
+ * password guess.
+ */
 const SCRYPT = { N: 4096, r: 8, p: 1 } as const;
 const STRETCHED_BYTES = 32;
 const ANONYMOUS = "anonymous";
 
 /**
- * Names that neither show nor help to guess what they are made of. The last 1000 identities are
- * remembered, so that a credential costs its stretching once.
+ * Derives file names that do not reveal their key and resist brute-force guessing. The scrypt
+ * results of the last 1000 identities are cached.
  */
 export function createAccessName(salt: Uint8Array): AccessName {
   const stretched = new LRUCache<string, Promise<Buffer>>({
@@ -32,23 +35,27 @@ export function createAccessName(salt: Uint8Array): AccessName {
   function stretch(identity: string): Promise<Buffer> {
     const known = stretched.get(identity);
     if (known !== undefined) return known;
-    const made = new Promise<Buffer>((resolve, reject) => {
+    const pending = new Promise<Buffer>((resolve, reject) => {
       scrypt(identity, salt, STRETCHED_BYTES, SCRYPT, (error, key) => {
         if (error === null) resolve(key);
         else reject(error);
       });
     });
-    stretched.set(identity, made);
-    made.catch(() => stretched.delete(identity));
-    return made;
+    stretched.set(identity, pending);
+    pending.catch(() => stretched.delete(identity));
+    return pending;
   }
 
   return async ({ place, digest, identity }) => {
-    const who =
+    const identityBytes =
       identity === ANONYMOUS ? Buffer.from(ANONYMOUS) : await stretch(identity);
     const hmac = createHmac("sha256", salt);
-    for (const part of [Buffer.from(place), Buffer.from(digest), who]) {
-      // With its length before it, no part can pass for the end of another.
+    for (const part of [
+      Buffer.from(place),
+      Buffer.from(digest),
+      identityBytes,
+    ]) {
+      // Length prefixes keep the boundaries between the parts unambiguous.
       const length = Buffer.alloc(8);
       length.writeBigUInt64BE(BigInt(part.length));
       hmac.update(length).update(part);

@@ -3,14 +3,14 @@ import { closeSync, fstatSync, openSync, readSync, rmSync } from "node:fs";
 import path from "node:path";
 import { errnoOf } from "../../common/errors.js";
 import { writeFileAtomicSync } from "../../util/atomic-file.js";
-import { READ_UNFOLLOWED } from "./open-flags.js";
+import { READ_NO_FOLLOW } from "./open-flags.js";
 
 const FILE_NAME = "salt";
 const SALT_BYTES = 32;
 
 /**
- * The 32 random bytes in `<directory>/salt`, made when there are none. Processes that start at once
- * agree on them. A damaged file is replaced. Throws what the operating system says.
+ * Returns the 32 random bytes in `<directory>/salt`, creating the file if it is missing or damaged.
+ * Processes that start concurrently get the same salt. Throws system errors.
  */
 export function openSalt(directory: string): Buffer {
   const filePath = path.join(directory, FILE_NAME);
@@ -35,7 +35,7 @@ type ReadSalt =
 function readSalt(filePath: string): ReadSalt {
   let file: number;
   try {
-    file = openSync(filePath, READ_UNFOLLOWED);
+    file = openSync(filePath, READ_NO_FOLLOW);
   } catch (error) {
     const errno = errnoOf(error);
     if (errno === "ENOENT") return { kind: "absent" };

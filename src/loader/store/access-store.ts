@@ -13,34 +13,34 @@ import { createKeyedQueue } from "./keyed-queue.js";
 import { readRecord, readTime, timeText } from "./record-file.js";
 import { tidyStore } from "./tidy-store.js";
 
-/** When certain bytes were last delivered at a certain place to a certain identity. */
+/** Persists when a location last served a digest to an identity. */
 export interface AccessStore {
-  /** Unix ms; null when there is no record, or none that can be believed. */
+  /** Unix time in ms, or null if there is no valid record. */
   provedAt(key: AccessKey): Promise<number | null>;
   /**
-   * An earlier time than the one this process knows changes nothing. What cannot be written holds in
-   * this process only.
+   * Ignores a time earlier than the one that this process already has. If the write fails, the
+   * record is kept only in memory.
    */
   record(key: AccessKey, atMs: number): Promise<void>;
-  /** As if it had never been delivered. */
+  /** Deletes the record. */
   forget(key: AccessKey): Promise<void>;
 }
 
 const DAY_MS = 86_400_000;
 const MAX_IN_MEMORY = 10_000;
 
-interface Known {
+interface CachedRecord {
   readonly provedAtMs: number | null;
-  /** When its file was written, read or touched last. */
+  /** When the record's file was last written, read or touched. */
   touchedAtMs: number;
 }
 
 const RECORD_NAME = /^[0-9a-f]{64}$/u;
 
 /**
- * Opens `<cacheDir>/access`, removes records that nobody used for 90 days and what a killed process
- * left there. The last 10,000 records are held in memory, too.
- * @throws LoaderError cache-unwritable when it cannot be opened
+ * Opens `<cacheDir>/access`, and removes leftover temporary files and records unused for 90 days.
+ * The last 10,000 records are also cached in memory.
+ * @throws LoaderError cache-unwritable if the directory cannot be opened
  */
 export function createAccessStore(
   cacheDir: string,
@@ -49,18 +49,21 @@ export function createAccessStore(
 ): AccessStore {
   const directory = openCacheDir(cacheDir, "access");
   tidyStore(directory, RECORD_NAME, clock.nowMs(), logger);
-  const inTurn = createKeyedQueue();
-  /** `null`: forgotten, but its file could not be removed. */
-  const known = new LRUCache<string, Known>({ max: MAX_IN_MEMORY });
+  const serialize = createKeyedQueue();
+  /** A null `provedAtMs` marks a deleted record whose file could not be removed. */
+  const known = new LRUCache<string, CachedRecord>({ max: MAX_IN_MEMORY });
   const logOnce = createLogOnce();
   const salt = attemptSalt();
   const nameOf = createAccessName(salt ?? randomBytes(32));
 
-  function remember(name: string, provedAtMs: number | null): void {
+  function cacheRecord(name: string, provedAtMs: number | null): void {
     known.set(name, { provedAtMs, touchedAtMs: clock.nowMs() });
   }
 
-  /** `null`: nothing on the disk can be read or written, since nobody else would know the names. */
+  /**
+   * Returns null on failure. The store then works only in memory, because no other process could
+   * derive the file names.
+   */
   function attemptSalt(): Buffer | null {
     try {
       return openSalt(directory);
@@ -74,11 +77,11 @@ export function createAccessStore(
     if (!logOnce.shouldLog()) return;
     logger.warn(
       { directory, reason: errnoOf(error) },
-      "cannot write down who may have what is in the cache: a restart forgets it",
+      "cannot write access records; a restart will lose them",
     );
   }
 
-  /** Sweeps leave what was used lately. */
+  /** Updates the modification time, because sweeps keep recently used records. */
   async function touch(name: string): Promise<void> {
     const nowS = clock.nowMs() / 1000;
     await lutimes(path.join(directory, name), nowS, nowS).catch(() => null);
@@ -96,7 +99,7 @@ export function createAccessStore(
       if (errnoOf(error) !== "ENOENT")
         logger.debug(
           { path: filePath, reason: errorText(error) },
-          "cannot use a record of access",
+          "ignoring an unreadable access record",
         );
       return null;
     }
@@ -105,28 +108,28 @@ export function createAccessStore(
   return {
     async provedAt(key) {
       const name = await nameOf(key);
-      const remembered = known.get(name);
-      if (remembered !== undefined) {
-        const { provedAtMs, touchedAtMs } = remembered;
+      const cached = known.get(name);
+      if (cached !== undefined) {
+        const { provedAtMs, touchedAtMs } = cached;
         const nowMs = clock.nowMs();
         if (provedAtMs !== null && nowMs - touchedAtMs > DAY_MS) {
-          remembered.touchedAtMs = nowMs;
-          await inTurn(name, () => touch(name));
+          cached.touchedAtMs = nowMs;
+          await serialize(name, () => touch(name));
         }
         return provedAtMs;
       }
       if (salt === null) return null;
-      return inTurn(name, async () => {
+      return serialize(name, async () => {
         const provedAtMs = await readProof(name);
-        if (provedAtMs !== null) remember(name, provedAtMs);
+        if (provedAtMs !== null) cacheRecord(name, provedAtMs);
         return provedAtMs;
       });
     },
     async record(key, atMs) {
       const name = await nameOf(key);
-      await inTurn(name, async () => {
+      await serialize(name, async () => {
         if ((known.get(name)?.provedAtMs ?? -Infinity) >= atMs) return;
-        remember(name, atMs);
+        cacheRecord(name, atMs);
         if (salt === null) return;
         const content = JSON.stringify({ provedAt: timeText(atMs) });
         await writeFileAtomic(path.join(directory, name), content).catch(
@@ -136,13 +139,13 @@ export function createAccessStore(
     },
     async forget(key) {
       const name = await nameOf(key);
-      await inTurn(name, async () => {
+      await serialize(name, async () => {
         known.delete(name);
         if (salt === null) return;
         try {
           await rm(path.join(directory, name), { force: true });
         } catch (error) {
-          remember(name, null);
+          cacheRecord(name, null);
           warnOnce(error);
         }
       });

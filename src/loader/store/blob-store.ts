@@ -21,64 +21,67 @@ import { openCacheDir } from "./cache-dir.js";
 import { tidyStore } from "./tidy-store.js";
 import { verifyFile } from "./verified-file.js";
 
-/** Content that was on the disk, and hashed to its name, a moment ago. */
+/** A file on disk that has just been verified against its digest. */
 export interface StoredBlob {
   readonly digest: Digest;
-  /** Absolute. */
+  /** An absolute path. */
   readonly filePath: string;
   readonly sizeBytes: number;
 }
 
-/** Files named by the sha256 of what they hold; nothing in one is believed without hashing it. */
+/** A content-addressed store. Files are named by their SHA-256 and verified on every read. */
 export interface BlobStore {
   /**
-   * Stores what `chunks` gives, however much that is: whoever makes them bounds them. What they
-   * throw is passed on. Nothing is kept of what is not stored whole.
-   * @param wanted what they must hash to; null = they are stored under what they hash to
-   * @throws LoaderError digest-mismatch; module-empty, for blobs; cache-unwritable, with `chunks`
-   *   untouched when nothing can be written, and broken off when the disk failed half-way: a second
-   *   try with new chunks then writes elsewhere
+   * Stores a stream atomically. The caller must limit its size, and errors from the stream
+   * propagate.
+   * @param wanted the expected digest; if null, the content is stored under its actual digest
+   * @throws LoaderError digest-mismatch; module-empty (blobs only); cache-unwritable. If no file
+   * could be created, `chunks` is not consumed. If the disk failed midway, a retry with a new
+   * stream uses the fallback directory.
    */
   write(
     wanted: Digest | null,
     chunks: AsyncIterable<Uint8Array>,
   ): Promise<StoredBlob>;
   /**
-   * The file of that content, hashed anew; null = there is none. Who asks for the same at once
-   * shares one reading. A file with other content is removed.
-   * @throws LoaderError resolve-cancelled when `signal` aborts first
+   * Returns the file after verifying its digest, or null if it is missing. Concurrent callers share
+   * one read. A file that fails verification is removed.
+   * @throws LoaderError resolve-cancelled if `signal` is aborted first
    */
   find(digest: Digest, signal: AbortSignal | null): Promise<StoredBlob | null>;
-  /** That content, hashed anew; null = there is none, or it has more than `maxBytes`. */
+  /** Returns the verified content, or null if it is missing or larger than `maxBytes`. */
   read(digest: Digest, maxBytes: number): Promise<Uint8Array | null>;
-  /** Where the files lie at the moment, for the sweep. */
+  /** The directories that currently contain files, for the sweeper. */
   directories(): readonly string[];
-  /** Removes the directory that was used instead of --cache-dir, if there is one. */
+  /** Removes the temporary fallback directory, if one was created. */
   close(): Promise<void>;
 }
 
 export interface BlobStoreOptions {
   readonly cacheDir: string;
   readonly kind: "blobs" | "manifests";
-  /** Called when a file did not hold what its name says. */
+  /** Called when a file fails digest verification. */
   readonly onStale?: () => void;
   /** Called with the size of each file that was stored. */
   readonly onStored?: (sizeBytes: number) => void;
-  /** Called at each step of a write, which waits for it; tests stop there. */
+  /** Awaited after each step of a write; tests pause there. */
   readonly onStep?: OnStep;
 }
 
-/** How long a disk that could not be written is left alone: it may have been full for a moment. */
-const FAILURE_HOLDS_MS = 60_000;
-/** Failures that say nothing about the disk. */
+/**
+ * How long to avoid the cache directory after a failed write. The disk may have been full only
+ * briefly.
+ */
+const WRITE_BACKOFF_MS = 60_000;
+/** Running out of file descriptors does not indicate a disk problem. */
 const OUT_OF_HANDLES: ReadonlySet<string> = new Set(["EMFILE", "ENFILE"]);
 
 /**
- * Opens `<cacheDir>/<kind>` and removes what a killed process left there.
+ * Opens `<cacheDir>/<kind>` and removes leftover temporary files.
  *
- * When it turns out that it cannot be written, files go to a directory of this process under the
- * system's temporary one, for a minute at a time.
- * @throws LoaderError cache-unwritable when it cannot be opened
+ * After a failed write, files go to a per-process directory under the system's temporary directory
+ * for one minute.
+ * @throws LoaderError cache-unwritable if the directory cannot be opened
  */
 export function createBlobStore(
   { cacheDir, kind, onStale, onStep, onStored }: BlobStoreOptions,
@@ -87,7 +90,7 @@ export function createBlobStore(
 ): BlobStore {
   const directory = openCacheDir(cacheDir, kind);
   let fallback: string | null = null;
-  /** Why, and until when, `directory` is not written to. */
+  /** The last write failure, and when `directory` may be tried again. */
   let failure: { readonly errno: string; readonly untilMs: number } | null =
     null;
   const running = new Map<Digest, Promise<StoredBlob | null>>();
@@ -109,14 +112,14 @@ export function createBlobStore(
         failure = failed(errno);
       }
     }
-    return createElsewhere(failure.errno);
+    return createInFallback(failure.errno);
   }
 
   function failed(errno: string) {
-    return { errno, untilMs: clock.monotonicMs() + FAILURE_HOLDS_MS };
+    return { errno, untilMs: clock.monotonicMs() + WRITE_BACKOFF_MS };
   }
 
-  async function createElsewhere(reason: string): Promise<OpenFile> {
+  async function createInFallback(reason: string): Promise<OpenFile> {
     try {
       fallback ??= makeFallback(reason);
       const file = await createTemporaryFile(fallback, { onStep });
@@ -128,16 +131,16 @@ export function createBlobStore(
   }
 
   function makeFallback(reason: string): string {
-    const made = mkdtempSync(path.join(tmpdir(), `function-wasm-${kind}-`));
+    const created = mkdtempSync(path.join(tmpdir(), `function-wasm-${kind}-`));
     logger.warn(
-      { directory, fallback: made, reason },
-      "cannot write to the cache directory, what is fetched goes to a temporary one",
+      { directory, fallback: created, reason },
+      "cannot write to the cache directory; storing downloads in a temporary directory",
     );
-    return made;
+    return created;
   }
 
-  /** Waits for a write to `where`, and remembers that it failed. */
-  async function written<T>(where: string, writing: Promise<T>): Promise<T> {
+  /** Awaits a write to `where`, and records a failure of the cache directory. */
+  async function awaitWrite<T>(where: string, writing: Promise<T>): Promise<T> {
     try {
       return await writing;
     } catch (cause) {
@@ -147,8 +150,8 @@ export function createBlobStore(
     }
   }
 
-  /** @param begin called for each file that is tried; the function it returns gets the content */
-  async function verified(
+  /** @param begin called for each candidate file; returns the function that receives its content */
+  async function findVerified(
     digest: Digest,
     maxBytes: number,
     begin: () => (chunk: Uint8Array) => void,
@@ -171,7 +174,7 @@ export function createBlobStore(
           onStale?.();
           logger.warn(
             { path: filePath, expected: digest, got: result.got },
-            "a file in the cache did not hold what its name says and is dropped",
+            "removed a cached file that does not match its digest",
           );
           break;
       }
@@ -188,7 +191,7 @@ export function createBlobStore(
         for await (const chunk of chunks) {
           hash.update(chunk);
           sizeBytes += chunk.length;
-          await written(where, file.append(chunk));
+          await awaitWrite(where, file.append(chunk));
         }
         const digest: Digest = `sha256:${hash.digest("hex")}`;
         if (wanted !== null && digest !== wanted)
@@ -199,7 +202,7 @@ export function createBlobStore(
         if (sizeBytes === 0 && kind === "blobs")
           throw refuse("module-empty", "the module has no bytes");
         const filePath = path.join(where, fileNameOf(digest));
-        await written(where, file.publish(filePath));
+        await awaitWrite(where, file.publish(filePath));
         onStored?.(sizeBytes);
         return { digest, filePath, sizeBytes };
       } finally {
@@ -209,7 +212,7 @@ export function createBlobStore(
     async find(digest, signal) {
       let shared = running.get(digest);
       if (shared === undefined) {
-        shared = verified(digest, Infinity, () => ignore).finally(() =>
+        shared = findVerified(digest, Infinity, () => ignore).finally(() =>
           running.delete(digest),
         );
         running.set(digest, shared);
@@ -218,7 +221,7 @@ export function createBlobStore(
     },
     async read(digest, maxBytes) {
       let chunks: Buffer[] = [];
-      const found = await verified(digest, maxBytes, () => {
+      const found = await findVerified(digest, maxBytes, () => {
         chunks = [];
         return (chunk) => chunks.push(Buffer.from(chunk));
       });
@@ -253,25 +256,28 @@ function unwritable(reason: string, cause: unknown): LoaderError {
 }
 
 function ignore(): void {
-  // It is of no use here.
+  // The content is not needed.
 }
 
-/** Stops waiting, not the work, which others may wait for and which is short. */
+/** Aborting stops only the wait. The work is short, and other callers may share it. */
 function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const leave = (): void => {
+    const onAbort = (): void => {
       const reason = "the request ended while the cache was being read";
       reject(refuse("resolve-cancelled", reason));
     };
-    if (signal.aborted) leave();
-    signal.addEventListener("abort", leave, { once: true });
+    if (signal.aborted) onAbort();
+    signal.addEventListener("abort", onAbort, { once: true });
     void work
       .then(resolve, reject)
-      .finally(() => signal.removeEventListener("abort", leave));
+      .finally(() => signal.removeEventListener("abort", onAbort));
   });
 }
 
-/** Stores what memory has, too: a disk that cannot be written makes the next start slower, and fails nothing now. */
+/**
+ * Stores content that is also held in memory. A failed write is only logged, because it just slows
+ * down the next startup.
+ */
 export async function storeIfPossible(
   store: BlobStore,
   digest: Digest,
@@ -284,7 +290,7 @@ export async function storeIfPossible(
     if (!isUnwritable(thrown)) throw thrown;
     logger.warn(
       { digest, reason: textWithDetail(thrown) },
-      "cannot keep what was fetched",
+      "cannot cache downloaded content on disk",
     );
   }
 }

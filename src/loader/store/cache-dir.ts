@@ -9,10 +9,11 @@ const OTHERS_MODE_BITS = 0o077;
 const OTHERS_WRITE_BITS = 0o022;
 
 /**
- * The absolute path of `<cacheDir>/<name>`, made when it is missing, parents too.
+ * Returns the absolute path of `<cacheDir>/<name>`, creating it and its parents if necessary.
  *
- * It is ours and closed to others: who can write to it could say where tags lead and who may read
- * what. That it can be written is not asked: a warm cache on a read-only volume is of use.
+ * The directory must be owned by this user and private, because anyone who can write to it could
+ * forge tag resolutions and access proofs. It need not be writable: a warm cache on a read-only
+ * volume is still useful.
  * @throws LoaderError cache-unwritable
  */
 export function openCacheDir(cacheDir: string, name: string): string {
@@ -27,11 +28,11 @@ export function openCacheDir(cacheDir: string, name: string): string {
   if (!stats.isDirectory()) throw cannotOpen(directory, "is not a directory");
   if (stats.uid !== process.geteuid?.())
     throw cannotOpen(directory, `belongs to another user (${stats.uid})`);
-  if ((stats.mode & OTHERS_MODE_BITS) !== 0) close(directory, stats.mode);
+  if ((stats.mode & OTHERS_MODE_BITS) !== 0) makePrivate(directory, stats.mode);
   return directory;
 }
 
-/** Whoever owns it can put another directory in the place of ours; root can anyway. */
+/** The parent's owner could replace the directory, so only this user and root are accepted. */
 function checkOwner(cacheDir: string): void {
   const { uid } = attempt(
     () => statSync(cacheDir),
@@ -42,12 +43,12 @@ function checkOwner(cacheDir: string): void {
     throw cannotOpen(cacheDir, `belongs to another user (${uid})`);
 }
 
-function close(directory: string, mode: number): void {
+function makePrivate(directory: string, mode: number): void {
   try {
     chmodSync(directory, PRIVATE_MODE);
   } catch (cause) {
     const errno = errnoOf(cause);
-    // On a volume that is read-only here, it is enough that nobody else may write elsewhere.
+    // On a read-only mount, it is enough that other users cannot write through another mount.
     if (errno === "EROFS" && (mode & OTHERS_WRITE_BITS) === 0) return;
     const reason = `is accessible to other users and its mode cannot be changed (${errno})`;
     throw cannotOpen(directory, reason, cause);

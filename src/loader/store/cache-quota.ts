@@ -20,7 +20,10 @@ import {
 
 /** Other replicas may write to the same volume, and a compile may write more than it reserved. */
 const RESCAN_AFTER_MS = 10_000;
-/** Of files that an earlier process or another replica used. No namespace has this name. */
+/**
+ * The placeholder tenant for files used by an earlier process or another replica. It is not a valid
+ * namespace name.
+ */
 const UNKNOWN_USERS: ReadonlySet<Tenant> = new Set(["(unknown)"]);
 
 export interface CacheQuotaOptions extends SweeperOptions {
@@ -28,8 +31,9 @@ export interface CacheQuotaOptions extends SweeperOptions {
 }
 
 /**
- * Enforces `--max-cache-size` before each download and compile. Unused files are evicted first, then those
- * of the tenant that uses the most. Files that the platform has used within the last hour always stay.
+ * Enforces `--max-cache-size` before each download and compile. Unused files are evicted first,
+ * then those of the tenant that uses the most space. Files that the platform has used within the
+ * last hour are never evicted.
  * @param options called for each scan, because the directories can change
  */
 export function createCacheQuota(
@@ -44,7 +48,7 @@ export function createCacheQuota(
     readonly digest: Digest;
     readonly bytes: number;
   }>();
-  /** As of the last scan, plus what has been written since. */
+  /** The size at the last scan, plus the bytes written since. */
   let storedBytes = 0;
   let scannedAtMs = -Infinity;
 
@@ -108,7 +112,10 @@ export function createCacheQuota(
   };
 }
 
-/** @param busy digests that are being downloaded or compiled */
+/**
+ * Orders in-use files for eviction, fairly by tenant.
+ * @param busy digests that are being downloaded or compiled
+ */
 function inUseOrder(
   files: readonly FoundFile[],
   uses: Iterable<DigestUse>,

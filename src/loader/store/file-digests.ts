@@ -10,25 +10,26 @@ import { openCacheDir } from "./cache-dir.js";
 import { readRecord } from "./record-file.js";
 
 /**
- * What large files held in the state that their `lstat` gave, written down so that a restart need not
- * hash them again. Small ones are neither looked up nor written down.
+ * Persists the digests of large files, keyed by their `lstat` state, so that a restart need not
+ * hash them again. Small files are not stored.
  */
 export interface FileDigests {
-  /** `null` when there is no record, or none that can be believed. Never rejects. */
+  /** Returns `null` if there is no valid record. Never rejects. */
   read(stats: BigIntStats): Promise<Digest | null>;
-  /** Never rejects: what cannot be written is hashed again by the next process. */
+  /** Never rejects. If the write fails, the next process hashes the file again. */
   write(stats: BigIntStats, digest: Digest): Promise<void>;
 }
 
-/** Reading a record takes as long as hashing some 200 KB, and writing one much longer. */
+/** Reading a record takes as long as hashing about 200 KB, and writing one takes much longer. */
 const MIN_BYTES = 1024 * 1024;
 const SECOND_NS = 1_000_000_000n;
 
 /**
- * Opens `<cacheDir>/refs`, where the pointers of tags lie, too, and are swept with these.
- * @param key authenticates the records: a module runs as what its digest says, so a forged one would
- *   run another module in its place
- * @throws LoaderError cache-unwritable when it cannot be opened
+ * Opens `<cacheDir>/refs`. These records share the directory with tag pointers and are swept with
+ * them.
+ * @param key HMAC key for the records. Compiled code is looked up by digest, so a forged record
+ * would run a different module.
+ * @throws LoaderError cache-unwritable if the directory cannot be opened
  */
 export function createFileDigests(
   cacheDir: string,
@@ -38,7 +39,7 @@ export function createFileDigests(
   const directory = openCacheDir(cacheDir, "refs");
   return {
     async read(stats) {
-      if (!isWorthIt(stats)) return null;
+      if (!isCacheable(stats)) return null;
       const state = fileStateKey(stats);
       const filePath = path.join(directory, fileNameOf(state, key));
       try {
@@ -47,13 +48,13 @@ export function createFileDigests(
         if (errnoOf(error) !== "ENOENT")
           logger.debug(
             { path: filePath, reason: errorText(error) },
-            "cannot use what is written down of a file",
+            "ignoring an unreadable file digest record",
           );
         return null;
       }
     },
     async write(stats, digest) {
-      if (!isWorthIt(stats)) return;
+      if (!isCacheable(stats)) return;
       const file = fileStateKey(stats);
       const mac = macOf(file, digest, key).toString("hex");
       const content = JSON.stringify({ file, digest, mac });
@@ -65,7 +66,7 @@ export function createFileDigests(
       } catch (error) {
         logger.debug(
           { directory, reason: errnoOf(error) },
-          "cannot write down what a file holds: the next start reads it again",
+          "cannot store a file digest; the file will be hashed again after a restart",
         );
       }
     },
@@ -73,26 +74,29 @@ export function createFileDigests(
 }
 
 /**
- * Whether a file is large, and its change time tells its states apart: where that is in whole seconds,
- * the clock is coarse, or the file is part of an image in which all have the same.
+ * Whether a file is large and has a reliable change time. A whole-second ctime indicates a coarse
+ * clock, or a container image in which all files have the same time.
  */
-function isWorthIt({ ctimeNs, size }: BigIntStats): boolean {
+function isCacheable({ ctimeNs, size }: BigIntStats): boolean {
   return size >= MIN_BYTES && ctimeNs % SECOND_NS !== 0n;
 }
 
-/** Like that of a pointer. Processes with keys of their own do not write over each other's. */
+/**
+ * Uses the same name format as tag pointers. Processes with different keys do not overwrite each
+ * other's records.
+ */
 function fileNameOf(state: string, key: Uint8Array): string {
   const hmac = createHmac("sha256", key);
   return `${hmac.update(`file name\0${state}`).digest("hex")}.json`;
 }
 
-/** With words before it that no artifact begins with: they have the same key. */
+/** The prefix provides domain separation from compiled artifacts, which use the same key. */
 function macOf(state: string, digest: Digest, key: Uint8Array): Buffer {
   const hmac = createHmac("sha256", key);
   return hmac.update(`file digest\0${state}\0${digest}`).digest();
 }
 
-/** Throws what is wrong with the record. */
+/** Throws if the record is malformed or fails authentication. */
 function readDigest(
   state: string,
   fields: ReadonlyMap<string, unknown>,

@@ -4,9 +4,9 @@ import { type FileHandle, open } from "node:fs/promises";
 import type { Digest } from "../../common/ports.js";
 import { errnoOf } from "../../common/errors.js";
 import type { LoaderErrorCode } from "../error.js";
-import { READ_UNFOLLOWED } from "./open-flags.js";
+import { READ_NO_FOLLOW } from "./open-flags.js";
 
-/** A digest, or why there is none. */
+/** A digest, or the reason why hashing failed. */
 export type HashResult =
   | { readonly kind: "ok"; readonly digest: Digest }
   | {
@@ -16,14 +16,14 @@ export type HashResult =
       readonly cause?: unknown;
     };
 
-/** For a caller that went away before the digest was known. */
+/** The result for a caller that cancelled before hashing finished. */
 export const CANCELLED = {
   kind: "refused",
   code: "resolve-cancelled",
   reason: "the request ended while the file was being read",
 } as const satisfies HashResult;
 
-/** About a millisecond of hashing, after which other requests have their turn. */
+/** About a millisecond of hashing between yields to the event loop. */
 const CHUNK_BYTES = 256 * 1024;
 
 const CHANGED = {
@@ -33,8 +33,8 @@ const CHANGED = {
 } as const satisfies HashResult;
 
 /**
- * The sha256 of a regular file whose `lstat` gave `stats`. Reads no more than the bytes it had then,
- * and refuses a file that is another one, or has been written to, when opened or when read.
+ * Returns the SHA-256 of a regular file whose `lstat` result is `stats`. Reads at most `stats.size`
+ * bytes, and fails if the file is replaced or modified before or during the read.
  */
 export async function hashFile(
   filePath: string,
@@ -43,7 +43,7 @@ export async function hashFile(
 ): Promise<HashResult> {
   let file: FileHandle | undefined;
   try {
-    file = await open(filePath, READ_UNFOLLOWED);
+    file = await open(filePath, READ_NO_FOLLOW);
     if (!isUnchanged(stats, await file.stat({ bigint: true }))) return CHANGED;
     const result = await hashContent(file, Number(stats.size), signal);
     return isUnchanged(stats, await file.stat({ bigint: true }))
@@ -56,15 +56,15 @@ export async function hashFile(
   }
 }
 
-/** What tells two states of a file apart, as far as the operating system can. */
+/** The stat fields that change when a file is modified or replaced. */
 const STATE = ["dev", "ino", "size", "mtimeNs", "ctimeNs"] as const;
 
-/** Text that is the same for the same state of the same file only. */
+/** A key that identifies one state of one file. */
 export function fileStateKey(stats: BigIntStats): string {
   return STATE.map((name) => stats[name]).join(":");
 }
 
-/** Whether `now` is of a regular file in the state that `before` is of. */
+/** Whether `now` describes a regular file in the same state as `before`. */
 export function isUnchanged(before: BigIntStats, now: BigIntStats): boolean {
   return now.isFile() && STATE.every((name) => before[name] === now[name]);
 }
@@ -89,15 +89,17 @@ async function hashContent(
 
 function openOrReadFailed(cause: unknown, stats: BigIntStats): HashResult {
   const errno = errnoOf(cause);
-  // It was there, and no link, when its state was read a moment ago.
+  // `lstat` just found a regular file, so it has been removed or replaced by a link.
   if (errno === "ENOENT" || errno === "ELOOP") return CHANGED;
-  const why = errno === "EACCES" ? `: ${rightsOf(stats)}` : "";
+  const why = errno === "EACCES" ? `: ${describePermissions(stats)}` : "";
   const reason = `the file cannot be read (${errno})${why}`;
   return { kind: "refused", code: "module-unreadable", reason, cause };
 }
 
-/** Whose a file is, and who wants to read it: on volumes these are often others than expected. */
-function rightsOf({ mode, uid }: BigIntStats): string {
-  const rights = (mode & 0o777n).toString(8).padStart(4, "0");
-  return `its mode is ${rights} and its owner user ${uid}, this program is user ${process.geteuid?.() ?? "unknown"}`;
+/**
+ * Describes the file's mode and owner and this process's user. Mismatches are common on volumes.
+ */
+function describePermissions({ mode, uid }: BigIntStats): string {
+  const octalMode = (mode & 0o777n).toString(8).padStart(4, "0");
+  return `its mode is ${octalMode} and its owner user ${uid}, this program is user ${process.geteuid?.() ?? "unknown"}`;
 }

@@ -1,12 +1,12 @@
-/** Runs work of one key one after the other, and of different keys at once. */
+/** Runs jobs with the same key sequentially, and jobs with different keys concurrently. */
 export type KeyedQueue = <T>(key: string, work: () => Promise<T>) => Promise<T>;
 
-/** An empty queue; keys without work take no room. */
+/** Creates an empty queue. Idle keys use no memory. */
 export function createKeyedQueue(): KeyedQueue {
   const last = new Map<string, Promise<unknown>>();
   return async (key, work) => {
     const result = (last.get(key) ?? Promise.resolve()).then(work);
-    // Whether one fails is no business of the next.
+    // A failed job must not fail the next one.
     const settled = result.catch(() => undefined);
     last.set(key, settled);
     try {

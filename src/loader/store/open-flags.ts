@@ -1,10 +1,10 @@
 import { constants } from "node:fs";
 
 /**
- * For reading a file that was looked at a moment ago: never waits for a FIFO's writer, never follows
- * a link that was put there since.
+ * Open flags for reading a file that may have been replaced since it was checked: never block on a
+ * FIFO, and never follow a symbolic link.
  */
-export const READ_UNFOLLOWED =
+export const READ_NO_FOLLOW =
   constants.O_RDONLY |
   constants.O_NONBLOCK |
   constants.O_NOFOLLOW |

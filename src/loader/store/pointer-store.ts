@@ -10,26 +10,26 @@ import { createKeyedQueue } from "./keyed-queue.js";
 import { readRecord, readTime, timeText } from "./record-file.js";
 import { tidyStore } from "./tidy-store.js";
 
-/** What a tag led to when it was last resolved. */
+/** A tag's last resolved digest. */
 export interface Pointer {
   readonly digest: Digest;
-  /** Unix time. */
+  /** Unix time in ms. */
   readonly resolvedAtMs: number;
 }
 
 /**
- * What tags led to, for when a registry cannot be reached. A key is a tag's canonical
- * `host/repository:tag`.
+ * Persists tag resolutions as a fallback for registry outages. Keys are canonical
+ * `host/repository:tag` strings.
  */
 export interface PointerStore {
-  /** `null` when there is none, or none that can be believed. Never rejects. */
+  /** Returns `null` if there is no valid pointer. Never rejects. */
   read(key: string): Promise<Pointer | null>;
   /**
-   * Never rejects: `failed` has been logged.
+   * Never rejects; a `failed` write has already been logged.
    *
-   * `kept`: what is there was resolved later, or says the same and was resolved less than ten
-   * seconds before, so that a busy tag costs no write for each request. A pointer may thus seem up
-   * to ten seconds older than it is.
+   * Returns `kept` if the stored pointer is newer, or has the same digest and is less than ten
+   * seconds older. That saves a write per request for a busy tag, so a pointer can appear up to ten
+   * seconds older than it is.
    */
   write(
     key: string,
@@ -38,13 +38,13 @@ export interface PointerStore {
   ): Promise<"written" | "kept" | "failed">;
 }
 
-const SAME_FOR_MS = 10_000;
+const MIN_REWRITE_INTERVAL_MS = 10_000;
 const WARN_EVERY_MS = 10 * 60_000;
 
 /**
- * Opens `<cacheDir>/refs` and removes what a killed process left there.
- * @param onStep called at each step of a write, which waits for it; tests stop there
- * @throws LoaderError cache-unwritable when it cannot be opened
+ * Opens `<cacheDir>/refs` and removes leftover temporary files.
+ * @param onStep awaited after each step of a write; tests pause there
+ * @throws LoaderError cache-unwritable if the directory cannot be opened
  */
 export function createPointerStore(
   cacheDir: string,
@@ -53,7 +53,7 @@ export function createPointerStore(
   onStep?: OnStep,
 ): PointerStore {
   const directory = openCacheDir(cacheDir, "refs");
-  const inTurn = createKeyedQueue();
+  const serialize = createKeyedQueue();
   const logOnce = createLogOnce({
     afterMs: WARN_EVERY_MS,
     nowMs: () => clock.monotonicMs(),
@@ -68,53 +68,53 @@ export function createPointerStore(
       if (errnoOf(error) !== "ENOENT")
         logger.debug(
           { path: filePath, reason: errorText(error) },
-          "cannot use what is written down of a tag",
+          "ignoring an unreadable tag record",
         );
       return null;
     }
   }
 
-  function warnNowAndThen(errno: string): void {
+  function warnRateLimited(errno: string): void {
     if (!logOnce.shouldLog(errno)) return;
     logger.warn(
       { directory, reason: errno },
-      "cannot write down what a tag led to, for when its registry cannot be reached",
+      "cannot store a tag's digest for use during registry outages",
     );
   }
 
   return {
     read,
     write: (key, digest, resolvedAtMs) =>
-      inTurn(key, async () => {
-        const isNews = async (): Promise<boolean> => {
+      serialize(key, async () => {
+        const needsWrite = async (): Promise<boolean> => {
           const present = await read(key);
-          return present === null || adds(present, digest, resolvedAtMs);
+          return present === null || supersedes(present, digest, resolvedAtMs);
         };
-        if (!(await isNews())) return "kept";
+        if (!(await needsWrite())) return "kept";
         const record = { ref: key, digest, resolvedAt: timeText(resolvedAtMs) };
         try {
-          // Looked at once more just before the file is put in place: writing takes long enough for
-          // another process to have written a later one.
+          // Check again just before the rename, because another process may have written a newer
+          // pointer in the meantime.
           const isWritten = await writeFileAtomic(
             path.join(directory, fileNameOf(key)),
             JSON.stringify(record),
-            { onStep, shouldPublish: isNews },
+            { onStep, shouldPublish: needsWrite },
           );
           return isWritten ? "written" : "kept";
         } catch (error) {
-          warnNowAndThen(errnoOf(error));
+          warnRateLimited(errnoOf(error));
           return "failed";
         }
       }),
   };
 }
 
-/** Hashed, so that a key may have any length, and case matters on every file system. */
+/** The key is hashed, so that it can have any length and is case-sensitive on every file system. */
 function fileNameOf(key: string): string {
   return `${createHash("sha256").update(`oci\0${key}`).digest("hex")}.json`;
 }
 
-/** Throws what is wrong with it. */
+/** Throws if the record is malformed or belongs to another tag. */
 function readPointer(
   key: string,
   fields: ReadonlyMap<string, unknown>,
@@ -128,7 +128,11 @@ function readPointer(
   return { digest: parsed.value, resolvedAtMs };
 }
 
-function adds(present: Pointer, digest: Digest, resolvedAtMs: number): boolean {
+function supersedes(
+  present: Pointer,
+  digest: Digest,
+  resolvedAtMs: number,
+): boolean {
   const laterByMs = resolvedAtMs - present.resolvedAtMs;
-  return laterByMs >= (present.digest === digest ? SAME_FOR_MS : 0);
+  return laterByMs >= (present.digest === digest ? MIN_REWRITE_INTERVAL_MS : 0);
 }

@@ -13,15 +13,18 @@ import { readRecord } from "./record-file.js";
 import { tidyStore } from "./tidy-store.js";
 
 /**
- * What a record is for: a digest in a repository. Earlier releases keyed records by digest alone;
- * `location: null` names such a record.
+ * A record's key: a digest in a repository. Earlier releases keyed records by digest alone;
+ * `location: null` selects such a record.
  */
 export interface SignedSubject {
   readonly location: string | null;
   readonly digest: Digest;
 }
 
-/** Signatures that verified once. A record proves nothing: each signature is verified again. */
+/**
+ * Caches signatures that were valid once. The records are not trusted: each signature is verified
+ * again.
+ */
 export interface SignatureStore {
   /** Newest first; null if there is no readable record. Never rejects. */
   read(subject: SignedSubject): Promise<readonly Evidence[] | null>;
@@ -31,18 +34,23 @@ export interface SignatureStore {
   touch(subject: SignedSubject): Promise<void>;
 }
 
-/** One file of these may have the bundles of several signers, as different policies want them. */
+/**
+ * One record can hold signatures from several signers, because policies may trust different ones.
+ */
 const MAX_KEPT = 8;
 const MAX_BYTES = 4 * 1024 * 1024;
-/** Per process. A tenant can copy one signed module to any number of repositories. */
+/**
+ * The write limit per process, because a tenant can copy one signed module to any number of
+ * repositories.
+ */
 const MAX_WRITTEN_BYTES = 128 * 1024 * 1024;
 const DISK_BLOCK_BYTES = 4096;
 const RECORD_NAME = /^[0-9a-f]{64}\.json$/u;
 
 /**
- * Opens `<cacheDir>/signatures`, removes those of digests that nobody used for 90 days and what a
- * killed process left there.
- * @throws LoaderError cache-unwritable when it cannot be opened
+ * Opens `<cacheDir>/signatures`, and removes leftover temporary files and records unused for 90
+ * days.
+ * @throws LoaderError cache-unwritable if the directory cannot be opened
  */
 export function createSignatureStore(
   cacheDir: string,
@@ -51,7 +59,7 @@ export function createSignatureStore(
 ): SignatureStore {
   const directory = openCacheDir(cacheDir, "signatures");
   tidyStore(directory, RECORD_NAME, clock.nowMs(), logger);
-  const inTurn = createKeyedQueue();
+  const serialize = createKeyedQueue();
   const logOnce = createLogOnce();
   let writtenBytes = 0;
 
@@ -67,7 +75,7 @@ export function createSignatureStore(
     if (!logOnce.shouldLog()) return;
     logger.warn(
       { directory, reason },
-      "cannot keep the signatures of modules: after a restart their registry must answer",
+      "cannot cache module signatures; verifying them after a restart will need the registry",
     );
   }
 
@@ -83,7 +91,7 @@ export function createSignatureStore(
       if (errnoOf(error) !== "ENOENT")
         logger.debug(
           { path: filePath, reason: errorText(error) },
-          "cannot use the signatures that were kept of a module",
+          "ignoring an unreadable signature record",
         );
       return null;
     }
@@ -92,7 +100,7 @@ export function createSignatureStore(
   return {
     read,
     keep: (subject, evidence) =>
-      inTurn(pathOf(subject), async () => {
+      serialize(pathOf(subject), async () => {
         const added = JSON.stringify(evidence);
         const others = ((await read(subject)) ?? []).filter(
           (other) => JSON.stringify(other) !== added,

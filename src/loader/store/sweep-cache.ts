@@ -8,41 +8,44 @@ import { isLeftover, isTemporary } from "../../util/atomic-file.js";
 
 /** A directory of files that can be fetched or compiled again. */
 export interface SweptDirectory {
-  /** What the report calls it, for example `blob`. */
+  /** The directory's key in the report, such as `blob`. */
   readonly kind: string;
-  /** Absolute. */
+  /** An absolute path. */
   readonly directory: string;
-  /** Whether the directories in it belong to it, as under `compiled/`. Default false. */
+  /** Whether to sweep its subdirectories too, as for `compiled/`. Default: false. */
   readonly recursive?: boolean;
 }
 
 export interface SweepOptions {
   readonly directories: readonly SweptDirectory[];
-  /** What they may hold together; 0 = no bound. */
+  /** The size limit for all directories together; 0 means unlimited. */
   readonly maxBytes: number;
-  /** Whether a file of this name, such as `sha256-…`, was used lately: it stays, and counts as used now. */
+  /**
+   * Whether a file, such as `sha256-…`, was used recently. Such a file is kept and its modification
+   * time is updated.
+   */
   readonly inUse: (fileName: string) => boolean;
-  /** A file written, touched or used within this time stays; more than 0. */
+  /** Files written, touched or used within this time are kept. Must be positive. */
   readonly keepMs: number;
   /**
-   * The one directory within the recursive ones that this process writes to: the others go when
-   * nothing was written to them for a day. `null` = unknown, and all of them stay.
+   * The subdirectory that this process writes compiled code to. Other subdirectories are removed
+   * after a day without writes. If `null` (unknown), all are kept.
    */
   readonly currentCompiledDir: string | null;
-  readonly room?: Room | undefined;
+  readonly room?: RequiredSpace | undefined;
 }
 
-/** Space that a sweep has to leave free below `maxBytes`, even if it must evict files that are in use. */
-export interface Room {
+/** Space that a sweep must free below `maxBytes`, even if it has to evict files that are in use. */
+export interface RequiredSpace {
   readonly bytes: number;
-  /** Which of the remaining files may be evicted, in order. */
+  /** Returns the remaining files that may be evicted, in eviction order. */
   readonly evictInUse: (files: readonly FoundFile[]) => readonly FoundFile[];
 }
 
 export interface SweepReport {
-  /** What is left, by kind. */
+  /** The remaining bytes, by directory kind. */
   readonly bytesByKind: Readonly<Record<string, number>>;
-  /** Of all kinds, and of temporary files. */
+  /** The remaining bytes of all kinds, including temporary files. */
   readonly totalBytes: number;
   readonly removedFiles: number;
   readonly removedBytes: number;
@@ -59,20 +62,20 @@ export interface FoundFile {
   readonly mtimeMs: number;
 }
 
-interface Found {
+interface Listing {
   readonly files: readonly FoundFile[];
-  /** Directories within the recursive ones, with the kind of those. */
+  /** The subdirectories of a recursive directory; they inherit its kind. */
   readonly subdirectories: readonly SweptDirectory[];
 }
 
 /**
- * Removes what a killed process left behind an hour ago or more, directories of other engine
- * versions that are no longer written to, and, when the rest has more than `maxBytes`, those of its
- * files that were used the longest time ago, until it has nine tenths of that. Incremental
- * compilation cache files go first, however new they are.
+ * Removes temporary files older than an hour and the unused directories of other engine versions.
+ * If the cache still exceeds `maxBytes`, evicts the least recently used files until it is at 90% of
+ * the limit. Incremental compilation caches are evicted first, regardless of age.
  *
- * Looks at files named `sha256-*` and `.tmp-*` only and follows no link. Several processes may sweep
- * at once. What cannot be removed is left. Never rejects.
+ * Only files named `sha256-*` and `.tmp-*` are considered, and symbolic links are not followed.
+ * Several processes may sweep concurrently. Files that cannot be removed are skipped. Never
+ * rejects.
  */
 export async function sweepCache(
   options: SweepOptions,
@@ -84,11 +87,11 @@ export async function sweepCache(
   let removedBytes = 0;
   let temporaryBytes = 0;
 
-  /** Whether it is gone. */
+  /** Returns whether the file no longer exists. */
   async function remove(file: FoundFile): Promise<boolean> {
     try {
       const stats = await lstat(file.filePath);
-      // It was put to use since it was listed.
+      // The file was used after it was listed.
       if (stats.mtimeMs !== file.mtimeMs) return false;
       await unlink(file.filePath);
       removedFiles += 1;
@@ -99,23 +102,27 @@ export async function sweepCache(
     }
   }
 
-  /** The next sweep, and that of another process, sees when it was used, too. */
-  async function touched(file: FoundFile): Promise<FoundFile> {
+  /**
+   * Updates the modification time of an in-use file, so that later sweeps and other processes see
+   * the use.
+   */
+  async function touchIfInUse(file: FoundFile): Promise<FoundFile> {
     if (!options.inUse(file.name)) return file;
     const nowS = nowMs / 1000;
     await lutimes(file.filePath, nowS, nowS).catch((error: unknown) =>
       isGone(error, file.filePath, logger),
     );
-    // As the file system stores it, or `remove` would take it for a later use.
+    // Read the time back as the file system stored it, or `remove` would mistake it for a later
+    // use.
     const stats = await statsOf(file.filePath, logger);
     return { ...file, mtimeMs: stats?.mtimeMs ?? nowMs };
   }
 
-  /** The files of `directory` that are to be counted, without the leftovers, which it removes. */
+  /** Lists the cache files in a directory, and removes leftover temporary files. */
   async function filesIn(
     swept: SweptDirectory,
-    isOfOthers = false,
-  ): Promise<Found> {
+    isOtherVersion = false,
+  ): Promise<Listing> {
     const files: FoundFile[] = [];
     const subdirectories: SweptDirectory[] = [];
     for (const name of await namesIn(swept.directory, logger)) {
@@ -128,76 +135,76 @@ export async function sweepCache(
       const file = { kind: swept.kind, name, filePath, sizeBytes, mtimeMs };
       if (isLeftover(name, mtimeMs, nowMs)) await remove(file);
       else if (name.startsWith(CACHED_PREFIX))
-        files.push(isOfOthers ? file : await touched(file));
+        files.push(isOtherVersion ? file : await touchIfInUse(file));
       else if (isTemporary(name)) temporaryBytes += sizeBytes;
     }
     return { files, subdirectories };
   }
 
-  /** The files of a directory within a recursive one; none when it was out of use and is emptied. */
+  /** Lists the files in one engine version's directory. An unused directory is emptied instead. */
   async function filesOfVersion(
     swept: SweptDirectory,
   ): Promise<readonly FoundFile[]> {
-    // Before leftovers are removed, which is a write, too.
+    // Read the directory's time first, because removing leftovers updates it.
     const stats = await statsOf(swept.directory, logger);
     const current = options.currentCompiledDir;
-    const isOurs =
+    const isCurrent =
       current === null || swept.directory === path.resolve(current);
-    const { files } = await filesIn(swept, !isOurs);
-    if (isOurs) return files;
+    const { files } = await filesIn(swept, !isCurrent);
+    if (isCurrent) return files;
     const times = [stats?.mtimeMs ?? nowMs, ...files.map((f) => f.mtimeMs)];
     if (times.some((timeMs) => nowMs - timeMs <= DAY_MS)) return files;
-    const left: FoundFile[] = [];
-    for (const file of files) if (!(await remove(file))) left.push(file);
-    // Fails when anything else lies there, which is then not ours to remove.
+    const remaining: FoundFile[] = [];
+    for (const file of files) if (!(await remove(file))) remaining.push(file);
+    // This fails if the directory contains unrelated files, which must not be removed.
     await rmdir(swept.directory).catch((error: unknown) =>
       isGone(error, swept.directory, logger),
     );
-    return left;
+    return remaining;
   }
 
-  /** Returns what is left of `files`. */
+  /** Returns the files that remain. */
   async function makeRoom(
     files: readonly FoundFile[],
   ): Promise<readonly FoundFile[]> {
     const { keepMs, maxBytes, room } = options;
     let totalBytes = sizeOf(files) + (room ? room.bytes + temporaryBytes : 0);
     if (maxBytes === 0 || totalBytes <= maxBytes) return files;
-    const left: FoundFile[] = [];
+    const remaining: FoundFile[] = [];
     for (const file of files.toSorted(inEvictionOrder)) {
       const isKept =
         !isIncremental(file) &&
         (options.inUse(file.name) || nowMs - file.mtimeMs < keepMs);
       const stays = totalBytes <= maxBytes * 0.9 || isKept;
-      if (stays || !(await remove(file))) left.push(file);
+      if (stays || !(await remove(file))) remaining.push(file);
       else totalBytes -= file.sizeBytes;
     }
-    if (room) return await evictInUse(left, totalBytes - maxBytes, room);
+    if (room) return await evictInUse(remaining, totalBytes - maxBytes, room);
     if (totalBytes > maxBytes)
       logger.warn(
         { bytes: totalBytes, maxBytes },
-        "what is in use and what is new in the cache has more bytes than --max-cache-size",
+        "cache exceeds --max-cache-size, but all remaining files are new or in use",
       );
-    return left;
+    return remaining;
   }
 
-  /** Returns what is left of `files`. Evicts nothing for a file that would not fit anyway. */
+  /** Returns the files that remain. Evicts nothing if the new file would not fit anyway. */
   async function evictInUse(
     files: readonly FoundFile[],
     surplusBytes: number,
-    room: Room,
+    room: RequiredSpace,
   ): Promise<readonly FoundFile[]> {
     if (surplusBytes <= 0) return files;
     const candidates = room.evictInUse(files);
     if (sizeOf(candidates) < surplusBytes) return files;
-    const left = new Set(files);
+    const remaining = new Set(files);
     for (const file of candidates) {
       if (surplusBytes <= 0) break;
       if (!(await remove(file))) continue;
-      left.delete(file);
+      remaining.delete(file);
       surplusBytes -= file.sizeBytes;
     }
-    return [...left];
+    return [...remaining];
   }
 
   const files: FoundFile[] = [];
@@ -207,14 +214,14 @@ export async function sweepCache(
     for (const subdirectory of found.subdirectories)
       files.push(...(await filesOfVersion(subdirectory)));
   }
-  const left = await makeRoom(files);
+  const remaining = await makeRoom(files);
   const bytesByKind = Object.fromEntries(
     options.directories.map(({ kind }) => [
       kind,
-      sizeOf(left.filter((file) => file.kind === kind)),
+      sizeOf(remaining.filter((file) => file.kind === kind)),
     ]),
   );
-  const totalBytes = sizeOf(left) + temporaryBytes;
+  const totalBytes = sizeOf(remaining) + temporaryBytes;
   return { bytesByKind, totalBytes, removedFiles, removedBytes };
 }
 
@@ -231,7 +238,7 @@ function sizeOf(files: readonly FoundFile[]): number {
   return files.reduce((bytes, { sizeBytes }) => bytes + sizeBytes, 0);
 }
 
-/** Nothing, too, when `directory` is none, or a link to one. */
+/** Returns no names if `directory` is not a directory or is a symbolic link. */
 async function namesIn(
   directory: string,
   logger: Logger,
@@ -258,10 +265,10 @@ async function statsOf(
   }
 }
 
-/** Whether `error` says that there is nothing at `filePath`; logs it when it says something else. */
+/** Whether `error` is ENOENT. Logs any other error. */
 function isGone(error: unknown, filePath: string, logger: Logger): boolean {
   const reason = errnoOf(error);
   if (reason === "ENOENT") return true;
-  logger.debug({ path: filePath, reason }, "cannot sweep a place in the cache");
+  logger.debug({ path: filePath, reason }, "cannot sweep a cache path");
   return false;
 }

@@ -2,37 +2,47 @@ import path from "node:path";
 import { lstat, readdir, unlink } from "node:fs/promises";
 import { errorText, errnoOf } from "../../common/errors.js";
 import type { Clock, Digest, Logger, Metrics } from "../../common/ports.js";
-import { type Room, sweepCache, type SweptDirectory } from "./sweep-cache.js";
+import {
+  type RequiredSpace,
+  sweepCache,
+  type SweptDirectory,
+} from "./sweep-cache.js";
 
-/** What is kept on disk, and how much of it may be. */
+/** The cache directories to sweep, and their size limit. */
 export interface SweeperOptions {
   readonly cacheDir: string;
-  /** Where the loader writes to at the moment. */
+  /** The directories that the loader currently writes to. */
   readonly directories: () => readonly SweptDirectory[];
-  /** 0 = no bound. */
+  /** 0 means unlimited. */
   readonly maxBytes: number;
-  /** Where the engine writes artifacts to; they count, too. `null` = unknown, and those of no engine are too old. */
+  /**
+   * The engine's directory for compiled artifacts, which count towards the limit. If `null`
+   * (unknown), no engine version's directory is treated as obsolete.
+   */
   readonly compiledDir: string | null;
-  /** What was used since a time of the monotonic clock. */
+  /** The digests used since `atMs` on the monotonic clock. */
   readonly usedSince: (atMs: number) => Iterable<Digest>;
-  /** By default a sweep makes no room, and keeps everything that is in use. */
-  readonly room?: Room;
+  /** Space to free for a new file. By default, a sweep keeps every file that is in use. */
+  readonly room?: RequiredSpace;
 }
 
-/** Sweeps the caches now and then. */
+/** Sweeps the caches periodically. */
 export interface Sweeper {
   /**
-   * Stops, and marks what was used lately for the next process to see. A sweep under way ends by
-   * itself. Never rejects.
+   * Stops sweeping, and touches recently used files so that the next process keeps them. A running
+   * sweep is left to finish. Never rejects.
    */
   close(): Promise<void>;
 }
 
-const EVERY_MS = 600_000;
-/** What was used within this time counts as in use: a step that is pinned to it may go on offline. */
+const SWEEP_INTERVAL_MS = 600_000;
+/**
+ * Content used within this time is treated as in use, so that a step pinned to it keeps working
+ * offline.
+ */
 export const KEEP_MS = 3_600_000;
 
-/** Sweeps at once, and then every ten minutes. Nothing waits for it. */
+/** Sweeps in the background, immediately and then every ten minutes. */
 export function startSweeper(
   options: SweeperOptions,
   clock: Clock,
@@ -41,7 +51,10 @@ export function startSweeper(
 ): Sweeper {
   const sweep = (maxBytes: number) =>
     sweepOnce({ ...options, maxBytes }, clock, logger, metrics);
-  const timer = setInterval(() => void sweep(options.maxBytes), EVERY_MS);
+  const timer = setInterval(
+    () => void sweep(options.maxBytes),
+    SWEEP_INTERVAL_MS,
+  );
   timer.unref();
   void sweep(options.maxBytes);
   return {
@@ -53,9 +66,9 @@ export function startSweeper(
 }
 
 /**
- * Sweeps the caches. Never rejects.
- * @param keepMs what was used within this time stays
- * @returns the bytes that are left, with temporary files; null = the sweep failed
+ * Sweeps the caches once. Never rejects.
+ * @param keepMs content used within this time is kept
+ * @returns the remaining bytes, including temporary files, or null if the sweep failed
  */
 export async function sweepOnce(
   {
@@ -95,7 +108,8 @@ export async function sweepOnce(
         clock,
         logger,
       );
-    // A download waits for a sweep that makes room, and these do not count towards the limit.
+    // Skip records when freeing space: a download is waiting, and records do not count towards the
+    // limit.
     for (const name of room ? [] : ["access", "refs"])
       await sweepRecords(path.join(cacheDir, name), logger);
     for (const kind of ["blob", "compiled-disk"] as const) {
@@ -111,25 +125,30 @@ export async function sweepOnce(
   }
 }
 
-/** What the names of all files of one module start with, from its digest or from such a name. */
+/**
+ * The file name prefix shared by all files of one module, given its digest or one of those names.
+ */
 export function namePrefixOf(digestOrName: string): string {
   return digestOrName.slice(0, NAME_CHARS).replace(":", "-");
 }
 
 const UNBOUNDED = 0;
-/** An artifact may have a variant behind the digest. */
+/** A compiled artifact's name may have a variant suffix after the digest. */
 const NAME_CHARS = "sha256-".length + 64;
 
-/** Pointers and proofs are small, and whoever names references makes them. */
+/**
+ * Tag pointers and access proofs are small, but any tenant can create them by naming new
+ * references.
+ */
 const MAX_RECORDS = 20_000;
-/** At once; the loop that everybody shares has its turn in between. */
+/** The number of concurrent `lstat` calls. The event loop runs between batches. */
 const BATCH = 64;
 const RECORD_NAME = /^[0-9a-f]{64}(?:\.json)?$/u;
 
 /**
- * Removes the records of a directory that were written or used the longest time ago, until there
- * are at most 20,000. Never rejects.
- * @returns how many were removed
+ * Removes the least recently written or used records from a directory until at most 20,000 remain.
+ * Never rejects.
+ * @returns the number of records removed
  */
 export async function sweepRecords(
   directory: string,
@@ -155,7 +174,7 @@ export async function sweepRecords(
       await unlink(filePath);
     return surplus;
   } catch (error) {
-    // Another process may be sweeping, too; the next sweep is in ten minutes.
+    // Another process may be sweeping too. The next sweep retries in ten minutes.
     const reason = errnoOf(error);
     if (reason !== "ENOENT")
       logger.debug({ path: directory, reason }, "cannot sweep records");

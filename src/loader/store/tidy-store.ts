@@ -7,9 +7,9 @@ import { isLeftover } from "../../util/atomic-file.js";
 const MAX_UNUSED_MS = 90 * 86_400_000;
 
 /**
- * Removes what a killed process left in a store's directory, and records that nobody used for 90 days; what
- * cannot be removed stays. Never throws.
- * @param records the names of such records; null = none is ever too old
+ * Removes leftover temporary files and records unused for 90 days from a store's directory. Files
+ * that cannot be removed are kept. Never throws.
+ * @param records matches the names of records that expire; null if none do
  */
 export function tidyStore(
   directory: string,
@@ -17,7 +17,7 @@ export function tidyStore(
   nowMs: number,
   logger: Logger,
 ): void {
-  const isUseless = (name: string, mtimeMs: number) =>
+  const isExpired = (name: string, mtimeMs: number) =>
     isLeftover(name, mtimeMs, nowMs) ||
     (records?.test(name) === true && nowMs - mtimeMs > MAX_UNUSED_MS);
   try {
@@ -25,13 +25,13 @@ export function tidyStore(
       const filePath = path.join(directory, name);
       const stats = lstatSync(filePath, { throwIfNoEntry: false });
       if (stats === undefined || stats.isDirectory()) continue;
-      // By force: another process may have removed it meanwhile.
-      if (isUseless(name, stats.mtimeMs)) rmSync(filePath, { force: true });
+      // `force`, because another process may have removed the file already.
+      if (isExpired(name, stats.mtimeMs)) rmSync(filePath, { force: true });
     }
   } catch (error) {
     logger.debug(
       { directory, reason: errnoOf(error) },
-      "cannot remove what is no longer needed from the cache",
+      "cannot remove expired cache files",
     );
   }
 }

@@ -1,19 +1,19 @@
 import { describe, expect, it } from "vitest";
-import { LoaderError, namingSource } from "../../../src/loader/error.js";
+import { LoaderError, withModulePrefix } from "../../../src/loader/error.js";
 
 async function thrownBy(work: () => Promise<unknown>): Promise<unknown> {
-  return await namingSource("OCI h.test/a", work).then(
+  return await withModulePrefix("OCI h.test/a", work).then(
     () => "nothing",
     (thrown: unknown) => thrown,
   );
 }
 
-describe("loader/error namingSource", () => {
-  it("gives what the work gives", async () => {
-    expect(await namingSource("OCI x", () => Promise.resolve(7))).toBe(7);
+describe("loader/error withModulePrefix", () => {
+  it("returns the result of successful work", async () => {
+    expect(await withModulePrefix("OCI x", () => Promise.resolve(7))).toBe(7);
   });
 
-  it("puts the module before the reason, and keeps everything else", async () => {
+  it("prefixes the message with the module and keeps the code, cause and detail", async () => {
     const cause = new Error("ECONNRESET");
     const thrown = await thrownBy(() =>
       Promise.reject(
@@ -33,7 +33,7 @@ describe("loader/error namingSource", () => {
     });
   });
 
-  it("is caused by the reason itself where that has no cause", async () => {
+  it("uses the original error as the cause if it has no cause of its own", async () => {
     const reason = new LoaderError("module-empty", "it has no bytes");
 
     const thrown = await thrownBy(() => Promise.reject(reason));
@@ -42,10 +42,10 @@ describe("loader/error namingSource", () => {
   });
 
   it.each([
-    { name: "faults", error: new TypeError("x is undefined") },
-    // Such as what a fence throws, which is a sentence of its own.
-    { name: "refusals by others", error: new Error("pull-refused") },
-  ])("leaves $name as they are", async ({ error }) => {
+    { name: "an unexpected error", error: new TypeError("x is undefined") },
+    // For example a redirect policy error, whose message is already complete.
+    { name: "an error from another package", error: new Error("pull-refused") },
+  ])("rethrows $name unchanged", async ({ error }) => {
     expect(await thrownBy(() => Promise.reject(error))).toBe(error);
   });
 });

@@ -28,7 +28,10 @@ beforeEach(async () => {
 
 afterEach(() => rig.close());
 
-/** Sends whoever asks for `end` on, so late, to where an answer begins and does not end. */
+/**
+ * Advances the clock by `afterMs`, then redirects a GET of a path ending in `end` to a response
+ * that never finishes.
+ */
 function stall(loading: TestLoader, end: string, afterMs: number): void {
   registry.intercept(({ method, path }) => {
     if (path === "/slow") return { status: 200, body: "{", ending: "hang" };
@@ -41,7 +44,7 @@ function stall(loading: TestLoader, end: string, afterMs: number): void {
 describe("loader: a server that stalls", () => {
   it.each<{ name: string; publish: () => { source: Source; end: string } }>([
     {
-      name: "an image's layer",
+      name: "an image layer",
       publish() {
         const { manifestDigest } = registry.addModule("a/b", {
           wasm: WASM,
@@ -65,7 +68,7 @@ describe("loader: a server that stalls", () => {
       },
     },
   ])(
-    "has 10 s in all to deliver a module's manifest from $name",
+    "times out after 10 s in total when fetching a module manifest from $name",
     async ({ publish }) => {
       const { source, end } = publish();
       const loading = rig.loader();
@@ -81,12 +84,12 @@ describe("loader: a server that stalls", () => {
   it.each([
     { name: "5 s", options: {}, afterMs: 4_500 },
     {
-      name: "30 s, when somebody waits for it,",
+      name: "the CLI's 30 s",
       options: { resolveBudgetMs: 30_000 },
       afterMs: 29_500,
     },
   ])(
-    "has $name in all to deliver a pinned image's manifest",
+    "times out after $name in total when fetching a pinned OCI manifest",
     async ({ options, afterMs }) => {
       const { manifestDigest } = registry.addModule("a/b", { wasm: WASM });
       const loading = rig.loader(options);
@@ -102,7 +105,7 @@ describe("loader: a server that stalls", () => {
   );
 });
 
-describe("loader: a registry that gives no answer", () => {
+describe("loader: an unavailable registry", () => {
   const credentialOf = () => regcred({ [registry.authority]: LOGIN });
 
   function publish(): { source: Source; digest: Digest } {
@@ -117,7 +120,7 @@ describe("loader: a registry that gives no answer", () => {
     return { source, digest };
   }
 
-  it("is asked once a minute whether a credential still may have what is here", async () => {
+  it("rechecks a credential's access to cached content at most once a minute", async () => {
     const { source } = publish();
     const loading = rig.loader();
     await pull(loading, source, credentialOf());
@@ -142,21 +145,21 @@ describe("loader: a registry that gives no answer", () => {
     expect([checks(), warnings()]).toEqual([2, 2]);
   });
 
-  it("is left alone for 5 s by who asks for a pinned image", async () => {
+  it("fails a repeated pull of a pinned image without a request for 5 s", async () => {
     const { source } = publish();
     const loading = rig.loader();
     let isDown = true;
     registry.intercept(() =>
       isDown ? { status: 503, headers: { "retry-after": 60 } } : "pass",
     );
-    const ask = () => failureOf(pull(loading, source, credentialOf()));
+    const tryPull = () => failureOf(pull(loading, source, credentialOf()));
 
-    const errors = [await ask(), await ask()];
+    const errors = [await tryPull(), await tryPull()];
     expect(errors.map(({ code }) => code)).toEqual([
       "registry-unreachable",
       "registry-unreachable",
     ]);
-    // The HEAD checks whether the digest is a layer's. The second call sends nothing.
+    // The HEAD checks whether the digest belongs to a layer. The second call sends nothing.
     expect(asked(registry)).toEqual(["GET manifests", "HEAD blobs"]);
     isDown = false;
     loading.advance(5_001);
@@ -164,7 +167,7 @@ describe("loader: a registry that gives no answer", () => {
     expect((await pull(loading, source, credentialOf())).bytes).toEqual(WASM);
   });
 
-  it("is left alone for 5 s by everybody, whatever they ask it for", async () => {
+  it("fails pulls from all its repositories without a request for 5 s after a connection failure", async () => {
     const sources = ["a/b", "c/d"].map((repository) => {
       const { manifestDigest } = registry.addModule(repository, { wasm: WASM });
       return pinned(`${registry.authority}/${repository}`, manifestDigest);
@@ -187,23 +190,25 @@ describe("loader: a registry that gives no answer", () => {
     expect((await pull(loading, second)).bytes).toEqual(WASM);
   });
 
-  it("is given up after 5 s when it does not begin to deliver a module, though it has ten minutes", async () => {
+  it("applies the response timeout, not the 10-minute download timeout, when a blob response never starts", async () => {
     const { manifestDigest } = registry.addModule("a/b", { wasm: WASM });
     registry.intercept(({ path }) =>
       path.includes("/blobs/") ? "hang" : "pass",
     );
     const source = pinned(`${registry.authority}/a/b`, manifestDigest);
 
-    const error = await failureOf(pull(rig.loader(), source));
+    const error = await failureOf(
+      pull(rig.loader({ resolveBudgetMs: 2_000 }), source),
+    );
 
     expect(error.code).toBe("registry-unreachable");
     expect(error.message).toMatch(/: no response in time$/u);
-    expect(error.detail).toBe("waited 5 s");
+    expect(error.detail).toBe("waited 2 s");
   });
 });
 
-describe("loader: a layer without bytes", () => {
-  it("is refused by its descriptor, and not asked for", async () => {
+describe("loader: an empty layer", () => {
+  it("is refused based on its descriptor, without a download", async () => {
     const { manifestDigest } = registry.addModule("a/b", {
       wasm: Buffer.alloc(0),
     });

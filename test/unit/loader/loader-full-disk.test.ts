@@ -6,7 +6,7 @@ import { pinned } from "./loading.js";
 import { addImageOf, packed } from "./one-layer.js";
 import { asked, createRig, filesIn, pull, type Rig, WASM } from "./pulling.js";
 
-/** Where a module does not fit, though half of it does; null = everywhere is room. */
+/** The directory in which writing a module fails halfway with ENOSPC, or null for none. */
 const full = vi.hoisted((): { directory: string | null } => ({
   directory: null,
 }));
@@ -45,20 +45,20 @@ afterEach(async () => {
   await rig.close();
 });
 
-describe("loader: a disk that gets full in the middle of a file", () => {
+describe("loader: the disk fills up during a write", () => {
   it.each([
     {
-      name: "a module is fetched",
+      name: "downloading a module",
       layer: { mediaType: "application/wasm", bytes: WASM },
       wantGets: 2,
     },
     {
-      name: "a module is unpacked",
+      name: "unpacking a module",
       layer: packed(WASM),
       wantGets: 1,
     },
   ])(
-    "fails no request when $name: what is written goes elsewhere",
+    "falls back to the temporary directory and succeeds when $name",
     async ({ layer, wantGets }) => {
       const digest = addImageOf(layer, registry);
       const source = pinned(`${registry.authority}/a/b`, digest);
@@ -72,9 +72,9 @@ describe("loader: a disk that gets full in the middle of a file", () => {
       expect(gets).toHaveLength(wantGets);
       const messages = loading.lines.map(({ message }) => message);
       expect(messages).toContain(
-        "cannot write to the cache directory, what is fetched goes to a temporary one",
+        "cannot write to the cache directory; storing downloads in a temporary directory",
       );
-      // Nothing is left of the half.
+      // The partial file was removed.
       const names = [...(await filesIn(rig.cacheDir)).keys()];
       expect(names.filter((each) => each.includes(".tmp-"))).toEqual([]);
     },

@@ -29,7 +29,7 @@ afterEach(async () => {
 });
 
 describe("loader: proxies", () => {
-  it("pulls through the proxy that the environment names, and says so at the start", async () => {
+  it("pulls through the proxy from the environment, and logs the proxy at startup", async () => {
     registry.addModule("a/b", { wasm: WASM, tag: "v1" });
     const loading = throughProxy();
 
@@ -38,13 +38,13 @@ describe("loader: proxies", () => {
     expect(bytes).toEqual(WASM);
     expect(new Set(proxy.targets)).toEqual(new Set([HOST]));
     expect(loading.lines[0]).toMatchObject({
-      message: "registries and web servers are asked through a proxy",
+      message: "using a proxy for registries and web servers",
       fields: { http: `http://${proxy.authority}`, https: null, noProxy: "" },
     });
   });
 
   it.each([403, 407, 502])(
-    "takes %i of the proxy for no answer of the registry",
+    "treats status %i from the proxy as an unreachable registry",
     async (refusal) => {
       const { manifestDigest } = registry.addModule("a/b", {
         wasm: WASM,
@@ -68,14 +68,14 @@ describe("loader: proxies", () => {
     },
   );
 
-  it("warns of a variable that names no proxy, and does not repeat it", () => {
+  it("warns about an invalid proxy variable without logging its value", () => {
     const { lines } = rig.loader({
       env: { https_proxy: "socks5://me:hunter2@proxy.test" },
     });
 
     expect(lines).toMatchObject([
       {
-        message: "a variable names no proxy that can be used",
+        message: "invalid proxy URL in environment variable",
         fields: { variable: "https_proxy" },
       },
     ]);

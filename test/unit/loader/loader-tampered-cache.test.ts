@@ -9,8 +9,8 @@ import {
   type TagWorld,
 } from "./oci/tag-world.js";
 
-describe("loader: what lies in the cache", () => {
-  it("a module that was changed is fetched anew, and not served offline", async () => {
+describe("loader: cache integrity", () => {
+  it("downloads a modified module again, and refuses it while offline", async () => {
     const world = await openTagWorld();
     const { layerDigest, manifestDigest } = world.publish("one");
     await world.open().load();
@@ -32,7 +32,7 @@ describe("loader: what lies in the cache", () => {
     ]);
   });
 
-  it("a manifest that was exchanged is fetched anew, and not served offline", async () => {
+  it("downloads a swapped OCI manifest again, and refuses it while offline", async () => {
     const world = await openTagWorld();
     const { manifestDigest: other } = world.publish("evil");
     await world.open().load();
@@ -45,13 +45,13 @@ describe("loader: what lies in the cache", () => {
       world.cached()[
         path.relative(world.cacheDir, fileOf(world, "manifests", other))
       ];
-    const exchange = () => writeFileSync(file, evil ?? "");
+    const swap = () => writeFileSync(file, evil ?? "");
     const pinned = `${world.registry.authority}/a/b@${manifestDigest}`;
 
-    exchange();
+    swap();
     expect((await world.open().load()).content).toBe("one");
     expect(world.cached()[name]).toBe(right);
-    exchange();
+    swap();
     expect((await world.open().load({}, pinned)).content).toBe("one");
     expect(world.cached()[name]).toBe(right);
     expect(world.requests().at(-1)).toBe(`GET manifests/${manifestDigest}`);
@@ -62,28 +62,28 @@ describe("loader: what lies in the cache", () => {
       () => world.open().load({ expectedDigest: manifestDigest }),
       () => world.open().load({}, pinned),
     ]) {
-      exchange();
+      swap();
       expect((await refusalOf(load())).code).toBe("registry-unreachable");
     }
   });
 
   it.each([
     {
-      name: "other bytes, which its header calls right",
+      name: "different content but a matching digest header",
       body: "two",
       want: "digest-mismatch",
     },
-    { name: "fewer bytes", body: "on", want: "digest-mismatch" },
+    { name: "truncated content", body: "on", want: "digest-mismatch" },
     {
-      name: "more bytes than the manifest says",
+      name: "more bytes than the OCI manifest declares",
       body: "one and more",
       want: "answer-too-large",
     },
-  ])("is not a layer of $name", async ({ body, want }) => {
+  ])("does not cache a layer with $name", async ({ body, want }) => {
     const world = await openTagWorld();
     const { layerDigest } = world.publish("one");
-    world.registry.intercept(({ method, path: asked }) =>
-      method === "GET" && asked.includes("/blobs/")
+    world.registry.intercept(({ method, path: requestPath }) =>
+      method === "GET" && requestPath.includes("/blobs/")
         ? {
             status: 200,
             headers: { "docker-content-digest": layerDigest },
@@ -98,7 +98,7 @@ describe("loader: what lies in the cache", () => {
     expect(Object.keys(world.cached()).join()).not.toContain("blobs/");
   });
 
-  it("a pointer that cannot be written fails nothing", async () => {
+  it("pulls successfully and warns once when a tag pointer cannot be written", async () => {
     const world = await openTagWorld();
     world.publish("one");
     const loader = world.open();
@@ -113,14 +113,13 @@ describe("loader: what lies in the cache", () => {
       {
         level: "warn",
         fields: { directory: refs, reason: "ENOTDIR" },
-        message:
-          "cannot write down what a tag led to, for when its registry cannot be reached",
+        message: "cannot store a tag's digest for use during registry outages",
       },
     ]);
   });
 });
 
-/** Where the content of a digest lies. */
+/** The path of a digest's file in the cache. */
 function fileOf(world: TagWorld, kind: "blobs" | "manifests", digest: Digest) {
   return path.join(world.cacheDir, kind, digest.replace(":", "-"));
 }

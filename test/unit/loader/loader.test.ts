@@ -6,7 +6,7 @@ import { LoaderError } from "../../../src/loader/index.js";
 import type { ModuleSource } from "../../../src/common/ports.js";
 import { createTestLoader, openScope } from "./loading.js";
 
-const NOTHING = { credentialOf: () => null, redirectFence: null };
+const NO_CONTEXT = { credentialOf: () => null, redirectFence: null };
 
 let dir: string;
 
@@ -19,11 +19,11 @@ afterEach(() => {
 });
 
 describe("loader/loader", () => {
-  it("finds a file where it lies, and says that it was used", async () => {
+  it("resolves a Path source in place and records its use", async () => {
     writeFileSync(path.join(dir, "a.wasm"), "module");
     const { loader } = open({ moduleDir: dir });
 
-    const found = await loader.resolve(at("a.wasm"), NOTHING, openScope());
+    const found = await loader.resolve(at("a.wasm"), NO_CONTEXT, openScope());
 
     const { digest, description } = found.module;
     const filePath = path.join(dir, "a.wasm");
@@ -40,14 +40,14 @@ describe("loader/loader", () => {
     expect([...loader.usedSince(-Infinity)]).toEqual([digest]);
   });
 
-  it("reads the manifest that a Path source names", async () => {
+  it("reads the module manifest of a Path source", async () => {
     writeFileSync(path.join(dir, "a.wasm"), "module");
     writeFileSync(path.join(dir, "a.yaml"), "abi: 1");
     const { loader } = open({ moduleDir: dir });
 
     const found = await loader.resolve(
       at("a.wasm", "a.yaml"),
-      NOTHING,
+      NO_CONTEXT,
       openScope(),
     );
 
@@ -57,17 +57,17 @@ describe("loader/loader", () => {
     });
   });
 
-  it("counts a file that is read and hashed, not its manifest nor what is remembered", async () => {
+  it("counts a fetch when a module file is hashed, but not for module manifests or cache hits", async () => {
     const file = path.join(dir, "a.wasm");
     writeFileSync(file, "module");
     writeFileSync(path.join(dir, "a.yaml"), "abi: 1");
     const world = open({ moduleDir: dir });
     const { loader, counted } = world;
-    // Written this recently, they would not be remembered.
+    // The digests of recently written files are not cached.
     world.advance(3_600_000);
     const resolve = async () => {
       const source = at("a.wasm", "a.yaml");
-      const found = await loader.resolve(source, NOTHING, openScope());
+      const found = await loader.resolve(source, NO_CONTEXT, openScope());
       await found.readModuleManifest(openScope());
       return counted;
     };
@@ -82,7 +82,7 @@ describe("loader/loader", () => {
   it("refuses a Path source without --module-dir", async () => {
     const { loader } = open({ moduleDir: null });
 
-    const refusal = loader.resolve(at("a.wasm"), NOTHING, openScope());
+    const refusal = loader.resolve(at("a.wasm"), NO_CONTEXT, openScope());
 
     await expect(refusal).rejects.toThrow(LoaderError);
     await expect(refusal).rejects.toMatchObject({
@@ -92,7 +92,7 @@ describe("loader/loader", () => {
     });
   });
 
-  it("says where blobs and manifests lie", () => {
+  it("lists the blob and manifest directories", () => {
     const { loader } = open({ moduleDir: null });
 
     expect(loader.directories()).toEqual([
@@ -101,7 +101,7 @@ describe("loader/loader", () => {
     ]);
   });
 
-  it("does not open where its caches cannot be made", () => {
+  it("throws cache-unwritable when the cache directory cannot be created", () => {
     writeFileSync(path.join(dir, "cache"), "a file");
 
     expect(() => open({ moduleDir: null })).toThrow(

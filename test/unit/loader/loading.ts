@@ -14,16 +14,16 @@ import { createRequestScope } from "../../../src/common/request-scope.js";
 import { sourceParsers } from "../../support/source-parsers.js";
 import { recordingLogger, recordingMetrics } from "../function/fixtures.js";
 
-/** A loader and what it said. */
+/** A loader with its recorded logs and metrics. */
 export interface TestLoader {
   readonly loader: Loader;
   readonly lines: ReturnType<typeof recordingLogger>["lines"];
   readonly counted: readonly string[];
-  /** Its clocks run on by that much. */
+  /** Advances the loader's clocks. */
   advance(ms: number): void;
 }
 
-/** A loader on the real network and the disk, whose clocks can be put forward. */
+/** Creates a loader that uses the real network and disk, with clocks that can be advanced. */
 export function createTestLoader(
   options: Partial<LoaderOptions> & Pick<LoaderOptions, "cacheDir">,
 ): TestLoader {
@@ -65,7 +65,7 @@ export function openScope(): RequestScope {
 
 type OciSource = Extract<ModuleSource, { type: "OCI" }>;
 
-/** `location` may have a tag, too. */
+/** A source pinned to a digest. `location` may include a tag. */
 export function pinned(location: string, digest: Digest): OciSource {
   return tagged(`${location}@${digest}`);
 }
@@ -90,7 +90,7 @@ function parsed<T>(result: Parsed<T>): T {
 
 type HttpSource = Extract<ModuleSource, { type: "HTTP" }>;
 
-/** A module on a web server; its manifest, if it has one, may be anywhere. */
+/** An HTTP source, with an optional module manifest at any URL. */
 export function atUrl(
   href: string,
   digest: Digest,

@@ -3,13 +3,13 @@ import type { Digest } from "../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../support/scripted-registry.js";
 import { tar } from "./oci/tar-writer.js";
 
-/** A layer of an image. */
+/** An image layer. */
 export interface OneLayer {
   readonly mediaType: string;
   readonly bytes: Uint8Array;
 }
 
-/** A module as the one file of an image layer. */
+/** Packs a module as the only file of a tar+gzip layer. */
 export function packed(wasm: Uint8Array): OneLayer {
   return {
     mediaType: "application/vnd.oci.image.layer.v1.tar+gzip",
@@ -18,8 +18,8 @@ export function packed(wasm: Uint8Array): OneLayer {
 }
 
 /**
- * Publishes an image with one layer as `a/b`.
- * @returns the digest of its manifest
+ * Adds an image with one layer to the repository `a/b`.
+ * @returns its OCI manifest digest
  */
 export function addImageOf(
   { mediaType, bytes }: OneLayer,

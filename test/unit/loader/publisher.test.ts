@@ -63,7 +63,7 @@ describe("loader/publisher push", () => {
   });
   afterEach(() => registry.close());
 
-  it("signs in with the credential of the Docker config", async () => {
+  it("authenticates with the credential from the Docker config", async () => {
     const digest = await publisherFor(registry.host, LOGIN).push(
       publication(registry.host),
       openScope(),
@@ -71,14 +71,14 @@ describe("loader/publisher push", () => {
 
     expect([...store.manifests.keys()]).toEqual(["v1", digest]);
     expect([...store.blobs.keys()]).toContain(sha256(MODULE));
-    // The first question alone is asked as anybody.
+    // Only the first request is anonymous.
     const anonymous = registry.received.filter(
       ({ headers }) => headers.authorization === undefined,
     );
     expect(anonymous).toHaveLength(1);
   });
 
-  it("tries again what may pass", async () => {
+  it("retries a transient failure", async () => {
     let failures = 1;
     const { answer } = registry;
     registry.answer = (request) =>
@@ -98,9 +98,12 @@ describe("loader/publisher push", () => {
 
   it.each([
     { name: "no credential", login: null },
-    { name: "a wrong one", login: { ...LOGIN, password: "hunter2-wrong" } },
+    {
+      name: "a wrong credential",
+      login: { ...LOGIN, password: "hunter2-wrong" },
+    },
   ])(
-    "says what it cannot push with $name, and no secret",
+    "fails with $name, naming the reference but not the password",
     async ({ login }) => {
       const pushed = publisherFor(registry.host, login).push(
         publication(registry.host),
@@ -128,7 +131,7 @@ describe("loader/publisher inspect", () => {
   });
   afterEach(() => registry.stop());
 
-  it("asks for a token to pull with, and for the small parts only", async () => {
+  it("requests a pull-only token and does not download the module layer", async () => {
     registry.requireBearer(LOGIN);
     const { manifestDigest, layerDigest } = registry.addModule("a/b", {
       wasm: MODULE,
@@ -154,25 +157,25 @@ describe("loader/publisher inspect", () => {
       query.getAll("scope"),
     );
     expect(scopes).toEqual(["repository:a/b:pull"]);
-    expect(registry.requests.map(({ path: asked }) => asked)).not.toContain(
-      `/v2/a/b/blobs/${layerDigest}`,
-    );
+    expect(
+      registry.requests.map(({ path: requestPath }) => requestPath),
+    ).not.toContain(`/v2/a/b/blobs/${layerDigest}`);
   });
 
   it.each([
     {
-      name: "the only layer in a tar archive",
+      name: "a single tar layer",
       layer: "application/vnd.oci.image.layer.v1.tar",
       content: { tar: tar({ name: "fn.wasm", data: MODULE }) },
       role: "module-in-tar",
     },
     {
-      name: "an only layer",
+      name: "a single layer of unknown media type",
       layer: "application/x",
       content: {},
       role: "module",
     },
-  ])("tells $name", async ({ layer, content, role }) => {
+  ])("identifies the module in $name", async ({ layer, content, role }) => {
     registry.addModule("a/b", {
       wasm: MODULE,
       layerMediaType: layer,
@@ -191,7 +194,7 @@ describe("loader/publisher inspect", () => {
 
   it.each([
     {
-      name: "nothing to look for",
+      name: "a reference without a tag or digest",
       ref: "",
       code: "artifact-invalid",
       want: "the reference has no tag and no digest",

@@ -19,17 +19,17 @@ import { digestOf } from "./store/store-content.js";
 
 export const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 
-/** Registries, loaders and a cache directory of one test. */
+/** One test's registries, loaders and cache directory. */
 export interface Rig {
   readonly cacheDir: string;
   registry(
     options?: Parameters<typeof startScriptedRegistry>[0],
   ): Promise<ScriptedRegistry>;
-  /** A loader on the cache directory; several are as good as restarts. */
+  /** Creates a loader on the shared cache directory. A second loader simulates a restart. */
   loader(options?: Partial<LoaderOptions>): TestLoader;
-  /** The path of a new directory beside the cache directory. */
+  /** Creates a directory next to the cache directory and returns its path. */
   directory(name: string): string;
-  /** The path of a new file beside the cache directory. */
+  /** Creates a file next to the cache directory and returns its path. */
   file(name: string, text: string): string;
   close(): Promise<void>;
 }
@@ -48,14 +48,14 @@ export function createRig(): Rig {
       return registry;
     },
     loader(options) {
-      const made = createTestLoader({ cacheDir, ...options });
-      loaders.push(made.loader);
-      return made;
+      const created = createTestLoader({ cacheDir, ...options });
+      loaders.push(created.loader);
+      return created;
     },
     directory(name) {
-      const made = path.join(dir, name);
-      mkdirSync(made);
-      return made;
+      const created = path.join(dir, name);
+      mkdirSync(created);
+      return created;
     },
     file(name, text) {
       const filePath = path.join(dir, name);
@@ -70,18 +70,18 @@ export function createRig(): Rig {
   };
 }
 
-/** What a whole pull brought. */
+/** The result of a complete pull. */
 interface Pulled {
-  /** Of the module's file. */
+  /** The contents of the module file. */
   readonly bytes: Buffer;
   readonly digest: Digest;
   readonly manifestDigest: Digest | null;
-  /** The module's manifest; null = it has none. */
+  /** The module manifest, or null if there is none. */
   readonly manifest: string | null;
   readonly description: string;
 }
 
-/** Finds a module, its file and its manifest. */
+/** Resolves a source, then reads its module file and module manifest. */
 export async function pull(
   { loader }: Pick<TestLoader, "loader">,
   source: ModuleSource,
@@ -101,7 +101,7 @@ export async function pull(
   };
 }
 
-/** What a pull fails with. */
+/** Returns the LoaderError of a pull that is expected to fail. */
 export async function failureOf(
   pulling: Promise<unknown>,
 ): Promise<LoaderError> {
@@ -114,7 +114,7 @@ export async function failureOf(
   throw new Error("expected a failure, the pull succeeded");
 }
 
-/** The step credential `regcred` with a Docker config of these entries. */
+/** A step credential named `regcred` that contains a Docker config with these entries. */
 export function regcred(
   auths: Readonly<Record<string, unknown>>,
 ): PullContext["credentialOf"] {
@@ -123,12 +123,12 @@ export function regcred(
     name === "regcred" ? new Map([[".dockerconfigjson", json]]) : null;
 }
 
-/** Docker's `auth`. */
+/** Encodes the `auth` field of a Docker config. */
 export function auth(username: string, password: string): string {
   return Buffer.from(`${username}:${password}`).toString("base64");
 }
 
-/** It asks for so long a pause that nothing is tried again. */
+/** A 503 whose Retry-After is too long for the loader to retry. */
 export const SILENCE: Answer = {
   status: 503,
   headers: { "retry-after": "61" },
@@ -138,7 +138,7 @@ export function sentOnTo(location: string): Answer {
   return { status: 307, headers: { location } };
 }
 
-/** The text of a manifest of one module; `null` = its blobs are nowhere. */
+/** Returns the OCI manifest JSON for a module, and adds its blobs to `at` unless that is `null`. */
 export function imageOf(wasm: Uint8Array, at: ScriptedRegistry | null): string {
   const layer = (mediaType: string, content: Uint8Array) => {
     at?.addBlob(content);
@@ -152,15 +152,20 @@ export function imageOf(wasm: Uint8Array, at: ScriptedRegistry | null): string {
   });
 }
 
-/** What a registry was asked for, without names: `GET manifests`, `HEAD blobs`, `GET token`. */
+/**
+ * Summarizes a registry's requests by method and kind, such as `GET manifests`, `HEAD blobs` or
+ * `GET token`.
+ */
 export function asked({ requests }: ScriptedRegistry): readonly string[] {
-  return requests.map(({ method, path: asked }) => {
-    const kind = /\/(?<kind>manifests|blobs)\/[^/]+$/u.exec(asked)?.groups;
-    return `${method} ${kind?.["kind"] ?? asked.slice(1)}`;
+  return requests.map(({ method, path: requestPath }) => {
+    const kind = /\/(?<kind>manifests|blobs)\/[^/]+$/u.exec(
+      requestPath,
+    )?.groups;
+    return `${method} ${kind?.["kind"] ?? requestPath.slice(1)}`;
   });
 }
 
-/** Names, below `directory`, and contents of all files there. */
+/** The contents of all files under `directory`, by relative path. */
 export async function filesIn(
   directory: string,
 ): Promise<ReadonlyMap<string, Buffer>> {

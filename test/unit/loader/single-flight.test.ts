@@ -9,41 +9,41 @@ import { handClock } from "./store/fixtures.js";
 const failure = new LoaderError("module-not-found", "there is none");
 
 describe("loader/single-flight", () => {
-  it("does the work once for all who ask meanwhile", async () => {
+  it("runs the work once for concurrent callers with the same key", async () => {
     const { share, works } = flights();
 
     const first = share("a");
     const second = share("a");
-    works[0]?.land("brought");
+    works[0]?.resolve("result");
 
-    expect(await Promise.all([first, second])).toEqual(["brought", "brought"]);
+    expect(await Promise.all([first, second])).toEqual(["result", "result"]);
     expect(works).toHaveLength(1);
   });
 
-  it("does different work side by side", async () => {
+  it("runs work with different keys concurrently", async () => {
     const { share, works } = flights();
 
     const first = share("a");
     const second = share("b");
-    works[1]?.land("b's");
-    works[0]?.land("a's");
+    works[1]?.resolve("b's");
+    works[0]?.resolve("a's");
 
     expect(await Promise.all([first, second])).toEqual(["a's", "b's"]);
   });
 
-  it("does not remember what the work brought", async () => {
+  it("does not cache successful results", async () => {
     const { share, works } = flights();
 
     const first = share("a");
-    works[0]?.land("old");
+    works[0]?.resolve("old");
     await first;
     const second = share("a");
-    works[1]?.land("new");
+    works[1]?.resolve("new");
 
     expect(await second).toBe("new");
   });
 
-  it("gives the work its own budget, whatever the deadline of who began it", async () => {
+  it("gives the work its own timeout, regardless of the first caller's deadline", async () => {
     const { share, works, clock } = flights({ budgetMs: 600_000 });
     clock.advance(1_000);
 
@@ -55,7 +55,7 @@ describe("loader/single-flight", () => {
     expect(works[0]?.scope.cancelled).toBe(false);
   });
 
-  it("says at the deadline how long the work has taken, and lets it go on", async () => {
+  it("reports the elapsed time at a caller's deadline, and lets the work continue", async () => {
     const { share, works, clock } = flights();
 
     const patient = share("a");
@@ -69,22 +69,22 @@ describe("loader/single-flight", () => {
         "it is still being fetched: the request's deadline passed, the download continues in the background",
       detail: "fetching for 3 s",
     });
-    works[0]?.land("brought");
-    expect(await patient).toBe("brought");
+    works[0]?.resolve("result");
+    expect(await patient).toBe("result");
   });
 
-  it("is joined by who comes after the first has left", async () => {
+  it("lets a later caller join after the first caller has timed out", async () => {
     const { share, works, clock } = flights();
 
     await expect(share("a", within(clock, 0))).rejects.toThrow("still being");
     const second = share("a");
-    works[0]?.land("brought");
+    works[0]?.resolve("result");
 
-    expect(await second).toBe("brought");
+    expect(await second).toBe("result");
     expect(works).toHaveLength(1);
   });
 
-  it("lets one go away without the others", async () => {
+  it("cancels one caller without affecting the work or other callers", async () => {
     const { share, works } = flights();
     const leaving = createRequestScope({ deadlineAtMs: Infinity });
 
@@ -98,11 +98,11 @@ describe("loader/single-flight", () => {
       message: "the request was cancelled while waiting",
     });
     expect(works[0]?.scope.cancelled).toBe(false);
-    works[0]?.land("brought");
-    expect(await staying).toBe("brought");
+    works[0]?.resolve("result");
+    expect(await staying).toBe("result");
   });
 
-  it("rejects for a caller who has gone already", async () => {
+  it("rejects for an already cancelled caller", async () => {
     const { share } = flights();
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     scope.cancel();
@@ -112,7 +112,7 @@ describe("loader/single-flight", () => {
     });
   });
 
-  it("stops watching whoever has been served", async () => {
+  it("clears a caller's deadline timer when the work completes", async () => {
     const { share, works } = flights();
     vi.useFakeTimers();
     try {
@@ -121,7 +121,7 @@ describe("loader/single-flight", () => {
         createRequestScope({ deadlineAtMs: 1_000_000 }),
       );
       expect(vi.getTimerCount()).toBe(1);
-      works[0]?.land("brought");
+      works[0]?.resolve("result");
       await waiting;
       await Promise.resolve();
 
@@ -131,38 +131,38 @@ describe("loader/single-flight", () => {
     }
   });
 
-  it("tells a failure to whoever asks within its time", async () => {
+  it("throws a cached failure to later callers within its TTL", async () => {
     const { share, works, clock } = flights({ failureHoldsMs: 5_000 });
 
     const first = share("a");
     clock.advance(60_000);
-    works[0]?.crash(failure);
+    works[0]?.reject(failure);
     await expect(first).rejects.toBe(failure);
-    // From when it failed, not from when it began.
+    // The TTL starts at the failure, not at the start of the work.
     clock.advance(4_999);
 
     await expect(share("a")).rejects.toBe(failure);
     expect(works).toHaveLength(1);
   });
 
-  it("forgets a failure when its time is over", async () => {
+  it("runs the work again after a cached failure expires", async () => {
     const { share, works, clock } = flights({ failureHoldsMs: 5_000 });
 
     const first = share("a");
-    works[0]?.crash(failure);
+    works[0]?.reject(failure);
     await expect(first).rejects.toBe(failure);
     clock.advance(5_000);
     const second = share("a");
-    works[1]?.land("brought");
+    works[1]?.resolve("result");
 
-    expect(await second).toBe("brought");
+    expect(await second).toBe("result");
   });
 
-  it("does not prolong a failure's time by telling it", async () => {
+  it("does not extend a failure's TTL when it is read", async () => {
     const { share, works, clock } = flights({ failureHoldsMs: 5_000 });
 
     const first = share("a");
-    works[0]?.crash(failure);
+    works[0]?.reject(failure);
     await expect(first).rejects.toBe(failure);
     clock.advance(4_000);
     await expect(share("a")).rejects.toBe(failure);
@@ -172,24 +172,24 @@ describe("loader/single-flight", () => {
     expect(works).toHaveLength(2);
   });
 
-  it("tells a failure to nobody who asks for other work", async () => {
+  it("does not apply a cached failure to other keys", async () => {
     const { share, works } = flights({ failureHoldsMs: 5_000 });
 
     const first = share("a");
-    works[0]?.crash(failure);
+    works[0]?.reject(failure);
     await expect(first).rejects.toBe(failure);
     const other = share("b");
-    works[1]?.land("brought");
+    works[1]?.resolve("result");
 
-    expect(await other).toBe("brought");
+    expect(await other).toBe("result");
   });
 
-  it("remembers a refusal by another folder, too", async () => {
+  it("also caches an AdmissionError", async () => {
     const refusal = new AdmissionError("pull-refused", "not permitted");
     const { share, works } = flights({ failureHoldsMs: 5_000 });
 
     const first = share("a");
-    works[0]?.crash(refusal);
+    works[0]?.reject(refusal);
     await expect(first).rejects.toBe(refusal);
 
     await expect(share("a")).rejects.toBe(refusal);
@@ -197,14 +197,14 @@ describe("loader/single-flight", () => {
   });
 
   it.each([
-    { name: "a fault of ours", thrown: new TypeError("x"), holdsMs: 5_000 },
-    { name: "anything, if that takes no time", thrown: failure, holdsMs: 0 },
-  ])("does not remember $name", async ({ thrown, holdsMs }) => {
-    const { share, works } = flights({ failureHoldsMs: holdsMs });
+    { name: "an unexpected error", thrown: new TypeError("x"), ttlMs: 5_000 },
+    { name: "any failure when the TTL is 0", thrown: failure, ttlMs: 0 },
+  ])("does not cache $name", async ({ thrown, ttlMs }) => {
+    const { share, works } = flights({ failureHoldsMs: ttlMs });
 
     const first = share("a");
     const joined = share("a");
-    works[0]?.crash(thrown);
+    works[0]?.reject(thrown);
     await expect(first).rejects.toBe(thrown);
     await expect(joined).rejects.toBe(thrown);
     void share("a");
@@ -212,24 +212,24 @@ describe("loader/single-flight", () => {
     expect(works).toHaveLength(2);
   });
 
-  it("is no unhandled rejection when work fails that nobody waits for", async () => {
+  it("causes no unhandled rejection when work fails after all callers have left", async () => {
     const { share, works, clock } = flights();
 
     await expect(share("a", within(clock, 0))).rejects.toThrow("still being");
-    works[0]?.crash(failure);
+    works[0]?.reject(failure);
 
-    // Vitest fails the run otherwise.
+    // Vitest fails the run on an unhandled rejection.
     await new Promise((resolve) => setImmediate(resolve));
     await expect(share("a")).rejects.toBe(failure);
   });
 
-  it("remembers no more than 1000 failures, the last ones", async () => {
+  it("caches only the last 1000 failures", async () => {
     const { share, works } = flights({ failureHoldsMs: 5_000 });
     const flying = share("under way");
 
     for (let at = 1; at <= 1_001; at++) {
       const failing = share(`${at}`);
-      works[at]?.crash(failure);
+      works[at]?.reject(failure);
       await expect(failing).rejects.toBe(failure);
     }
 
@@ -238,19 +238,19 @@ describe("loader/single-flight", () => {
     expect(works).toHaveLength(1_002);
     void share("1");
     expect(works).toHaveLength(1_003);
-    // What is under way is not dropped, or it would be done twice.
+    // Running work is never evicted, or it would run twice.
     const joined = share("under way");
     expect(works).toHaveLength(1_003);
-    works[0]?.land("brought");
-    expect(await Promise.all([flying, joined])).toEqual(["brought", "brought"]);
+    works[0]?.resolve("result");
+    expect(await Promise.all([flying, joined])).toEqual(["result", "result"]);
   });
 });
 
-/** Work under way, and how to end it. */
+/** A running job that the test can resolve or reject. */
 interface Work {
   readonly scope: RequestScope;
-  land(result: string): void;
-  crash(thrown: unknown): void;
+  resolve(result: string): void;
+  reject(thrown: unknown): void;
 }
 
 function flights({ budgetMs = 10_000, failureHoldsMs = 5_000 } = {}) {
@@ -268,7 +268,7 @@ function flights({ budgetMs = 10_000, failureHoldsMs = 5_000 } = {}) {
         key,
         (own) =>
           new Promise((resolve, reject) => {
-            works.push({ scope: own, land: resolve, crash: reject });
+            works.push({ scope: own, resolve, reject });
           }),
         scope,
       ),

@@ -54,7 +54,7 @@ const withId = (status: number) => (id: string) => ({
   headers: { "retry-after": `6${id}` },
 });
 
-/** Each makes a response that differs with `id`, which is a number of varying length. */
+/** Each entry creates a response that varies with `id`, a number of varying length. */
 const FAILURES: Record<string, (id: string) => Reaction | Promise<Reaction>> = {
   "a 401": withId(401),
   "a 403": withId(403),
@@ -82,7 +82,7 @@ const FAILURES: Record<string, (id: string) => Reaction | Promise<Reaction>> = {
     }),
 };
 
-/** Redirects to a new server, so to another port each time. */
+/** Redirects to a new server, so the port differs each time. */
 async function redirectTo(answer: Answer): Promise<Answer> {
   const storage = await rig.registry();
   storage.intercept(() => answer);
@@ -135,7 +135,7 @@ describe("loader: a failure has the same message on every call and replica", () 
 
     const first = await failureOf(pull(replica, url));
     replica.advance(2_000);
-    // Another digest, so that the remembered failure of the first fetch is not reused.
+    // Use another digest, so that the cached failure of the first fetch is not reused.
     const second = await failureOf(
       pull(replica, { ...url, digest: digestOf("other") }),
     );
@@ -189,7 +189,7 @@ describe("loader: a failure has the same message on every call and replica", () 
     expect(cached.message).toBe(cold.message);
   });
 
-  it("holds for the warning about a stale tag", async () => {
+  it("also applies to the stale tag warning", async () => {
     const { tag } = publish();
     const replica = newReplica();
     await pull(replica, tag);

@@ -10,26 +10,26 @@ import {
 } from "../../store/hash-file.js";
 import type { FileDigests } from "../../store/file-digests.js";
 
-/** Remembers the digests of files that have not changed since they were hashed. */
+/** Caches the digests of files that have not changed since they were hashed. */
 export interface DigestCache {
   /**
-   * The digest of the regular file at `filePath`, whose `lstat` gave `stats`. Callers that ask for
-   * the same file at once share one hash, which stops when all of them have gone. It goes on for one
-   * whose deadline came first: he asks again.
+   * Returns the digest of the regular file at `filePath`, whose `lstat` result is `stats`.
+   * Concurrent callers share one hash operation, which stops when all of them have cancelled. It
+   * continues after a caller's deadline, because that caller will retry.
    */
   digestOf(
     filePath: string,
     stats: BigIntStats,
     scope: RequestScope,
   ): Promise<HashResult>;
-  /** Whether the digest of a file in this state is known, and need not be asked for again. */
-  remembers(stats: BigIntStats): boolean;
+  /** Whether the digest for this file state is cached. */
+  has(stats: BigIntStats): boolean;
 }
 
 const MAX_ENTRIES = 1024;
 /**
- * A file system may stamp two writes within one tick of its clock alike, so what a file written this
- * recently holds is not remembered. The coarsest ticks in use are a second.
+ * A file system can give two writes in one clock tick the same timestamp, so the digest of a file
+ * modified this recently is not cached. The coarsest tick in use is one second.
  */
 const SETTLED_AFTER_MS = 1_000;
 
@@ -40,15 +40,15 @@ interface SharedHash {
 }
 
 /**
- * An empty cache of 1024 entries.
- * @param clock what the files' change times are compared with
- * @param onHashed called for each file that was read and hashed, not for those that are remembered
- * @param written what earlier processes wrote down; nothing by default
+ * Creates a cache of up to 1024 digests.
+ * @param clock compared with the files' change times
+ * @param onHashed called for each file that was hashed, not for cache hits
+ * @param digestStore digests persisted across restarts; none by default
  */
 export function createDigestCache(
   clock: Clock,
   onHashed: (seconds: number) => void,
-  written?: FileDigests,
+  digestStore?: FileDigests,
 ): DigestCache {
   const known = new LRUCache<string, Digest>({ max: MAX_ENTRIES });
   const running = new Map<string, SharedHash>();
@@ -71,9 +71,10 @@ export function createDigestCache(
   ): Promise<HashResult> {
     const startedAtMs = clock.monotonicMs();
     const ageMs = clock.nowMs() - Number(stats.ctimeMs);
-    // The clock may be set between two processes, so a time to come proves nothing to the next one.
-    const lasting = ageMs > SETTLED_AFTER_MS ? written : undefined;
-    const digest = await lasting?.read(stats);
+    // The clock may be changed between restarts, so never persist a digest for a future change
+    // time.
+    const store = ageMs > SETTLED_AFTER_MS ? digestStore : undefined;
+    const digest = await store?.read(stats);
     if (digest) {
       known.set(key, digest);
       return { kind: "ok", digest };
@@ -82,7 +83,7 @@ export function createDigestCache(
     if (hashed.kind === "refused") return hashed;
     onHashed((clock.monotonicMs() - startedAtMs) / 1000);
     if (Math.abs(ageMs) > SETTLED_AFTER_MS) known.set(key, hashed.digest);
-    await lasting?.write(stats, hashed.digest);
+    await store?.write(stats, hashed.digest);
     return hashed;
   }
 
@@ -94,7 +95,7 @@ export function createDigestCache(
     hash.waiters += 1;
     const leave = (): void => {
       hash.waiters -= 1;
-      // Either it is done, or the last one who waited for it has gone.
+      // The hash has finished, or its last caller has cancelled.
       if (hash.waiters === 0) {
         hash.abort.abort();
         if (running.get(key) === hash) running.delete(key);
@@ -105,11 +106,11 @@ export function createDigestCache(
       hashed = scope.cancelled
         ? CANCELLED
         : await untilOver(hash.result, scope, clock, (why) =>
-            why === "cancelled" ? CANCELLED : LATE,
+            why === "cancelled" ? CANCELLED : DEADLINE_EXCEEDED,
           );
       return hashed;
     } finally {
-      if (hashed === LATE) void hash.result.then(leave, leave);
+      if (hashed === DEADLINE_EXCEEDED) void hash.result.then(leave, leave);
       else leave();
     }
   }
@@ -123,12 +124,12 @@ export function createDigestCache(
       running.set(key, hash);
       return await share(key, hash, scope);
     },
-    remembers: (stats) => known.has(fileStateKey(stats)),
+    has: (stats) => known.has(fileStateKey(stats)),
   };
 }
 
-/** For a caller whose deadline came before the digest was known. */
-const LATE = {
+/** The result for a caller whose deadline passed before hashing finished. */
+const DEADLINE_EXCEEDED = {
   kind: "refused",
   code: "still-resolving",
   reason:

@@ -8,7 +8,7 @@ import { hashFile } from "../../store/hash-file.js";
 const MAX_SHOWN_CHARS = 1_000;
 
 /**
- * A file that may be a module, by its size: nothing of it is read yet.
+ * Checks a module file's type and size without reading it.
  * @throws LoaderError module-not-found, module-not-regular, module-empty, module-too-large,
  * module-unreadable
  */
@@ -17,7 +17,7 @@ export async function lookAtModuleFile(
   maxModuleBytes: number,
 ): Promise<{ readonly filePath: string; readonly stats: BigIntStats }> {
   const refuse = refusalOf(location);
-  const unreachable = (cause: unknown): never => {
+  const throwFileError = (cause: unknown): never => {
     const errno = errnoOf(cause);
     throw errno === "ENOENT" || errno === "ENOTDIR"
       ? refuse("module-not-found", "no such file", cause)
@@ -27,8 +27,8 @@ export async function lookAtModuleFile(
           cause,
         );
   };
-  const filePath = await realpath(location).catch(unreachable);
-  const stats = await lstat(filePath, { bigint: true }).catch(unreachable);
+  const filePath = await realpath(location).catch(throwFileError);
+  const stats = await lstat(filePath, { bigint: true }).catch(throwFileError);
   if (!stats.isFile())
     throw refuse("module-not-regular", "expected a regular file");
   if (stats.size === 0n) throw refuse("module-empty", "the file is empty");
@@ -42,8 +42,9 @@ export async function lookAtModuleFile(
 }
 
 /**
- * A module in a file that whoever started the program names, wherever it lies, links followed.
- * @throws LoaderError as {@link lookAtModuleFile}; module-changed, resolve-cancelled
+ * Hashes a module file named on the command line. Any path is allowed, and symbolic links are
+ * followed.
+ * @throws LoaderError as {@link statModuleFile}; module-changed, resolve-cancelled
  */
 export async function findModuleFile(
   location: string,

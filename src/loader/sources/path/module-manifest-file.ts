@@ -12,23 +12,24 @@ import { digestOf } from "../../chunks.js";
 import { LoaderError, type LoaderErrorCode } from "../../error.js";
 import { MAX_MODULE_MANIFEST_BYTES } from "../../limits.js";
 import { createPathSource } from "./path.js";
-import { READ_UNFOLLOWED } from "../../store/open-flags.js";
+import { READ_NO_FOLLOW } from "../../store/open-flags.js";
 
-/** Finds module manifests that are files. */
+/** Reads module manifests from files. */
 export interface ModuleManifestFiles {
   /**
-   * Reads the manifest `manifestPath` under --module-dir, which is found by the rules for modules.
-   * The file is looked at each time and read when it has changed. At most 64 KiB.
+   * Reads the module manifest at `manifestPath` under --module-dir, with the same path rules as
+   * modules and a limit of 64 KiB. The file is checked on every call and read again only if it has
+   * changed.
    * @throws LoaderError
    */
   read(manifestPath: string, scope: RequestScope): Promise<ModuleManifestBytes>;
 }
 
-const MAX_REMEMBERED_BYTES = 4 * 1024 * 1024;
+const MAX_CACHED_BYTES = 4 * 1024 * 1024;
 
 /**
- * A reader that remembers the manifests it has read last, 4 MiB of them.
- * @param moduleDir where they lie; null = every path is refused
+ * Creates a reader with a 4 MiB LRU cache.
+ * @param moduleDir the base directory; if null, every path is refused
  */
 export function createModuleManifestFiles(
   moduleDir: string | null,
@@ -43,15 +44,15 @@ export function createModuleManifestFiles(
     clock,
   );
   const known = new LRUCache<string, ModuleManifestBytes>({
-    maxSize: MAX_REMEMBERED_BYTES,
+    maxSize: MAX_CACHED_BYTES,
     sizeCalculation: ({ bytes }) => bytes.length,
   });
   return {
     async read(manifestPath, scope) {
       const file = await files.resolve(manifestPath, scope);
-      const remembered = known.get(file.digest);
-      if (remembered !== undefined) return remembered;
-      const bytes = await readFound(file, manifestPath);
+      const cached = known.get(file.digest);
+      if (cached !== undefined) return cached;
+      const bytes = await readVerified(file, manifestPath);
       const manifest = { form: "file", bytes, digest: file.digest } as const;
       known.set(file.digest, manifest);
       return manifest;
@@ -60,11 +61,11 @@ export function createModuleManifestFiles(
 }
 
 /**
- * The bytes of a manifest that was found a moment ago; it may have changed since.
- * @param manifestPath what its step calls it
+ * Reads a module manifest that was just hashed, and verifies that it has not changed since.
+ * @param manifestPath the path from the step, for error messages
  * @throws LoaderError module-unreadable, module-changed
  */
-export async function readFound(
+export async function readVerified(
   file: ModuleFile,
   manifestPath: string,
 ): Promise<Uint8Array> {
@@ -82,9 +83,9 @@ export async function readFound(
   throw refuse("module-changed", "the file changed while it was being read");
 }
 
-/** No more of them than the file had when it was found. */
+/** Reads at most the size that the file had when it was hashed. */
 async function readBytes(file: ModuleFile): Promise<Uint8Array> {
-  const handle = await open(file.filePath, READ_UNFOLLOWED);
+  const handle = await open(file.filePath, READ_NO_FOLLOW);
   try {
     return await readUpTo(handle, file.sizeBytes);
   } finally {

@@ -4,36 +4,35 @@ import { errnoOf, escaped } from "../../../common/errors.js";
 import type { Clock, ModuleFile, RequestScope } from "../../../common/ports.js";
 import { createDigestCache } from "./digest-cache.js";
 import { LoaderError, type LoaderErrorCode } from "../../error.js";
-import { createPathMemory } from "./path-memory.js";
+import { createPathCache } from "./path-cache.js";
 import type { FileDigests } from "../../store/file-digests.js";
 
-/** Which files are looked for, and what refusals call them. */
 export interface PathOptions {
-  /** Where the files lie, a local directory; null = they are refused. */
+  /** The local base directory. If null, every path is refused. */
   readonly moduleDir: string | null;
   readonly maxBytes: number;
-  /** What refusals put before the path. */
+  /** The label that precedes the path in error messages. */
   readonly subject: "module Path" | "module.manifestPath";
-  /** Called when a file was read and hashed; most are remembered. */
+  /** Called when a file was hashed, not for cache hits. */
   readonly onHashed?: (seconds: number) => void;
-  /** What earlier processes wrote down of the files; nothing by default. */
-  readonly written?: FileDigests;
+  /** Digests persisted across restarts; none by default. */
+  readonly digestStore?: FileDigests;
 }
 
-/** Finds files under --module-dir. */
+/** Resolves files under --module-dir. */
 export interface PathSource {
-  /** What `resolve` finds where the file need not be read; undefined = it may have to be. */
-  recall(wantedPath: string): ModuleFile | undefined;
+  /** Synchronous fast path: the cached result of `resolve`, or undefined on a cache miss. */
+  getCached(wantedPath: string): ModuleFile | undefined;
   /**
-   * Finds the file `wantedPath` under --module-dir. A relative path starts there; an absolute one
-   * must begin with --module-dir as the operator wrote it. Symbolic links may lead anywhere inside
-   * (Kubernetes volumes are made of them), never out.
+   * Resolves `wantedPath` under --module-dir. A relative path starts there; an absolute path must
+   * begin with --module-dir exactly as configured. Symbolic links are allowed, because Kubernetes
+   * volumes use them, but must not point outside the directory.
    * @throws LoaderError
    */
   resolve(wantedPath: string, scope: RequestScope): Promise<ModuleFile>;
 }
 
-/** A source of files; it remembers those it has read. */
+/** Creates a path source that caches resolved paths and digests. */
 export function createPathSource(
   options: PathOptions,
   clock: Clock,
@@ -41,23 +40,23 @@ export function createPathSource(
   const digests = createDigestCache(
     clock,
     options.onHashed ?? (() => undefined),
-    options.written,
+    options.digestStore,
   );
-  const memory = createPathMemory(clock);
-  // Synchronous calls on purpose: these look-ups in the kernel's cache take a few µs, the same
-  // through Node's thread pool takes ten times that, and every request pays it.
+  const pathCache = createPathCache(clock);
+  // The file system calls are deliberately synchronous. They hit the kernel's cache in a few µs;
+  // Node's thread pool would make them ten times slower on every request.
   return {
-    recall: (wantedPath) => memory.recall(wantedPath),
+    getCached: (wantedPath) => pathCache.get(wantedPath),
     async resolve(wantedPath, scope) {
-      const recalled = memory.recall(wantedPath);
-      if (recalled !== undefined) return recalled;
+      const cached = pathCache.get(wantedPath);
+      if (cached !== undefined) return cached;
       const refuse: Refuse = (code, reason, cause) =>
         new LoaderError(
           code,
           `cannot resolve module: ${options.subject} ${escaped(wantedPath)}: ${reason}`,
           { cause },
         );
-      const wanted = placeUnderModuleDir(wantedPath, options.moduleDir, refuse);
+      const wanted = joinUnderModuleDir(wantedPath, options.moduleDir, refuse);
       const filePath = followLinks(wanted, refuse);
       const stats = checkFile(filePath, options, refuse);
       const hashed = await digests.digestOf(filePath, stats, scope);
@@ -69,31 +68,31 @@ export function createPathSource(
         sizeBytes: Number(stats.size),
         description: `Path ${escaped(wantedPath)}`,
       };
-      if (digests.remembers(stats))
-        memory.remember(wantedPath, wanted.file, stats, found);
+      if (digests.has(stats))
+        pathCache.set(wantedPath, wanted.file, stats, found);
       return found;
     },
   };
 }
 
-/** Makes the error for one file from a code and the end of its sentence. */
+/** Creates an error about one file from a code and a reason. */
 type Refuse = (
   code: LoaderErrorCode,
   reason: string,
   cause?: unknown,
 ) => LoaderError;
 
-interface Wanted {
+interface RequestedPath {
   readonly moduleDir: string;
   readonly file: string;
 }
 
-/** Decides on the text alone, so that nothing outside is even looked at. */
-function placeUnderModuleDir(
+/** A purely lexical check, so that no path outside --module-dir is ever accessed. */
+function joinUnderModuleDir(
   wantedPath: string,
   dir: string | null,
   refuse: Refuse,
-): Wanted {
+): RequestedPath {
   if (dir === null)
     throw refuse("module-dir-unset", "the runtime has no --module-dir");
   if (wantedPath === "") throw refuse("path-invalid", "the path is empty");
@@ -110,8 +109,11 @@ function placeUnderModuleDir(
   return { moduleDir, file };
 }
 
-/** The directory is looked up each time: it may itself be a link that a new release moves. */
-function followLinks(wanted: Wanted, refuse: Refuse): string {
+/**
+ * Resolves --module-dir on every call, because it may be a symbolic link that a new release
+ * retargets.
+ */
+function followLinks(wanted: RequestedPath, refuse: Refuse): string {
   const moduleDir = attempt(
     () => realpathSync.native(wanted.moduleDir),
     (errno, cause) =>
@@ -123,7 +125,7 @@ function followLinks(wanted: Wanted, refuse: Refuse): string {
   );
   const file = attempt(
     () => realpathSync.native(wanted.file),
-    (errno, cause) => cannotReach(errno, cause, refuse),
+    (errno, cause) => fileError(errno, cause, refuse),
   );
   if (isInside(moduleDir, file)) return file;
   throw refuse(
@@ -132,7 +134,7 @@ function followLinks(wanted: Wanted, refuse: Refuse): string {
   );
 }
 
-/** By `lstat`, so that a FIFO or device is refused without being opened. */
+/** Uses `lstat`, so that a FIFO or device is refused without being opened. */
 function checkFile(
   filePath: string,
   { maxBytes, subject }: PathOptions,
@@ -140,7 +142,7 @@ function checkFile(
 ): BigIntStats {
   const stats = attempt(
     () => lstatSync(filePath, { bigint: true }),
-    (errno, cause) => cannotReach(errno, cause, refuse),
+    (errno, cause) => fileError(errno, cause, refuse),
   );
   if (!stats.isFile()) {
     throw refuse(
@@ -171,11 +173,7 @@ function attempt<T>(
   }
 }
 
-function cannotReach(
-  errno: string,
-  cause: unknown,
-  refuse: Refuse,
-): LoaderError {
+function fileError(errno: string, cause: unknown, refuse: Refuse): LoaderError {
   switch (errno) {
     case "ENOENT":
     case "ENOTDIR":

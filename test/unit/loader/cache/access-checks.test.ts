@@ -37,8 +37,8 @@ import { digestOf } from "../store/store-content.js";
 
 const DAY_MS = 86_400_000;
 const RECHECK_MS = 600_000;
-/** Failures are remembered for 5 s. */
-const FORGOTTEN_MS = 5_001;
+/** Long enough for a cached failure (5 s) to expire. */
+const FAILURE_EXPIRY_MS = 5_001;
 
 let dir: string;
 
@@ -56,44 +56,44 @@ describe("loader/cache/access-checks", () => {
     digest: digestOf("module"),
     identity: "f".repeat(64),
   };
-  const byAnybody: Claim = { ...byCredential, identity: "anonymous" };
+  const anonymous: Claim = { ...byCredential, identity: "anonymous" };
   let clock: ReturnType<typeof handClock>;
 
   beforeEach(() => {
     clock = handClock();
   });
 
-  /** As after a restart. */
+  /** Opens the proofs on the same directory; a second call simulates a restart. */
   function open() {
     const store = createAccessStore(dir, clock, recordingLogger().logger);
     return createProofs(store, RECHECK_MS, clock);
   }
 
-  it("asks the store once a day for what it remembers, which keeps what is asked for", async () => {
+  it("reads a cached proof from the store once a day, so that its record does not expire", async () => {
     const store = createAccessStore(dir, clock, recordingLogger().logger);
-    let questions = 0;
-    const asked: AccessStore = {
+    let reads = 0;
+    const countingStore: AccessStore = {
       ...store,
       provedAt(key) {
-        questions += 1;
+        reads += 1;
         return store.provedAt(key);
       },
     };
-    const proofs = createProofs(asked, RECHECK_MS, clock);
-    await proofs.prove(byAnybody, true);
+    const proofs = createProofs(countingStore, RECHECK_MS, clock);
+    await proofs.prove(anonymous, true);
 
     for (let hour = 0; hour < 72; hour++) {
       clock.advance(DAY_MS / 24);
-      expect(await proofs.standing(byAnybody)).toBe("proved");
+      expect(await proofs.standing(anonymous)).toBe("proved");
     }
 
-    expect(questions).toBe(3);
+    expect(reads).toBe(3);
   });
 
   it.each([
     { name: "a credential", claim: byCredential },
-    { name: "anybody", claim: byAnybody },
-  ])("nothing is proved for $name at first", async ({ claim }) => {
+    { name: "an anonymous caller", claim: anonymous },
+  ])("is unproved for $name before any pull", async ({ claim }) => {
     expect(await open().standing(claim)).toBe("unproved");
   });
 
@@ -104,7 +104,7 @@ describe("loader/cache/access-checks", () => {
     { ageMs: 7 * DAY_MS - 1, want: "stale" },
     { ageMs: 7 * DAY_MS, want: "unproved" },
   ])(
-    "a proof by credential is $want after $ageMs ms, after a restart as well",
+    "a credential's proof is $want after $ageMs ms, also after a restart",
     async ({ ageMs, want }) => {
       const proofs = open();
       await proofs.prove(byCredential, false);
@@ -115,7 +115,7 @@ describe("loader/cache/access-checks", () => {
     },
   );
 
-  it("a later proof counts, after a restart as well", async () => {
+  it("a newer proof resets the age, also after a restart", async () => {
     const proofs = open();
     await proofs.prove(byCredential, false);
     clock.advance(RECHECK_MS);
@@ -127,11 +127,11 @@ describe("loader/cache/access-checks", () => {
   });
 
   it.each([
-    { name: "place", other: { place: "ghcr.io/a/c" } },
+    { name: "location", other: { place: "ghcr.io/a/c" } },
     { name: "digest", other: { digest: digestOf("another") } },
     { name: "credential", other: { identity: "e".repeat(64) } },
-    { name: "caller without credential", other: { identity: "anonymous" } },
-  ])("a proof is none for another $name", async ({ other }) => {
+    { name: "identity (anonymous)", other: { identity: "anonymous" } },
+  ])("a proof does not apply to another $name", async ({ other }) => {
     const proofs = open();
     await proofs.prove(byCredential, false);
 
@@ -140,32 +140,32 @@ describe("loader/cache/access-checks", () => {
     );
   });
 
-  it("what anybody may have is proved for everybody and for good", async () => {
+  it("a public proof applies to every identity and never expires", async () => {
     const proofs = open();
     await proofs.prove(byCredential, true);
 
     clock.advance(80 * DAY_MS);
     const reopened = open();
-    for (const claim of [byAnybody, byCredential]) {
+    for (const claim of [anonymous, byCredential]) {
       expect(await proofs.standing(claim)).toBe("proved");
       expect(await reopened.standing(claim)).toBe("proved");
     }
     clock.advance(1_000 * DAY_MS);
-    for (const claim of [byAnybody, byCredential])
+    for (const claim of [anonymous, byCredential])
       expect(await reopened.standing(claim)).toBe("proved");
   });
 
-  it("a stale proof does not stand in the way of one for everybody", async () => {
+  it("a public proof takes precedence over a credential's stale proof", async () => {
     const proofs = open();
     await proofs.prove(byCredential, false);
     clock.advance(RECHECK_MS);
-    await proofs.prove(byAnybody, true);
+    await proofs.prove(anonymous, true);
     clock.advance(RECHECK_MS);
 
     expect(await proofs.standing(byCredential)).toBe("proved");
   });
 
-  it("what was disproved stays so, after a restart as well", async () => {
+  it("a deleted proof stays deleted after a restart", async () => {
     const proofs = open();
     const others = { ...byCredential, identity: "e".repeat(64) };
     await proofs.prove(byCredential, false);
@@ -177,7 +177,7 @@ describe("loader/cache/access-checks", () => {
     expect(await proofs.standing(others)).toBe("proved");
   });
 
-  it("what was disproved can be proved again", async () => {
+  it("a deleted proof can be recorded again", async () => {
     const proofs = open();
     await proofs.prove(byCredential, false);
     await proofs.disprove(byCredential);
@@ -188,14 +188,14 @@ describe("loader/cache/access-checks", () => {
   });
 
   it.each([{ backMs: 1 }, { backMs: RECHECK_MS }, { backMs: 365 * DAY_MS }])(
-    "a clock that is set back by $backMs ms makes no proof fresh",
+    "treats a proof as stale after the clock is set back by $backMs ms",
     async ({ backMs }) => {
       const proofs = open();
       await proofs.prove(byCredential, false);
       clock.advance(-backMs);
 
       expect(await proofs.standing(byCredential)).toBe("stale");
-      // A new proof counts from now on, as short as ever.
+      // A new proof is valid for the usual interval from now.
       await proofs.prove(byCredential, false);
       expect(await proofs.standing(byCredential)).toBe("proved");
       clock.advance(RECHECK_MS);
@@ -203,7 +203,7 @@ describe("loader/cache/access-checks", () => {
     },
   );
 
-  it("a proof from a time to come is none after a restart", async () => {
+  it("ignores a proof with a future timestamp after a restart", async () => {
     await open().prove(byCredential, false);
     clock.advance(-DAY_MS);
 
@@ -211,35 +211,35 @@ describe("loader/cache/access-checks", () => {
   });
 });
 
-describe("loader/cache/access-checks: while the store is being read", () => {
+describe("loader/cache/access-checks: concurrent store reads", () => {
   const claim: Claim = {
     place: "ghcr.io/a/b",
     digest: digestOf("module"),
     identity: "f".repeat(64),
   };
 
-  it("what is disproved is not proved again by what was read before", async () => {
-    const { proofs, answer } = slowAccess();
-    const asking = proofs.standing(claim);
+  it("does not restore a deleted proof from a read that started earlier", async () => {
+    const { proofs, finishRead } = slowAccess();
+    const pending = proofs.standing(claim);
 
     await proofs.disprove(claim);
-    answer();
-    await asking;
+    finishRead();
+    await pending;
 
     expect(await proofs.standing(claim)).toBe("unproved");
     expect(await proofs.wasProved(claim)).toBe(false);
   });
 
-  /** On a store with one record, which tells what it has read only when it is told to. */
+  /** Proofs backed by a store with one record, whose reads block until `finishRead` is called. */
   function slowAccess() {
     const clock = handClock();
     let isThere = true;
-    let answer = (): void => undefined;
-    const answered = new Promise<void>((resolve) => (answer = resolve));
+    let finishRead = (): void => undefined;
+    const readFinished = new Promise<void>((resolve) => (finishRead = resolve));
     const store: AccessStore = {
       async provedAt() {
         const found = isThere ? clock.nowMs() : null;
-        await answered;
+        await readFinished;
         return found;
       },
       record: () => Promise.reject(new Error("nothing is to be recorded")),
@@ -249,11 +249,11 @@ describe("loader/cache/access-checks: while the store is being read", () => {
       },
     };
     const proofs = createProofs(store, RECHECK_MS, clock);
-    return { proofs, answer: () => answer() };
+    return { proofs, finishRead: () => finishRead() };
   }
 });
 
-describe("loader/cache/access-checks: who was refused", () => {
+describe("loader/cache/access-checks: a recorded refusal", () => {
   const tag = { place: "ghcr.io/a/b:v1", identity: "f".repeat(64) };
 
   function open() {
@@ -262,7 +262,7 @@ describe("loader/cache/access-checks: who was refused", () => {
     return createProofs(store, RECHECK_MS, clock);
   }
 
-  it("is remembered until it is taken back, after restarts as well", async () => {
+  it("persists across restarts until it is cleared", async () => {
     const first = open();
     expect(await first.wasRefused(tag)).toBe(false);
     await first.setRefused(tag, true);
@@ -280,17 +280,17 @@ describe("loader/cache/access-checks: who was refused", () => {
   });
 
   it.each([
-    { name: "at another place", other: { place: "ghcr.io/a/b:v2" } },
-    { name: "with another credential", other: { identity: "e".repeat(64) } },
-    { name: "without credential", other: { identity: "anonymous" } },
-  ])("says nothing of who asks $name", async ({ other }) => {
+    { name: "another location", other: { place: "ghcr.io/a/b:v2" } },
+    { name: "another credential", other: { identity: "e".repeat(64) } },
+    { name: "an anonymous caller", other: { identity: "anonymous" } },
+  ])("does not apply to $name", async ({ other }) => {
     const proofs = open();
     await proofs.setRefused(tag, true);
 
     expect(await proofs.wasRefused({ ...tag, ...other })).toBe(false);
   });
 
-  it("is no proof of anything", async () => {
+  it("is not mistaken for an access proof", async () => {
     const proofs = open();
     await proofs.setRefused(tag, true);
 
@@ -318,36 +318,36 @@ describe("loader/cache/access-checks, through the loader", () => {
 
   describe.each([
     {
-      name: "wants the login itself",
+      name: "uses Basic authentication",
       guard: () => {
         registry.requireBasic(OWNER);
       },
     },
     {
-      name: "wants a token",
+      name: "uses Bearer tokens",
       guard: () => {
         registry.requireBearer(OWNER);
       },
     },
   ])("a private module of a registry that $name", ({ guard }) => {
     it.each([
-      { name: "without credential", stranger: null },
-      { name: "with a wrong one", stranger: WRONG },
+      { name: "without a credential", login: null },
+      { name: "with a wrong credential", login: WRONG },
     ])(
-      "is not given to a step $name, whether or not the registry answers",
-      async ({ stranger }) => {
+      "is not served to a step $name, whether or not the registry is available",
+      async ({ login }) => {
         guard();
         const source = publish("a/b");
         const test = open();
         expect(await load(test, source, OWNER)).toEqual(WASM);
 
-        await expect(load(test, source, stranger)).rejects.toMatchObject({
+        await expect(load(test, source, login)).rejects.toMatchObject({
           name: "LoaderError",
           code: "registry-auth-failed",
         });
-        silence();
-        test.advance(FORGOTTEN_MS);
-        await expect(load(test, source, stranger)).rejects.toMatchObject({
+        startOutage();
+        test.advance(FAILURE_EXPIRY_MS);
+        await expect(load(test, source, login)).rejects.toMatchObject({
           code: "access-unproven",
         });
 
@@ -355,7 +355,7 @@ describe("loader/cache/access-checks, through the loader", () => {
       },
     );
 
-    it("is not given to a step that asks at the same time", async () => {
+    it("is not served to concurrent unauthorized steps", async () => {
       guard();
       const source = publish("a/b");
       const test = open();
@@ -373,27 +373,27 @@ describe("loader/cache/access-checks, through the loader", () => {
       ]);
     });
 
-    it("is asked for with a HEAD of the manifest when the proof is old", async () => {
+    it("is rechecked with a manifest HEAD when the proof has expired", async () => {
       guard();
       const source = publish("a/b");
       const test = open();
       await load(test, source, OWNER);
-      const before = asked().length;
+      const before = requestLines().length;
 
       test.advance(RECHECK_MS - 60_000);
       await load(test, source, OWNER);
-      expect(asked()).toHaveLength(before);
+      expect(requestLines()).toHaveLength(before);
       test.advance(60_000);
       await load(test, source, OWNER);
-      const since = asked().slice(before);
+      const since = requestLines().slice(before);
       await load(test, source, OWNER);
 
-      // A token may have to be asked for first, with a challenge before it.
+      // A challenge and a token request may come first.
       const head = `HEAD /v2/a/b/manifests/${digestIn(source)}`;
       expect(new Set(since.filter((each) => each !== "GET /token"))).toEqual(
         new Set([head]),
       );
-      expect(asked().slice(before)).toEqual(since);
+      expect(requestLines().slice(before)).toEqual(since);
       expect(registry.requests.at(-1)?.hasAuthorization).toBe(true);
     });
   });
@@ -405,15 +405,23 @@ describe("loader/cache/access-checks, through the loader", () => {
       code: "registry-auth-failed",
     },
     {
-      name: "the credential may no more",
+      name: "the credential loses permission",
       status: 403,
       code: "registry-auth-failed",
     },
-    { name: "it is gone", status: 404, code: "module-not-found" },
-    { name: "it is gone for good", status: 410, code: "registry-refused" },
-    { name: "it is a bad request", status: 400, code: "registry-refused" },
+    { name: "the module is deleted", status: 404, code: "module-not-found" },
+    {
+      name: "the module is permanently gone",
+      status: 410,
+      code: "registry-refused",
+    },
+    {
+      name: "the registry rejects the request as invalid",
+      status: 400,
+      code: "registry-refused",
+    },
   ])(
-    "once $name it is refused, also when the registry is gone or the runtime restarts",
+    "keeps refusing a cached module during outages and after restarts once $name",
     async ({ status, code }) => {
       registry.requireBasic(OWNER);
       const source = publish("a/b");
@@ -423,8 +431,8 @@ describe("loader/cache/access-checks, through the loader", () => {
       registry.intercept(() => ({ status }));
       test.advance(RECHECK_MS);
       await expect(load(test, source, OWNER)).rejects.toMatchObject({ code });
-      silence();
-      test.advance(FORGOTTEN_MS);
+      startOutage();
+      test.advance(FAILURE_EXPIRY_MS);
 
       await expect(load(test, source, OWNER)).rejects.toMatchObject({
         code: "access-unproven",
@@ -436,7 +444,7 @@ describe("loader/cache/access-checks, through the loader", () => {
     },
   );
 
-  it("a credential that a tag's registry has refused does not count when nobody answers", async () => {
+  it("does not fall back to a cached tag during an outage for a credential that the registry refused", async () => {
     registry.requireBasic(OWNER);
     publish("a/b", "v1");
     const source = tagged(`${registry.authority}/a/b:v1`, {
@@ -452,15 +460,15 @@ describe("loader/cache/access-checks, through the loader", () => {
     await expect(load(test, source, OWNER)).rejects.toMatchObject({
       code: "registry-auth-failed",
     });
-    silence();
-    test.advance(FORGOTTEN_MS);
+    startOutage();
+    test.advance(FAILURE_EXPIRY_MS);
 
     await expect(load(test, source, OWNER)).rejects.toMatchObject({
       name: "LoaderError",
     });
   });
 
-  it("a registry that does not answer leaves an earlier proof as it is, with a warning", async () => {
+  it("uses a stale proof and logs a warning when the registry is unreachable", async () => {
     registry.requireBasic(OWNER);
     const source = publish("a/b");
     const test = open();
@@ -479,17 +487,17 @@ describe("loader/cache/access-checks, through the loader", () => {
           digest: source.ref.digest,
           reason: `${registry.authority}: connection refused (ECONNREFUSED)`,
         },
-        message: "cannot check access again, an earlier proof is used",
+        message: expect.stringContaining("cannot re-verify access") as string,
       },
     ]);
   });
 
-  it("a proof that is seven days old is none, whether or not the registry answers", async () => {
+  it("refuses a seven-day-old proof even during an outage", async () => {
     registry.requireBasic(OWNER);
     const source = publish("a/b");
     const test = open();
     await load(test, source, OWNER);
-    silence();
+    startOutage();
 
     test.advance(7 * DAY_MS - 60_000);
     expect(await load(test, source, OWNER)).toEqual(WASM);
@@ -503,7 +511,7 @@ describe("loader/cache/access-checks, through the loader", () => {
     });
   });
 
-  it("the seven days begin anew with each answer of the registry", async () => {
+  it("restarts the seven-day limit with each successful recheck", async () => {
     registry.requireBasic(OWNER);
     const source = publish("a/b");
     const test = open();
@@ -511,27 +519,27 @@ describe("loader/cache/access-checks, through the loader", () => {
 
     test.advance(6 * DAY_MS);
     await load(test, source, OWNER);
-    silence();
+    startOutage();
     test.advance(2 * DAY_MS);
 
     expect(await load(test, source, OWNER)).toEqual(WASM);
   });
 
-  it("proofs outlive a restart, as old as they are", async () => {
+  it("keeps proofs and their age across restarts", async () => {
     registry.requireBasic(OWNER);
     const source = publish("a/b");
     const first = open();
     await load(first, source, OWNER);
     await first.loader.close();
-    const before = asked().length;
+    const before = requestLines().length;
 
     const second = open();
     await load(second, source, OWNER);
-    expect(asked()).toHaveLength(before);
+    expect(requestLines()).toHaveLength(before);
     await expect(load(second, source, null)).rejects.toMatchObject({
       code: "registry-auth-failed",
     });
-    silence();
+    startOutage();
     second.advance(RECHECK_MS);
 
     expect(await load(second, source, OWNER)).toEqual(WASM);
@@ -542,33 +550,33 @@ describe("loader/cache/access-checks, through the loader", () => {
     });
   });
 
-  it("a recheck interval of 0 asks with every request", async () => {
+  it("rechecks on every request when the recheck interval is 0", async () => {
     registry.requireBasic(OWNER);
     const source = publish("a/b");
     const test = open({ accessRecheckIntervalMs: 0 });
     await load(test, source, OWNER);
-    const before = asked().length;
+    const before = requestLines().length;
 
     await load(test, source, OWNER);
     await load(test, source, OWNER);
 
     const head = `HEAD /v2/a/b/manifests/${digestIn(source)}`;
-    expect(asked().slice(before)).toEqual([head, head]);
+    expect(requestLines().slice(before)).toEqual([head, head]);
   });
 
   it.each([
-    { name: "of a registry that asks for nothing", guard: () => undefined },
+    { name: "from a registry without authentication", guard: () => undefined },
     {
-      name: "of a registry that gives everybody a token",
+      name: "from a registry with anonymous tokens",
       guard: () => void registry.requireBearer(null),
     },
-  ])("public content $name needs no proof ever again", async ({ guard }) => {
+  ])("never rechecks public content $name", async ({ guard }) => {
     guard();
     const source = publish("a/b");
     const test = open();
     await load(test, source, null);
     await test.loader.close();
-    const before = asked().length;
+    const before = requestLines().length;
 
     const later = open();
     later.advance(80 * DAY_MS);
@@ -576,23 +584,23 @@ describe("loader/cache/access-checks, through the loader", () => {
     await load(later, source, OWNER);
     await load(later, source, WRONG);
 
-    expect(asked()).toHaveLength(before);
+    expect(requestLines()).toHaveLength(before);
   });
 
-  it("content is public, too, when one with a credential was not asked for it", async () => {
+  it("treats content as public if the registry served it without requiring the step's credential", async () => {
     const source = publish("a/b");
     const test = open();
     await load(test, source, OWNER);
-    const before = asked().length;
+    const before = requestLines().length;
 
     test.advance(RECHECK_MS);
     await load(test, source, null);
 
-    expect(asked()).toHaveLength(before);
+    expect(requestLines()).toHaveLength(before);
   });
 
-  describe("a repository of somebody else's", () => {
-    it("does not have what it does not have: its name and that digest find nothing", async () => {
+  describe("an attacker's repository", () => {
+    it("cannot access a cached private image by its digest", async () => {
       guardRepository("a/private");
       const source = publish("a/private");
       const test = open();
@@ -607,14 +615,14 @@ describe("loader/cache/access-checks, through the loader", () => {
       ).rejects.toMatchObject({ code: "module-not-found" });
     });
 
-    it("does not have the module that its manifest names", async () => {
+    it("cannot access a cached private module by listing it as a layer", async () => {
       guardRepository("a/private");
       const source = publish("a/private");
       const test = open();
       await load(test, source, OWNER);
       const layer = digestOf(WASM);
       missing(`/v2/evil/x/blobs/${layer}`);
-      const before = asked().length;
+      const before = requestLines().length;
 
       const { manifestDigest: forged } = registry.addModule("evil/x", {
         wasm: WASM,
@@ -623,13 +631,13 @@ describe("loader/cache/access-checks, through the loader", () => {
         load(test, pinned(`${registry.authority}/evil/x`, forged), null),
       ).rejects.toMatchObject({ code: "module-not-found" });
 
-      expect(asked().slice(before)).toEqual([
+      expect(requestLines().slice(before)).toEqual([
         `GET /v2/evil/x/manifests/${forged}`,
         `HEAD /v2/evil/x/blobs/${layer}`,
       ]);
     });
 
-    it("does not have the module manifest that its manifest names", async () => {
+    it("cannot access a cached private module manifest by listing it as a layer", async () => {
       guardRepository("a/private");
       const source = publish("a/private");
       const test = open();
@@ -652,9 +660,9 @@ describe("loader/cache/access-checks, through the loader", () => {
 
     it.each([
       { name: "the private image", isForged: false },
-      { name: "an image of its own with the private module", isForged: true },
+      { name: "a forged image that lists the private module", isForged: true },
     ])(
-      "on a registry that says it has everything does not have $name",
+      "cannot access $name through a registry that responds 200 to every HEAD",
       async ({ isForged }) => {
         registry.requireBasic(OWNER);
         const source = publish("a/private");
@@ -662,7 +670,7 @@ describe("loader/cache/access-checks, through the loader", () => {
         await load(test, source, OWNER);
         const evil = await startScriptedRegistry();
         onTestFinished(() => evil.stop());
-        // It knows digests, which are no secret, and no private bytes.
+        // The attacker knows the digests, which are not secret, but not the private content.
         const { manifestDigest: own } = evil.addModule("evil/x", {
           wasm: WASM,
         });
@@ -686,7 +694,7 @@ describe("loader/cache/access-checks, through the loader", () => {
   });
 
   describe("the runtime's Docker config", () => {
-    it("is who asks for a step without a credential, and nobody else", async () => {
+    it("is used only for steps without their own credential", async () => {
       registry.requireBasic(OWNER);
       const source = publish("a/b");
       const dockerConfigFile = writeDockerConfig(OWNER);
@@ -701,13 +709,13 @@ describe("loader/cache/access-checks, through the loader", () => {
       await expect(load(open(), source, null)).rejects.toMatchObject({
         code: "registry-auth-failed",
       });
-      silence();
+      startOutage();
       expect(await load(open({ dockerConfigFile }), source, null)).toEqual(
         WASM,
       );
     });
 
-    it("does not give a step's own module to steps without a credential", async () => {
+    it("does not expose a module pulled with a step credential to steps without one", async () => {
       registry.requireBasic(OWNER);
       const source = publish("a/b");
       const test = open({ dockerConfigFile: writeDockerConfig(WRONG) });
@@ -729,7 +737,9 @@ describe("loader/cache/access-checks, through the loader", () => {
 
   type PinnedSource = ReturnType<typeof pinned>;
 
-  /** A module with a manifest, which needs no credential unless the test wants one. */
+  /**
+   * Publishes a module with a module manifest. It is public unless the test enables authentication.
+   */
   function publish(repository: string, tag?: string): PinnedSource {
     const { manifestDigest } = registry.addModule(repository, {
       wasm: WASM,
@@ -754,13 +764,13 @@ describe("loader/cache/access-checks, through the loader", () => {
     return test;
   }
 
-  /** @param login of the step; null = the step names no credential */
+  /** @param login the step's credential, or null for none */
   async function resolve(
     { loader }: TestLoader,
     source: PinnedSource,
     login: Login | null,
   ) {
-    const asking: ModuleSource = {
+    const pending: ModuleSource = {
       ...source,
       credentials: login === null ? null : "pull",
     };
@@ -774,10 +784,10 @@ describe("loader/cache/access-checks, through the loader", () => {
       credentialOf: (name: string) => (name === "pull" ? data : null),
       redirectFence: null,
     };
-    return await loader.resolve(asking, context, openScope());
+    return await loader.resolve(pending, context, openScope());
   }
 
-  /** The bytes of the module. */
+  /** Returns the module's bytes. */
   async function load(
     test: TestLoader,
     source: PinnedSource,
@@ -797,15 +807,15 @@ describe("loader/cache/access-checks, through the loader", () => {
     return await found.readModuleManifest(openScope());
   }
 
-  /** From now on nobody answers; it asks for so long a pause that nothing is tried again. */
-  function silence(): void {
+  /** Makes every request fail with a 503 whose Retry-After is too long to retry. */
+  function startOutage(): void {
     registry.intercept(() => ({
       status: 503,
       headers: { "retry-after": "61" },
     }));
   }
 
-  /** Only the owner may have what is in the repository. */
+  /** Restricts a repository to its owner. */
   function guardRepository(repository: string): void {
     const { username, password } = OWNER;
     const basic = Buffer.from(`${username}:${password}`).toString("base64");
@@ -817,14 +827,17 @@ describe("loader/cache/access-checks, through the loader", () => {
     );
   }
 
-  /** Every repository of the scripted registry has every blob; this one has not. */
+  /**
+   * Returns 404 for one blob path. By default the scripted registry serves every blob in every
+   * repository.
+   */
   function missing(blob: string): void {
     registry.intercept(({ path: to }) =>
       to === blob ? { status: 404 } : "pass",
     );
   }
 
-  function asked(): string[] {
+  function requestLines(): string[] {
     return registry.requests.map(({ method, path: to }) => `${method} ${to}`);
   }
 

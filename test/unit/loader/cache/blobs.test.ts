@@ -44,22 +44,25 @@ beforeEach(() => {
   blobs = createBlobs(store, downloads(), clock, log.logger, metrics);
 });
 
-/** What {@link origin} does for one fetch: gives these chunks, and then, or before, throws. */
-interface Try {
+/**
+ * One scripted fetch of {@link origin}: it yields `chunks` and then throws `failure`, or rejects
+ * immediately if `isRefused`.
+ */
+interface Attempt {
   readonly chunks?: readonly string[];
   readonly failure?: Error;
   readonly isRefused?: true;
   readonly sentOnTo?: string;
-  /** How long it takes. */
+  /** How long the fetch takes. */
   readonly ms?: number;
 }
 
-/** An origin whose fetches go as scripted, and what was asked of it. */
+/** An origin with scripted fetches, which records its calls in `seen`. */
 function origin(
-  tries: readonly Try[],
+  attempts: readonly Attempt[],
   overrides: Partial<BlobOrigin> = {},
 ): BlobOrigin & { readonly seen: string[] } {
-  const left = [...tries];
+  const left = [...attempts];
   const seen: string[] = [];
   return {
     type: "oci",
@@ -92,18 +95,18 @@ function origin(
 const needed = () => Promise.resolve(true);
 const notNeeded = () => Promise.resolve(false);
 
-async function* chunksThen({ chunks = [CONTENT], failure }: Try) {
+async function* chunksThen({ chunks = [CONTENT], failure }: Attempt) {
   yield* chunksOf(...chunks);
   if (failure !== undefined) throw failure;
 }
 
-async function keep(): Promise<void> {
+async function seedCache(): Promise<void> {
   await store.write(DIGEST, chunksOf(CONTENT));
 }
 
 describe("loader/cache/blobs", () => {
-  it("takes what is here, counts a hit and asks nobody", async () => {
-    await keep();
+  it("returns a cached blob without a fetch, and counts a hit", async () => {
+    await seedCache();
     const from = origin([]);
 
     const { filePath, sizeBytes } = await blobs.obtain(
@@ -119,7 +122,7 @@ describe("loader/cache/blobs", () => {
   });
 
   it.each(["oci", "http"] as const)(
-    "fetches what is not here from %s, counts it, and has it from then on",
+    "downloads an uncached blob from %s, records metrics, and caches it",
     async (type) => {
       const from = origin([{ chunks: ["\0asm a ", "module"], ms: 1_500 }], {
         type,
@@ -150,8 +153,8 @@ describe("loader/cache/blobs", () => {
     },
   );
 
-  it("fetches again what is not what its name says", async () => {
-    await keep();
+  it("downloads a blob again if its cached file is corrupt", async () => {
+    await seedCache();
     const { filePath } = await blobs.obtain(DIGEST, origin([]), openScope());
     writeFileSync(filePath, "something else");
 
@@ -160,8 +163,8 @@ describe("loader/cache/blobs", () => {
     expect(readFileSync(filePath, "utf8")).toBe(CONTENT);
   });
 
-  it("fetches what must be delivered though it is here, and counts that as a miss", async () => {
-    await keep();
+  it("downloads a cached blob if the origin requires it, and counts a miss", async () => {
+    await seedCache();
     const from = origin([{}], { mustDeliver: needed });
 
     await blobs.obtain(DIGEST, from, openScope());
@@ -170,8 +173,8 @@ describe("loader/cache/blobs", () => {
     expect(metrics.counted).toEqual(["blob miss", "fetched oci"]);
   });
 
-  it("fails when what must be delivered is not, though it is here", async () => {
-    await keep();
+  it("fails if a required download fails, even though the blob is cached", async () => {
+    await seedCache();
     const failure = refuse("module-not-found", "h.test: 404");
     const from = origin([{ isRefused: true, failure }], {
       mustDeliver: needed,
@@ -180,7 +183,7 @@ describe("loader/cache/blobs", () => {
     await expect(blobs.obtain(DIGEST, from, openScope())).rejects.toBe(failure);
   });
 
-  it("tries once more when the connection breaks in the middle, from the beginning", async () => {
+  it("retries once from the start when the connection breaks midway", async () => {
     const from = origin([{ chunks: ["\0asm"], failure: lost }, {}]);
 
     const { filePath } = await blobs.obtain(DIGEST, from, openScope());
@@ -190,7 +193,7 @@ describe("loader/cache/blobs", () => {
     expect(metrics.counted).toEqual(["blob miss", "fetched oci"]);
     expect(log.lines).toContainEqual({
       level: "warn",
-      message: "fetching a blob again",
+      message: "retrying a blob download",
       fields: { digest: DIGEST, reason: "h.test: the connection broke" },
     });
   });
@@ -210,7 +213,7 @@ describe("loader/cache/blobs", () => {
 
   it.each([
     {
-      name: "other bytes than the digest's",
+      name: "a digest mismatch",
       once: { chunks: ["other"] },
       want: {
         code: "digest-mismatch",
@@ -219,12 +222,12 @@ describe("loader/cache/blobs", () => {
       },
     },
     {
-      name: "too many bytes",
+      name: "an oversized response",
       once: { failure: refuse("answer-too-large", "h.test: too large") },
       want: { code: "answer-too-large" },
     },
     {
-      name: "a refusal",
+      name: "an authentication failure",
       once: {
         isRefused: true,
         failure: refuse("registry-auth-failed", "h.test: 401"),
@@ -232,18 +235,18 @@ describe("loader/cache/blobs", () => {
       want: { code: "registry-auth-failed" },
     },
     {
-      // The client below has tried that itself, more than once.
-      name: "no answer at all",
+      // The HTTP client has already retried this failure.
+      name: "a failure to connect",
       once: { isRefused: true, failure: lost },
       want: { code: "registry-unreachable" },
     },
     {
-      name: "a fault of ours",
+      name: "an unexpected error",
       once: { failure: new TypeError("x is undefined") },
       want: { message: "x is undefined" },
     },
-  ] satisfies { name: string; once: Try; want: object }[])(
-    "does not try again after $name, and proves nothing",
+  ] satisfies { name: string; once: Attempt; want: object }[])(
+    "does not retry or record a proof after $name",
     async ({ once, want }) => {
       const from = origin([once, {}]);
 
@@ -255,7 +258,7 @@ describe("loader/cache/blobs", () => {
     },
   );
 
-  it("does not try again when its ten minutes are over", async () => {
+  it("does not retry after the 10-minute timeout", async () => {
     const from = origin([{ chunks: ["\0asm"], failure: lost, ms: 600_000 }]);
 
     await expect(blobs.obtain(DIGEST, from, openScope())).rejects.toBe(lost);
@@ -263,17 +266,17 @@ describe("loader/cache/blobs", () => {
     expect(from.seen).toEqual(["fetch"]);
   });
 
-  it("shares one fetch among all who ask at once, and one failure for five seconds", async () => {
+  it("shares one download between concurrent callers, and caches its failure for 5 s", async () => {
     const failure = refuse("module-not-found", "h.test: 404");
     const from = origin([{ isRefused: true, failure }, {}]);
-    const ask = () => blobs.obtain(DIGEST, from, openScope());
+    const obtain = () => blobs.obtain(DIGEST, from, openScope());
 
-    const outcomes = await Promise.allSettled([ask(), ask()]);
+    const outcomes = await Promise.allSettled([obtain(), obtain()]);
     clock.advance(4_999);
-    await expect(ask()).rejects.toBe(failure);
+    await expect(obtain()).rejects.toBe(failure);
     expect(from.seen).toEqual(["fetch"]);
     clock.advance(1);
-    await ask();
+    await obtain();
 
     expect(outcomes.map(({ status }) => status)).toEqual([
       "rejected",
@@ -282,7 +285,7 @@ describe("loader/cache/blobs", () => {
     expect(from.seen).toEqual(["fetch", "fetch", "verified"]);
   });
 
-  it("throws away what the store did not take", async () => {
+  it("discards the response when the store rejects the write", async () => {
     const full = refuse("cache-unwritable", "the disk is full");
     const failing: BlobStore = { ...store, write: () => Promise.reject(full) };
     const from = origin([{}, {}]);
@@ -298,7 +301,7 @@ describe("loader/cache/blobs", () => {
     expect(from.seen).toEqual(["fetch", "fetch"]);
   });
 
-  it("does not tell what lies where the registry sent on to", async () => {
+  it("does not reveal the digest of content at a redirect target", async () => {
     const from = origin([
       { chunks: ["crown of hunter2"], sentOnTo: "inside.test" },
     ]);
@@ -313,7 +316,7 @@ describe("loader/cache/blobs", () => {
     );
   });
 
-  it("has nobody wait longer than his request, and goes on for the next", async () => {
+  it("continues a download for other callers when one caller cancels", async () => {
     let deliver = (): void => undefined;
     const slow = new Promise<void>((resolve) => (deliver = resolve));
     const from = origin([], {
@@ -338,8 +341,8 @@ describe("loader/cache/blobs", () => {
     expect((await staying).digest).toBe(DIGEST);
   });
 
-  it("fetches once what must be delivered once", async () => {
-    await keep();
+  it("performs a required download only once", async () => {
+    await seedCache();
     let isProved = false;
     const from = origin([{}], {
       mustDeliver: () => Promise.resolve(!isProved),
@@ -357,16 +360,16 @@ describe("loader/cache/blobs", () => {
         };
       },
     };
-    const ask = () => blobs.obtain(DIGEST, proving, openScope());
+    const obtain = () => blobs.obtain(DIGEST, proving, openScope());
 
-    await Promise.all([ask(), ask()]);
-    await ask();
+    await Promise.all([obtain(), obtain()]);
+    await obtain();
 
     expect(from.seen).toEqual(["fetch"]);
     expect(metrics.counted).toEqual(["blob miss", "fetched oci", "blob hit"]);
   });
 
-  it("has a fetch for each place and each who asks", async () => {
+  it("does not share a download between origins with different keys", async () => {
     const failure = refuse("registry-auth-failed", "h.test: 401");
     const mine = origin([{ isRefused: true, failure }]);
     const other = origin([{}], { key: "me h.test/a/b" });

@@ -11,7 +11,7 @@ function open(quota = null) {
 }
 
 describe("downloads", () => {
-  it("stalled downloads of any number of tenants do not block another", async () => {
+  it("starts a tenant's download even when many other tenants' downloads have stalled", async () => {
     const downloads = open();
     const started = [];
     const stall = (tenant) =>
@@ -31,7 +31,7 @@ describe("downloads", () => {
     expect(started.filter((tenant) => tenant === "t19")).toHaveLength(1);
   });
 
-  it("stops a download of unknown size when the cache is full, and frees its room", async () => {
+  it("stops a download of unknown size when the cache is full, and releases its reservation", async () => {
     let reservedBytes = 0;
     const reserve = (bytes) => {
       if (reservedBytes + bytes > 1_000) return Promise.resolve(null);

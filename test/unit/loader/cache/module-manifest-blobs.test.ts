@@ -30,14 +30,14 @@ beforeEach(() => {
   open();
 });
 
-/** As a process that starts on the same cache. */
+/** Opens the cache on the same directory; a second call simulates a restart. */
 function open(write?: BlobStore["write"]): void {
   store = createBlobStore({ cacheDir, kind: "manifests" }, clock, log.logger);
   const used = write === undefined ? store : { ...store, write };
   manifests = createModuleManifestBlobs(used, 5_000, clock, log.logger);
 }
 
-/** An origin that delivers these texts, one for each fetch, and what was asked of it. */
+/** An origin that serves one of `contents` per fetch, and records its calls in `seen`. */
 function origin(
   contents: readonly string[],
   overrides: Partial<BlobOrigin> = {},
@@ -78,7 +78,7 @@ async function textFrom(from: BlobOrigin, digest: Digest = DIGEST) {
 }
 
 describe("loader/cache/module-manifest-blobs", () => {
-  it("fetches once, and then has it in memory", async () => {
+  it("downloads once, then serves from memory", async () => {
     const from = origin([CONTENT]);
 
     const first = await textFrom(from);
@@ -90,7 +90,7 @@ describe("loader/cache/module-manifest-blobs", () => {
     expect(from.seen).toEqual(["fetch", "verified"]);
   });
 
-  it("finds on the disk what an earlier process fetched", async () => {
+  it("reads a module manifest from disk after a restart", async () => {
     await textFrom(origin([CONTENT]));
     open();
     const from = origin([]);
@@ -99,7 +99,7 @@ describe("loader/cache/module-manifest-blobs", () => {
     expect(from.seen).toEqual([]);
   });
 
-  it("fetches what must be delivered, in memory or not", async () => {
+  it("downloads a cached module manifest if the origin requires it", async () => {
     await textFrom(origin([CONTENT]));
     const mustDeliver = () => Promise.resolve(true);
     const good = origin([CONTENT], { mustDeliver });
@@ -113,7 +113,7 @@ describe("loader/cache/module-manifest-blobs", () => {
     expect(good.seen).toEqual(["fetch", "verified"]);
   });
 
-  it("refuses other bytes than the digest's, keeps none of them and proves nothing", async () => {
+  it("refuses a digest mismatch without caching it or recording a proof", async () => {
     const from = origin(["{}", CONTENT]);
 
     await expect(textFrom(from)).rejects.toMatchObject({
@@ -129,7 +129,7 @@ describe("loader/cache/module-manifest-blobs", () => {
     expect(await textFrom(from)).toEqual(["layer", CONTENT, DIGEST]);
   });
 
-  it("has no second try for what is small", async () => {
+  it("does not retry a failed download", async () => {
     const failure = refuse("registry-unreachable", "h.test: it broke");
     let fetches = 0;
     const from = origin([], {
@@ -145,7 +145,7 @@ describe("loader/cache/module-manifest-blobs", () => {
     expect(fetches).toBe(1);
   });
 
-  it("does without a disk that cannot be written, and says so", async () => {
+  it("logs a warning and serves from memory when the disk is not writable", async () => {
     open(() => Promise.reject(refuse("cache-unwritable", "ENOSPC")));
     const from = origin([CONTENT]);
 
@@ -154,11 +154,11 @@ describe("loader/cache/module-manifest-blobs", () => {
 
     expect(from.seen).toEqual(["fetch", "verified"]);
     expect(log.lines).toMatchObject([
-      { level: "warn", message: "cannot keep what was fetched" },
+      { level: "warn", message: "cannot cache downloaded content on disk" },
     ]);
   });
 
-  it("has what is empty, too", async () => {
+  it("caches an empty module manifest", async () => {
     const from = origin([""]);
     const digest = digestOf("");
 

@@ -4,7 +4,7 @@ import { handClock } from "../store/fixtures.js";
 import { digestOf } from "../store/store-content.js";
 
 describe("loader/cache/use-log", () => {
-  it("knows what was used since a time, to ten seconds", () => {
+  it("returns the digests used at or after a given time", () => {
     const clock = handClock();
     const log = createUseLog(clock);
     const a = digestOf("a");
@@ -26,7 +26,7 @@ describe("loader/cache/use-log", () => {
     expect([...log.since(10_001)]).toEqual([a]);
   });
 
-  it("forgets what was used the longest time ago first", () => {
+  it("evicts the least recently used digest beyond 10,000 entries", () => {
     const clock = handClock();
     const log = createUseLog(clock);
     const oldest = digestOf("oldest");

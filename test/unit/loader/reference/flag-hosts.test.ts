@@ -12,7 +12,7 @@ describe("loader/reference/flag-hosts", () => {
     { text: "h.test:1, [::1]:65535", want: ["h.test:1", "[::1]:65535"] },
     { text: "[FD00:0::1]", want: ["[fd00::1]"] },
     { text: "10.0.0.1:80,a", want: ["10.0.0.1:80", "a"] },
-  ])("reads the hosts $text", ({ text, want }) => {
+  ])("parses the hosts $text", ({ text, want }) => {
     expect(parseInsecureHosts(text)).toEqual({ kind: "ok", value: want });
   });
 
@@ -58,7 +58,7 @@ describe("loader/reference/flag-hosts", () => {
         { host: "a:1", file: "1" },
       ],
     },
-  ])("reads the CAs $text", ({ text, want }) => {
+  ])("parses the CAs $text", ({ text, want }) => {
     expect(parseRegistryCas(text)).toEqual({ kind: "ok", value: want });
   });
 

@@ -10,12 +10,12 @@ describe("loader/reference/host", () => {
     { url: "https://h.test:443/a", want: "h.test" },
     { url: "https://h.test:8443/a?b", want: "h.test:8443" },
     { url: "http://[::1]:80/", want: "[::1]" },
-  ])("calls the server of $url $want", ({ url, want }) => {
+  ])("hostOf returns $want for $url", ({ url, want }) => {
     expect(hostOf(new URL(url))).toBe(want);
   });
 
   it.each([
-    // this machine
+    // loopback
     { authority: "localhost", insecure: [], want: true },
     { authority: "localhost:5000", insecure: [], want: true },
     { authority: "127.1.2.3:5000", insecure: [], want: true },
@@ -24,13 +24,13 @@ describe("loader/reference/host", () => {
     { authority: "localhost.h.test", insecure: [], want: false },
     { authority: "127.0.0.1.h.test:80", insecure: [], want: false },
     { authority: "[::2]:5000", insecure: [], want: false },
-    // a host of the operator's
+    // a host in --insecure-registry
     { authority: "h.test", insecure: ["h.test"], want: true },
     { authority: "h.test:5000", insecure: ["h.test"], want: true },
     { authority: "a.h.test", insecure: ["h.test"], want: false },
     { authority: "h.test.a", insecure: ["h.test"], want: false },
     { authority: "h.test", insecure: [], want: false },
-    // one port of it
+    // a host and port in --insecure-registry
     {
       authority: "h.test:5000",
       insecure: ["a.test", "h.test:5000"],
@@ -42,11 +42,11 @@ describe("loader/reference/host", () => {
     { authority: "h.test", insecure: ["h.test:80"], want: true },
     { authority: "h.test", insecure: ["h.test:443"], want: false },
     { authority: "[fd00::1]:80", insecure: ["[fd00::1]"], want: true },
-    // no authority at all
+    // an invalid authority
     { authority: "h.test:5000:1", insecure: ["h.test:5000"], want: false },
     { authority: "", insecure: [], want: false },
   ])(
-    "http to $authority with $insecure: $want",
+    "allowsPlainHttp returns $want for $authority with insecure hosts $insecure",
     ({ authority, insecure, want }) => {
       expect(allowsPlainHttp(authority, insecure)).toBe(want);
     },
@@ -62,7 +62,7 @@ describe("loader/reference/host", () => {
     { url: "https://c.test/", want: undefined },
     { url: "https://x.a.test/", want: undefined },
     { url: "https://[::1]:7/", want: "6" },
-  ])("what is set for $url is $want", ({ url, want }) => {
+  ])("settingFor selects $want for $url", ({ url, want }) => {
     const settings = new Map([
       ["a.test", "a"],
       ["b.test", "b"],

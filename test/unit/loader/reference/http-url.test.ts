@@ -3,14 +3,14 @@ import { describe, expect, it } from "vitest";
 import { parseHttpUrl } from "../../../../src/loader/reference/http-url.js";
 
 describe("loader/reference/http-url", () => {
-  describe("reads", () => {
+  describe("accepts and canonicalizes", () => {
     it.each([
       { text: "https://h.test/a.wasm", want: "https://h.test/a.wasm" },
       { text: "HTTPS://H.Test/A.wasm", want: "https://h.test/A.wasm" },
       { text: "https://h.test", want: "https://h.test/" },
       { text: "https://:@h.test/a", want: "https://h.test/a" },
       { text: "https://h.test/a/", want: "https://h.test/a/" },
-      // one host, one spelling
+      // host canonicalization
       { text: "https://h.test:443/a", want: "https://h.test/a" },
       { text: "https://h.test.:0443/a", want: "https://h.test/a" },
       { text: "https://h.test./a", want: "https://h.test/a" },
@@ -24,7 +24,7 @@ describe("loader/reference/http-url", () => {
       { text: "https://0x7f.1/a", want: "https://127.0.0.1/a" },
       { text: "https://2130706433/a", want: "https://127.0.0.1/a" },
       { text: "https://[0:0::1]/a", want: "https://[::1]/a" },
-      // a path that leads elsewhere is fenced as what is fetched
+      // dot segments are resolved before any policy check
       { text: "https://h.test/ok/../secret", want: "https://h.test/secret" },
       {
         text: "https://h.test/ok/%2e%2e/secret",
@@ -38,7 +38,7 @@ describe("loader/reference/http-url", () => {
         text: "https://h.test/ok/%252e%252e/x",
         want: "https://h.test/ok/%252e%252e/x",
       },
-      // one path, one spelling
+      // path canonicalization
       { text: "https://h.test/s%65cure/x", want: "https://h.test/secure/x" },
       { text: "https://h.test/%7Eme", want: "https://h.test/~me" },
       { text: "https://h.test/a%20b", want: "https://h.test/a%20b" },
@@ -60,7 +60,7 @@ describe("loader/reference/http-url", () => {
       },
       { text: "https://h.test/1.0%2Bb", want: "https://h.test/1.0%2Bb" },
       { text: "https://h.test/1.0+b", want: "https://h.test/1.0%2Bb" },
-      // http on this machine only
+      // plain HTTP on loopback only
       { text: "http://localhost:8080/a", want: "http://localhost:8080/a" },
       { text: "http://LOCALHOST.:80/a", want: "http://localhost/a" },
       { text: "http://127.0.0.1/a", want: "http://127.0.0.1/a" },
@@ -82,17 +82,23 @@ describe("loader/reference/http-url", () => {
       { text: "https://h.test?x=/../y", href: "https://h.test/?x=/../y" },
       { text: "https://h.test/a?", href: "https://h.test/a" },
       { text: "https://h.test/a?b=é", href: "https://h.test/a?b=%C3%A9" },
-    ])("a query, which is fetched and not shown: $text", ({ text, href }) => {
-      expect(parseHttpUrl(text)).toEqual({
-        kind: "ok",
-        value: { href, location: href.replace(/\?.*/, "") },
-      });
-    });
+    ])(
+      "a query string, which stays in href but not in location: $text",
+      ({ text, href }) => {
+        expect(parseHttpUrl(text)).toEqual({
+          kind: "ok",
+          value: { href, location: href.replace(/\?.*/, "") },
+        });
+      },
+    );
   });
 
   describe("refuses", () => {
     const EXAMPLE = "expected a URL such as https://example.com/fn.wasm";
     const USER = "a URL with a user name or password is refused";
+    const BAD_ESCAPE =
+      "the path has a percent-encoded sequence that is not valid UTF-8";
+    const EMPTY_SEGMENT = 'the path has an empty segment ("//")';
     const FRAGMENT = "a URL with a fragment (#) is refused";
     const PARSE =
       "the URL does not parse, expected one such as https://example.com/fn.wasm";
@@ -100,7 +106,7 @@ describe("loader/reference/http-url", () => {
       "the path has an encoded slash, backslash or control character, which servers read in different ways";
     const PARAMETERS =
       'the path has a segment "", "." or ".." with parameters after it (";"), which servers read in different ways';
-    const clear = (host: string) =>
+    const plainHttp = (host: string) =>
       `http is for localhost, 127.0.0.0/8, [::1] and the hosts in --insecure-registry only, expected https for host "${host}"`;
 
     it.each([
@@ -136,25 +142,31 @@ describe("loader/reference/http-url", () => {
       { text: "https://h.test/a#", want: FRAGMENT },
       { text: "https://h.test#.evil.test/a", want: FRAGMENT },
       { text: "https://h.test/a?hunter2#b", want: FRAGMENT },
-      // what a URL parser drops or rewrites
+      // characters that a URL parser drops or rewrites
       {
         text: "https://h.test/ok/..\\secret",
-        want: 'a URL has no "\\\\" in it',
+        want: 'a URL must not contain "\\\\"',
       },
       {
         text: "https://h.test\\@evil.test/",
-        want: 'a URL has no "\\\\" in it',
+        want: 'a URL must not contain "\\\\"',
       },
       {
         text: "https://h.test/ok/.\t./x",
-        want: 'a URL has no "\\u0009" in it',
+        want: 'a URL must not contain "\\u0009"',
       },
-      { text: "https://h.test/a\n", want: 'a URL has no "\\u000a" in it' },
-      { text: "https://h.test/a b", want: 'a URL has no " " in it' },
-      { text: "https://h.test/a\0", want: 'a URL has no "\\u0000" in it' },
-      { text: "https://h.test/\u202ea", want: 'a URL has no "\\u202e" in it' },
-      { text: "https://h.t\u00adest/a", want: 'a URL has no "\\u00ad" in it' },
-      // what servers read in more than one way
+      { text: "https://h.test/a\n", want: 'a URL must not contain "\\u000a"' },
+      { text: "https://h.test/a b", want: 'a URL must not contain " "' },
+      { text: "https://h.test/a\0", want: 'a URL must not contain "\\u0000"' },
+      {
+        text: "https://h.test/\u202ea",
+        want: 'a URL must not contain "\\u202e"',
+      },
+      {
+        text: "https://h.t\u00adest/a",
+        want: 'a URL must not contain "\\u00ad"',
+      },
+      // paths that servers interpret differently
       { text: "https://h.test/ok/..%2fsecret", want: ENCODED },
       { text: "https://h.test/ok/..%2Fsecret", want: ENCODED },
       { text: "https://h.test/ok/..%5csecret", want: ENCODED },
@@ -164,15 +176,15 @@ describe("loader/reference/http-url", () => {
       { text: "https://h.test/a%C2%85", want: ENCODED },
       {
         text: "https://h.test//secure/x",
-        want: 'the path has an empty segment ("//")',
+        want: EMPTY_SEGMENT,
       },
       {
         text: "https://h.test/a//x",
-        want: 'the path has an empty segment ("//")',
+        want: EMPTY_SEGMENT,
       },
       {
         text: "https://h.test/a//",
-        want: 'the path has an empty segment ("//")',
+        want: EMPTY_SEGMENT,
       },
       ...["..;/", "..;", "..;x=y/", "..%3b/", "..%3Bx", "%2e%2e;x/"].map(
         (segment) => ({
@@ -186,19 +198,19 @@ describe("loader/reference/http-url", () => {
       { text: "https://h.test/%3bx/secure/x", want: PARAMETERS },
       {
         text: "https://h.test/a%",
-        want: "the path has a percent sign that encodes no UTF-8",
+        want: BAD_ESCAPE,
       },
       {
         text: "https://h.test/a%zz",
-        want: "the path has a percent sign that encodes no UTF-8",
+        want: BAD_ESCAPE,
       },
       {
         text: "https://h.test/%ff",
-        want: "the path has a percent sign that encodes no UTF-8",
+        want: BAD_ESCAPE,
       },
       {
         text: "https://h.test/%c0%ae%c0%ae/x",
-        want: "the path has a percent sign that encodes no UTF-8",
+        want: BAD_ESCAPE,
       },
       // hosts
       {
@@ -214,20 +226,20 @@ describe("loader/reference/http-url", () => {
         text: "https://-a.test/a",
         want: 'host "-a.test" is not a valid host name',
       },
-      // in the clear
-      { text: "http://h.test/a", want: clear("h.test") },
+      // plain HTTP
+      { text: "http://h.test/a", want: plainHttp("h.test") },
       {
         text: "http://localhost.evil.test/x",
-        want: clear("localhost.evil.test"),
+        want: plainHttp("localhost.evil.test"),
       },
       {
         text: "http://127.0.0.1.evil.test/x",
-        want: clear("127.0.0.1.evil.test"),
+        want: plainHttp("127.0.0.1.evil.test"),
       },
-      { text: "http://x.localhost/x", want: clear("x.localhost") },
-      { text: "http://128.0.0.1/x", want: clear("128.0.0.1") },
-      { text: "http://0.0.0.0/x", want: clear("0.0.0.0") },
-      { text: "http://[::]/x", want: clear("[::]") },
+      { text: "http://x.localhost/x", want: plainHttp("x.localhost") },
+      { text: "http://128.0.0.1/x", want: plainHttp("128.0.0.1") },
+      { text: "http://0.0.0.0/x", want: plainHttp("0.0.0.0") },
+      { text: "http://[::]/x", want: plainHttp("[::]") },
       {
         text: "http://[::ffff:127.0.0.1]/x",
         want: 'host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address',
@@ -253,7 +265,7 @@ describe("loader/reference/http-url", () => {
     });
   });
 
-  it("reads what it has written as the same again", () => {
+  it("is idempotent: a canonical URL parses to itself", () => {
     const segment = fc.oneof(
       fc.webSegment(),
       fc.constantFrom(
@@ -294,7 +306,7 @@ describe("loader/reference/http-url", () => {
 
         expect(parseHttpUrl(href)).toEqual(once);
         expect(parseHttpUrl(location)).toMatchObject({ value: { location } });
-        // What is fetched is what the fence saw, to every WHATWG parser.
+        // Any WHATWG parser must fetch exactly the URL that the policy checked.
         expect(new URL(href).href).toBe(href);
         expect(href.replace(/\?.*/, "")).toBe(location);
         expect(new URL(location).hostname).toMatch(/^[^A-Z]*[^A-Z.]$/);
@@ -304,7 +316,7 @@ describe("loader/reference/http-url", () => {
     );
   });
 
-  it("never throws and stays on one short line, whatever the text", () => {
+  it("never throws, and returns a short single-line error for any invalid input", () => {
     const text = fc
       .tuple(
         fc.constantFrom("", "https://", "https://h.test/", "http://h.test:"),

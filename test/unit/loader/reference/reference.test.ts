@@ -7,7 +7,7 @@ const HEX = "0123456789abcdef".repeat(4);
 const DIGEST = `sha256:${HEX}`;
 
 describe("loader/reference/reference", () => {
-  describe("reads", () => {
+  describe("parses", () => {
     it.each([
       // Docker Hub
       { text: "ubuntu", want: "index.docker.io/library/ubuntu" },
@@ -25,7 +25,7 @@ describe("loader/reference/reference", () => {
       { text: "quay.docker.io/x", want: "quay.docker.io/x" },
       { text: "ghcr/x", want: "index.docker.io/ghcr/x" },
       { text: "ghcr.io", want: "index.docker.io/library/ghcr.io" },
-      // what counts as a registry
+      // registry detection
       { text: "a.b/c", want: "a.b/c" },
       { text: "localhost/a", want: "localhost/a" },
       { text: "LocalHost/a", want: "localhost/a" },
@@ -37,7 +37,7 @@ describe("loader/reference/reference", () => {
       { text: "[::1]/a", want: "[::1]/a" },
       { text: "[0:0:0:0:0:0:0:1]:5000/a", want: "[::1]:5000/a" },
       { text: "[2001:DB8::A]/a", want: "[2001:db8::a]/a" },
-      // one place, one spelling
+      // registry canonicalization
       { text: "GHCR.IO/secure/x", want: "ghcr.io/secure/x" },
       { text: "ghcr.io:443/secure/x", want: "ghcr.io/secure/x" },
       { text: "ghcr.io./secure/x", want: "ghcr.io/secure/x" },
@@ -45,13 +45,13 @@ describe("loader/reference/reference", () => {
       { text: "ghcr.io:80/secure/x", want: "ghcr.io:80/secure/x" },
       { text: "ghcr.io:65535/secure/x", want: "ghcr.io:65535/secure/x" },
       { text: "xn--bcher-kva.example/x", want: "xn--bcher-kva.example/x" },
-      // on loopback the default port is that of http
+      // loopback uses plain HTTP, so its default port is 80
       { text: "localhost:80/a", want: "localhost/a" },
       { text: "127.0.0.1:80/a", want: "127.0.0.1/a" },
       { text: "[::1]:80/a", want: "[::1]/a" },
       { text: "localhost:443/a", want: "localhost:443/a" },
       { text: "localhost./a", want: "localhost/a" },
-      // not loopback, whatever it looks like
+      // hosts that only look like loopback
       { text: "localhost.evil.test/x", want: "localhost.evil.test/x" },
       { text: "127.0.0.1.evil.test/x", want: "127.0.0.1.evil.test/x" },
       { text: "127.0.0.1.evil.test:80/x", want: "127.0.0.1.evil.test:80/x" },
@@ -62,7 +62,7 @@ describe("loader/reference/reference", () => {
       { text: "[2001:db8::1]:80/x", want: "[2001:db8::1]:80/x" },
       { text: "128.0.0.1:80/x", want: "128.0.0.1:80/x" },
       { text: "127.8.9.10:80/x", want: "127.8.9.10/x" },
-      // without its port the name would be a repository's
+      // the port is kept, or the host would be parsed as a repository
       { text: "reg:443/a", want: "reg:443/a" },
       { text: "reg./a", want: "reg:443/a" },
       // repository grammar
@@ -71,9 +71,9 @@ describe("loader/reference/reference", () => {
         text: `a.b/${"c".repeat(255)}`,
         want: `a.b/${"c".repeat(255)}`,
       },
-    ])("the place of $text", ({ text, want }) => {
+    ])("the canonical location of $text", ({ text, want }) => {
       const slash = want.indexOf("/");
-      const place = {
+      const expected = {
         registry: want.slice(0, slash),
         repository: want.slice(slash + 1),
         location: want,
@@ -82,14 +82,14 @@ describe("loader/reference/reference", () => {
       expect(parseReference(`${text}@${DIGEST}`)).toEqual({
         kind: "ok",
         value: {
-          ...place,
+          ...expected,
           tag: null,
           digest: DIGEST,
           text: `${want}@${DIGEST}`,
         },
       });
       expect(parseReference(`${text}:v1`)).toMatchObject({
-        value: { ...place, tag: "v1", digest: null, text: `${want}:v1` },
+        value: { ...expected, tag: "v1", digest: null, text: `${want}:v1` },
       });
     });
 
@@ -109,7 +109,7 @@ describe("loader/reference/reference", () => {
 
   describe("refuses", () => {
     const FORM = ", expected registry/repository[:tag]@sha256:<64 hex digits>";
-    const USER = `a reference has no user name or password, and one "@" at most${FORM}`;
+    const USER = `a reference must not contain a user name, a password or more than one "@"${FORM}`;
     const DIGITS = "expected sha256: and 64 lower-case hex digits";
     const component = (name: string) =>
       `repository component "${name}": expected lower-case letters and digits with ".", "_", "__" or "-" between them`;
@@ -118,45 +118,51 @@ describe("loader/reference/reference", () => {
       `tag "${name}": expected a letter, a digit or "_", then up to 127 of these, "." and "-"`;
 
     it.each([
-      // junk in the registry
+      // characters outside the grammar
       { text: `user:hunter2@ghcr.io/x@${DIGEST}`, want: USER },
       { text: "user:hunter2@ghcr.io/x:v1", want: USER },
       { text: `user@ghcr.io@x@${DIGEST}`, want: USER },
       { text: `@ghcr.io/x@${DIGEST}`, want: USER },
       {
         text: `ghcr.io#.evil.io/x@${DIGEST}`,
-        want: `a reference has no "#" in it${FORM}`,
+        want: `a reference must not contain "#"${FORM}`,
       },
       {
         text: `ghcr.io?y/x@${DIGEST}`,
-        want: `a reference has no "?" in it${FORM}`,
+        want: `a reference must not contain "?"${FORM}`,
       },
       {
         text: `ghcr.io%2fx/y@${DIGEST}`,
-        want: `a reference has no "%" in it${FORM}`,
+        want: `a reference must not contain "%"${FORM}`,
       },
       {
         text: "ghcr.io\\x/y:v1",
-        want: `a reference has no "\\\\" in it${FORM}`,
+        want: `a reference must not contain "\\\\"${FORM}`,
       },
-      { text: " ghcr.io/x:v1", want: `a reference has no " " in it${FORM}` },
+      {
+        text: " ghcr.io/x:v1",
+        want: `a reference must not contain " "${FORM}`,
+      },
       {
         text: `ghcr.io/x@${DIGEST}\n`,
-        want: `a reference has no "\\u000a" in it${FORM}`,
+        want: `a reference must not contain "\\u000a"${FORM}`,
       },
       {
         text: "ghcr.io/x\0:v1",
-        want: `a reference has no "\\u0000" in it${FORM}`,
+        want: `a reference must not contain "\\u0000"${FORM}`,
       },
-      { text: "ghçr.io/x:v1", want: `a reference has no "ç" in it${FORM}` },
-      { text: "ghcr。io/x:v1", want: `a reference has no "。" in it${FORM}` },
+      { text: "ghçr.io/x:v1", want: `a reference must not contain "ç"${FORM}` },
+      {
+        text: "ghcr。io/x:v1",
+        want: `a reference must not contain "。"${FORM}`,
+      },
       {
         text: "https://ghcr.io/x:v1",
-        want: `a reference has no "https://"${FORM}`,
+        want: `a reference must not start with "https://"${FORM}`,
       },
       {
         text: "OCI://user:hunter2@ghcr.io/x:v1",
-        want: `a reference has no "OCI://"${FORM}`,
+        want: `a reference must not start with "OCI://"${FORM}`,
       },
       {
         text: `${"a/".repeat(512)}a`,
@@ -337,7 +343,7 @@ describe("loader/reference/reference", () => {
     });
   });
 
-  describe("drops the port that is the default of how a registry is spoken to", () => {
+  describe("removes only the default port of the registry's scheme", () => {
     const named = ["reg.test"];
     const at443 = ["reg.test:443"];
     const at80 = ["reg.test:80"];
@@ -346,7 +352,7 @@ describe("loader/reference/reference", () => {
     it.each<{
       text: string;
       want: string;
-      /** Whether what is wanted is spoken to in the clear. */
+      /** Whether the expected registry uses plain HTTP. */
       isPlain: boolean;
       insecureHosts?: readonly string[];
       cas?: readonly string[];
@@ -388,7 +394,7 @@ describe("loader/reference/reference", () => {
         want: "x.reg.test:80",
         isPlain: false,
       },
-      // port 443 alone, which is where https would have gone
+      // only port 443 is insecure, which is the https default
       {
         insecureHosts: at443,
         text: "reg.test",
@@ -407,7 +413,7 @@ describe("loader/reference/reference", () => {
         want: "reg.test:80",
         isPlain: false,
       },
-      // port 80 alone
+      // only port 80 is insecure
       {
         insecureHosts: at80,
         text: "reg.test",
@@ -426,7 +432,7 @@ describe("loader/reference/reference", () => {
         want: "reg.test:443",
         isPlain: false,
       },
-      // another port alone
+      // only a non-default port is insecure
       {
         insecureHosts: at5000,
         text: "reg.test",
@@ -457,7 +463,7 @@ describe("loader/reference/reference", () => {
         want: "reg.test:50000",
         isPlain: false,
       },
-      // a CA means TLS, on loopback and for an insecure host, too
+      // a CA forces TLS, even for loopback and insecure hosts
       {
         cas: ["localhost"],
         text: "localhost",
@@ -547,13 +553,13 @@ describe("loader/reference/reference", () => {
           value: { registry: want, location: `${want}/x` },
         });
         expect(isPlainHttp(want)).toBe(isPlain);
-        // It is read as the same again.
+        // The canonical form parses to itself.
         expect(parseReference(`${want}/x:v1`, isPlainHttp)).toEqual(result);
       },
     );
   });
 
-  it("reads what it has written as the same again", () => {
+  it("is idempotent: a canonical reference parses to itself", () => {
     const host = fc.oneof(
       fc.domain(),
       fc.ipV4(),
@@ -595,7 +601,7 @@ describe("loader/reference/reference", () => {
         });
         expect(once.location).toMatch(/^[^A-Z@\s%?#\\]+$/u);
         expect(once.location).not.toContain("..");
-        // What is dialled is what the fence saw.
+        // The host that is dialled must be the one that the policy checked.
         expect(new URL(`https://${once.location}`).hostname).toBe(
           once.registry.replace(/:[0-9]+$/, ""),
         );
@@ -603,7 +609,7 @@ describe("loader/reference/reference", () => {
     );
   });
 
-  it("never throws and stays on one short line, whatever the text", () => {
+  it("never throws, and returns a short single-line error for any invalid input", () => {
     const text = fc
       .tuple(
         fc.constantFrom("", "ghcr.io/", "ghcr.io:", "ghcr.io/x:", "ghcr.io/x@"),

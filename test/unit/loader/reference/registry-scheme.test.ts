@@ -16,32 +16,59 @@ describe("loader/reference/registry-scheme", () => {
   });
 
   it.each([
-    { authority: "ghcr.io", want: false, why: "nobody named it" },
-    { authority: "plain.test", want: true, why: "it is named" },
-    { authority: "plain.test:8080", want: true, why: "on every port" },
-    { authority: "sub.plain.test", want: false, why: "itself, nothing below" },
-    { authority: "port.test:5000", want: true, why: "on this port" },
-    { authority: "port.test", want: false, why: "on that port only" },
-    { authority: "port.test:5001", want: false, why: "on that port only" },
-    { authority: "[fd00::1]:5000", want: true, why: "IPv6 is named alike" },
-    { authority: "both.test", want: false, why: "a CA means TLS" },
-    { authority: "both.test:5000", want: false, why: "a CA is for every port" },
-    { authority: "localhost", want: true, why: "this very machine" },
-    { authority: "127.0.0.1:5000", want: true, why: "this very machine" },
+    { authority: "ghcr.io", want: false, why: "not listed as insecure" },
+    { authority: "plain.test", want: true, why: "listed as insecure" },
+    {
+      authority: "plain.test:8080",
+      want: true,
+      why: "a listed host matches every port",
+    },
+    {
+      authority: "sub.plain.test",
+      want: false,
+      why: "subdomains do not match",
+    },
+    { authority: "port.test:5000", want: true, why: "the listed port" },
+    {
+      authority: "port.test",
+      want: false,
+      why: "only the listed port matches",
+    },
+    {
+      authority: "port.test:5001",
+      want: false,
+      why: "only the listed port matches",
+    },
+    { authority: "[fd00::1]:5000", want: true, why: "a listed IPv6 host" },
+    { authority: "both.test", want: false, why: "a CA forces TLS" },
+    {
+      authority: "both.test:5000",
+      want: false,
+      why: "a host's CA applies to every port",
+    },
+    { authority: "localhost", want: true, why: "loopback" },
+    { authority: "127.0.0.1:5000", want: true, why: "loopback" },
     { authority: "localhost:5001", want: false, why: "it has a CA" },
-    { authority: "localhost:5002", want: true, why: "another port has it" },
+    {
+      authority: "localhost:5002",
+      want: true,
+      why: "the CA is for another port",
+    },
     { authority: "127.0.0.2:5000", want: false, why: "it has a CA" },
     { authority: "[::1]:5000", want: false, why: "it has a CA" },
-  ])("says $want of $authority: $why", ({ authority, want }) => {
-    expect(isPlainHttp(authority)).toBe(want);
-  });
+  ])(
+    "isPlainHttp returns $want for $authority: $why",
+    ({ authority, want }) => {
+      expect(isPlainHttp(authority)).toBe(want);
+    },
+  );
 
   it.each([
     { authority: "localhost:5000", want: true },
     { authority: "[::1]", want: true },
     { authority: "plain.test", want: false },
     { authority: "localhost.evil.test", want: false },
-  ])("says $want of $authority without flags", ({ authority, want }) => {
+  ])("plainOnLoopback returns $want for $authority", ({ authority, want }) => {
     expect(plainOnLoopback(authority)).toBe(want);
   });
 });

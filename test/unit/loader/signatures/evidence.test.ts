@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 
 import {
   type Evidence,
-  examine,
-  type Finding,
+  verifyEvidence,
+  type VerifyResult,
 } from "../../../../src/loader/signatures/evidence.js";
 import { digestOf } from "../store/store-content.js";
 import {
@@ -21,7 +21,7 @@ import {
 
 const ours = digestOf("our module");
 const another = digestOf("another module");
-const [p256, p384, rsa, strangers] = [
+const [p256, p384, rsa, untrusted] = [
   newKey("P-256"),
   newKey("P-384"),
   newKey("RSA"),
@@ -31,7 +31,7 @@ const trust = trustIn(p256);
 const envelope = envelopeOf(statementFor(ours), p256);
 const payload = signedPayload(ours, p256);
 
-const useless = (reason: string): Finding => ({ kind: "useless", reason });
+const invalid = (reason: string): VerifyResult => ({ kind: "invalid", reason });
 
 describe("loader/signatures/evidence", () => {
   describe.each([
@@ -42,30 +42,30 @@ describe("loader/signatures/evidence", () => {
       { name: "P-256", key: p256 },
       { name: "P-384", key: p384 },
       { name: "RSA", key: rsa },
-    ])("is good by any of the keys: $name", ({ key }) => {
+    ])("is accepted when signed by a trusted $name key", ({ key }) => {
       const evidence = signed(ours, key);
       const found = { kind: "by-key", fingerprint: key.fingerprint };
 
-      expect(examine(evidence, ours, trustIn(key))).toEqual(found);
-      // The others stand before it and after it, and are of other kinds.
-      const several = trustIn(strangers, rsa, p384, p256, rsa);
-      expect(examine(evidence, ours, several)).toEqual(found);
+      expect(verifyEvidence(evidence, ours, trustIn(key))).toEqual(found);
+      // The signing key is in the middle of a list with other key types.
+      const several = trustIn(untrusted, rsa, p384, p256, rsa);
+      expect(verifyEvidence(evidence, ours, several)).toEqual(found);
     });
 
-    it("is useless for another digest, and by another key", () => {
-      expect(examine(signed(another, p256), ours, trust)).toEqual(
-        useless("signed statement is for another digest"),
+    it("is invalid for another digest or an untrusted key", () => {
+      expect(verifyEvidence(signed(another, p256), ours, trust)).toEqual(
+        invalid("signed statement is for another digest"),
       );
-      expect(examine(signed(ours, strangers), ours, trust)).toEqual(
-        useless("signature does not verify with the configured keys"),
+      expect(verifyEvidence(signed(ours, untrusted), ours, trust)).toEqual(
+        invalid("signature does not verify with the configured keys"),
       );
     });
 
     it("cannot be verified without keys", () => {
       const keyless = { ...trust, keys: null };
 
-      expect(examine(signed(ours, p256), ours, keyless)).toEqual(
-        useless(
+      expect(verifyEvidence(signed(ours, p256), ours, keyless)).toEqual(
+        invalid(
           "key-based signature cannot be verified: the runtime has no --cosign-key",
         ),
       );
@@ -83,11 +83,11 @@ describe("loader/signatures/evidence", () => {
       statement: statementFor(ours).replace("predicateType", "type"),
       got: '""',
     },
-  ])("does not take $name by the same key for a signature", (row) => {
+  ])("does not accept $name as a signature, even from a trusted key", (row) => {
     const text = bundleOf(envelopeOf(row.statement, p256));
 
-    expect(examine({ kind: "bundle", text }, ours, trust)).toEqual(
-      useless(
+    expect(verifyEvidence({ kind: "bundle", text }, ours, trust)).toEqual(
+      invalid(
         `signed statement's predicate type is ${row.got}, not https://sigstore.dev/cosign/sign/v1`,
       ),
     );
@@ -100,10 +100,12 @@ describe("loader/signatures/evidence", () => {
       dsseEnvelope: envelope,
     });
 
-    expect(examine({ kind: "bundle", text }, ours, trust).kind).toBe("by-key");
-    expect(examine({ ...payload, isKeyless: true }, ours, trust).kind).toBe(
+    expect(verifyEvidence({ kind: "bundle", text }, ours, trust).kind).toBe(
       "by-key",
     );
+    expect(
+      verifyEvidence({ ...payload, isKeyless: true }, ours, trust).kind,
+    ).toBe("by-key");
   });
 
   it("accepts SHA-512, which some KMS keys use", () => {
@@ -113,26 +115,30 @@ describe("loader/signatures/evidence", () => {
       rsa.privateKey,
     ).toString("base64");
 
-    expect(examine({ ...payload, signature }, ours, trustIn(rsa)).kind).toBe(
-      "by-key",
-    );
+    expect(
+      verifyEvidence({ ...payload, signature }, ours, trustIn(rsa)).kind,
+    ).toBe("by-key");
   });
 
-  it("says what a keyless signature lacks", () => {
-    const trust = trustIn(strangers);
+  it("explains why a keyless signature cannot be verified", () => {
+    const trust = trustIn(untrusted);
     const material = { certificate: { rawBytes: "AAAA" } };
     const bundle = JSON.stringify({
       verificationMaterial: material,
       dsseEnvelope: envelope,
     });
 
-    expect(examine({ kind: "bundle", text: bundle }, ours, trust)).toEqual(
-      useless(
+    expect(
+      verifyEvidence({ kind: "bundle", text: bundle }, ours, trust),
+    ).toEqual(
+      invalid(
         "keyless signature cannot be verified: the runtime has no --cosign-trusted-root",
       ),
     );
-    expect(examine({ ...payload, isKeyless: true }, ours, trust)).toEqual(
-      useless(
+    expect(
+      verifyEvidence({ ...payload, isKeyless: true }, ours, trust),
+    ).toEqual(
+      invalid(
         "keyless signature under a .sig tag is not supported: sign again with cosign 3",
       ),
     );
@@ -141,8 +147,8 @@ describe("loader/signatures/evidence", () => {
   const [signature] = envelope.signatures;
   it.each([
     { name: "is empty", text: "" },
-    { name: "is cut off", text: bundleOf(envelope).slice(0, -1) },
-    { name: "is a list", text: `[${bundleOf(envelope)}]` },
+    { name: "is truncated", text: bundleOf(envelope).slice(0, -1) },
+    { name: "is a JSON array", text: `[${bundleOf(envelope)}]` },
     { name: "has no envelope", text: "{}" },
     {
       name: "has two envelopes",
@@ -154,39 +160,42 @@ describe("loader/signatures/evidence", () => {
       text: changed({ signatures: [signature, signature] }),
     },
     {
-      name: "has a signature that is no base64",
+      name: "has a signature that is not base64",
       text: changed({ signatures: [{ sig: `${signature?.sig}!` }] }),
     },
     {
-      name: "has a payload with a blank in its base64",
+      name: "has a space in its base64 payload",
       text: changed({ payload: `${envelope.payload} ` }),
     },
     {
-      name: "is signed as another type of payload",
+      name: "is signed with another payload type",
       text: bundleOf(envelopeOf(statementFor(ours), p256, "application/json")),
     },
     {
-      name: "has signed text that is no JSON",
+      name: "has a payload that is not JSON",
       text: bundleOf(envelopeOf("our module", p256)),
     },
     {
-      name: "has signed text with a field twice",
+      name: "has a duplicate field in its payload",
       text: bundleOf(
         envelopeOf(statementFor(ours).replace("{", '{"subject":[],'), p256),
       ),
     },
-  ])("cannot read a bundle that $name", ({ text }) => {
-    expect(examine({ kind: "bundle", text }, ours, trust)).toEqual(
-      useless("its bundle cannot be read"),
+  ])("rejects a bundle that $name", ({ text }) => {
+    expect(verifyEvidence({ kind: "bundle", text }, ours, trust)).toEqual(
+      invalid("its bundle cannot be read"),
     );
   });
 
   it.each([
-    { name: "is no JSON", change: { text: payload.text.slice(1) } },
-    { name: "has no signature", change: { signature: "none!" } },
-  ])("cannot read what is under a .sig tag and $name", ({ change }) => {
-    expect(examine({ ...payload, ...change }, ours, trust)).toEqual(
-      useless("its .sig tag cannot be read"),
+    { name: "is not JSON", change: { text: payload.text.slice(1) } },
+    {
+      name: "has a signature that is not base64",
+      change: { signature: "none!" },
+    },
+  ])("rejects a .sig tag layer that $name", ({ change }) => {
+    expect(verifyEvidence({ ...payload, ...change }, ours, trust)).toEqual(
+      invalid("its .sig tag cannot be read"),
     );
   });
 
@@ -203,7 +212,7 @@ describe("loader/signatures/evidence", () => {
         bundleWith({ signatures: [{ sig: text.toString("base64") }] }),
     },
     {
-      part: "type of a bundle's payload",
+      part: "payload type of a bundle",
       text: Buffer.from(envelope.payloadType),
       put: (text) => bundleWith({ payloadType: text.toString() }),
     },
@@ -217,12 +226,13 @@ describe("loader/signatures/evidence", () => {
       text: Buffer.from(payload.signature, "base64"),
       put: (text) => ({ ...payload, signature: text.toString("base64") }),
     },
-  ])("refuses any other byte in the $part", ({ put, text }) => {
-    const kindOf = (bytes: Buffer) => examine(put(bytes), ours, trust).kind;
+  ])("rejects a bit flip at any byte of the $part", ({ put, text }) => {
+    const kindOf = (bytes: Buffer) =>
+      verifyEvidence(put(bytes), ours, trust).kind;
     const accepted = [...text.keys()].filter((at) => {
-      const spoiled = Buffer.from(text);
-      spoiled.writeUInt8(spoiled.readUInt8(at) ^ 1, at);
-      return kindOf(spoiled) !== "useless";
+      const corrupted = Buffer.from(text);
+      corrupted.writeUInt8(corrupted.readUInt8(at) ^ 1, at);
+      return kindOf(corrupted) !== "invalid";
     });
 
     expect(kindOf(text)).toBe("by-key");
@@ -230,7 +240,7 @@ describe("loader/signatures/evidence", () => {
   });
 });
 
-/** The text of our good bundle with something else in its envelope. */
+/** The JSON of the valid bundle with some envelope fields replaced. */
 function changed(change: object): string {
   return bundleOf({ ...envelope, ...change });
 }

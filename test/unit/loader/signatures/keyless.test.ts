@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { beforeAll, describe, expect, it } from "vitest";
 
 import {
-  examine,
+  verifyEvidence,
   type Trust,
 } from "../../../../src/loader/signatures/evidence.js";
 import { openTrustedRoot } from "../../../../src/loader/signatures/keyless.js";
@@ -25,45 +25,48 @@ const signer = {
 };
 
 let sigstore: Sigstore;
-/** Its log has a name that takes some regular expressions very long to read. */
-let trapped: Sigstore;
+/**
+ * A Sigstore instance whose log name triggers catastrophic backtracking in some regular
+ * expressions.
+ */
+let redosSigstore: Sigstore;
 
 beforeAll(async () => {
   sigstore = await startSigstore();
-  trapped = await startSigstore(`https://${"a".repeat(60)}.test`);
+  redosSigstore = await startSigstore(`https://${"a".repeat(60)}.test`);
 });
 
 describe("loader/signatures/keyless", () => {
   it.each<{ name: string; signing: Signing }>([
-    { name: "that Rekor has logged", signing: {} },
+    { name: "logged in Rekor", signing: {} },
     {
-      name: "that the second Rekor has logged, and a timestamp authority has dated",
+      name: "logged in Rekor v2 with an RFC 3161 timestamp",
       signing: { log: "rekor 2", isStamped: true },
     },
-  ])("says whose signature it is $name", async ({ signing }) => {
+  ])("returns the signer of a signature $name", async ({ signing }) => {
     const bundle = await sigstore.sign(statement, signer, signing);
 
     expect(rootOf(sigstore).signerOf(bundle)).toEqual(signer);
     expect(verdictOn(bundle)).toEqual({ kind: "by-signer", signer });
   });
 
-  it("runs on this Node, whichever it is, though its library declares 22 and later", async () => {
+  it("verifies on the current Node version, although the library declares Node 22 or later", async () => {
     const signing = { isStamped: true };
     const bundle = await sigstore.sign(statement, signer, signing);
 
     expect(rootOf(sigstore).signerOf(bundle)).toEqual(signer);
   });
 
-  it("takes no signature of another digest, and no attestation", async () => {
+  it("rejects a signature of another digest, and an attestation", async () => {
     const another = statementFor(digestOf("another module"));
     const attestation = statementFor(ours, "https://slsa.dev/provenance/v1");
 
     expect(verdictOn(await sigstore.sign(another, signer))).toEqual({
-      kind: "useless",
+      kind: "invalid",
       reason: "signed statement is for another digest",
     });
     expect(verdictOn(await sigstore.sign(attestation, signer))).toEqual({
-      kind: "useless",
+      kind: "invalid",
       reason:
         'signed statement\'s predicate type is "https://slsa.dev/provenance/v1", not https://sigstore.dev/cosign/sign/v1',
     });
@@ -71,23 +74,23 @@ describe("loader/signatures/keyless", () => {
 
   it.each<{ name: string; signing: Signing; reason: string }>([
     {
-      name: "whose certificate was over when it was logged",
+      name: "whose certificate had expired when it was logged",
       signing: { loggedAfterMs: 11 * 60_000 },
       reason:
         "Failed to verify certificate chain: certificate is not valid or expired at the specified date",
     },
     {
-      name: "whose certificate is not in the certificate log",
+      name: "whose certificate is not in the certificate transparency log",
       signing: { isCertified: false },
       reason: "expected 1 SCTs, got 0",
     },
     {
-      name: "that is in no log",
+      name: "without a transparency log entry",
       signing: { log: "none", isStamped: true },
       reason: "expected 1 tlog entries, got 0",
     },
     {
-      name: "that nobody has dated",
+      name: "without a timestamp",
       signing: { log: "rekor 2" },
       reason: "expected 1 timestamps, got 0",
     },
@@ -97,7 +100,7 @@ describe("loader/signatures/keyless", () => {
     expect(verdictOn(bundle)).toEqual(unverified(reason));
   });
 
-  it("refuses a signature by the services of somebody else", async () => {
+  it("refuses a signature from another Sigstore instance", async () => {
     const theirs = await startSigstore();
     const bundle = await theirs.sign(statement, signer);
 
@@ -120,13 +123,13 @@ describe("loader/signatures/keyless", () => {
     );
   });
 
-  it("refuses an envelope of anybody's beside a good signature of something else", async () => {
+  it("refuses a forged envelope next to a valid message signature of other content", async () => {
     const signing = { log: "rekor 2", isStamped: true } as const;
     const bundle = await sigstore.sign("something else", signer, signing);
     const { payloadType, signatures } = bundle.dsseEnvelope;
     const signed = preAuthEncoding("something else", payloadType);
     const digest = createHash("sha256").update(signed).digest("base64");
-    // What the library looks at first, as of a file that was signed; all but the file is there.
+    // The library checks `messageSignature` first. This one is complete except for the signed file.
     const messageSignature = {
       messageDigest: { algorithm: "SHA2_256", digest },
       signature: signatures[0]?.sig,
@@ -138,22 +141,23 @@ describe("loader/signatures/keyless", () => {
     );
   });
 
-  // Until 4.1.1 the library took the name for a regular expression; this one would keep it busy for years.
-  it("refuses a log's signature whose name is a trap for regular expressions", async () => {
-    const bundle = await trapped.sign(statement, signer);
+  // Up to 4.1.1, the library used the name as a regular expression. This name would take years to
+  // match.
+  it("refuses a checkpoint signature whose name is a ReDoS pattern", async () => {
+    const bundle = await redosSigstore.sign(statement, signer);
     const text = JSON.stringify(bundle);
     const crafted = text.replace(/\u2014 a+\.test /u, "\u2014 (a+)+$ ");
 
     expect(crafted).not.toBe(text);
-    expect(verdictOn(JSON.parse(crafted) as object, trapped)).toEqual(
+    expect(verdictOn(JSON.parse(crafted) as object, redosSigstore)).toEqual(
       unverified("invalid checkpoint signature"),
     );
   });
 
   it.each([
-    { name: "that is no JSON", change: null, reason: "it is not JSON" },
+    { name: "that is not JSON", change: null, reason: "it is not JSON" },
     {
-      name: "of another mediaType",
+      name: "with another mediaType",
       change: { mediaType: "hunter2" },
       reason: "it has no such mediaType",
     },
@@ -163,17 +167,17 @@ describe("loader/signatures/keyless", () => {
       reason: "it has no certificateAuthorities",
     },
     {
-      name: "without certificate logs",
+      name: "without certificate transparency logs",
       change: { ctlogs: [] },
       reason: "it has no ctlogs",
     },
     {
-      name: "without logs",
+      name: "without transparency logs",
       change: { tlogs: [] },
       reason: "it has no tlogs",
     },
     {
-      name: "with a word that is unknown",
+      name: "with an unknown enum value",
       change: { tlogs: [{ hashAlgorithm: "hunter2" }] },
       reason: "it has a value that cannot be read",
     },
@@ -182,7 +186,7 @@ describe("loader/signatures/keyless", () => {
       change: { certificateAuthorities: [{ uri: "hunter2" }] },
       reason: "it has a value that cannot be read",
     },
-  ])("opens no trusted root $name, and repeats nothing of it", (row) => {
+  ])("refuses a trusted root $name, without quoting its contents", (row) => {
     const text = JSON.stringify({ ...sigstore.trustedRoot, ...row.change });
     const opening = () =>
       openTrustedRoot(row.change === null ? `hunter2 ${text}` : text);
@@ -195,16 +199,16 @@ function rootOf({ trustedRoot }: Sigstore) {
   return openTrustedRoot(JSON.stringify(trustedRoot));
 }
 
-/** What a bundle comes to as evidence that our module is signed. */
+/** Verifies a bundle as a signature of the test module. */
 function verdictOn(bundle: object, trusted = sigstore) {
   const trust: Trust = { key: "", keys: null, root: rootOf(trusted) };
   const text = JSON.stringify(bundle);
-  return examine({ kind: "bundle", text }, ours, trust);
+  return verifyEvidence({ kind: "bundle", text }, ours, trust);
 }
 
 function unverified(reason: string) {
   return {
-    kind: "useless",
+    kind: "invalid",
     reason: `keyless signature does not verify against the trusted root: ${reason}`,
   };
 }

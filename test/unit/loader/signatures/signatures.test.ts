@@ -49,20 +49,20 @@ const PROVENANCE = "https://slsa.dev/provenance/v1";
 const LIST = `/v2/${REPOSITORY}/referrers/${MODULE}`;
 const DAY_MS = 86_400_000;
 const ours = newKey();
-const strangers = newKey();
+const untrusted = newKey();
 const good = signedBundle(MODULE, ours);
-const foreign = signedBundle(MODULE, strangers);
+const foreign = signedBundle(MODULE, untrusted);
 
 const IN_BUNDLE = { good: "a bundle that refers to the module" };
 const UNDER_SIG_TAG = { good: "the .sig tag" };
-const REMEMBERED = { good: "memory" };
-const KEPT = { good: "the cache directory" };
+const FROM_MEMORY = { good: "memory" };
+const FROM_DISK = { good: "the cache directory" };
 const MISSING = {
   code: "signature-missing",
   message:
     "it carries no cosign signature (neither a Sigstore bundle among its referrers nor a .sig tag): sign it with `cosign sign`, or if it is a copy, copy it again with its signatures (`oras cp -r`)",
 };
-const OF_STRANGERS = {
+const UNTRUSTED = {
   code: "signature-invalid",
   message:
     "no valid cosign signature: signature does not verify with the configured keys",
@@ -78,10 +78,10 @@ beforeEach(async () => {
 
 afterEach(() => rig.close());
 
-describe("loader/signatures: a good signature is found", () => {
+describe("loader/signatures: finds a valid signature", () => {
   it.each<{ name: string; publish: () => void; verdict: object }>([
     {
-      name: "on the second page of what refers to the module",
+      name: "on the second page of referrers",
       publish() {
         const next = `${LIST}?last=x&n=1`;
         listReferrers(
@@ -96,7 +96,7 @@ describe("loader/signatures: a good signature is found", () => {
       verdict: IN_BUNDLE,
     },
     {
-      name: "under the tag that stands in for the list, called an empty artifact",
+      name: "under the referrers tag, listed with the empty artifact type",
       publish() {
         const artifactType = "application/vnd.oci.empty.v1+json";
         tagReferrers(registry, { ...attach(registry, good), artifactType });
@@ -109,9 +109,9 @@ describe("loader/signatures: a good signature is found", () => {
       verdict: UNDER_SIG_TAG,
     },
     {
-      name: "under a .sig tag, after others",
+      name: "under a .sig tag, after untrusted signatures",
       publish() {
-        const others = [strangers, strangers, ours].map((key) =>
+        const others = [untrusted, untrusted, ours].map((key) =>
           signedPayload(MODULE, key),
         );
         tagSignatures(registry, ...others);
@@ -119,7 +119,7 @@ describe("loader/signatures: a good signature is found", () => {
       verdict: UNDER_SIG_TAG,
     },
     {
-      name: "after a hundred attestations, broken bundles and those of strangers",
+      name: "after 100 attestations, malformed bundles and untrusted signatures",
       publish() {
         const others = Array.from({ length: 98 }, (_, at) => attestation(at));
         const broken = attach(registry, { text: "{" });
@@ -131,7 +131,7 @@ describe("loader/signatures: a good signature is found", () => {
       verdict: IN_BUNDLE,
     },
     {
-      name: "where it is said to be something else",
+      name: "whose annotation specifies another predicate type",
       publish() {
         const referrers = [attach(registry, good, PROVENANCE)];
         listReferrers(registry, { referrers });
@@ -139,10 +139,10 @@ describe("loader/signatures: a good signature is found", () => {
       verdict: IN_BUNDLE,
     },
     {
-      name: "under a .sig tag, where this puller may not have the list",
+      name: "under a .sig tag when the referrers API denies access",
       publish() {
         tagSignatures(registry, signedPayload(MODULE, ours));
-        answer({ status: 401 }, "/referrers/");
+        respondWith({ status: 401 }, "/referrers/");
       },
       verdict: UNDER_SIG_TAG,
     },
@@ -152,7 +152,7 @@ describe("loader/signatures: a good signature is found", () => {
     expect(await createChecks().verdict()).toEqual(verdict);
   });
 
-  it("first, when it is said to be one, whatever else refers to the module", async () => {
+  it("first if it is annotated as a signature, among 200 other referrers", async () => {
     const others = Array.from({ length: 200 }, (_, at) => attestation(at));
     const referrers = [...others, attach(registry, good, SIGNATURE)];
     listReferrers(registry, { referrers });
@@ -161,22 +161,22 @@ describe("loader/signatures: a good signature is found", () => {
     expect(registry.requests).toHaveLength(3);
   });
 
-  it("in the registry itself, when its mirror has none", async () => {
+  it("in the upstream registry when the mirror has none", async () => {
     const mirror = await rig.registry();
     listReferrers(registry, { referrers: [attach(registry, good)] });
-    const places = [mirror, registry];
+    const registries = [mirror, registry];
 
-    expect(await createChecks().verdict({ places })).toEqual(IN_BUNDLE);
+    expect(await createChecks().verdict({ registries })).toEqual(IN_BUNDLE);
     expect(mirror.requests.length).toBeGreaterThan(0);
   });
 });
 
-describe("loader/signatures: a module is refused", () => {
+describe("loader/signatures: refuses a module", () => {
   it("that has no signature", async () => {
     expect(await createChecks().verdict()).toEqual(MISSING);
   });
 
-  it("with an attestation that is said to be a signature", async () => {
+  it("whose only attestation is annotated as a signature", async () => {
     const { text } = attestationBy(PROVENANCE);
     const referrers = [attach(registry, { text }, SIGNATURE)];
     listReferrers(registry, { referrers });
@@ -187,7 +187,7 @@ describe("loader/signatures: a module is refused", () => {
     });
   });
 
-  it("with at most five of the reasons why its signatures are bad, each once", async () => {
+  it("with at most five distinct reasons for its invalid signatures", async () => {
     const broken = [{ text: "{" }, { text: "[" }];
     const others = [1, 2, 3, 4].map((n) => attestationBy(`type ${n}`));
     const bundles = [foreign, ...broken, foreign, ...others];
@@ -212,7 +212,7 @@ describe("loader/signatures: a module is refused", () => {
     });
   });
 
-  it("when more refers to it than is looked at", async () => {
+  it("with more referrers than the limit", async () => {
     const all = Array.from({ length: 102 }, (_, at) => attestation(at));
     listReferrers(registry, { referrers: all });
 
@@ -224,9 +224,9 @@ describe("loader/signatures: a module is refused", () => {
   });
 
   it.each([400, 405, 501])(
-    "as unsigned by a registry that says %i where others have the list",
+    "as unsigned when the referrers API returns %i",
     async (status) => {
-      answer({ status }, "/referrers/");
+      respondWith({ status }, "/referrers/");
 
       expect(await createChecks().verdict()).toEqual(MISSING);
     },
@@ -234,92 +234,94 @@ describe("loader/signatures: a module is refused", () => {
 
   it.each<{
     name: string;
-    spoil: () => unknown;
-    said: string;
-    answerMs?: number;
+    fail: () => unknown;
+    want: string;
+    responseTimeoutMs?: number;
   }>([
     {
       name: "401",
-      spoil: () => answer({ status: 401 }),
-      said: "the registry wants a credential and there is none for it",
+      fail: () => respondWith({ status: 401 }),
+      want: "the registry requires authentication",
     },
     {
       name: "403",
-      spoil: () => answer({ status: 403 }),
-      said: "HTTP 403 Forbidden",
+      fail: () => respondWith({ status: 403 }),
+      want: "HTTP 403 Forbidden",
     },
     {
       name: "429",
-      spoil: () => answer({ status: 429 }),
-      said: "HTTP 429 Too Many Requests",
+      fail: () => respondWith({ status: 429 }),
+      want: "HTTP 429 Too Many Requests",
     },
     {
       name: "500",
-      spoil: () => answer({ status: 500, headers: { "retry-after": 61 } }),
-      said: "HTTP 500 Internal Server Error",
+      fail: () => respondWith({ status: 500, headers: { "retry-after": 61 } }),
+      want: "HTTP 500 Internal Server Error",
     },
     {
-      name: "nothing",
-      spoil: () => registry.stop(),
-      said: "connection refused (ECONNREFUSED)",
+      name: "a refused connection",
+      fail: () => registry.stop(),
+      want: "connection refused (ECONNREFUSED)",
     },
     {
-      name: "nothing for ever",
-      spoil: () => registry.intercept(() => "hang"),
-      said: "no response in time",
-      answerMs: 100,
+      name: "no response",
+      fail: () => registry.intercept(() => "hang"),
+      want: "no response in time",
+      responseTimeoutMs: 100,
     },
-  ])("as unchecked when its registry says $name", async (row) => {
-    await row.spoil();
-    const checks = createChecks(trustIn(ours), row.answerMs);
+  ])("as unchecked when the registry fails with $name", async (row) => {
+    await row.fail();
+    const checks = createChecks(trustIn(ours), row.responseTimeoutMs);
 
     expect(await checks.verdict()).toEqual({
       code: "signature-unchecked",
-      message: `its signature could not be checked: ${registry.authority}: ${row.said}`,
+      message: expect.stringContaining(
+        `its signature could not be checked: ${registry.authority}: ${row.want}`,
+      ) as string,
     });
   });
 
-  it("with the word of two places that says more: unchecked, badly signed, unsigned", async () => {
+  it("with the highest-ranked error of two repositories: unchecked, then invalid, then missing", async () => {
     const mirror = await rig.registry();
-    const places = [mirror, registry];
+    const registries = [mirror, registry];
     listReferrers(registry, { referrers: [attach(registry, foreign)] });
 
-    expect(await createChecks().verdict({ places })).toEqual(OF_STRANGERS);
+    expect(await createChecks().verdict({ registries })).toEqual(UNTRUSTED);
     mirror.intercept(() => ({ status: 403 }));
-    expect(await createChecks().verdict({ places })).toMatchObject({
+    expect(await createChecks().verdict({ registries })).toMatchObject({
       code: "signature-unchecked",
     });
   });
 });
 
-describe("loader/signatures: the next page of what refers to a module", () => {
+describe("loader/signatures: referrers pagination", () => {
   const next = `${LIST}?n=1`;
 
   it.each<{ name: string; target: (other: ScriptedRegistry) => string }>([
-    { name: "at another server", target: ({ url }) => `${url}${next}` },
+    { name: "another server", target: ({ url }) => `${url}${next}` },
     {
-      name: "in another repository",
+      name: "another repository",
       target: () => next.replace(REPOSITORY, "a/c"),
     },
     {
-      name: "of another module",
+      name: "another module",
       target: () => next.replace(MODULE, digestOf("another module")),
     },
-  ])("is not asked for $name", async ({ target }) => {
+  ])("does not follow a next link to $name", async ({ target }) => {
     const other = await rig.registry();
     listReferrers(
       registry,
       { referrers: [], link: `<${target(other)}>; rel="next"` },
-      // Nor here, by what was said of another place.
+      // The link's path must not be requested from the original repository either.
       { at: next, referrers: [attach(registry, good)] },
     );
 
     expect(await createChecks().verdict()).toEqual(MISSING);
     expect(other.requests).toEqual([]);
-    expect(askedFor("/referrers/")).toEqual([LIST]);
+    expect(requestPaths("/referrers/")).toEqual([LIST]);
   });
 
-  it("is the one that is called the next, whatever other pages are named", async () => {
+  it("follows only the link with rel=next", async () => {
     const link = `<${LIST}>; rel="first", <${next}>; title="a"; rel="next"`;
     listReferrers(
       registry,
@@ -330,31 +332,31 @@ describe("loader/signatures: the next page of what refers to a module", () => {
     expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
   });
 
-  it("may be the same again, as what the tag has, and is looked at once", async () => {
+  it("reads a referrer once, even if repeated pages and the referrers tag list it", async () => {
     const referrers = [attach(registry, foreign)];
     tagReferrers(registry, ...referrers);
     listReferrers(registry, { referrers, link: `<${LIST}>; rel="next"` });
 
-    expect(await createChecks().verdict()).toEqual(OF_STRANGERS);
-    expect(askedFor("/blobs/")).toHaveLength(1);
+    expect(await createChecks().verdict()).toEqual(UNTRUSTED);
+    expect(requestPaths("/blobs/")).toHaveLength(1);
   });
 });
 
-describe("loader/signatures: what is remembered", () => {
-  it("is a refusal, for five seconds", async () => {
+describe("loader/signatures: in-memory cache", () => {
+  it("caches a refusal for five seconds", async () => {
     const checks = createChecks();
     expect(await checks.verdict()).toEqual(MISSING);
-    const asked = registry.requests.length;
+    const requested = registry.requests.length;
     listReferrers(registry, { referrers: [attach(registry, good)] });
 
     checks.clock.advance(4_999);
     expect(await checks.verdict()).toEqual(MISSING);
-    expect(registry.requests).toHaveLength(asked);
+    expect(registry.requests).toHaveLength(requested);
     checks.clock.advance(1);
     expect(await checks.verdict()).toEqual(IN_BUNDLE);
   });
 
-  it("is what others ask at the same time", async () => {
+  it("shares one lookup between concurrent checks", async () => {
     listReferrers(registry, { referrers: [attach(registry, good)] });
     const { verdict } = createChecks();
 
@@ -364,83 +366,83 @@ describe("loader/signatures: what is remembered", () => {
     expect(registry.requests).toHaveLength(3);
   });
 
-  it("is a good signature, without registry and cache directory", async () => {
+  it("accepts a verified module without the registry or the cache directory", async () => {
     tagSignatures(registry, signedPayload(MODULE, ours));
     const checks = createChecks();
     expect(await checks.verdict()).toEqual(UNDER_SIG_TAG);
     await registry.stop();
-    writeFileSync(keptFile(), "");
+    writeFileSync(recordFile(), "");
 
-    expect(await checks.verdict()).toEqual(REMEMBERED);
+    expect(await checks.verdict()).toEqual(FROM_MEMORY);
   });
 
-  it.each<{ name: string; change: (checks: Checks) => Question }>([
+  it.each<{ name: string; change: (checks: Checks) => CheckOptions }>([
     {
-      name: "what is trusted",
+      name: "the trust material",
       change({ trust }) {
-        trust(trustIn(strangers, ours));
+        trust(trustIn(untrusted, ours));
         return {};
       },
     },
-    { name: "the demand", change: () => ({ demand: { key: "another" } }) },
+    { name: "the requirement", change: () => ({ demand: { key: "another" } }) },
   ])(
-    "is not good enough when $name changes, and what was kept is",
+    "verifies the stored signature again when $name changes",
     async ({ change }) => {
       listReferrers(registry, { referrers: [attach(registry, good)] });
       const checks = createChecks();
       await checks.verdict();
-      const asked = registry.requests.length;
+      const requested = registry.requests.length;
 
-      const question = change(checks);
+      const options = change(checks);
 
-      expect(await checks.verdict(question)).toEqual(KEPT);
-      expect(await checks.verdict(question)).toEqual(REMEMBERED);
-      expect(registry.requests).toHaveLength(asked);
+      expect(await checks.verdict(options)).toEqual(FROM_DISK);
+      expect(await checks.verdict(options)).toEqual(FROM_MEMORY);
+      expect(registry.requests).toHaveLength(requested);
     },
   );
 
-  it("is a good signature whose file is marked as used once a day, or it would be removed", async () => {
+  it("touches a signature's record once a day, so that it does not expire", async () => {
     listReferrers(registry, { referrers: [attach(registry, good)] });
     const checks = createChecks();
     await checks.verdict();
-    const usedAtMs = () => Math.round(statSync(keptFile()).mtimeMs);
+    const usedAtMs = () => Math.round(statSync(recordFile()).mtimeMs);
     const keptAtMs = usedAtMs();
 
     checks.clock.advance(DAY_MS - 1);
     await checks.verdict();
     expect(usedAtMs()).toBe(keptAtMs);
     checks.clock.advance(1);
-    expect(await checks.verdict()).toEqual(REMEMBERED);
+    expect(await checks.verdict()).toEqual(FROM_MEMORY);
     expect(usedAtMs()).toBe(checks.clock.nowMs());
   });
 
-  it("is nothing of a key that is trusted no more", async () => {
+  it("refuses a module after its key is no longer trusted", async () => {
     listReferrers(registry, { referrers: [attach(registry, good)] });
     const checks = createChecks();
     await checks.verdict();
 
-    checks.trust(trustIn(strangers));
+    checks.trust(trustIn(untrusted));
 
-    expect(await checks.verdict()).toEqual(OF_STRANGERS);
+    expect(await checks.verdict()).toEqual(UNTRUSTED);
   });
 });
 
-describe("loader/signatures: a signature that was kept in the cache directory", () => {
+describe("loader/signatures: a signature stored in the cache directory", () => {
   beforeEach(async () => {
     const signed = await rig.registry();
     tagSignatures(signed, signedPayload(MODULE, ours));
-    await createChecks().verdict({ places: [signed] });
+    await createChecks().verdict({ registries: [signed] });
   });
 
-  it("is good after a restart, without the registry", async () => {
+  it("is accepted after a restart, without the registry", async () => {
     await registry.stop();
 
-    expect(await createChecks().verdict()).toEqual(KEPT);
+    expect(await createChecks().verdict()).toEqual(FROM_DISK);
   });
 
   it.each<{ name: string; tamper: (kept: string) => string }>([
     {
-      name: "was another module's and changed to name this one",
+      name: "was edited to name this module instead of another",
       tamper() {
         const another = digestOf("another module");
         const signatures = [signedPayload(another, ours)];
@@ -448,35 +450,35 @@ describe("loader/signatures: a signature that was kept in the cache directory", 
       },
     },
     {
-      name: "was made up with another key",
+      name: "was made with an untrusted key",
       tamper: () => JSON.stringify({ signatures: [foreign] }),
     },
     {
-      name: "is a good one of another module",
+      name: "is a valid signature of another module",
       tamper() {
         const another = signedBundle(digestOf("another module"), ours);
         return JSON.stringify({ signatures: [another] });
       },
     },
     {
-      name: "only says that it is good",
+      name: "is a forged verification result",
       tamper: () =>
         JSON.stringify({
           signatures: [{ kind: "by-key", fingerprint: ours.fingerprint }],
         }),
     },
-    { name: "is cut off", tamper: (kept) => kept.slice(0, -1) },
-  ])("is worth nothing when it $name", async ({ tamper }) => {
-    const kept = readFileSync(keptFile(), "utf8");
+    { name: "is truncated", tamper: (kept) => kept.slice(0, -1) },
+  ])("is ignored when it $name", async ({ tamper }) => {
+    const kept = readFileSync(recordFile(), "utf8");
     const tampered = tamper(kept);
-    writeFileSync(keptFile(), tampered);
+    writeFileSync(recordFile(), tampered);
 
     expect(tampered).not.toBe(kept);
     expect(await createChecks().verdict()).toEqual(MISSING);
   });
 });
 
-describe("loader/signatures: a signature counts per repository", () => {
+describe("loader/signatures: signatures are scoped to a repository", () => {
   const copy = { demand: { location: "registry.example.test/acme/copy" } };
 
   it("refuses an unsigned copy after the signed original ran, also after a restart", async () => {
@@ -484,14 +486,16 @@ describe("loader/signatures: a signature counts per repository", () => {
     tagSignatures(signed, signedPayload(MODULE, ours));
     const checks = createChecks();
 
-    expect(await checks.verdict({ places: [signed] })).toEqual(UNDER_SIG_TAG);
+    expect(await checks.verdict({ registries: [signed] })).toEqual(
+      UNDER_SIG_TAG,
+    );
 
     expect(await checks.verdict(copy)).toEqual(MISSING);
     expect(await createChecks().verdict(copy)).toEqual(MISSING);
   });
 });
 
-describe("loader/signatures: a record of 464d28f, keyed by digest", () => {
+describe("loader/signatures: a legacy record keyed only by digest", () => {
   const UNCHECKED = { code: "signature-unchecked" };
   let isDown: boolean;
 
@@ -500,18 +504,18 @@ describe("loader/signatures: a record of 464d28f, keyed by digest", () => {
     registry.intercept(() =>
       isDown ? { status: 503, headers: { "retry-after": 61 } } : "pass",
     );
-    mkdirSync(path.dirname(keptFile()), { recursive: true });
-    writeFileSync(keptFile(MODULE), JSON.stringify({ signatures: [good] }));
+    mkdirSync(path.dirname(recordFile()), { recursive: true });
+    writeFileSync(recordFile(MODULE), JSON.stringify({ signatures: [good] }));
   });
 
-  it("counts during an outage, and for five minutes after it", async () => {
+  it("is accepted during an outage, and cached for five minutes", async () => {
     const checks = createChecks();
     isDown = true;
-    expect(await checks.verdict()).toEqual(KEPT);
+    expect(await checks.verdict()).toEqual(FROM_DISK);
     isDown = false;
 
     checks.clock.advance(299_999);
-    expect(await checks.verdict()).toEqual(REMEMBERED);
+    expect(await checks.verdict()).toEqual(FROM_MEMORY);
     checks.clock.advance(1);
     expect(await checks.verdict()).toEqual(MISSING);
   });
@@ -519,18 +523,18 @@ describe("loader/signatures: a record of 464d28f, keyed by digest", () => {
   it("is verified against the current keys", async () => {
     isDown = true;
 
-    expect(await createChecks(trustIn(strangers)).verdict()).toMatchObject(
+    expect(await createChecks(trustIn(untrusted)).verdict()).toMatchObject(
       UNCHECKED,
     );
   });
 
-  it("does not count when the registry refuses the credential", async () => {
-    answer({ status: 401 });
+  it("is not accepted when the registry refuses the credential", async () => {
+    respondWith({ status: 401 });
 
     expect(await createChecks().verdict()).toMatchObject(UNCHECKED);
   });
 
-  it("never counts again for a repository that had no signature", async () => {
+  it("is never accepted again once the repository was found to have no signature", async () => {
     expect(await createChecks().verdict()).toEqual(MISSING);
     isDown = true;
 
@@ -542,7 +546,7 @@ describe("loader/signatures: a record of 464d28f, keyed by digest", () => {
 
     expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
 
-    const [migrated, legacy] = [keptFile(), keptFile(MODULE)].map((file) =>
+    const [migrated, legacy] = [recordFile(), recordFile(MODULE)].map((file) =>
       JSON.parse(readFileSync(file, "utf8")),
     );
     expect(migrated).toEqual(legacy);
@@ -550,7 +554,7 @@ describe("loader/signatures: a record of 464d28f, keyed by digest", () => {
 });
 
 describe("loader/signatures: a keyless signature", () => {
-  it("is good when the demand trusts its signer, whom it names otherwise", async () => {
+  it("is accepted if the requirement trusts its signer, and otherwise refused with the signer's identity", async () => {
     const issuer = "https://token.example.test";
     const identity = "https://git.example.test/acme/fn@refs/heads/main";
     const sigstore = await startSigstore();
@@ -575,20 +579,23 @@ describe("loader/signatures: a keyless signature", () => {
   });
 });
 
-/** What is asked of {@link Checks}, where it is not as usual. */
-interface Question {
+/** Overrides for one call of {@link Checks}. */
+interface CheckOptions {
   readonly demand?: Partial<SignatureDemand>;
-  /** Default the one registry. */
-  readonly places?: readonly ScriptedRegistry[];
+  /** Default: the test's registry. */
+  readonly registries?: readonly ScriptedRegistry[];
 }
 
 type Checks = ReturnType<typeof createChecks>;
 
 /**
- * Checks on the network and the cache directory; several are as good as restarts.
- * @param answerMs how long a registry has to begin an answer
+ * Creates a signature checker on the shared cache directory. A second one simulates a restart.
+ * @param responseTimeoutMs how long a registry may take to start responding
  */
-function createChecks(trusted: Trust = trustIn(ours), answerMs = 5_000) {
+function createChecks(
+  trusted: Trust = trustIn(ours),
+  responseTimeoutMs = 5_000,
+) {
   let current = trusted;
   const clock = handClock();
   const { logger, lines } = recordingLogger();
@@ -599,7 +606,7 @@ function createChecks(trusted: Trust = trustIn(ours), answerMs = 5_000) {
       tokenServers: new Map(),
       credentialFiles: [],
       proxies: readProxies({}),
-      resolveBudgetMs: answerMs,
+      resolveBudgetMs: responseTimeoutMs,
     },
     clock,
   );
@@ -616,22 +623,22 @@ function createChecks(trusted: Trust = trustIn(ours), answerMs = 5_000) {
     trust(next: Trust) {
       current = next;
     },
-    /** Where a good signature was found, or the refusal. */
-    async verdict({ demand, places = [registry] }: Question = {}) {
+    /** Returns where a valid signature was found, or the error. */
+    async verdict({ demand, registries = [registry] }: CheckOptions = {}) {
       const before = lines.length;
-      const pullers = places.map(({ authority }) => {
+      const pullers = registries.map(({ authority }) => {
         const { ref: at } = pinned(`${authority}/${REPOSITORY}`, MODULE);
         const puller = { at, credential: null, identity: "anonymous" };
         return () => Promise.resolve(puller);
       });
-      const whole = {
+      const requirement = {
         key: "",
         location: "registry.example.test/acme/fn",
         trusts: () => Promise.resolve(false),
         ...demand,
       };
       try {
-        await signatures.check(MODULE, pullers, whole, openScope());
+        await signatures.check(MODULE, pullers, requirement, openScope());
       } catch (thrown) {
         if (!(thrown instanceof LoaderError)) throw thrown;
         return { code: thrown.code, message: thrown.message };
@@ -641,34 +648,34 @@ function createChecks(trusted: Trust = trustIn(ours), answerMs = 5_000) {
   };
 }
 
-function keptFile(
+function recordFile(
   key = digestOf(`registry.example.test/acme/fn@${MODULE}`),
 ): string {
   const hex = key.slice("sha256:".length);
   return path.join(rig.cacheDir, "signatures", `${hex}.json`);
 }
 
-/** A bundle of our own key that states something else than that the module is signed. */
+/** A bundle signed by the trusted key, with a predicate type other than a signature. */
 function attestationBy(predicateType: string) {
   const statement = statementFor(MODULE, predicateType);
   return { text: bundleOf(envelopeOf(statement, ours)) };
 }
 
-/** One of many that refer to the module. */
+/** Attaches a distinct attestation to the module. */
 function attestation(at: number) {
   const text = `${attestationBy(PROVENANCE).text}${" ".repeat(at)}`;
   return attach(registry, { text });
 }
 
-/** Paths of requests to the registry that have `part` in them. */
-function askedFor(part: string): readonly string[] {
+/** The paths of registry requests that contain `part`. */
+function requestPaths(part: string): readonly string[] {
   return registry.requests
     .map((request) => request.path)
-    .filter((asked) => asked.includes(part));
+    .filter((requested) => requested.includes(part));
 }
 
-function answer(reaction: Answer, where = "/v2/"): void {
-  registry.intercept(({ path: asked }) =>
-    asked.includes(where) ? reaction : "pass",
+function respondWith(reaction: Answer, where = "/v2/"): void {
+  registry.intercept(({ path: requested }) =>
+    requested.includes(where) ? reaction : "pass",
   );
 }

@@ -3,7 +3,7 @@ import type { Digest } from "../../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import { digestOf } from "../store/store-content.js";
 
-/** The module whose signatures are looked for, and its repository in every registry. */
+/** The digest of the module under test, and its repository in every registry. */
 export const MODULE = digestOf("the manifest of a module");
 export const REPOSITORY = "a/b";
 
@@ -15,7 +15,7 @@ const EMPTY = "application/vnd.oci.empty.v1+json";
 const TAG = MODULE.replace(":", "-");
 const LIST = `/v2/${REPOSITORY}/referrers/${MODULE}`;
 
-/** What a list says of a manifest that refers to the module. */
+/** An entry in the module's referrers list. */
 export interface Referrer {
   readonly digest: Digest;
   readonly artifactType: string;
@@ -23,13 +23,13 @@ export interface Referrer {
 }
 
 /**
- * Stores a bundle as cosign 3 does, in a manifest that refers to the module.
- * @param saidPredicate what lists are to say that it states; default nothing
+ * Stores a bundle as cosign 3 does, in an OCI manifest whose subject is the module.
+ * @param listedPredicate the predicate type annotation for referrers lists; none by default
  */
 export function attach(
   registry: ScriptedRegistry,
   { text }: Pick<Evidence, "text">,
-  saidPredicate?: string,
+  listedPredicate?: string,
 ): Referrer {
   const digest = registry.addManifest(REPOSITORY, {
     schemaVersion: 2,
@@ -39,16 +39,16 @@ export function attach(
     layers: [describe(registry, BUNDLE, text)],
     subject: { mediaType: MANIFEST, digest: MODULE, size: 24 },
   });
-  if (saidPredicate === undefined) return { digest, artifactType: BUNDLE };
-  const annotations = { "dev.sigstore.bundle.predicateType": saidPredicate };
+  if (listedPredicate === undefined) return { digest, artifactType: BUNDLE };
+  const annotations = { "dev.sigstore.bundle.predicateType": listedPredicate };
   return { digest, artifactType: BUNDLE, annotations };
 }
 
-/** Lets a registry list what refers to the module. */
+/** Makes the registry's referrers API serve these pages for the module. */
 export function listReferrers(
   registry: ScriptedRegistry,
   ...pages: readonly {
-    /** Path and query; default those of the first page. */
+    /** The page's path and query. Default: the first page. */
     readonly at?: string;
     readonly referrers: readonly Referrer[];
     /** The value of the `Link` header. */
@@ -56,8 +56,8 @@ export function listReferrers(
   }[]
 ): void {
   registry.intercept(({ path, query }) => {
-    const asked = query.size === 0 ? path : `${path}?${query.toString()}`;
-    const page = pages.find(({ at = LIST }) => at === asked);
+    const requested = query.size === 0 ? path : `${path}?${query.toString()}`;
+    const page = pages.find(({ at = LIST }) => at === requested);
     if (page === undefined) return "pass";
     const { link, referrers } = page;
     const headers = { "content-type": INDEX, ...(link && { link }) };
@@ -65,7 +65,7 @@ export function listReferrers(
   });
 }
 
-/** Lists what refers to the module under the tag that is for registries without such a list. */
+/** Stores an index of referrers under the fallback referrers tag. */
 export function tagReferrers(
   registry: ScriptedRegistry,
   ...referrers: readonly Referrer[]

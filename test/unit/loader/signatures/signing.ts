@@ -12,12 +12,12 @@ import type {
 } from "../../../../src/loader/signatures/evidence.js";
 import type { Digest } from "../../../../src/common/ports.js";
 
-/** A key that signs, and what is trusted of it. */
+/** A private key and its trusted public key. */
 export interface SigningKey extends TrustedKey {
   readonly privateKey: KeyObject;
 }
 
-/** What cosign signs with, each with the hash that it takes for it. */
+/** The key types that cosign supports, with its default hash for each. */
 const kinds = {
   "P-256": {
     hash: "sha256",
@@ -43,13 +43,13 @@ export function newKey(kind: KeyKind = "P-256"): SigningKey {
   return { privateKey, publicKey, hash, fingerprint: `sha256:${hex}` };
 }
 
-/** What is trusted when these are the keys of --cosign-key, and there is no --cosign-trusted-root. */
+/** The trust material for these --cosign-key keys, without a --cosign-trusted-root. */
 export function trustIn(...keys: readonly TrustedKey[]): Trust {
   const key = keys.map(({ fingerprint }) => fingerprint).join(" ");
   return { key, keys, root: null };
 }
 
-/** What a signature says that is in a bundle. */
+/** The in-toto statement that a signature bundle contains. */
 export function statementFor(
   digest: Digest,
   predicateType = "https://sigstore.dev/cosign/sign/v1",
@@ -62,7 +62,7 @@ export function statementFor(
   });
 }
 
-/** A DSSE envelope as bundles have it. */
+/** A DSSE envelope in its JSON form. */
 export interface Envelope {
   readonly payload: string;
   readonly payloadType: string;
@@ -83,7 +83,7 @@ export function envelopeOf(
   };
 }
 
-/** The bytes that are signed of an envelope. */
+/** The DSSE pre-authentication encoding, which is what the signature covers. */
 export function preAuthEncoding(payload: string, payloadType: string): Buffer {
   const withLength = (text: string) => `${Buffer.byteLength(text)} ${text}`;
   return Buffer.from(
@@ -91,7 +91,7 @@ export function preAuthEncoding(payload: string, payloadType: string): Buffer {
   );
 }
 
-/** The text of a bundle as cosign makes it with a key. */
+/** The JSON of a key-based bundle, as cosign creates it. */
 export function bundleOf(dsseEnvelope: Envelope): string {
   return JSON.stringify({
     mediaType: "application/vnd.dev.sigstore.bundle.v0.3+json",
@@ -100,13 +100,13 @@ export function bundleOf(dsseEnvelope: Envelope): string {
   });
 }
 
-/** A bundle that says that a digest is signed. */
+/** A bundle that signs a digest. */
 export function signedBundle(digest: Digest, key: SigningKey): Evidence {
   const text = bundleOf(envelopeOf(statementFor(digest), key));
   return { kind: "bundle", text };
 }
 
-/** As {@link signedBundle}, in the layout of .sig tags. */
+/** Like {@link signedBundle}, in the .sig tag format. */
 export function signedPayload(
   digest: Digest,
   key: SigningKey,

@@ -1,6 +1,6 @@
 import { createHash, generateKeyPairSync } from "node:crypto";
 
-// Not from the package's index: that one changes how every module of the process sends HTTP requests.
+// Avoid the package's index, which intercepts all HTTP requests of the process.
 import {
   initializeCA,
   initializeCTLog,
@@ -11,30 +11,30 @@ import { initializeTSA } from "@sigstore/mock/dist/timestamp/index.js";
 import type { Signer } from "../../../../src/common/ports.js";
 import { type Envelope, envelopeOf, preAuthEncoding } from "./signing.js";
 
-/** How a keyless signature comes about, where it is not as usual. */
+/** Options for creating a keyless signature. */
 export interface Signing {
-  /** Whether its certificate is in the certificate log; default true. */
+  /** Whether the certificate is in the certificate transparency log. Default: true. */
   readonly isCertified?: boolean;
-  /** Which log it is in; default Rekor, which says when. */
+  /** The transparency log to use. Default: Rekor v1, which adds a timestamp. */
   readonly log?: "rekor" | "rekor 2" | "none";
-  /** How long after its certificate was made it is logged; default a second. */
+  /** The delay between issuing the certificate and logging the signature. Default: 1 s. */
   readonly loggedAfterMs?: number;
-  /** Whether a timestamp authority vouches for its time; default false. */
+  /** Whether to add an RFC 3161 timestamp. Default: false. */
   readonly isStamped?: boolean;
 }
 
-/** A Sigstore bundle, as it is written in JSON. */
+/** A Sigstore bundle in its JSON form. */
 export interface KeylessBundle {
   readonly mediaType: string;
   readonly verificationMaterial: object;
   readonly dsseEnvelope: Envelope;
 }
 
-/** What Rekor answers of an entry; the package has no types for it. */
-interface Logged {
+/** Rekor's response for a log entry; the package has no types for it. */
+interface LogEntry {
   readonly body: string;
   readonly integratedTime: number;
-  /** In hex, as the hash below. */
+  /** Hex-encoded, like `rootHash`. */
   readonly logID: string;
   readonly logIndex: number;
   readonly verification: {
@@ -48,11 +48,11 @@ interface Logged {
   };
 }
 
-/** Sigstore's services, in this process and with keys of their own. */
+/** In-process Sigstore services with their own keys. */
 export interface Sigstore {
-  /** What trusted_root.json says of them. */
+  /** The contents of their trusted_root.json. */
   readonly trustedRoot: Readonly<Record<string, unknown>>;
-  /** Signs as `cosign sign` does without a key. */
+  /** Creates a keyless signature, as `cosign sign` does. */
   sign(
     statement: string,
     signer: Signer,
@@ -63,20 +63,20 @@ export interface Sigstore {
 const MINUTE_MS = 60_000;
 const ISSUER_OID = "1.3.6.1.4.1.57264.1.8";
 
-/** @param logUrl of its Rekor */
+/** @param logUrl the URL of the Rekor log */
 export async function startSigstore(
   logUrl = "https://rekor.example.test",
 ): Promise<Sigstore> {
   const keys = { ca: pair(), certificates: pair(), log: pair(), tsa: pair() };
-  // After the authorities' own certificates are made, and in whole seconds, as they write it.
+  // Later than the CA certificates, and in whole seconds like certificate validity times.
   const issuedAtMs = Math.ceil(Date.now() / 1000) * 1000 + MINUTE_MS;
   const issuedAt = new Date(issuedAtMs);
   const certificateLog = await initializeCTLog(keys.certificates, issuedAt);
   const ca = await initializeCA(keys.ca, certificateLog, issuedAt);
-  const secretive = await initializeCA(keys.ca, undefined, issuedAt);
+  const caWithoutCtLog = await initializeCA(keys.ca, undefined, issuedAt);
   const tsa = await initializeTSA(keys.tsa, issuedAt);
 
-  async function logged(
+  async function logEntriesFor(
     envelope: Envelope,
     certificate: Buffer,
     { log = "rekor", loggedAfterMs = 1000 }: Signing,
@@ -88,17 +88,17 @@ export async function startSigstore(
       log === "rekor"
         ? entryOf(envelope, certificate)
         : entryOfRekor2(envelope, certificate);
-    const answer = (await rekor.log(entry)) as Record<string, Logged>;
-    return Object.values(answer).map((made) => {
-      const { inclusionProof, signedEntryTimestamp } = made.verification;
+    const response = (await rekor.log(entry)) as Record<string, LogEntry>;
+    return Object.values(response).map((logEntry) => {
+      const { inclusionProof, signedEntryTimestamp } = logEntry.verification;
       const { checkpoint, logIndex, rootHash, treeSize } = inclusionProof;
       return {
-        logIndex: `${made.logIndex}`,
-        logId: { keyId: base64(Buffer.from(made.logID, "hex")) },
+        logIndex: `${logEntry.logIndex}`,
+        logId: { keyId: base64(Buffer.from(logEntry.logID, "hex")) },
         kindVersion: { kind: entry.kind, version: entry.apiVersion },
-        // The second Rekor leaves time to timestamp authorities.
+        // Rekor v2 adds no timestamp; a timestamp authority provides it.
         ...(log === "rekor" && {
-          integratedTime: `${made.integratedTime}`,
+          integratedTime: `${logEntry.integratedTime}`,
           inclusionPromise: { signedEntryTimestamp },
         }),
         inclusionProof: {
@@ -108,12 +108,12 @@ export async function startSigstore(
           hashes: [],
           checkpoint: { envelope: checkpoint },
         },
-        canonicalizedBody: made.body,
+        canonicalizedBody: logEntry.body,
       };
     });
   }
 
-  async function stamped(
+  async function timestampsFor(
     { signatures }: Envelope,
     { isStamped = false }: Signing,
   ): Promise<readonly { readonly signedTimestamp: string }[]> {
@@ -139,7 +139,7 @@ export async function startSigstore(
     },
     async sign(statement, { identity, issuer }, signing = {}) {
       const own = pair();
-      const issuing = signing.isCertified === false ? secretive : ca;
+      const issuing = signing.isCertified === false ? caWithoutCtLog : ca;
       const certificate = Buffer.from(
         (await issuing.issueCertificate({
           publicKey: spkiOf(own),
@@ -156,9 +156,9 @@ export async function startSigstore(
         mediaType: "application/vnd.dev.sigstore.bundle.v0.3+json",
         verificationMaterial: {
           certificate: { rawBytes: base64(certificate) },
-          tlogEntries: await logged(dsseEnvelope, certificate, signing),
+          tlogEntries: await logEntriesFor(dsseEnvelope, certificate, signing),
           timestampVerificationData: {
-            rfc3161Timestamps: await stamped(dsseEnvelope, signing),
+            rfc3161Timestamps: await timestampsFor(dsseEnvelope, signing),
           },
         },
         dsseEnvelope,
@@ -167,7 +167,7 @@ export async function startSigstore(
   };
 }
 
-/** What Rekor writes down of an envelope. */
+/** The Rekor v1 log entry for an envelope. */
 function entryOf(envelope: Envelope, certificate: Buffer) {
   const { payload, signatures } = envelope;
   const hashOf = (bytes: string | Buffer) => ({

@@ -41,7 +41,7 @@ async function refusalOf(content: string | Buffer): Promise<string> {
 }
 
 describe("loader/signatures/trust", () => {
-  it("reads several keys of each kind, whatever is written between them", async () => {
+  it("reads keys of every supported type and ignores text between them", async () => {
     const pkcs1 = rsa.publicKey.export({ type: "pkcs1", format: "pem" });
     writeFileSync(
       file,
@@ -68,7 +68,7 @@ describe("loader/signatures/trust", () => {
     ["a byte order mark", (pem: string) => `\ufeff${pem}`],
     ["UTF-16", (pem: string) => Buffer.from(`\ufeff${pem}`, "utf16le")],
     ["indentation", (pem: string) => pem.replaceAll(/^/gmu, "\t  ")],
-    ["no last line end", (pem: string) => pem.trimEnd()],
+    ["no trailing newline", (pem: string) => pem.trimEnd()],
   ] as const)("reads a key with %s", async (_name, saved) => {
     writeFileSync(file, saved(spki(p256.publicKey)));
 
@@ -85,12 +85,12 @@ describe("loader/signatures/trust", () => {
   it.each([
     ["a private key", secret.toString(), "a private key"],
     [
-      "a private key behind a public one",
+      "a private key after a public key",
       `${spki(p256.publicKey)}${secret.toString()}`,
       "a private key",
     ],
     [
-      "cosign's own private key",
+      "an encrypted cosign private key",
       "-----BEGIN ENCRYPTED SIGSTORE PRIVATE KEY-----\nc2VjcmV0\n-----END ENCRYPTED SIGSTORE PRIVATE KEY-----\n",
       "a private key",
     ],
@@ -111,23 +111,23 @@ describe("loader/signatures/trust", () => {
       "a block called CERTIFICATE",
     ],
     [
-      "a key that is cut off",
+      "a truncated key",
       spki(p256.publicKey).slice(0, 60),
       "a block that is cut off",
     ],
     [
-      "a key that is none",
+      "an invalid key",
       "-----BEGIN PUBLIC KEY-----\nc2VjcmV0\n-----END PUBLIC KEY-----",
       "a block called PUBLIC KEY that is not a valid key",
     ],
-  ])("refuses %s and repeats nothing of it", async (_name, text, got) => {
+  ])("refuses %s without quoting its contents", async (_name, text, got) => {
     const refusal = await refusalOf(text);
 
     expect(refusal).toBe(expected + got);
     expect(refusal).not.toContain("c2VjcmV0");
   });
 
-  it("refuses an empty file, none, and the text of a key in the stead of its name", async () => {
+  it("refuses an empty file, a missing file, and key text given as the file name", async () => {
     expect(await refusalOf(" \n")).toBe("it is empty");
     rmSync(file);
     await expect(readTrust(filesOf())).rejects.toThrow(/ENOENT/u);
@@ -137,7 +137,7 @@ describe("loader/signatures/trust", () => {
     );
   });
 
-  it("follows the file, and keeps the last good keys while it is bad", async () => {
+  it("reloads the file, and keeps the last valid keys while it is invalid", async () => {
     writeFileSync(file, spki(p256.publicKey));
     const { lines, logger } = recordingLogger();
     const watch = vi.fn<(file: string, listener: () => void) => () => void>(
@@ -161,9 +161,9 @@ describe("loader/signatures/trust", () => {
     expect(lines.map(({ level, message }) => [level, message])).toEqual([
       [
         "error",
-        "cannot reload what signatures are verified with, the last good one stays",
+        "cannot reload the signature keys or trusted root; keeping the last valid version",
       ],
-      ["info", "what signatures are verified with was reloaded"],
+      ["info", "reloaded the signature keys and trusted root"],
     ]);
   });
 });

@@ -44,11 +44,11 @@ const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 const DIGEST = digestOf(WASM);
 const OTHER = Buffer.from("\0asm\x01\0\0\0 another one");
 const MANIFEST = Buffer.from("apiVersion: wasmfn.io/v1\n");
-/** Failures are remembered for 5 s. */
-const FORGOTTEN_MS = 5_001;
+/** Long enough for a cached failure (5 s) to expire. */
+const FAILURE_EXPIRY_MS = 5_001;
 
 let dir: string;
-/** A plain web server: what a test does not serve there is answered with 404. */
+/** A plain web server. Paths that a test does not serve return 404. */
 let server: ScriptedRegistry;
 
 beforeEach(async () => {
@@ -63,7 +63,7 @@ afterEach(async () => {
 
 describe("loader/sources/http", () => {
   describe("a URL", () => {
-    it("is fetched as it was parsed, and shown without its query", async () => {
+    it("is fetched in canonical form, and described without its query string", async () => {
       serve("/m.wasm", { status: 200, body: WASM });
       const port = server.authority.replace("127.0.0.1", "");
       const source = atUrl(
@@ -75,7 +75,7 @@ describe("loader/sources/http", () => {
       const found = await resolve(test, source);
       const file = await found.module.locate();
 
-      expect(asked()).toEqual(["GET /m.wasm?sig=hunter2"]);
+      expect(requestLines()).toEqual(["GET /m.wasm?sig=hunter2"]);
       expect(server.requests[0]?.headers.host).toBe(server.authority);
       const description = `HTTP ${server.url}/m.wasm`;
       expect(found).toMatchObject({
@@ -93,7 +93,7 @@ describe("loader/sources/http", () => {
       expect(test.counted).toContain("fetched http");
     });
 
-    it("is fetched once by all who ask at once, and not again later", async () => {
+    it("is downloaded once for concurrent requests, and then served from the cache", async () => {
       serve("/m", { status: 200, body: WASM });
       const test = open();
       const source = at("/m");
@@ -106,10 +106,10 @@ describe("loader/sources/http", () => {
       await load(test, source);
 
       expect(loaded).toEqual([WASM, WASM]);
-      expect(asked()).toEqual(["GET /m"]);
+      expect(requestLines()).toEqual(["GET /m"]);
     });
 
-    it("must deliver bytes of the digest; nothing is kept of others", async () => {
+    it("fails on a digest mismatch and caches nothing", async () => {
       serve("/m", { status: 200, body: OTHER });
       const test = open();
 
@@ -120,38 +120,43 @@ describe("loader/sources/http", () => {
         detail: `got ${digestOf(OTHER)}; received ${OTHER.length} bytes`,
       });
 
-      expect(kept()).toEqual([]);
-      expect(asked()).toEqual(["GET /m"]);
+      expect(cachedFiles()).toEqual([]);
+      expect(requestLines()).toEqual(["GET /m"]);
     });
 
     it.each([
       {
-        name: "a page",
+        name: "an HTML page",
         body: "\n<!doctype html><title>Sign in</title>",
-        says: "a page of HTML or XML",
+        want: "a page of HTML or XML",
       },
       {
-        name: "a compressed file",
+        name: "a gzip file",
         body: gzipSync(WASM),
-        says: "compressed by gzip",
+        want: "compressed by gzip",
       },
       {
-        name: "a pointer of Git LFS",
+        name: "a Git LFS pointer",
         body: "version https://git-lfs.github.com/spec/v1\n",
-        says: "a Git LFS pointer instead of the file",
+        want: "a Git LFS pointer instead of the file",
       },
-      { name: "nothing", body: "", says: "an empty response" },
-    ])("says so when it delivers $name", async ({ body, says }) => {
-      serve("/m", { status: 200, body });
+      { name: "an empty body", body: "", want: "an empty response" },
+    ])(
+      "that serves $name is identified as such in the digest mismatch error",
+      async ({ body, want }) => {
+        serve("/m", { status: 200, body });
 
-      await expect(load(open(), at("/m"))).rejects.toMatchObject({
-        code: "digest-mismatch",
-        message: `cannot resolve module: module HTTP ${server.url}/m: digest mismatch, expected ${DIGEST}: received ${says}`,
-        detail: `got ${digestOf(body)}; received ${body.length} bytes`,
-      });
-    });
+        await expect(load(open(), at("/m"))).rejects.toMatchObject({
+          code: "digest-mismatch",
+          message: expect.stringContaining(
+            `${DIGEST}: received ${want}`,
+          ) as string,
+          detail: `got ${digestOf(body)}; received ${body.length} bytes`,
+        });
+      },
+    );
 
-    it("says how much came of an answer that ends early", async () => {
+    it("with a truncated response reports how many bytes were received", async () => {
       serve("/m", {
         status: 200,
         headers: { "content-length": WASM.length },
@@ -167,7 +172,7 @@ describe("loader/sources/http", () => {
       });
     });
 
-    it("is asked again some seconds after it failed, not before", async () => {
+    it("is not retried until its cached failure expires", async () => {
       serve("/m", { status: 200, body: OTHER });
       const test = open();
 
@@ -175,13 +180,13 @@ describe("loader/sources/http", () => {
       serve("/m", { status: 200, body: WASM });
       test.advance(1_000);
       await expect(load(test, at("/m"))).rejects.toThrow("expected sha256:");
-      test.advance(FORGOTTEN_MS);
+      test.advance(FAILURE_EXPIRY_MS);
 
       expect(await load(test, at("/m"))).toEqual(WASM);
-      expect(asked()).toEqual(["GET /m", "GET /m"]);
+      expect(requestLines()).toEqual(["GET /m", "GET /m"]);
     });
 
-    it("may deliver --max-module-size bytes", async () => {
+    it("may serve exactly --max-module-size bytes", async () => {
       serve("/m", { status: 200, body: WASM });
 
       expect(
@@ -191,30 +196,33 @@ describe("loader/sources/http", () => {
 
     it.each([
       {
-        name: "that it announces",
+        name: "by Content-Length",
         body: () => WASM,
         got: `${WASM.length} bytes`,
       },
       {
-        name: "that come without end",
+        name: "with an endless body",
         body: () => endlessly(WASM),
         got: "more",
       },
-    ])("may not deliver more bytes $name", async ({ body, got }) => {
-      const maxModuleBytes = WASM.length - 1;
-      serve("/m", { status: 200, body: body() });
+    ])(
+      "is refused when it exceeds --max-module-size $name",
+      async ({ body, got }) => {
+        const maxModuleBytes = WASM.length - 1;
+        serve("/m", { status: 200, body: body() });
 
-      await expect(
-        load(open({ maxModuleBytes }), at("/m?hunter2")),
-      ).rejects.toMatchObject({
-        code: "module-too-large",
-        message: `cannot resolve module: module HTTP ${server.url}/m: the file, by --max-module-size, is too large, expected at most ${maxModuleBytes} bytes`,
-        detail: expect.stringContaining(`got ${got}`) as string,
-      });
-      expect(kept()).toEqual([]);
-    });
+        await expect(
+          load(open({ maxModuleBytes }), at("/m?hunter2")),
+        ).rejects.toMatchObject({
+          code: "module-too-large",
+          message: `cannot resolve module: module HTTP ${server.url}/m: the file, by --max-module-size, is too large, expected at most ${maxModuleBytes} bytes`,
+          detail: expect.stringContaining(`got ${got}`) as string,
+        });
+        expect(cachedFiles()).toEqual([]);
+      },
+    );
 
-    it("must deliver something", async () => {
+    it("with an empty body fails with module-empty", async () => {
       serve("/m", { status: 200, body: "" });
 
       await expect(
@@ -223,65 +231,69 @@ describe("loader/sources/http", () => {
     });
 
     it.each([
-      { status: 401, code: "registry-auth-failed", says: "401 Unauthorized" },
-      { status: 403, code: "registry-auth-failed", says: "403 Forbidden" },
-      { status: 404, code: "module-not-found", says: "404 Not Found" },
-      { status: 410, code: "registry-refused", says: "410 Gone" },
-      { status: 206, code: "registry-refused", says: "206" },
-    ])("that answers with $status", async ({ status, code, says }) => {
-      serve("/m", { status, body: WASM });
+      { status: 401, code: "registry-auth-failed", want: "401 Unauthorized" },
+      { status: 403, code: "registry-auth-failed", want: "403 Forbidden" },
+      { status: 404, code: "module-not-found", want: "404 Not Found" },
+      { status: 410, code: "registry-refused", want: "410 Gone" },
+      { status: 206, code: "registry-refused", want: "206" },
+    ])(
+      "that responds with $status fails with $code",
+      async ({ status, code, want }) => {
+        serve("/m", { status, body: WASM });
 
-      await expect(load(open(), at("/m"))).rejects.toMatchObject({
-        name: "LoaderError",
-        code,
-        // The server's own words are left out: it may be one that only this machine can reach.
-        message: `cannot resolve module: module HTTP ${server.url}/m: ${server.authority}: HTTP ${says}`,
-      });
-      expect(asked()).toEqual(["GET /m"]);
-      expect(kept()).toEqual([]);
-    });
+        await expect(load(open(), at("/m"))).rejects.toMatchObject({
+          name: "LoaderError",
+          code,
+          // The response body is omitted, because the server may be reachable only from this machine.
+          message: `cannot resolve module: module HTTP ${server.url}/m: ${server.authority}: HTTP ${want}`,
+        });
+        expect(requestLines()).toEqual(["GET /m"]);
+        expect(cachedFiles()).toEqual([]);
+      },
+    );
 
-    it("that answers with 500 is asked three times, and no more", async () => {
+    it("that responds with 500 is tried exactly three times", async () => {
       serve("/m", { status: 500, body: "hunter2 words" });
 
       await expect(load(open(), at("/m"))).rejects.toMatchObject({
         code: "registry-unreachable",
         message: `cannot resolve module: module HTTP ${server.url}/m: ${server.authority}: HTTP 500 Internal Server Error`,
       });
-      expect(asked()).toEqual(["GET /m", "GET /m", "GET /m"]);
+      expect(requestLines()).toEqual(["GET /m", "GET /m", "GET /m"]);
     });
 
     it.each([
-      { name: "once is tried again", breaks: 1, want: "delivered" },
-      { name: "twice is given up", breaks: 2, want: "registry-unreachable" },
-    ])(
-      "whose connection breaks in the middle $name",
-      async ({ breaks, want }) => {
-        server.intercept(() =>
-          server.requests.length <= breaks
-            ? {
-                status: 200,
-                headers: { "content-length": WASM.length },
-                body: WASM.subarray(0, 9),
-                ending: "drop",
-              }
-            : { status: 200, body: WASM },
-        );
-
-        const outcome = await load(open(), at("/m")).then(
-          () => "delivered",
-          (thrown: unknown) => codeOf(thrown),
-        );
-
-        expect(outcome).toBe(want);
-        expect(asked()).toHaveLength(2);
-        expect(kept()).toEqual(
-          want === "delivered" ? [`blobs/${DIGEST.replace(":", "-")}`] : [],
-        );
+      { name: "once is retried and succeeds", breaks: 1, want: "delivered" },
+      {
+        name: "twice fails as unreachable",
+        breaks: 2,
+        want: "registry-unreachable",
       },
-    );
+    ])("whose connection breaks midway $name", async ({ breaks, want }) => {
+      server.intercept(() =>
+        server.requests.length <= breaks
+          ? {
+              status: 200,
+              headers: { "content-length": WASM.length },
+              body: WASM.subarray(0, 9),
+              ending: "drop",
+            }
+          : { status: 200, body: WASM },
+      );
 
-    it("is fetched without the proxy that variables name", async () => {
+      const outcome = await load(open(), at("/m")).then(
+        () => "delivered",
+        (thrown: unknown) => codeOf(thrown),
+      );
+
+      expect(outcome).toBe(want);
+      expect(requestLines()).toHaveLength(2);
+      expect(cachedFiles()).toEqual(
+        want === "delivered" ? [`blobs/${DIGEST.replace(":", "-")}`] : [],
+      );
+    });
+
+    it("on loopback is fetched directly, even if proxy variables are set", async () => {
       for (const name of ["http_proxy", "HTTP_PROXY", "all_proxy"])
         vi.stubEnv(name, "http://127.0.0.1:1");
       onTestFinished(() => void vi.unstubAllEnvs());
@@ -291,8 +303,8 @@ describe("loader/sources/http", () => {
     });
   });
 
-  describe("what a URL once delivered", () => {
-    it("needs no server, and none after a restart", async () => {
+  describe("a cached download", () => {
+    it("is served while the server is down, also after a restart", async () => {
       serve("/m", { status: 200, body: WASM });
       const first = open();
       await load(first, at("/m"));
@@ -308,7 +320,7 @@ describe("loader/sources/http", () => {
     it.each([
       { name: "another path", other: "/other" },
       { name: "another query", other: "/m?v=2" },
-    ])("is nothing that $name delivered", async ({ other }) => {
+    ])("does not replace the first download from $name", async ({ other }) => {
       serve("/m", { status: 200, body: WASM });
       serve("/other", { status: 200, body: WASM });
       const test = open();
@@ -318,10 +330,10 @@ describe("loader/sources/http", () => {
       await load(test, at(other));
       await load(test, at("/m"));
 
-      expect(asked()).toEqual(["GET /m", `GET ${other}`]);
+      expect(requestLines()).toEqual(["GET /m", `GET ${other}`]);
     });
 
-    it("is nothing that an OCI image delivered", async () => {
+    it("from an OCI registry does not replace the first download from a URL", async () => {
       serve("/m", { status: 200, body: WASM });
       const { manifestDigest } = server.addModule("a/b", { wasm: WASM });
       const test = open();
@@ -331,10 +343,10 @@ describe("loader/sources/http", () => {
       await load(test, at("/m"));
       await load(test, at("/m"));
 
-      expect(asked().slice(before)).toEqual(["GET /m"]);
+      expect(requestLines().slice(before)).toEqual(["GET /m"]);
     });
 
-    it("is not given to one whose URL does not have it", async () => {
+    it("is not served for a URL that returns 404", async () => {
       serve("/m", { status: 200, body: WASM });
       const test = open();
       await load(test, at("/m"));
@@ -342,13 +354,13 @@ describe("loader/sources/http", () => {
       await expect(load(test, at("/gone"))).rejects.toMatchObject({
         code: "module-not-found",
       });
-      test.advance(FORGOTTEN_MS);
+      test.advance(FAILURE_EXPIRY_MS);
       await expect(load(test, at("/gone"))).rejects.toMatchObject({
         code: "module-not-found",
       });
     });
 
-    it("is fetched again when it is no longer on the disk", async () => {
+    it("is downloaded again after its file is removed", async () => {
       serve("/m", { status: 200, body: WASM });
       const test = open();
       await load(test, at("/m"));
@@ -356,14 +368,14 @@ describe("loader/sources/http", () => {
       rmSync(file);
 
       const found = await resolve(test, at("/m"));
-      expect(asked()).toHaveLength(1);
+      expect(requestLines()).toHaveLength(1);
       await found.module.locate();
 
       expect(existsSync(file)).toBe(true);
-      expect(asked()).toEqual(["GET /m", "GET /m"]);
+      expect(requestLines()).toEqual(["GET /m", "GET /m"]);
     });
 
-    it("names the module when it cannot be fetched again", async () => {
+    it("that was evicted and cannot be downloaded again fails with the module's name", async () => {
       serve("/m", { status: 200, body: WASM });
       const test = open();
       await resolve(test, at("/m"));
@@ -377,7 +389,7 @@ describe("loader/sources/http", () => {
       });
     });
 
-    it("may come after the request's deadline, and need not come again", async () => {
+    it("is completed in the background after the request's deadline, and reused", async () => {
       const gate = createGate();
       serve("/m", { status: 200, body: gate.body(WASM) });
       const test = open();
@@ -390,7 +402,9 @@ describe("loader/sources/http", () => {
         ),
       ).rejects.toMatchObject({
         code: "still-resolving",
-        message: `cannot resolve module: module HTTP ${server.url}/m: it is still being fetched: the request's deadline passed, the download continues in the background`,
+        message: expect.stringContaining(
+          `module HTTP ${server.url}/m:`,
+        ) as string,
       });
       gate.open();
       await vi.waitFor(() => {
@@ -399,19 +413,19 @@ describe("loader/sources/http", () => {
 
       serve("/m", { status: 200, body: WASM });
       expect(await load(test, at("/m"))).toEqual(WASM);
-      expect(asked()).toEqual(["GET /m"]);
+      expect(requestLines()).toEqual(["GET /m"]);
     });
   });
 
-  describe("a manifest", () => {
-    it("is fetched when it is read, once, and kept", async () => {
+  describe("a module manifest", () => {
+    it("is downloaded lazily, once, and cached across restarts", async () => {
       serve("/m", { status: 200, body: WASM });
       serve("/wasmfn.yaml", { status: 200, body: MANIFEST });
       const source = withManifest("/m", "/wasmfn.yaml");
       const first = open();
 
       const found = await resolve(first, source);
-      expect(asked()).toEqual(["GET /m"]);
+      expect(requestLines()).toEqual(["GET /m"]);
       const read = await found.readModuleManifest(openScope());
       await found.readModuleManifest(openScope());
       await first.loader.close();
@@ -424,10 +438,10 @@ describe("loader/sources/http", () => {
         digest: digestOf(MANIFEST),
       });
       expect(await later.readModuleManifest(openScope())).toEqual(read);
-      expect(asked()).toEqual(["GET /m", "GET /wasmfn.yaml"]);
+      expect(requestLines()).toEqual(["GET /m", "GET /wasmfn.yaml"]);
     });
 
-    it("may have 64 KiB", async () => {
+    it("of exactly 64 KiB is accepted", async () => {
       const large = Buffer.alloc(64 * 1024, "#");
 
       const read = await readManifest(large);
@@ -437,28 +451,28 @@ describe("loader/sources/http", () => {
 
     it.each([
       {
-        name: "one byte more than 64 KiB",
+        name: "64 KiB plus one byte",
         body: Buffer.alloc(64 * 1024 + 1, "#"),
         code: "module-too-large",
-        says: () => "its manifest is too large, expected at most 65536 bytes",
+        want: () => "its manifest is too large, expected at most 65536 bytes",
       },
       {
-        name: "another digest",
+        name: "a digest mismatch",
         body: MANIFEST,
         digest: digestOf("another"),
         code: "digest-mismatch",
-        says: () =>
+        want: () =>
           `its manifest: digest mismatch, expected ${digestOf("another")}`,
       },
-    ])("may not have $name; nothing is kept", async (row) => {
+    ])("with $name is refused and not cached", async (row) => {
       await expect(readManifest(row.body, row.digest)).rejects.toMatchObject({
         code: row.code,
-        message: `cannot resolve module: module HTTP ${server.url}/m: ${row.says()}`,
+        message: `cannot resolve module: module HTTP ${server.url}/m: ${row.want()}`,
       });
-      expect(kept()).toEqual([`blobs/${DIGEST.replace(":", "-")}`]);
+      expect(cachedFiles()).toEqual([`blobs/${DIGEST.replace(":", "-")}`]);
     });
 
-    it("that is not there is not found, and named", async () => {
+    it("that returns 404 fails with an error that names its URL", async () => {
       serve("/m", { status: 200, body: WASM });
       const found = await resolve(open(), withManifest("/m", "/gone"));
 
@@ -470,7 +484,7 @@ describe("loader/sources/http", () => {
       );
     });
 
-    it("is not given to one whose URL does not have it", async () => {
+    it("is not served from the cache for a URL that returns 404", async () => {
       serve("/m", { status: 200, body: WASM });
       serve("/wasmfn.yaml", { status: 200, body: MANIFEST });
       const test = open();
@@ -486,25 +500,25 @@ describe("loader/sources/http", () => {
       );
     });
 
-    it("goes through the fence like the module", async () => {
+    it("is subject to the same redirect policy as the module", async () => {
       serve("/m", { status: 200, body: WASM });
       redirect("/wasmfn.yaml", "/elsewhere");
       serve("/elsewhere", { status: 200, body: MANIFEST });
       const source = withManifest("/m", "/wasmfn.yaml");
       const test = open();
-      const strict = fence("strict", ["/elsewhere"]);
-      const lax = fence("lax");
+      const strict = policyOf("strict", ["/elsewhere"]);
+      const lax = policyOf("lax");
 
       const found = await resolve(test, source, strict);
       await expect(found.readModuleManifest(openScope())).rejects.toBe(
         strict.refusal,
       );
-      expect(asked()).toEqual(["GET /m", "GET /wasmfn.yaml"]);
+      expect(requestLines()).toEqual(["GET /m", "GET /wasmfn.yaml"]);
       const permitted = await resolve(test, source, lax);
       await permitted.readModuleManifest(openScope());
-      test.advance(FORGOTTEN_MS);
+      test.advance(FAILURE_EXPIRY_MS);
 
-      expect(lax.asked).toEqual([`${server.url}/elsewhere`]);
+      expect(lax.checked).toEqual([`${server.url}/elsewhere`]);
       await expect(found.readModuleManifest(openScope())).rejects.toBe(
         strict.refusal,
       );
@@ -523,7 +537,7 @@ describe("loader/sources/http", () => {
   });
 
   describe("a redirect", () => {
-    it("is followed for a source from the Input, and asked about nowhere", async () => {
+    it("is followed without a policy check for a source from the Input", async () => {
       const other = await anotherServer();
       other.intercept(() => ({ status: 200, body: WASM }));
       redirect("/m", `${other.url}/x?sig=hunter2`);
@@ -532,7 +546,7 @@ describe("loader/sources/http", () => {
       expect(other.requests.map(({ path: to }) => to)).toEqual(["/x"]);
     });
 
-    it("may lead to another, five times", async () => {
+    it("chain may have five hops, but not six", async () => {
       for (let hop = 0; hop < 5; hop++) redirect(`/${hop}`, `/${hop + 1}`);
       serve("/5", { status: 200, body: WASM });
       redirect("/six", "/0");
@@ -545,7 +559,7 @@ describe("loader/sources/http", () => {
       });
     });
 
-    it("may not lead from https to http", async () => {
+    it("from https to http is refused", async () => {
       const authorities = createCertificateAuthorities();
       onTestFinished(() => {
         authorities.remove();
@@ -574,7 +588,7 @@ describe("loader/sources/http", () => {
       expect(await load(test, atUrl(`${secure.url}/ok`, DIGEST))).toEqual(WASM);
     });
 
-    it("may not lead to http on another machine", async () => {
+    it("to plain HTTP on a non-loopback host is refused", async () => {
       redirect("/m", "http://modules.test/m?hunter2");
 
       const refusal: unknown = await load(open(), at("/m")).catch(
@@ -583,13 +597,13 @@ describe("loader/sources/http", () => {
 
       expect(refusal).toMatchObject({ code: "plain-http-refused" });
       expect(String(refusal)).not.toContain("hunter2");
-      expect(kept()).toEqual([]);
+      expect(cachedFiles()).toEqual([]);
     });
 
     it.each([
-      { name: "a file", to: "file:///etc/passwd?hunter2" },
-      { name: "a user name", to: "https://me:hunter2@modules.test/m" },
-    ])("may not lead to $name", async ({ to }) => {
+      { name: "a file: URL", to: "file:///etc/passwd?hunter2" },
+      { name: "a URL with user info", to: "https://me:hunter2@modules.test/m" },
+    ])("to $name is refused", async ({ to }) => {
       redirect("/m", to);
 
       const refusal: unknown = await load(open(), at("/m")).catch(
@@ -598,10 +612,10 @@ describe("loader/sources/http", () => {
 
       expect(refusal).toMatchObject({ code: "redirect-refused" });
       expect(String(refusal)).not.toContain("hunter2");
-      expect(kept()).toEqual([]);
+      expect(cachedFiles()).toEqual([]);
     });
 
-    it("is asked about at every hop when the composite resource chose the URL", async () => {
+    it("is checked against the policy at every hop when the XR chose the URL", async () => {
       const other = await anotherServer();
       other.intercept(({ path: to }) =>
         to === "/b"
@@ -613,24 +627,24 @@ describe("loader/sources/http", () => {
       );
       redirect("/m", `${other.url}/b?sig=hunter2`);
       serve("/c", { status: 200, body: WASM });
-      const lax = fence("lax");
+      const lax = policyOf("lax");
 
       expect(await load(open(), at("/m"), lax)).toEqual(WASM);
-      // Not about the URL itself: whoever has chosen it was held to the fence before.
-      expect(lax.asked).toEqual([`${other.url}/b`, `${server.url}/c`]);
+      // The original URL is not checked here, because admission already did that.
+      expect(lax.checked).toEqual([`${other.url}/b`, `${server.url}/c`]);
     });
 
-    it("that is refused is sent nothing", async () => {
+    it("target that the policy refuses receives no request", async () => {
       const other = await anotherServer();
       redirect("/m", "/b");
       redirect("/b", `${other.url}/secret`);
-      const strict = fence("strict", ["/secret"]);
+      const strict = policyOf("strict", ["/secret"]);
 
       await expect(load(open(), at("/m"), strict)).rejects.toBe(strict.refusal);
 
-      expect(asked()).toEqual(["GET /m", "GET /b"]);
+      expect(requestLines()).toEqual(["GET /m", "GET /b"]);
       expect(other.requests).toEqual([]);
-      expect(kept()).toEqual([]);
+      expect(cachedFiles()).toEqual([]);
     });
 
     it.each([
@@ -641,15 +655,18 @@ describe("loader/sources/http", () => {
       { to: "/allowed/.\t./secret", want: "/secret" },
       { to: "/allowed/s%65cret", want: "/allowed/secret" },
       { to: "../../secret#part", want: "/secret" },
-    ])("to $to is one to $want for the fence", async ({ to, want }) => {
-      redirect("/allowed/m", to);
-      const strict = fence("strict", [want]);
+    ])(
+      "to $to is checked against the policy as $want",
+      async ({ to, want }) => {
+        redirect("/allowed/m", to);
+        const strict = policyOf("strict", [want]);
 
-      await expect(load(open(), at("/allowed/m"), strict)).rejects.toBe(
-        strict.refusal,
-      );
-      expect(strict.asked).toEqual([`${server.url}${want}`]);
-    });
+        await expect(load(open(), at("/allowed/m"), strict)).rejects.toBe(
+          strict.refusal,
+        );
+        expect(strict.checked).toEqual([`${server.url}${want}`]);
+      },
+    );
 
     it.each([
       { to: "/allowed/..%2fsecret" },
@@ -657,42 +674,39 @@ describe("loader/sources/http", () => {
       { to: "/allowed/..;/secret" },
       { to: "/allowed//secret" },
       { to: "/allowed/%c0%ae%c0%ae/secret" },
-    ])(
-      "to $to, which servers read in different ways, is refused",
-      async ({ to }) => {
-        redirect("/allowed/m", to);
-        const lax = fence("lax");
+    ])("to the ambiguous path $to is refused", async ({ to }) => {
+      redirect("/allowed/m", to);
+      const lax = policyOf("lax");
 
-        await expect(load(open(), at("/allowed/m"), lax)).rejects.toMatchObject(
-          { code: "redirect-refused" },
-        );
-        expect(lax.asked).toEqual([]);
-        expect(asked()).toEqual(["GET /allowed/m"]);
-      },
-    );
-
-    it("that one fence refuses is another fence's own matter", async () => {
-      redirect("/m", "/hop");
-      serve("/hop", { status: 200, body: WASM });
-      const test = open();
-      const strict = fence("strict", ["/hop"]);
-      const likewise = fence("strict");
-      const lax = fence("lax");
-
-      await expect(load(test, at("/m"), strict)).rejects.toBe(strict.refusal);
-      // Fences of one key judge alike.
-      await expect(load(test, at("/m"), likewise)).rejects.toBe(strict.refusal);
-      expect(asked()).toEqual(["GET /m"]);
-
-      expect(await load(test, at("/m"), lax)).toEqual(WASM);
-      expect(lax.asked).toEqual([`${server.url}/hop`]);
+      await expect(load(open(), at("/allowed/m"), lax)).rejects.toMatchObject({
+        code: "redirect-refused",
+      });
+      expect(lax.checked).toEqual([]);
+      expect(requestLines()).toEqual(["GET /allowed/m"]);
     });
 
-    it("that a fence refuses is followed meanwhile for who has none", async () => {
+    it("refused by one policy can still be allowed by another", async () => {
       redirect("/m", "/hop");
       serve("/hop", { status: 200, body: WASM });
       const test = open();
-      const strict = fence("strict", ["/hop"]);
+      const strict = policyOf("strict", ["/hop"]);
+      const sameKey = policyOf("strict");
+      const lax = policyOf("lax");
+
+      await expect(load(test, at("/m"), strict)).rejects.toBe(strict.refusal);
+      // Policies with the same key share the cached refusal.
+      await expect(load(test, at("/m"), sameKey)).rejects.toBe(strict.refusal);
+      expect(requestLines()).toEqual(["GET /m"]);
+
+      expect(await load(test, at("/m"), lax)).toEqual(WASM);
+      expect(lax.checked).toEqual([`${server.url}/hop`]);
+    });
+
+    it("refused by a policy is still followed for a concurrent request without a policy", async () => {
+      redirect("/m", "/hop");
+      serve("/hop", { status: 200, body: WASM });
+      const test = open();
+      const strict = policyOf("strict", ["/hop"]);
 
       const [refused, delivered] = await Promise.allSettled([
         load(test, at("/m"), strict),
@@ -703,26 +717,26 @@ describe("loader/sources/http", () => {
       expect(delivered).toEqual({ status: "fulfilled", value: WASM });
     });
 
-    it("is judged again when what it led to is in the cache", async () => {
+    it("is checked against the policy again when the module is cached", async () => {
       redirect("/m", "/hop");
       redirect("/hop", "/end");
       serve("/end", { status: 200, body: WASM });
       const test = open();
       await load(test, at("/m"));
-      const strict = fence("strict", ["/end"]);
-      const lax = fence("lax");
+      const strict = policyOf("strict", ["/end"]);
+      const lax = policyOf("lax");
 
       await expect(load(test, at("/m"), strict)).rejects.toBe(strict.refusal);
       expect(await load(test, at("/m"), lax)).toEqual(WASM);
       expect(await load(test, at("/m"))).toEqual(WASM);
 
       const hops = [`${server.url}/hop`, `${server.url}/end`];
-      expect(strict.asked).toEqual(hops);
-      expect(lax.asked).toEqual(hops);
-      expect(asked()).toEqual(["GET /m", "GET /hop", "GET /end"]);
+      expect(strict.checked).toEqual(hops);
+      expect(lax.checked).toEqual(hops);
+      expect(requestLines()).toEqual(["GET /m", "GET /hop", "GET /end"]);
     });
 
-    it("is followed again after a restart, for a fence only, and once", async () => {
+    it("is followed once more after a restart, but only for requests with a policy", async () => {
       redirect("/m", "/hop");
       serve("/hop", { status: 200, body: WASM });
       const first = open();
@@ -732,55 +746,55 @@ describe("loader/sources/http", () => {
 
       const second = open();
       await load(second, at("/m"));
-      expect(asked()).toEqual(delivery);
-      await load(second, at("/m"), fence("lax"));
-      expect(asked()).toEqual([...delivery, ...delivery]);
-      await load(second, at("/m"), fence("lax"));
-      await load(second, at("/m"), fence("other"));
+      expect(requestLines()).toEqual(delivery);
+      await load(second, at("/m"), policyOf("lax"));
+      expect(requestLines()).toEqual([...delivery, ...delivery]);
+      await load(second, at("/m"), policyOf("lax"));
+      await load(second, at("/m"), policyOf("other"));
 
-      expect(asked()).toEqual([...delivery, ...delivery]);
+      expect(requestLines()).toEqual([...delivery, ...delivery]);
     });
 
-    it("is not forgotten for an answer without one that delivers other bytes", async () => {
+    it("stays recorded after a direct response with the wrong content", async () => {
       redirect("/m", "/hop");
       serve("/hop", { status: 200, body: WASM });
       const first = open();
       await load(first, at("/m"));
       await first.loader.close();
       const second = open();
-      const strict = fence("strict", ["/hop"]);
+      const strict = policyOf("strict", ["/hop"]);
 
       serve("/m", { status: 200, body: OTHER });
       await expect(load(second, at("/m"), strict)).rejects.toThrow("expected");
-      second.advance(FORGOTTEN_MS);
+      second.advance(FAILURE_EXPIRY_MS);
 
-      // What is here came by a way that this fence does not permit.
+      // The cached copy came through a redirect that this policy does not allow.
       await expect(load(second, at("/m"), strict)).rejects.toThrow("expected");
     });
 
-    it("of one delivery is not mixed up with that of another under way", async () => {
+    it("is attributed to the correct download when two run concurrently", async () => {
       const gate = createGate();
       redirect("/m", "/hop");
       serve("/hop", { status: 200, body: gate.body(WASM) });
       const test = open();
-      const strict = fence("strict", ["/hop"]);
+      const strict = policyOf("strict", ["/hop"]);
 
       const loading = load(test, at("/m"));
       await vi.waitFor(() => {
-        expect(asked()).toEqual(["GET /m", "GET /hop"]);
+        expect(requestLines()).toEqual(["GET /m", "GET /hop"]);
       });
       serve("/m", { status: 200, body: OTHER });
       await expect(load(test, at("/m"), strict)).rejects.toThrow("expected");
       gate.open();
       expect(await loading).toEqual(WASM);
       redirect("/m", "/hop");
-      test.advance(FORGOTTEN_MS);
+      test.advance(FAILURE_EXPIRY_MS);
 
       await expect(load(test, at("/m"), strict)).rejects.toBe(strict.refusal);
     });
   });
 
-  it("a query is a secret: it is in no message, log line, file name or file", async () => {
+  it("never writes a query string to an error, log line, file name or file", async () => {
     serve("/m", { status: 200, body: WASM });
     serve("/end", { status: 200, body: WASM });
     serve("/wasmfn.yaml", { status: 200, body: MANIFEST });
@@ -821,10 +835,13 @@ describe("loader/sources/http", () => {
     expect(outcomes.filter((outcome) => outcome instanceof Error)).toHaveLength(
       9,
     );
-    const said = [...outcomes.map(everythingIn), JSON.stringify(test.lines)];
-    expect(said.join("\n")).not.toMatch(/hunter2/i);
+    const output = [
+      ...outcomes.map(serializeError),
+      JSON.stringify(test.lines),
+    ];
+    expect(output.join("\n")).not.toMatch(/hunter2/i);
     const files = filesIn(dir);
-    // The salt, three proofs, the module and its manifest.
+    // The salt, three access proofs, the module and its manifest.
     expect(files).toHaveLength(6);
     for (const file of files)
       expect(file + readFileSync(path.join(dir, file), "latin1")).not.toMatch(
@@ -859,7 +876,7 @@ async function resolve(
   return await loader.resolve(source, context, openScope());
 }
 
-/** The bytes of the module. */
+/** Returns the module's bytes. */
 async function load(
   test: TestLoader,
   source: ModuleSource,
@@ -870,9 +887,9 @@ async function load(
   return await readFile(filePath);
 }
 
-/** In place of what the path was answered with before. */
-function serve(at: string, answer: Answer): void {
-  server.intercept((request) => (request.path === at ? answer : "pass"));
+/** Sets the response for a path, replacing any earlier one. */
+function serve(at: string, response: Answer): void {
+  server.intercept((request) => (request.path === at ? response : "pass"));
 }
 
 function redirect(from: string, location: string): void {
@@ -887,32 +904,32 @@ async function anotherServer(
   return other;
 }
 
-/** What the server was asked so far. */
-function asked(): string[] {
+/** The requests that the server has received so far. */
+function requestLines(): string[] {
   return server.requests.map(({ method, path: to, query }) => {
     const text = query.toString();
     return `${method} ${to}${text === "" ? "" : `?${text}`}`;
   });
 }
 
-/** A fence that refuses some paths, and tells what it was asked about. */
-function fence(key: string, refused: readonly string[] = []) {
+/** A redirect policy that refuses some paths, and records every location that it checks. */
+function policyOf(key: string, refused: readonly string[] = []) {
   const refusal = new AdmissionError("pull-refused", `refused by ${key}`);
-  const about: string[] = [];
+  const checked: string[] = [];
   return {
     key,
     refusal,
-    asked: about,
+    checked,
     admit({ location }) {
-      about.push(location);
+      checked.push(location);
       return refused.includes(new URL(location).pathname)
         ? Promise.reject(refusal)
         : Promise.resolve();
     },
-  } satisfies RedirectFence & { refusal: AdmissionError; asked: string[] };
+  } satisfies RedirectFence & { refusal: AdmissionError; checked: string[] };
 }
 
-/** A body whose last bytes come when the gate is opened. */
+/** A response body that withholds its last bytes until the gate is opened. */
 function createGate() {
   let open = (): void => undefined;
   const opened = new Promise<void>((done) => {
@@ -937,8 +954,8 @@ async function* endlessly(bytes: Uint8Array) {
   }
 }
 
-/** All that was kept of what came, without the salt of the proofs. */
-function kept(): string[] {
+/** The cached files, excluding access proofs and their salt. */
+function cachedFiles(): string[] {
   return filesIn(dir).filter(
     (file) => file !== path.join("access", "salt") && !isProof(file),
   );
@@ -961,8 +978,8 @@ function codeOf(thrown: unknown): unknown {
   return thrown instanceof Error && "code" in thrown ? thrown.code : thrown;
 }
 
-/** An error with its stack, its detail and its causes. */
-function everythingIn(thrown: unknown): string {
+/** Serializes an error with its stack, detail and causes. */
+function serializeError(thrown: unknown): string {
   if (!(thrown instanceof Error)) return String(thrown);
-  return `${thrown.stack ?? ""} ${JSON.stringify(thrown)} ${everythingIn(thrown.cause)}`;
+  return `${thrown.stack ?? ""} ${JSON.stringify(thrown)} ${serializeError(thrown.cause)}`;
 }

@@ -13,8 +13,8 @@ import {
 } from "../pulling.js";
 
 const OTHER = Buffer.concat([WASM, Buffer.from(", another one")]);
-const OF_ORIGIN = { username: "origin", password: "hunter2-origin" };
-const OF_MIRROR = { username: "mirror", password: "hunter2-mirror" };
+const ORIGIN_LOGIN = { username: "origin", password: "hunter2-origin" };
+const MIRROR_LOGIN = { username: "mirror", password: "hunter2-mirror" };
 
 let rig: Rig;
 let origin: ScriptedRegistry;
@@ -28,12 +28,12 @@ beforeEach(async () => {
 afterEach(() => rig.close());
 
 describe("loader/sources/mirrors", () => {
-  it("asks the mirror alone when that has the module, and calls it by its own name", async () => {
+  it("pulls only from the mirror when it has the module, and keeps the original reference in the description", async () => {
     const { manifestDigest } = publish(WASM);
     const loading = mirrored();
 
     const byTag = await pull(loading, tagged(at("v1")));
-    const byDigest = await pull(loading, pinned(place(), manifestDigest));
+    const byDigest = await pull(loading, pinned(location(), manifestDigest));
 
     expect(byTag).toMatchObject({
       bytes: WASM,
@@ -42,42 +42,44 @@ describe("loader/sources/mirrors", () => {
     });
     expect(byDigest).toMatchObject({
       bytes: WASM,
-      description: `OCI ${place()}@${manifestDigest}`,
+      description: `OCI ${location()}@${manifestDigest}`,
     });
     expect(origin.requests).toEqual([]);
     expect(mirror.requests[0]?.path).toBe("/v2/hub/a/b/manifests/v1");
   });
 
   it.each([
-    { name: "401", spoil: () => mirror.requireBasic(OF_MIRROR) },
-    { name: "403", spoil: () => answer(403) },
-    { name: "404", spoil: () => answer(404) },
-    { name: "503", spoil: () => answer(503) },
-    { name: "nothing", spoil: () => mirror.stop() },
+    { name: "401", fail: () => mirror.requireBasic(MIRROR_LOGIN) },
+    { name: "403", fail: () => respondWith(403) },
+    { name: "404", fail: () => respondWith(404) },
+    { name: "503", fail: () => respondWith(503) },
+    { name: "a refused connection", fail: () => mirror.stop() },
     {
-      name: "nothing for ever",
-      spoil: () => mirror.intercept(() => "hang"),
+      name: "no response",
+      fail: () => mirror.intercept(() => "hang"),
       resolveBudgetMs: 300,
     },
-  ])("asks the registry itself when the mirror says $name", async (row) => {
-    const { manifestDigest } = publish(WASM);
-    await row.spoil();
-    const { resolveBudgetMs } = row;
-    const loading = mirrored(resolveBudgetMs ? { resolveBudgetMs } : {});
+  ])(
+    "falls back to the upstream registry when the mirror fails with $name",
+    async (row) => {
+      const { manifestDigest } = publish(WASM);
+      await row.fail();
+      const { resolveBudgetMs } = row;
+      const loading = mirrored(resolveBudgetMs ? { resolveBudgetMs } : {});
 
-    expect((await pull(loading, tagged(at("v1")))).bytes).toEqual(WASM);
-    expect(
-      (await pull(loading, pinned(place(), manifestDigest))).bytes,
-    ).toEqual(WASM);
-    expect(origin.requests.length).toBeGreaterThan(0);
-    const said = loading.lines.filter(
-      ({ message }) =>
-        message === "a mirror was of no use, the registry itself is asked",
-    );
-    expect(said).toHaveLength(row.name === "404" ? 0 : 1);
-  });
+      expect((await pull(loading, tagged(at("v1")))).bytes).toEqual(WASM);
+      expect(
+        (await pull(loading, pinned(location(), manifestDigest))).bytes,
+      ).toEqual(WASM);
+      expect(origin.requests.length).toBeGreaterThan(0);
+      const warnings = loading.lines.filter(({ message }) =>
+        message.startsWith("mirror failed"),
+      );
+      expect(warnings).toHaveLength(row.name === "404" ? 0 : 1);
+    },
+  );
 
-  it("asks the registry itself for what the mirror has not of a module", async () => {
+  it("falls back to the upstream registry for blobs that the mirror lacks", async () => {
     publish(WASM);
     mirror.intercept(({ path }) =>
       path.includes("/blobs/") ? { status: 404 } : "pass",
@@ -86,7 +88,7 @@ describe("loader/sources/mirrors", () => {
     expect((await pull(mirrored(), tagged(at("v1")))).bytes).toEqual(WASM);
   });
 
-  it("asks the registry itself when the mirror's tag leads elsewhere than expected", async () => {
+  it("falls back to the upstream registry when the mirror's tag does not match expectedDigest", async () => {
     mirror.addModule("hub/a/b", { wasm: OTHER, tag: "v1" });
     const { manifestDigest } = origin.addModule("a/b", {
       wasm: WASM,
@@ -100,26 +102,33 @@ describe("loader/sources/mirrors", () => {
   });
 
   it.each([
-    { name: "says 400", spoil: () => answer(400), code: "registry-refused" },
     {
-      name: "sends other bytes",
-      spoil: () =>
+      name: "responds with 400",
+      fail: () => respondWith(400),
+      code: "registry-refused",
+    },
+    {
+      name: "serves the wrong content",
+      fail: () =>
         mirror.intercept(({ path }) =>
           path.includes("/blobs/") ? { status: 200, body: "x" } : "pass",
         ),
       code: "digest-mismatch",
     },
-  ])("fails when the mirror $name", async ({ spoil, code }) => {
-    publish(WASM);
-    spoil();
+  ])(
+    "fails without a fallback when the mirror $name",
+    async ({ fail, code }) => {
+      publish(WASM);
+      fail();
 
-    const failure = await failureOf(pull(mirrored(), tagged(at("v1"))));
+      const failure = await failureOf(pull(mirrored(), tagged(at("v1"))));
 
-    expect(failure.code).toBe(code);
-    expect(origin.requests).toEqual([]);
-  });
+      expect(failure.code).toBe(code);
+      expect(origin.requests).toEqual([]);
+    },
+  );
 
-  it("uses what the mirror said before when nobody answers, and only then", async () => {
+  it("uses the mirror's cached tag only when both registries are unreachable", async () => {
     const { manifestDigest } = mirror.addModule("hub/a/b", {
       wasm: WASM,
       tag: "v1",
@@ -128,42 +137,44 @@ describe("loader/sources/mirrors", () => {
     await pull(mirrored(), tagged(at("v1")));
     await mirror.stop();
 
-    const whileThere = await failureOf(pull(mirrored(), tagged(at("v1"))));
+    const whileUpstreamIsUp = await failureOf(
+      pull(mirrored(), tagged(at("v1"))),
+    );
     await origin.stop();
     const after = mirrored();
 
-    expect(whileThere.code).toBe("module-not-found");
+    expect(whileUpstreamIsUp.code).toBe("module-not-found");
     expect((await pull(after, tagged(at("v1")))).bytes).toEqual(WASM);
     expect((await pull(after, expecting)).bytes).toEqual(WASM);
   });
 
-  it("shows each the credential that is for it", async () => {
+  it("sends the mirror and the upstream registry only their own credentials", async () => {
     publish(WASM);
-    mirror.requireBasic(OF_MIRROR);
-    origin.requireBasic(OF_ORIGIN);
-    const auths = { [mirror.authority]: OF_MIRROR };
+    mirror.requireBasic(MIRROR_LOGIN);
+    origin.requireBasic(ORIGIN_LOGIN);
+    const auths = { [mirror.authority]: MIRROR_LOGIN };
     const dockerConfigFile = rig.file("config.json", JSON.stringify({ auths }));
     const source = tagged(at("v1"), { credentials: "regcred" });
-    const ofStep = regcred({ [origin.authority]: OF_ORIGIN });
+    const stepCredential = regcred({ [origin.authority]: ORIGIN_LOGIN });
 
-    await pull(mirrored({ dockerConfigFile }), source, ofStep);
+    await pull(mirrored({ dockerConfigFile }), source, stepCredential);
     const logins = mirror.requests.map(({ headers }) => headers.authorization);
-    expect(new Set(logins)).toEqual(new Set([undefined, basic(OF_MIRROR)]));
+    expect(new Set(logins)).toEqual(new Set([undefined, basic(MIRROR_LOGIN)]));
     expect(origin.requests).toEqual([]);
 
-    const { bytes } = await pull(mirrored(), source, ofStep);
+    const { bytes } = await pull(mirrored(), source, stepCredential);
     expect(bytes).toEqual(WASM);
     expect(origin.requests.at(-1)?.headers.authorization).toBe(
-      basic(OF_ORIGIN),
+      basic(ORIGIN_LOGIN),
     );
     expect(
       mirror.requests.some(
-        ({ headers }) => headers.authorization === basic(OF_ORIGIN),
+        ({ headers }) => headers.authorization === basic(ORIGIN_LOGIN),
       ),
     ).toBe(false);
   });
 
-  it("says that a step lacks the credential it names, whatever the mirror has", async () => {
+  it("reports a missing step credential even if the mirror has the module", async () => {
     publish(WASM);
     const source = tagged(at("v1"), { credentials: "regcred" });
 
@@ -173,10 +184,10 @@ describe("loader/sources/mirrors", () => {
     expect(mirror.requests).toEqual([]);
   });
 
-  it("proves nothing for the registry itself, which counts again without the flag", async () => {
+  it("does not treat a pull from the mirror as proof of access to the upstream registry", async () => {
     const { manifestDigest } = publish(WASM);
-    origin.requireBasic(OF_ORIGIN);
-    const source = pinned(place(), manifestDigest);
+    origin.requireBasic(ORIGIN_LOGIN);
+    const source = pinned(location(), manifestDigest);
     await pull(mirrored(), source);
 
     const failure = await failureOf(pull(rig.loader(), source));
@@ -184,10 +195,10 @@ describe("loader/sources/mirrors", () => {
     expect(failure.code).toBe("registry-auth-failed");
   });
 
-  it("asks a mirror that did not help again after ten minutes, for a digest", async () => {
+  it("skips the mirror for ten minutes for a digest that it failed to serve", async () => {
     const { manifestDigest } = publish(WASM);
-    answer(404);
-    const source = pinned(place(), manifestDigest);
+    respondWith(404);
+    const source = pinned(location(), manifestDigest);
     const loading = mirrored();
     await pull(loading, source);
     const before = mirror.requests.length;
@@ -200,7 +211,7 @@ describe("loader/sources/mirrors", () => {
   });
 
   describe("with --registry-mirror-only", () => {
-    it("never asks the registry itself", async () => {
+    it("never contacts the upstream registry", async () => {
       origin.addModule("a/b", { wasm: WASM, tag: "v1" });
       const loading = mirrored({ mirrorOnly: true });
 
@@ -213,7 +224,7 @@ describe("loader/sources/mirrors", () => {
       expect(origin.requests).toEqual([]);
     });
 
-    it("goes through an outage of the mirror", async () => {
+    it("serves a cached module during a mirror outage", async () => {
       const { manifestDigest } = publish(WASM);
       const expecting = tagged(at("v1"), { expectedDigest: manifestDigest });
       const loading = mirrored({ mirrorOnly: true });
@@ -227,7 +238,7 @@ describe("loader/sources/mirrors", () => {
       expect(origin.requests).toEqual([]);
     });
 
-    it("asks registries without a mirror as ever", async () => {
+    it("pulls directly from registries that have no mirror", async () => {
       const third = await rig.registry();
       third.addModule("a/b", { wasm: WASM, tag: "v1" });
       const source = tagged(`${third.authority}/a/b:v1`);
@@ -240,22 +251,22 @@ describe("loader/sources/mirrors", () => {
   });
 });
 
-function place(): string {
+function location(): string {
   return `${origin.authority}/a/b`;
 }
 
 function at(tag: string): string {
-  return `${place()}:${tag}`;
+  return `${location()}:${tag}`;
 }
 
-/** The same module in both registries. */
+/** Publishes the same module in both registries. */
 function publish(wasm: Buffer): { manifestDigest: Digest } {
   const module = { wasm, manifest: "{}", tag: "v1" };
   mirror.addModule("hub/a/b", module);
   return origin.addModule("a/b", module);
 }
 
-function answer(status: number): void {
+function respondWith(status: number): void {
   mirror.intercept(() => ({ status }));
 }
 
@@ -264,6 +275,6 @@ function mirrored(options: Partial<LoaderOptions> = {}) {
   return rig.loader({ mirrors, ...options });
 }
 
-function basic({ username, password }: typeof OF_MIRROR): string {
+function basic({ username, password }: typeof MIRROR_LOGIN): string {
   return `Basic ${Buffer.from(`${username}:${password}`).toString("base64")}`;
 }

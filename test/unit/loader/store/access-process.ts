@@ -1,31 +1,31 @@
-/** Another process that uses the store of access records; started by access-processes.test.ts. */
+/** A child process that uses the access store. Started by access-store-processes.test.ts. */
 import path from "node:path";
 import type { AccessKey } from "../../../../src/loader/store/access-name.js";
 import { createAccessStore } from "../../../../src/loader/store/access-store.js";
 import { limitFileSize, stopAtStep } from "./disk-steps.js";
 
-/** What it does: opens the store, records, looks, forgets. */
+/** The process opens the store, records the key, reads it back, and optionally deletes it. */
 export interface AccessJob {
   readonly cacheDir: string;
   readonly key: AccessKey;
-  /** When the key was proved, one record after the other. */
+  /** The proof times to record, in order. */
   readonly timesMs: readonly number[];
   readonly forgets: boolean;
-  /** As in {@link stopAtStep}. */
+  /** See {@link stopAtStep}. */
   readonly stopAt: number | null;
-  /** No file gets larger; null = as large as may be. */
+  /** The file size limit, or null for none. */
   readonly maxFileBytes: number | null;
 }
 
-/** What it prints. */
-export interface AccessAnswer {
+/** The process's JSON output. */
+export interface AccessResult {
   readonly steps: readonly string[];
-  /** What the store said before it forgot. */
+  /** The stored time, read before any deletion. */
   readonly provedAtMs: number | null;
   readonly warnings: readonly unknown[];
 }
 
-async function perform(job: AccessJob): Promise<AccessAnswer> {
+async function perform(job: AccessJob): Promise<AccessResult> {
   const warnings: unknown[] = [];
   const logger = {
     debug: () => undefined,

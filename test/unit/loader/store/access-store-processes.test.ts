@@ -15,7 +15,7 @@ import {
   type AccessStore,
   createAccessStore,
 } from "../../../../src/loader/store/access-store.js";
-import type { AccessAnswer, AccessJob } from "./access-process.js";
+import type { AccessResult, AccessJob } from "./access-process.js";
 import { handClock, recordingLogger } from "./fixtures.js";
 import { digestOf } from "./store-content.js";
 import {
@@ -27,10 +27,10 @@ import {
 
 const PROGRAM = fileURLToPath(new URL("access-process.ts", import.meta.url));
 const HOUR_MS = 3_600_000;
-/** No more than there are cores. */
-const AT_ONCE = 2;
+/** At most one process per core. */
+const CONCURRENCY = 2;
 
-/** The place is a secret, its query. */
+/** The location's query string is a secret. */
 const key: AccessKey = {
   place: "https://example.com/m.wasm?token=hunter2",
   digest: digestOf("module"),
@@ -43,8 +43,9 @@ const SECOND_MS = FIRST_MS + 1000;
 const THIRD_MS = FIRST_MS + 2000;
 
 /**
- * What a process does that has an empty volume, records twice and forgets; and what is there when it
- * is killed in front of that: a salt, what a restart believes, a temporary file.
+ * The file system steps of a process that starts on an empty volume, records twice and deletes the
+ * record. Each row also gives the state after a kill just before that step: whether a salt exists,
+ * the proof time after a restart, and whether a temporary file remains.
  */
 const STEPS = [
   ["mkdirSync cache", "no salt", null, "nothing"],
@@ -79,7 +80,7 @@ afterAll(() => {
   rmSync(root, { recursive: true, force: true });
 });
 
-/** One directory, and what uses it. */
+/** A cache directory, with helpers to open it in this process or in a child. */
 function volume(name: string) {
   const cacheDir = path.join(root, name, "cache");
   const log = recordingLogger();
@@ -99,18 +100,18 @@ function volume(name: string) {
       readdirSync(path.join(cacheDir, "access")).filter((file) =>
         file.startsWith(".tmp-"),
       ).length,
-    /** A process that starts now, or later. */
+    /** Opens the store as a process that starts `laterMs` from now would. */
     open: (laterMs = 0): AccessStore =>
       createAccessStore(cacheDir, handClock(Date.now() + laterMs), log.logger),
     run: async (changes: Partial<AccessJob> = {}) =>
-      (await runProgram(PROGRAM, { ...job, ...changes })) as AccessAnswer,
+      (await runProgram(PROGRAM, { ...job, ...changes })) as AccessResult,
     runUntil: async (stopAt: number, changes: Partial<AccessJob> = {}) =>
       runUntilStopped(PROGRAM, { ...job, ...changes, stopAt }),
   };
 }
 
-async function endOf(program: StoppedProgram): Promise<AccessAnswer> {
-  return (await program.goOn()) as AccessAnswer;
+async function endOf(program: StoppedProgram): Promise<AccessResult> {
+  return (await program.goOn()) as AccessResult;
 }
 
 describe("loader/store/access-store after a process was killed", () => {
@@ -119,7 +120,7 @@ describe("loader/store/access-store after a process was killed", () => {
 
   beforeAll(async () => {
     ({ steps } = await volume("whole").run(job));
-    const limit = pLimit(AT_ONCE);
+    const limit = pLimit(CONCURRENCY);
     await Promise.all(
       steps.map((_, at) =>
         limit(async () => {
@@ -130,7 +131,7 @@ describe("loader/store/access-store after a process was killed", () => {
     );
   });
 
-  it("knows every step at which it can be", () => {
+  it("covers every file system step of the process", () => {
     expect(steps).toEqual(STEPS.map(([step]) => step));
   });
 
@@ -143,35 +144,35 @@ describe("loader/store/access-store after a process was killed", () => {
       left,
     })),
   )(
-    "in front of step $at, $step, there is $salt and $left, and the next one goes on from there",
+    "recovers from a kill before step $at ($step), which leaves $salt and $left",
     async ({ at, salt, provedAtMs, left }) => {
       const { saltPath, open, leftovers, lines } = volume(`killed-${at}`);
       const saltBefore = existsSync(saltPath) ? readFileSync(saltPath) : null;
       expect(saltBefore === null ? "no salt" : "a salt").toBe(salt);
 
       const store = open();
-      const believedAtMs = await store.provedAt(key);
+      const recoveredAtMs = await store.provedAt(key);
       await store.record(key, THIRD_MS);
 
-      expect(believedAtMs).toBe(provedAtMs);
+      expect(recoveredAtMs).toBe(provedAtMs);
       expect(await open().provedAt(key)).toBe(THIRD_MS);
       const saltNow = readFileSync(saltPath);
       expect(saltNow).toEqual(saltBefore ?? saltNow);
       expect(saltNow).toHaveLength(32);
-      // Somebody could be writing to it yet, until it is an hour old.
+      // A temporary file is kept for an hour, because another process may still be writing to it.
       expect(leftovers()).toBe(left === "nothing" ? 0 : 1);
       expect(await open(HOUR_MS + 1000).provedAt(key)).toBe(THIRD_MS);
       expect(leftovers()).toBe(0);
       expect(readFileSync(saltPath)).toEqual(saltNow);
-      // Nothing was there and found wrong.
+      // No corrupt file was found.
       expect(lines).toEqual([]);
     },
   );
 });
 
-describe("loader/store/access-store with two processes at once", () => {
+describe("loader/store/access-store with two concurrent processes", () => {
   it.each([1, 4, LINK_SALT, 7].map((at) => ({ at, step: STEPS[at]?.[0] })))(
-    "has one salt when another process starts in front of $step",
+    "agrees on one salt when another process starts before the step $step",
     async ({ at }) => {
       const { runUntil, open, leftovers, lines } = volume(`salt-${at}`);
       const slow = await runUntil(at);
@@ -187,7 +188,7 @@ describe("loader/store/access-store with two processes at once", () => {
     },
   );
 
-  it("believes the whole of what was written last, when both write one record", async () => {
+  it("keeps the last complete write when both processes write the same record", async () => {
     const { runUntil, open, leftovers, lines } = volume("record");
     const slow = await runUntil(RENAME_RECORD);
 
@@ -196,7 +197,7 @@ describe("loader/store/access-store with two processes at once", () => {
     expect(await open().provedAt(key)).toBe(SECOND_MS);
     const { provedAtMs, warnings } = await endOf(slow);
 
-    // An older proof is asked again sooner, no more.
+    // Keeping the older proof only causes an earlier recheck.
     expect(await open().provedAt(key)).toBe(FIRST_MS);
     expect(await quick.provedAt(key)).toBe(SECOND_MS);
     expect(provedAtMs).toBe(FIRST_MS);
@@ -207,7 +208,7 @@ describe("loader/store/access-store with two processes at once", () => {
   it.each(
     [LINK_SALT, RENAME_RECORD].map((at) => ({ at, step: STEPS[at]?.[0] })),
   )(
-    "goes on in memory when another process takes its file for a leftover in front of $step",
+    "continues in memory when another process sweeps its temporary file before the step $step",
     async ({ at }) => {
       const { runUntil, open, leftovers } = volume(`swept-${at}`);
       const suspended = await runUntil(at);
@@ -227,8 +228,8 @@ describe("loader/store/access-store with two processes at once", () => {
   );
 });
 
-describe("loader/store/access-store on a disk that is full half-way", () => {
-  it("names nothing that has half a salt, and goes on in memory", async () => {
+describe("loader/store/access-store when the disk fills up during a write", () => {
+  it("leaves no partial salt file and continues in memory", async () => {
     const { run, open, cacheDir } = volume("full");
 
     const { provedAtMs, warnings } = await run({ maxFileBytes: 16 });

@@ -20,7 +20,7 @@ import { handClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
 import { digestOf } from "./store-content.js";
 
 const DAY_MS = 86_400_000;
-/** The place is a secret, its query. */
+/** The location's query string is a secret. */
 const key: AccessKey = {
   place: "https://example.com/m.wasm?token=hunter2",
   digest: digestOf("module"),
@@ -56,13 +56,13 @@ function onlyRecord(): string {
   return at(String(name));
 }
 
-/** Puts a file where the directory was: not even root can write to it then. */
+/** Replaces the directory with a file, so that writes fail even for root. */
 function breakDirectory(): void {
   renameSync(at(""), path.join(cacheDir, "moved"));
   writeFileSync(path.join(cacheDir, "access"), "");
 }
 
-function mendDirectory(): void {
+function repairDirectory(): void {
   rmSync(path.join(cacheDir, "access"));
   renameSync(path.join(cacheDir, "moved"), path.join(cacheDir, "access"));
 }
@@ -70,8 +70,8 @@ function mendDirectory(): void {
 describe("loader/store/access-store", () => {
   it.each([
     { name: "a credential", given: withCredential },
-    { name: "anybody", given: key },
-  ])("knows after a restart what was recorded for $name", async ({ given }) => {
+    { name: "an anonymous caller", given: key },
+  ])("persists a record for $name across a restart", async ({ given }) => {
     const store = open();
     expect(await store.provedAt(given)).toBeNull();
 
@@ -84,21 +84,21 @@ describe("loader/store/access-store", () => {
   });
 
   it.each([
-    { name: "another place", other: { place: "https://example.com/" } },
-    { name: "other bytes", other: { digest: digestOf("other") } },
+    { name: "another location", other: { place: "https://example.com/" } },
+    { name: "another digest", other: { digest: digestOf("other") } },
     { name: "another credential", other: { identity: "0".repeat(64) } },
-    { name: "anybody", other: { identity: "anonymous" } },
-  ])("does not take it for $name", async ({ other }) => {
+    { name: "an anonymous caller", other: { identity: "anonymous" } },
+  ])("does not match a credential's record for $name", async ({ other }) => {
     const store = open();
 
     await store.record(withCredential, nowMs);
 
-    const asked = { ...withCredential, ...other };
-    expect(await store.provedAt(asked)).toBeNull();
-    expect(await open().provedAt(asked)).toBeNull();
+    const otherKey = { ...withCredential, ...other };
+    expect(await store.provedAt(otherKey)).toBeNull();
+    expect(await open().provedAt(otherKey)).toBeNull();
   });
 
-  it("does not take anybody for who has a credential", async () => {
+  it("does not match an anonymous record for a credential", async () => {
     const store = open();
 
     await store.record(key, nowMs);
@@ -106,7 +106,7 @@ describe("loader/store/access-store", () => {
     expect(await store.provedAt(withCredential)).toBeNull();
   });
 
-  it("does not take the end of a place for the beginning of a digest", async () => {
+  it("distinguishes keys whose location and digest concatenate to the same string", async () => {
     const store = open();
     await store.record({ ...key, place: "asha256:x", digest: "sha256:y" }, 1);
 
@@ -114,13 +114,21 @@ describe("loader/store/access-store", () => {
     expect(await store.provedAt(shifted)).toBeNull();
   });
 
-  it("names the file by what takes long to guess, and shows nothing else", async () => {
+  it("names the file with an HMAC over the scrypt-hashed identity, and stores only the time", async () => {
     await open().record(withCredential, nowMs);
 
     const salt = readFileSync(at("salt"));
-    const who = scryptSync(identity, salt, 32, { N: 4096, r: 8, p: 1 });
+    const identityHash = scryptSync(identity, salt, 32, {
+      N: 4096,
+      r: 8,
+      p: 1,
+    });
     const hmac = createHmac("sha256", salt);
-    for (const part of [Buffer.from(key.place), Buffer.from(key.digest), who])
+    for (const part of [
+      Buffer.from(key.place),
+      Buffer.from(key.digest),
+      identityHash,
+    ])
       hmac.update(Buffer.from([0, 0, 0, 0, 0, 0, 0, part.length])).update(part);
     expect(onlyRecord()).toBe(at(hmac.digest("hex")));
     expect(readFileSync(onlyRecord(), "utf8")).toBe(
@@ -128,7 +136,7 @@ describe("loader/store/access-store", () => {
     );
   });
 
-  it("moves a record on, not back", async () => {
+  it("updates a record only with a later time", async () => {
     const store = open();
     await store.record(key, nowMs);
 
@@ -140,7 +148,7 @@ describe("loader/store/access-store", () => {
     expect(await open().provedAt(key)).toBe(nowMs + 1);
   });
 
-  it("holds in memory what it knows, not what it does not know", async () => {
+  it("caches hits in memory, but not misses", async () => {
     const [one, two] = [open(), open()];
     expect(await two.provedAt(key)).toBeNull();
 
@@ -153,7 +161,7 @@ describe("loader/store/access-store", () => {
     expect(await open().provedAt(key)).toBeNull();
   });
 
-  it("forgets, on the disk too, and can be told again", async () => {
+  it("deletes a record from memory and disk, and can record it again", async () => {
     const store = open();
     await store.record(key, nowMs);
 
@@ -167,7 +175,7 @@ describe("loader/store/access-store", () => {
     expect(log.lines).toEqual([]);
   });
 
-  it("forgets what is being recorded", async () => {
+  it("deletes a record whose write is still in progress", async () => {
     const store = open();
     await Promise.all([store.record(key, nowMs), store.forget(key)]);
 
@@ -175,7 +183,7 @@ describe("loader/store/access-store", () => {
     expect(records()).toEqual([]);
   });
 
-  it("forgets what cannot be removed from the disk while it runs", async () => {
+  it("treats a record as deleted until a restart if its file cannot be removed", async () => {
     const store = open();
     await store.record(key, nowMs);
     const file = onlyRecord();
@@ -193,14 +201,14 @@ describe("loader/store/access-store", () => {
   });
 
   it.each([
-    { name: "no JSON", text: "{" },
+    { name: "invalid JSON", text: "{" },
     { name: "no time", text: "{}" },
-    { name: "a number", text: '{"provedAt":1}' },
+    { name: "a numeric time", text: '{"provedAt":1}' },
     {
-      name: "a time far ahead",
+      name: "a time far in the future",
       text: '{"provedAt":"9999-01-01T00:00:00.000Z"}',
     },
-  ])("does not believe a record with $name", async ({ text }) => {
+  ])("ignores a record with $name", async ({ text }) => {
     await open().record(key, nowMs);
     writeFileSync(onlyRecord(), text);
 
@@ -208,7 +216,7 @@ describe("loader/store/access-store", () => {
     expect(log.lines.map(({ level }) => level)).toEqual(["debug"]);
   });
 
-  it("goes on in memory when the disk cannot be written, and says so once", async () => {
+  it("continues in memory and warns once when the disk is not writable", async () => {
     const store = open();
     breakDirectory();
 
@@ -217,13 +225,13 @@ describe("loader/store/access-store", () => {
 
     expect(await store.provedAt(key)).toBe(nowMs);
     expect(warnings()).toMatchObject([{ fields: { reason: "ENOTDIR" } }]);
-    mendDirectory();
+    repairDirectory();
     expect(await open().provedAt(key)).toBeNull();
   });
 });
 
 describe("loader/store/access-store salt", () => {
-  it("is made once, for this user only", () => {
+  it("is created once, with mode 0600", () => {
     open();
     const salt = readFileSync(at("salt"));
     open();
@@ -243,7 +251,7 @@ describe("loader/store/access-store salt", () => {
     },
     { name: "long", damage: () => writeFileSync(at("salt"), Buffer.alloc(33)) },
     {
-      name: "a link",
+      name: "a symbolic link",
       damage: () => {
         const target = path.join(cacheDir, "target");
         writeFileSync(target, readFileSync(at("salt")));
@@ -267,7 +275,7 @@ describe("loader/store/access-store salt", () => {
     },
   );
 
-  it("does without the disk when there can be none", async () => {
+  it("falls back to memory only when it cannot be created", async () => {
     mkdirSync(at("salt"), { recursive: true });
     const store = open();
 
@@ -282,7 +290,7 @@ describe("loader/store/access-store salt", () => {
 });
 
 describe("loader/store/access-store sweep", () => {
-  it("removes records that nobody used for 90 days, and leftovers", () => {
+  it("removes leftover temporary files and records unused for 90 days", () => {
     mkdirSync(at(""), { recursive: true });
     const names = ["a", "b"].map((digit) => digit.repeat(64));
     const [unused, used] = names as [string, string];
@@ -297,7 +305,7 @@ describe("loader/store/access-store sweep", () => {
     expect(readdirSync(at("")).sort()).toEqual([used, "notes", "salt"].sort());
   });
 
-  it("leaves records that are used every day and are held in memory", async () => {
+  it("keeps a record that is read daily from the memory cache", async () => {
     const store = open();
     await store.record(key, nowMs);
     await store.record(withCredential, nowMs);
@@ -314,9 +322,9 @@ describe("loader/store/access-store sweep", () => {
 
   it.each([
     { name: "older than a day", ageMs: DAY_MS + 1000, isRenewed: true },
-    { name: "younger than that", ageMs: DAY_MS - 1000, isRenewed: false },
+    { name: "newer than a day", ageMs: DAY_MS - 1000, isRenewed: false },
   ])(
-    "reading a record $name: renewed = $isRenewed",
+    "reading a record $name updates its modification time: $isRenewed",
     async ({ ageMs, isRenewed }) => {
       await open().record(key, nowMs);
       setTime(onlyRecord(), nowMs - ageMs);

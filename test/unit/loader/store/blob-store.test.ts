@@ -54,10 +54,10 @@ function open(
 
 /** The path of a file in the cache. */
 const at = (name: string, kind = "blobs") => path.join(cacheDir, kind, name);
-const kept = (kind = "blobs") => readdirSync(path.join(cacheDir, kind));
+const storedNames = (kind = "blobs") => readdirSync(path.join(cacheDir, kind));
 const warnings = () => log.lines.filter(({ level }) => level === "warn");
 
-/** Puts a file where the directory was: not even root can write to it then. */
+/** Replaces the directory with a file, so that writes fail even for root. */
 function breakDirectory(kind = "blobs"): void {
   renameSync(path.join(cacheDir, kind), path.join(cacheDir, "moved"));
   writeFileSync(path.join(cacheDir, kind), "");
@@ -70,39 +70,42 @@ function repairDirectory(kind = "blobs"): void {
 
 describe("loader/store/blob-store writes", () => {
   it.each([
-    { name: "under the digest that was asked for", wanted: digest },
-    { name: "under what it turns out to be", wanted: null },
-  ])("stores content $name, for this user only", async ({ wanted }) => {
+    { name: "under the expected digest", wanted: digest },
+    { name: "under its actual digest if none is expected", wanted: null },
+  ])("stores content $name, with mode 0600", async ({ wanted }) => {
     const stored = await open().write(wanted, chunksOf("mod", "", "ule"));
 
     const filePath = at(fileNameOf("module"));
     expect(stored).toEqual({ digest, filePath, sizeBytes: 6 });
     expect(readFileSync(filePath, "utf8")).toBe("module");
     expect(statSync(filePath).mode & 0o777).toBe(0o600);
-    expect(kept()).toEqual([fileNameOf("module")]);
+    expect(storedNames()).toEqual([fileNameOf("module")]);
   });
 
   it.each([
-    { name: "content that was cut short", got: "modu" },
-    { name: "content with one space more", got: "module " },
-    { name: "no content", got: "" },
-  ])("keeps nothing of $name", async ({ got }) => {
-    await expect(open().write(digest, chunksOf(got))).rejects.toMatchObject({
-      code: "digest-mismatch",
-      message: `digest mismatch, expected ${digest}`,
-      detail: `got ${digestOf(got)}`,
-    });
-    expect(kept()).toEqual([]);
-  });
+    { name: "truncated content", got: "modu" },
+    { name: "content with an extra space", got: "module " },
+    { name: "empty content", got: "" },
+  ])(
+    "refuses $name as a digest mismatch and stores nothing",
+    async ({ got }) => {
+      await expect(open().write(digest, chunksOf(got))).rejects.toMatchObject({
+        code: "digest-mismatch",
+        message: `digest mismatch, expected ${digest}`,
+        detail: `got ${digestOf(got)}`,
+      });
+      expect(storedNames()).toEqual([]);
+    },
+  );
 
-  it("refuses an empty module, whatever it should be", async () => {
+  it("refuses an empty module, with or without an expected digest", async () => {
     const store = open();
 
     for (const wanted of [digestOf(""), null])
       await expect(store.write(wanted, chunksOf())).rejects.toMatchObject({
         code: "module-empty",
       });
-    expect(kept()).toEqual([]);
+    expect(storedNames()).toEqual([]);
   });
 
   it("stores an empty manifest", async () => {
@@ -111,11 +114,11 @@ describe("loader/store/blob-store writes", () => {
     const stored = await store.write(null, chunksOf());
 
     expect(stored.sizeBytes).toBe(0);
-    expect(kept("manifests")).toEqual([fileNameOf("")]);
+    expect(storedNames("manifests")).toEqual([fileNameOf("")]);
     expect(await store.read(digestOf(""), 10)).toHaveLength(0);
   });
 
-  it("passes on what the chunks throw and keeps nothing", async () => {
+  it("propagates a stream error and stores nothing", async () => {
     const store = open();
     const failure = refuse("registry-unreachable", "ghcr.io: reset");
 
@@ -128,13 +131,13 @@ describe("loader/store/blob-store writes", () => {
     );
 
     await expect(writing).rejects.toBe(failure);
-    expect(kept()).toEqual([]);
-    // It was not the disk.
+    expect(storedNames()).toEqual([]);
+    // The stream error did not trigger the fallback directory.
     await store.write(digest, chunksOf("module"));
-    expect(kept()).toEqual([fileNameOf("module")]);
+    expect(storedNames()).toEqual([fileNameOf("module")]);
   });
 
-  it("puts the right content in the place of a wrong file", async () => {
+  it("replaces a corrupt file", async () => {
     const store = open();
     writeFileSync(at(fileNameOf("module")), "eludom");
 
@@ -143,7 +146,7 @@ describe("loader/store/blob-store writes", () => {
     expect(readFileSync(at(fileNameOf("module")), "utf8")).toBe("module");
   });
 
-  it("shows nothing under the final name before everything is on the disk", async () => {
+  it("creates the final name only after the content is synced", async () => {
     const seen: [string, boolean][] = [];
     const store = open("blobs", (step) => {
       seen.push([step, existsSync(at(fileNameOf("module")))]);
@@ -159,7 +162,7 @@ describe("loader/store/blob-store writes", () => {
     ]);
   });
 
-  it("removes what was left behind more than an hour ago", () => {
+  it("removes temporary files older than an hour when it opens", () => {
     mkdirSync(path.join(cacheDir, "blobs"));
     const old = clock.nowMs() - HOUR_MS - 1000;
     for (const name of [".tmp-old", ".tmp-young", fileNameOf("module")])
@@ -170,12 +173,12 @@ describe("loader/store/blob-store writes", () => {
 
     open();
 
-    expect(kept().sort()).toEqual([".tmp-young", fileNameOf("module")]);
+    expect(storedNames().sort()).toEqual([".tmp-young", fileNameOf("module")]);
   });
 });
 
-describe("loader/store/blob-store on a disk that cannot be written", () => {
-  it("goes on in a temporary directory, and says so once", async () => {
+describe("loader/store/blob-store on an unwritable disk", () => {
+  it("falls back to a temporary directory and warns once", async () => {
     const store = open();
     breakDirectory();
 
@@ -196,10 +199,10 @@ describe("loader/store/blob-store on a disk that cannot be written", () => {
     expect(readdirSync(tempDir)).toEqual([]);
   });
 
-  it("takes what was there before from where it was", async () => {
+  it("still finds earlier files in the cache directory after falling back", async () => {
     const store = open();
     const before = await store.write(digest, chunksOf("module"));
-    // A file cannot be put in the place of this.
+    // A rename cannot replace a non-empty directory.
     mkdirSync(path.join(at(fileNameOf("other")), "x"), { recursive: true });
 
     await expect(store.write(null, chunksOf("other"))).rejects.toMatchObject({
@@ -213,11 +216,13 @@ describe("loader/store/blob-store on a disk that cannot be written", () => {
     expect(await store.read(digestOf("other"), 5)).toEqual(
       Buffer.from("other"),
     );
-    expect(kept().filter((name) => name.startsWith(".tmp-"))).toEqual([]);
+    expect(storedNames().filter((name) => name.startsWith(".tmp-"))).toEqual(
+      [],
+    );
     await store.close();
   });
 
-  it("tries it again after a minute, and goes on there once it can be written", async () => {
+  it("returns to the cache directory after a minute if it is writable again", async () => {
     const store = open();
     breakDirectory();
     const first = await store.write(digest, chunksOf("module"));
@@ -230,14 +235,14 @@ describe("loader/store/blob-store on a disk that cannot be written", () => {
 
     expect(path.dirname(path.dirname(meanwhile.filePath))).toBe(tempDir);
     expect(after.filePath).toBe(at(fileNameOf("after")));
-    expect(kept()).toEqual([fileNameOf("after")]);
-    // What went elsewhere is there still.
+    expect(storedNames()).toEqual([fileNameOf("after")]);
+    // Files in the fallback directory are still found.
     expect(await store.find(digest, null)).toEqual(first);
     expect(await store.find(digestOf("meanwhile"), null)).toEqual(meanwhile);
     await store.close();
   });
 
-  it("leaves it alone for another minute when it still cannot be written", async () => {
+  it("uses the fallback for another minute if the cache directory is still unwritable", async () => {
     const store = open();
     breakDirectory();
     await store.write(null, chunksOf("first"));
@@ -256,7 +261,7 @@ describe("loader/store/blob-store on a disk that cannot be written", () => {
     await store.close();
   });
 
-  it("tries again after a minute what failed half-way", async () => {
+  it("retries the cache directory a minute after a write failed midway", async () => {
     const store = open();
     const inTheWay = path.join(at(fileNameOf("other")), "x");
     mkdirSync(inTheWay, { recursive: true });
@@ -272,7 +277,7 @@ describe("loader/store/blob-store on a disk that cannot be written", () => {
     expect(readdirSync(tempDir)).toEqual([]);
   });
 
-  it("refuses when nothing can be written, and takes no chunk", async () => {
+  it("fails without consuming the stream when no directory is writable", async () => {
     const store = open();
     breakDirectory();
     vi.stubEnv("TMPDIR", path.join(tempDir, "missing"));
@@ -293,8 +298,8 @@ describe("loader/store/blob-store on a disk that cannot be written", () => {
   });
 });
 
-describe("loader/store/blob-store finds", () => {
-  it("finds what an earlier store wrote, of any size", async () => {
+describe("loader/store/blob-store reads", () => {
+  it("finds a multi-chunk file written by an earlier store", async () => {
     const large = "0123456789abcdef".repeat(40_000);
     const stored = await open().write(null, chunksOf(large, "end"));
 
@@ -304,30 +309,33 @@ describe("loader/store/blob-store finds", () => {
     expect(found?.sizeBytes).toBe(640_003);
   });
 
-  it("finds nothing where nothing is, and says nothing", async () => {
+  it("returns null for a missing file without logging", async () => {
     expect(await open().find(digest, null)).toBeNull();
     expect(await open().read(digest, 100)).toBeNull();
     expect(log.lines).toEqual([]);
   });
 
   it.each([
-    { name: "find", ask: (store: BlobStore) => store.find(digest, null) },
-    { name: "read", ask: (store: BlobStore) => store.read(digest, 100) },
-  ])("drops a file with other content: $name", async ({ ask }) => {
-    const store = open();
-    writeFileSync(at(fileNameOf("module")), "eludom");
+    { name: "find", lookup: (store: BlobStore) => store.find(digest, null) },
+    { name: "read", lookup: (store: BlobStore) => store.read(digest, 100) },
+  ])(
+    "$name removes a file that does not match its digest",
+    async ({ lookup }) => {
+      const store = open();
+      writeFileSync(at(fileNameOf("module")), "eludom");
 
-    expect(await ask(store)).toBeNull();
+      expect(await lookup(store)).toBeNull();
 
-    expect(kept()).toEqual([]);
-    expect(warnings()).toMatchObject([
-      { fields: { expected: digest, got: digestOf("eludom") } },
-    ]);
-  });
+      expect(storedNames()).toEqual([]);
+      expect(warnings()).toMatchObject([
+        { fields: { expected: digest, got: digestOf("eludom") } },
+      ]);
+    },
+  );
 
   it.each([
     {
-      name: "a link to the right content",
+      name: "a symbolic link to the correct content",
       put: (file: string) => {
         writeFileSync(path.join(cacheDir, "target"), "module");
         symlinkSync(path.join(cacheDir, "target"), file);
@@ -338,27 +346,27 @@ describe("loader/store/blob-store finds", () => {
       name: "a FIFO, without waiting for its writer",
       put: (file: string) => execFileSync("mkfifo", [file]),
     },
-  ])("does not take $name", async ({ put }) => {
+  ])("ignores $name", async ({ put }) => {
     const store = open();
     put(at(fileNameOf("module")));
 
     expect(await store.find(digest, null)).toBeNull();
     expect(await store.read(digest, 100)).toBeNull();
 
-    expect(kept()).toEqual([fileNameOf("module")]);
+    expect(storedNames()).toEqual([fileNameOf("module")]);
     expect(log.lines.map(({ level }) => level)).toEqual(["debug", "debug"]);
   });
 
-  it("reads no more than it may", async () => {
+  it("returns null for content larger than maxBytes", async () => {
     const store = open("manifests");
     await store.write(digest, chunksOf("module"));
 
     expect(await store.read(digest, 5)).toBeNull();
     expect(await store.read(digest, 6)).toEqual(Buffer.from("module"));
-    expect(kept("manifests")).toEqual([fileNameOf("module")]);
+    expect(storedNames("manifests")).toEqual([fileNameOf("module")]);
   });
 
-  it("gives the right content only, after a wrong file", async () => {
+  it("returns only the fallback's valid content after reading a corrupt file", async () => {
     const store = open();
     breakDirectory();
     await store.write(digest, chunksOf("module"));
@@ -370,7 +378,7 @@ describe("loader/store/blob-store finds", () => {
     await store.close();
   });
 
-  it("shares one reading among those who ask at once, and then reads anew", async () => {
+  it("shares one read between concurrent callers, and verifies again for later ones", async () => {
     const store = open();
     await store.write(digest, chunksOf("module"));
 
@@ -387,7 +395,7 @@ describe("loader/store/blob-store finds", () => {
     expect(await store.find(digest, null)).toBeNull();
   });
 
-  it("stops waiting for who has gone, and for nobody else", async () => {
+  it("cancels only the caller whose signal is aborted", async () => {
     const store = open();
     const stored = await store.write(digest, chunksOf("module"));
     const abort = new AbortController();

@@ -14,7 +14,7 @@ import { makeDir } from "./fixtures.js";
 const isRoot = process.getuid?.() === 0;
 
 describe("loader/store/cache-dir", () => {
-  it("makes the directory and its parents, closed to others", () => {
+  it("creates the directory and its parents with mode 0700", () => {
     const cacheDir = path.join(makeDir(), "a", "b");
 
     const directory = openCacheDir(cacheDir, "blobs");
@@ -24,7 +24,7 @@ describe("loader/store/cache-dir", () => {
       expect(modeOf(made)).toBe(0o700);
   });
 
-  it("gives an absolute path for a relative one", () => {
+  it("returns an absolute path for a relative one", () => {
     const cacheDir = makeDir();
     const relative = path.relative(process.cwd(), cacheDir);
 
@@ -34,18 +34,21 @@ describe("loader/store/cache-dir", () => {
   it.each([
     { name: "writable by others", mode: 0o777, want: 0o700 },
     { name: "readable by others", mode: 0o755, want: 0o700 },
-    { name: "closed", mode: 0o700, want: 0o700 },
-    { name: "closed and not writable", mode: 0o500, want: 0o500 },
-  ])("takes a directory that is $name", ({ mode, want }) => {
-    const directory = existing(mode);
+    { name: "private", mode: 0o700, want: 0o700 },
+    { name: "private and read-only", mode: 0o500, want: 0o500 },
+  ])(
+    "accepts a directory that is $name, and leaves it private",
+    ({ mode, want }) => {
+      const directory = existing(mode);
 
-    const opened = openCacheDir(path.dirname(directory), "blobs");
+      const opened = openCacheDir(path.dirname(directory), "blobs");
 
-    expect(opened).toBe(directory);
-    expect(modeOf(directory)).toBe(want);
-  });
+      expect(opened).toBe(directory);
+      expect(modeOf(directory)).toBe(want);
+    },
+  );
 
-  it.runIf(isRoot)("refuses a cache directory of another user", () => {
+  it.runIf(isRoot)("refuses a --cache-dir owned by another user", () => {
     const cacheDir = makeDir();
     chownSync(cacheDir, 65_534, 65_534);
 
@@ -61,12 +64,12 @@ describe("loader/store/cache-dir", () => {
       want: "is not a directory",
     },
     {
-      name: "a link to a directory",
+      name: "a symbolic link to a directory",
       put: (at: string) => symlinkSync(makeDir(), at),
       want: "is not a directory",
     },
     {
-      name: "a link to nothing",
+      name: "a dangling symbolic link",
       put: (at: string) => symlinkSync("nothing", at),
       want: "cannot be made (EEXIST)",
     },
@@ -79,13 +82,13 @@ describe("loader/store/cache-dir", () => {
     );
   });
 
-  it("refuses a place where no directory can be made", () => {
+  it("refuses a path where no directory can be created", () => {
     expect(() => openCacheDir("/proc/self/nowhere", "blobs")).toThrow(
       refusal("`/proc/self/nowhere/blobs` cannot be made (ENOENT)"),
     );
   });
 
-  it("refuses a place below a file", () => {
+  it("refuses a path below a regular file", () => {
     const file = path.join(makeDir(), "file");
     writeFileSync(file, "");
 
@@ -94,8 +97,8 @@ describe("loader/store/cache-dir", () => {
     );
   });
 
-  it("refuses a directory of another user", () => {
-    // Only root can give one away; everybody else finds root's.
+  it("refuses a subdirectory owned by another user", () => {
+    // Only root can chown a directory. Other users test with one that root owns.
     const { cacheDir, name, owner } = isRoot
       ? { cacheDir: makeDir(), name: "blobs", owner: 12_345 }
       : { cacheDir: "/", name: "usr", owner: 0 };

@@ -9,7 +9,7 @@ import { digestOf } from "../../engine/fixtures.js";
 import { recordingMetrics } from "../../function/fixtures.js";
 import { handClock, makeDir, recordingLogger } from "./fixtures.js";
 
-/** A cache of 100 bytes, whose files are known by number. */
+/** A 100-byte cache whose files are identified by number. */
 function open() {
   const [cacheDir, clock, metrics] = [
     makeDir(),
@@ -56,7 +56,7 @@ function open() {
 }
 
 describe("cache quota", () => {
-  it("a tenant that names 30 modules in turn evicts only its own", async () => {
+  it("a tenant that cycles through 30 modules evicts only its own", async () => {
     const { files, store } = open();
     await store(1, null, 20);
     await store(2, "victim", 20);
@@ -67,7 +67,7 @@ describe("cache quota", () => {
     expect(files()).toEqual([1, 2, 38, 39]);
   });
 
-  it("a new tenant gets room from the largest user", async () => {
+  it("frees space for a new tenant by evicting from the largest tenant", async () => {
     const { files, store } = open();
     await store(1, "small", 10);
     for (const index of [2, 3, 4]) await store(index, "large", 30);
@@ -77,7 +77,7 @@ describe("cache quota", () => {
     expect(files()).toEqual([1, 3, 4, 5]);
   });
 
-  it("refuses, and evicts nothing, if the platform's files leave no room", async () => {
+  it("refuses a file, and evicts nothing, if the platform's files leave no space", async () => {
     const { counted, files, store } = open();
     await store(1, null, 60);
     await store(2, "victim", 20);

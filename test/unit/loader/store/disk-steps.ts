@@ -1,25 +1,25 @@
-/** In a process that a test has started: stops it in front of what it does next to the disk. */
+/** Helpers for a test's child process, which pause it before a chosen file system operation. */
 import { execFileSync } from "node:child_process";
 import fs from "node:fs";
 import promises, { type FileHandle } from "node:fs/promises";
 import { syncBuiltinESMExports } from "node:module";
 import path from "node:path";
 
-/** SIGSTOP, as from outside: nothing of this process goes on until it gets SIGCONT, or SIGKILL. */
+/** Suspends this process with SIGSTOP until it receives SIGCONT or SIGKILL. */
 export function stopHere(): void {
   process.kill(process.pid, "SIGSTOP");
 }
 
 /**
- * From now on this process stops in front of the step with the number `at`, counted from 0. A step
- * is a call of node:fs that changes something in `root`; a write is two, of half the bytes each.
- * @param at `null` = nowhere
- * @returns what was done so far, each step with its file: `.tmp` for a temporary one, `record` for
- *   one with 64 hex digits for a name
+ * Makes this process stop before step number `at`, counted from 0. A step is a node:fs call that
+ * modifies something in `root`. A write is split into two steps of half the bytes each.
+ * @param at `null` to never stop
+ * @returns the steps performed so far, each with its file name: `.tmp` for a temporary file,
+ * `record` for a name of 64 hex digits
  */
 export function stopAtStep(root: string, at: number | null): readonly string[] {
   const steps: string[] = [];
-  /** Files that this process has created and may write to. */
+  /** The paths of the files that this process created, by descriptor. */
   const written = new Map<number, string>();
 
   function before(call: string, filePath: string): void {
@@ -27,7 +27,7 @@ export function stopAtStep(root: string, at: number | null): readonly string[] {
     steps.push(`${call} ${nameOf(filePath)}`);
   }
 
-  /** @param pathAt which argument is the path of what changes */
+  /** @param pathAt the index of the argument that holds the modified path */
   function watch(
     module: object,
     call: string,
@@ -106,11 +106,11 @@ export function stopAtStep(root: string, at: number | null): readonly string[] {
 }
 
 /**
- * From now on no file of this process, or of one that it starts, gets larger: a write takes as many
- * bytes as there is room for, as on a disk that is full, and the next one fails.
+ * Limits the file size for this process and its children. As on a full disk, a write stores as many
+ * bytes as fit, and the next write fails.
  */
 export function limitFileSize(maxBytes: number): void {
-  // The soft limit only; the shell's parent is this process.
+  // Sets only the soft limit. `$PPID` is this process.
   const command = `prlimit --pid "$PPID" --fsize=${maxBytes}:`;
   execFileSync("sh", ["-c", command]);
 }

@@ -23,7 +23,6 @@ const TRUSTED = Buffer.alloc(0);
 let moduleDir: string;
 let cacheDir: string;
 
-/** What a start need not hash, since an earlier one has. */
 describe("loader/store/file-digests: digests of files across restarts", () => {
   beforeEach(() => {
     const dir = makeDir();
@@ -35,19 +34,26 @@ describe("loader/store/file-digests: digests of files across restarts", () => {
   it.each([
     { name: "with a key", key: KEY },
     { name: "in a trusted directory", key: TRUSTED },
-  ])("hashes a large file once, $name", async ({ key }) => {
-    const digest = write("a.wasm", "a");
+  ])(
+    "does not hash a large file again after a restart, $name",
+    async ({ key }) => {
+      const digest = write("a.wasm", "a");
 
-    expect(await start({ key })).toEqual({ digest, wasRead: true });
-    expect(await start({ key })).toEqual({ digest, wasRead: false });
-  });
+      expect(await start({ key })).toEqual({ digest, wasRead: true });
+      expect(await start({ key })).toEqual({ digest, wasRead: false });
+    },
+  );
 
   it.each([
-    { name: "no key, as a cache of strangers has", key: null },
+    { name: "no key", key: null },
     { name: "another key", key: Buffer.from("other".padEnd(32)) },
-    { name: "a key after trust", before: TRUSTED, key: KEY },
+    {
+      name: "a key, if they were written in a trusted directory",
+      before: TRUSTED,
+      key: KEY,
+    },
   ])(
-    "believes nothing of an earlier start with $name",
+    "ignores earlier records when restarted with $name",
     async ({ before = KEY, key }) => {
       const digest = write("a.wasm", "a");
       await start({ key: before });
@@ -56,7 +62,7 @@ describe("loader/store/file-digests: digests of files across restarts", () => {
     },
   );
 
-  it("writes nothing down without a key", async () => {
+  it("stores no record without a key", async () => {
     write("a.wasm", "a");
 
     await start({ key: null });
@@ -69,13 +75,13 @@ describe("loader/store/file-digests: digests of files across restarts", () => {
       name: "smaller than 1 MiB",
       change: () => write("a.wasm", "a", MIB - 1),
     },
-    { name: "written a moment ago", change: () => undefined, aheadMs: 0 },
+    { name: "that was just written", change: () => undefined, aheadMs: 0 },
     {
-      name: "stamped by a clock ahead of this one",
+      name: "with a change time in the future",
       change: () => undefined,
       aheadMs: -HOUR_MS,
     },
-  ])("writes nothing down of a file $name", async ({ change, aheadMs }) => {
+  ])("stores no record for a file $name", async ({ change, aheadMs }) => {
     write("a.wasm", "a");
     change();
 
@@ -85,9 +91,9 @@ describe("loader/store/file-digests: digests of files across restarts", () => {
   });
 
   it.each([
-    { name: "written anew", change: () => write("a.wasm", "b") },
+    { name: "rewritten", change: () => write("a.wasm", "b") },
     {
-      name: "written anew, with the old time",
+      name: "rewritten with its modification time restored",
       change() {
         const { atime, mtime } = lstatSync(path.join(moduleDir, "a.wasm"));
         const digest = write("a.wasm", "b");
@@ -113,11 +119,14 @@ describe("loader/store/file-digests: digests of files across restarts", () => {
   });
 
   it.each([
-    { name: "torn", damage: (file: string) => truncateSync(file, 40) },
+    { name: "truncated", damage: (file: string) => truncateSync(file, 40) },
     { name: "empty", damage: (file: string) => truncateSync(file, 0) },
-    { name: "no object", damage: (file: string) => writeFileSync(file, "7") },
     {
-      name: "without its key's mark",
+      name: "not a JSON object",
+      damage: (file: string) => writeFileSync(file, "7"),
+    },
+    {
+      name: "missing its MAC",
       damage: (file: string) => edit(file, { mac: undefined }),
     },
     {
@@ -126,7 +135,7 @@ describe("loader/store/file-digests: digests of files across restarts", () => {
         edit(file, { digest: `sha256:${"0".repeat(64)}` }),
     },
     {
-      name: "of another file",
+      name: "copied from another file's record",
       async damage(file: string) {
         write("b.wasm", "b");
         await start({ module: "b.wasm" });
@@ -134,7 +143,7 @@ describe("loader/store/file-digests: digests of files across restarts", () => {
         copyFileSync(other, file);
       },
     },
-  ])("hashes again where the record is $name", async ({ damage }) => {
+  ])("hashes the file again if its record is $name", async ({ damage }) => {
     const digest = write("a.wasm", "a");
     await start();
     const [record = ""] = records();
@@ -145,12 +154,12 @@ describe("loader/store/file-digests: digests of files across restarts", () => {
     expect(await start()).toEqual({ digest, wasRead: false });
   });
 
-  it("hashes at each start where nothing can be written down", async () => {
+  it("hashes the file on every start if the record cannot be written", async () => {
     const digest = write("a.wasm", "a");
     await start();
     const [record = ""] = records();
     rmSync(record);
-    // Nobody can put a file in the place of a directory, whoever he is.
+    // Not even root can rename a file over a non-empty directory.
     mkdirSync(path.join(record, "in the way"), { recursive: true });
 
     expect(await start()).toEqual({ digest, wasRead: true });
@@ -162,11 +171,11 @@ describe("loader/store/file-digests: digests of files across restarts", () => {
 interface StartOptions {
   readonly module?: string;
   readonly key?: Uint8Array | null;
-  /** By default every file has long been settled. */
+  /** How far the clock is ahead. The default makes every file old enough to be cached. */
   readonly aheadMs?: number | undefined;
 }
 
-/** What a fresh loader says of a module, and whether it read the file for that. */
+/** Resolves a module with a new loader. Returns its digest and whether the file was hashed. */
 async function start({
   module = "a.wasm",
   key = KEY,
@@ -194,7 +203,7 @@ function write(name: string, letter: string, sizeBytes = MIB): string {
   return `sha256:${createHash("sha256").update(content).digest("hex")}`;
 }
 
-/** Everything that was written down, whatever it is called. */
+/** The paths of all stored records. */
 function records(): string[] {
   const directory = path.join(cacheDir, "refs");
   return readdirSync(directory).map((name) => path.join(directory, name));

@@ -6,7 +6,9 @@ import type { Clock } from "../../../../src/common/ports.js";
 
 export { recordingLogger } from "../../../support/recorded-log.js";
 
-/** A clock that goes when it is told; it starts at the time of the machine, which stamps files. */
+/**
+ * A manually advanced clock. It starts at the real time, so that it agrees with file timestamps.
+ */
 export function handClock(startMs = Date.now()) {
   let passedMs = 0;
   return {
@@ -18,14 +20,14 @@ export function handClock(startMs = Date.now()) {
   } satisfies Clock & { advance(ms: number): void };
 }
 
-/** An empty directory that is gone after the test. */
+/** Creates an empty directory that is removed after the test. */
 export function makeDir(): string {
   const dir = mkdtempSync(path.join(tmpdir(), "function-wasm-store-"));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   return dir;
 }
 
-/** Makes a file look as if it was last written to then. */
+/** Sets a file's access and modification times. */
 export function setTime(filePath: string, unixMs: number): void {
   utimesSync(filePath, unixMs / 1000, unixMs / 1000);
 }

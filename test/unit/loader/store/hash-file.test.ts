@@ -20,7 +20,7 @@ import {
   hashFile,
 } from "../../../../src/loader/store/hash-file.js";
 
-/** Takes so long to hash that a test can get between. */
+/** Large enough that a test can act while the file is being hashed. */
 const LARGE_BYTES = 128 * 1024 * 1024;
 
 let file: string;
@@ -50,7 +50,7 @@ describe("loader/store/hash-file", () => {
 
   it.each([
     {
-      name: "was written to",
+      name: "was modified",
       change: () => {
         appendFileSync(file, "b");
       },
@@ -118,7 +118,7 @@ describe("loader/store/hash-file", () => {
     });
   });
 
-  it("stops when nobody waits any more", async () => {
+  it("stops when the signal is aborted", async () => {
     writeLargeFile();
     const abort = new AbortController();
 
@@ -132,7 +132,7 @@ describe("loader/store/hash-file", () => {
     });
   });
 
-  it("lets others run while it hashes a large file", async () => {
+  it("yields to the event loop while hashing a large file", async () => {
     writeLargeFile();
     let turns = 0;
     const timer = setInterval(() => {

@@ -2,22 +2,22 @@ import { describe, expect, it } from "vitest";
 import { createKeyedQueue } from "../../../../src/loader/store/keyed-queue.js";
 
 describe("loader/store/keyed-queue", () => {
-  it("runs work of one key in turn, in order", async () => {
-    const inTurn = createKeyedQueue();
+  it("runs jobs with the same key in order, without blocking other keys", async () => {
+    const serialize = createKeyedQueue();
     const log: string[] = [];
     let finish: () => void = () => undefined;
     const finished = new Promise<void>((resolve) => (finish = resolve));
 
     const runs = [
-      inTurn("a", async () => {
+      serialize("a", async () => {
         log.push("first begins");
         await finished;
         log.push("first ends");
       }),
-      inTurn("a", () => Promise.resolve(log.push("second"))),
-      inTurn("a", () => Promise.resolve(log.push("third"))),
+      serialize("a", () => Promise.resolve(log.push("second"))),
+      serialize("a", () => Promise.resolve(log.push("third"))),
     ];
-    await inTurn("b", () => Promise.resolve(log.push("another key")));
+    await serialize("b", () => Promise.resolve(log.push("another key")));
     finish();
     await Promise.all(runs);
 
@@ -30,11 +30,11 @@ describe("loader/store/keyed-queue", () => {
     ]);
   });
 
-  it("gives what the work gives, and goes on after a failure", async () => {
-    const inTurn = createKeyedQueue();
+  it("returns each job's result, and continues after a failed job", async () => {
+    const serialize = createKeyedQueue();
 
-    const failed = inTurn("a", () => Promise.reject(new Error("no")));
-    const worked = inTurn("a", () => Promise.resolve(1));
+    const failed = serialize("a", () => Promise.reject(new Error("no")));
+    const worked = serialize("a", () => Promise.resolve(1));
 
     await expect(failed).rejects.toThrow("no");
     await expect(worked).resolves.toBe(1);

@@ -52,12 +52,12 @@ const record = (changed: object = {}) =>
   });
 
 describe("loader/store/pointer-store reads", () => {
-  it("knows nothing of a tag that was never resolved, and says nothing", async () => {
+  it("returns null without logging for a tag that was never resolved", async () => {
     expect(await open().read(KEY)).toBeNull();
     expect(log.lines).toEqual([]);
   });
 
-  it("reads what an earlier store wrote, for this user only", async () => {
+  it("reads a pointer that an earlier store wrote with mode 0600", async () => {
     expect(await open().write(KEY, a, NOW_MS)).toBe("written");
 
     expect(await open().read(KEY)).toEqual({ digest: a, resolvedAtMs: NOW_MS });
@@ -68,13 +68,13 @@ describe("loader/store/pointer-store reads", () => {
   });
 
   it.each([
-    { name: "with fields to come", text: record({ newer: 1 }) },
+    { name: "with unknown fields", text: record({ newer: 1 }) },
     {
-      name: "five minutes ahead",
+      name: "five minutes in the future",
       text: record({ resolvedAt: "2026-01-02T03:09:05.678Z" }),
     },
     { name: "of 4 KiB", text: record().padEnd(4096) },
-  ])("takes a record $name", async ({ text }) => {
+  ])("accepts a record $name", async ({ text }) => {
     const store = open();
     writeFileSync(filePath(), text);
 
@@ -82,11 +82,11 @@ describe("loader/store/pointer-store reads", () => {
   });
 
   it.each([
-    { name: "no JSON", text: record().slice(0, -1) },
+    { name: "invalid JSON", text: record().slice(0, -1) },
     { name: "an empty file", text: "" },
     { name: "null", text: "null" },
-    { name: "text", text: JSON.stringify(record()) },
-    { name: "a list", text: `[${record()}]` },
+    { name: "a JSON string", text: JSON.stringify(record()) },
+    { name: "a JSON array", text: `[${record()}]` },
     {
       name: "a record of another tag",
       text: record({ ref: "ghcr.io/acme/other:v1" }),
@@ -98,8 +98,11 @@ describe("loader/store/pointer-store reads", () => {
       text: record({ digest: "sha256:../x" }),
     },
     { name: "a digest that is a list", text: record({ digest: [a] }) },
-    { name: "no digest", text: record({ digest: undefined }) },
-    { name: "no time", text: record({ resolvedAt: undefined }) },
+    { name: "a record without a digest", text: record({ digest: undefined }) },
+    {
+      name: "a record without a time",
+      text: record({ resolvedAt: undefined }),
+    },
     { name: "a time in seconds", text: record({ resolvedAt: 1_767_323_045 }) },
     {
       name: "a time without milliseconds",
@@ -110,11 +113,11 @@ describe("loader/store/pointer-store reads", () => {
       text: record({ resolvedAt: "2026-13-02T03:04:05.678Z" }),
     },
     {
-      name: "a time more than five minutes ahead",
+      name: "a time more than five minutes in the future",
       text: record({ resolvedAt: "2026-01-02T03:09:05.679Z" }),
     },
-    { name: "more than 4 KiB", text: record().padEnd(4097) },
-  ])("takes $name for none, and can replace it", async ({ text }) => {
+    { name: "a record larger than 4 KiB", text: record().padEnd(4097) },
+  ])("ignores $name, and can overwrite it", async ({ text }) => {
     const store = open();
     writeFileSync(filePath(), text);
 
@@ -127,7 +130,7 @@ describe("loader/store/pointer-store reads", () => {
 
   it.each([
     {
-      name: "a link",
+      name: "a symbolic link",
       put: () => {
         writeFileSync(path.join(cacheDir, "target"), record());
         symlinkSync(path.join(cacheDir, "target"), filePath());
@@ -135,7 +138,7 @@ describe("loader/store/pointer-store reads", () => {
     },
     { name: "a directory", put: () => mkdirSync(filePath()) },
     { name: "a FIFO", put: () => execFileSync("mkfifo", [filePath()]) },
-  ])("takes $name for none", async ({ put }) => {
+  ])("ignores $name at the record's path", async ({ put }) => {
     const store = open();
     put();
 
@@ -146,14 +149,44 @@ describe("loader/store/pointer-store reads", () => {
 
 describe("loader/store/pointer-store writes", () => {
   it.each([
-    { name: "another digest, later", digest: b, ms: 1, want: "written" },
-    { name: "another digest, then", digest: b, ms: 0, want: "written" },
-    { name: "another digest, earlier", digest: b, ms: -1, want: "kept" },
-    { name: "the same, at once", digest: a, ms: 0, want: "kept" },
-    { name: "the same, within 10 s", digest: a, ms: 9_999, want: "kept" },
-    { name: "the same, after 10 s", digest: a, ms: 10_000, want: "written" },
-    { name: "the same, earlier", digest: a, ms: -10_000, want: "kept" },
-  ])("the later one wins: $name", async ({ digest, ms, want }) => {
+    {
+      name: "another digest, resolved later",
+      digest: b,
+      ms: 1,
+      want: "written",
+    },
+    {
+      name: "another digest, resolved at the same time",
+      digest: b,
+      ms: 0,
+      want: "written",
+    },
+    {
+      name: "another digest, resolved earlier",
+      digest: b,
+      ms: -1,
+      want: "kept",
+    },
+    {
+      name: "the same digest at the same time",
+      digest: a,
+      ms: 0,
+      want: "kept",
+    },
+    { name: "the same digest within 10 s", digest: a, ms: 9_999, want: "kept" },
+    {
+      name: "the same digest after 10 s",
+      digest: a,
+      ms: 10_000,
+      want: "written",
+    },
+    {
+      name: "the same digest, resolved earlier",
+      digest: a,
+      ms: -10_000,
+      want: "kept",
+    },
+  ])("returns $want for $name", async ({ digest, ms, want }) => {
     await open().write(KEY, a, NOW_MS);
 
     expect(await open().write(KEY, digest, NOW_MS + ms)).toBe(want);
@@ -166,7 +199,7 @@ describe("loader/store/pointer-store writes", () => {
     expect(readdirSync(refs())).toEqual([FILE_NAME]);
   });
 
-  it("writes of one tag one after the other, of different tags at once", async () => {
+  it("serializes writes of one tag, and writes different tags concurrently", async () => {
     const steps: string[] = [];
     const store = open((step) => {
       steps.push(step);
@@ -188,7 +221,7 @@ describe("loader/store/pointer-store writes", () => {
     expect(steps.lastIndexOf("created")).toBeLessThan(steps.indexOf("renamed"));
   });
 
-  it("does not undo what another process wrote meanwhile", async () => {
+  it("does not overwrite a newer pointer that another process wrote during the write", async () => {
     const slow = open(async (step) => {
       if (step === "synced") await open().write(KEY, b, NOW_MS + 1);
     });
@@ -199,13 +232,13 @@ describe("loader/store/pointer-store writes", () => {
     expect(readdirSync(refs())).toEqual([FILE_NAME]);
   });
 
-  it("survives a directory that cannot be written, with one warning in ten minutes for each cause", async () => {
+  it("tolerates an unwritable directory, and warns once per errno every ten minutes", async () => {
     const store = open();
     const causes = () =>
       log.lines.flatMap(({ level, fields }) =>
         level === "warn" ? [fields["reason"]] : [],
       );
-    // Not even root can write there.
+    // Replace the directory with a file, so that writes fail even for root.
     renameSync(refs(), path.join(cacheDir, "moved"));
     writeFileSync(refs(), "");
 
@@ -230,7 +263,7 @@ describe("loader/store/pointer-store writes", () => {
     expect(await store.write(KEY, a, NOW_MS)).toBe("written");
   });
 
-  it("keeps nothing of a write that fails at its end", async () => {
+  it("removes the temporary file when the final rename fails", async () => {
     const store = open();
     mkdirSync(path.join(filePath(), "x"), { recursive: true });
 
@@ -239,7 +272,7 @@ describe("loader/store/pointer-store writes", () => {
     expect(readdirSync(refs())).toEqual([FILE_NAME]);
   });
 
-  it("removes what was left behind more than an hour ago", () => {
+  it("removes temporary files older than an hour when it opens", () => {
     mkdirSync(refs());
     for (const name of [".tmp-old", ".tmp-young", FILE_NAME])
       writeFileSync(path.join(refs(), name), "");

@@ -19,7 +19,7 @@ describe("loader/store/signature-store", () => {
     const open = () => createSignatureStore(cacheDir, handClock(), logger);
     const digest = digestOf(Buffer.from("module"));
     const copy = (n: number) => ({ location: `reg.test/copy-${n}`, digest });
-    // Each record is 100 bytes or so below 2 MiB. The limit counts bytes, not characters.
+    // Each record is about 100 bytes smaller than 2 MiB. The limit counts bytes, not characters.
     const large: Evidence = { kind: "bundle", text: "é".repeat(MiB - 64) };
     const store = open();
 

@@ -5,68 +5,68 @@ import { vi } from "vitest";
 
 import { bundled } from "../../../support/bundled.js";
 
-/** A program in a process of its own. */
+/** A program running in a child process. */
 export interface RunningProgram {
   readonly pid: number;
-  /** SIGKILL; returns when it has ended. */
+  /** Sends SIGKILL and resolves when the process has exited. */
   readonly kill: () => Promise<void>;
 }
 
-/** One that waits in the middle of what it does, see disk-steps.ts. */
+/** A program suspended before a file system step; see disk-steps.ts. */
 export interface StoppedProgram extends RunningProgram {
-  /** Lets it go on to its end; returns what it printed, which is JSON. */
+  /** Resumes the program and resolves with its parsed JSON output. */
   readonly goOn: () => Promise<unknown>;
 }
 
-const PATIENCE_MS = 25_000;
+const STOP_TIMEOUT_MS = 25_000;
 const running = new Set<ChildProcess>();
 
-/** Starts a TypeScript program with `job` for its only argument, as JSON. */
+/** Starts a TypeScript program with `job`, as JSON, as its only argument. */
 export function startProgram(program: string, job: object): RunningProgram {
   const { pid, kill } = start(program, job);
   return { pid, kill };
 }
 
-/** Runs one to its end; returns what it printed, which is JSON. */
+/** Runs a program to completion and returns its parsed JSON output. */
 export async function runProgram(
   program: string,
   job: object,
 ): Promise<unknown> {
-  return start(program, job).answer();
+  return start(program, job).output();
 }
 
-/** Starts one that will stop; returns when it has. */
+/** Starts a program and resolves once it has suspended itself. */
 export async function runUntilStopped(
   program: string,
   job: object,
 ): Promise<StoppedProgram> {
-  const { child, pid, kill, answer } = start(program, job);
+  const { child, pid, kill, output } = start(program, job);
   const stopped = await vi.waitUntil(
     () => ["T", "Z", "X"].find((state) => state === stateOf(pid)),
-    { timeout: PATIENCE_MS, interval: 5 },
+    { timeout: STOP_TIMEOUT_MS, interval: 5 },
   );
   if (stopped !== "T")
-    throw new Error(`it did not stop: ${JSON.stringify(await answer())}`);
+    throw new Error(`it did not stop: ${JSON.stringify(await output())}`);
   return {
     pid,
     kill,
     goOn: () => {
       child.kill("SIGCONT");
-      return answer();
+      return output();
     },
   };
 }
 
-/** Ends what tests that failed have left: a stopped process would stay for ever. */
+/** Kills the processes left by failed tests, because a suspended process never exits. */
 export function killPrograms(): void {
   for (const child of running) child.kill("SIGKILL");
 }
 
-/** R, S, T (stopped), Z or X (ended). */
+/** The process state from /proc: R, S, T (stopped), or Z or X (exited). */
 export function stateOf(pid: number): string {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-    // "pid (name) state …"; a name may hold spaces and parentheses.
+    // The format is "pid (name) state …", and the name may contain spaces and parentheses.
     return stat.charAt(stat.lastIndexOf(")") + 2);
   } catch {
     return "X";
@@ -84,7 +84,7 @@ function start(program: string, job: object) {
   child.stdout.setEncoding("utf8").on("data", (text: string) => {
     printed += text;
   });
-  // Not "exit": then there may be more to read.
+  // Wait for "close", because output may still be unread at "exit".
   const ended = once(child, "close").finally(() => running.delete(child));
   return {
     child,
@@ -93,7 +93,7 @@ function start(program: string, job: object) {
       child.kill("SIGKILL");
       await ended;
     },
-    answer: async (): Promise<unknown> => {
+    output: async (): Promise<unknown> => {
       const how = await ended;
       if (child.exitCode !== 0) throw new Error(`it ended with ${how.join()}`);
       return JSON.parse(printed);

@@ -9,7 +9,7 @@ export function fileNameOf(content: string | Uint8Array): string {
   return digestOf(content).replace(":", "-");
 }
 
-/** `texts` as a server would send them. */
+/** Yields `texts` as a stream of chunks. */
 export async function* chunksOf(
   ...texts: readonly string[]
 ): AsyncGenerator<Uint8Array> {

@@ -30,7 +30,7 @@ function keep(changed: Partial<BlobStore> = {}, content = CONTENT) {
 }
 
 describe("loader/store/blob-store storeIfPossible", () => {
-  it("stores", async () => {
+  it("stores the content without logging", async () => {
     await keep();
 
     const stored = await store.read(DIGEST, 100);
@@ -38,7 +38,7 @@ describe("loader/store/blob-store storeIfPossible", () => {
     expect(log.lines).toEqual([]);
   });
 
-  it("goes on without a disk that cannot be written, and says so", async () => {
+  it("logs a warning and succeeds when the disk is not writable", async () => {
     await keep({
       write: () => Promise.reject(refuse("cache-unwritable", "no space left")),
     });
@@ -46,23 +46,23 @@ describe("loader/store/blob-store storeIfPossible", () => {
     expect(log.lines).toEqual([
       {
         level: "warn",
-        message: "cannot keep what was fetched",
+        message: "cannot cache downloaded content on disk",
         fields: { digest: DIGEST, reason: "no space left" },
       },
     ]);
   });
 
   it.each([
-    { name: "a refusal", error: refuse("module-empty", "no bytes") },
-    { name: "a fault", error: new TypeError("cache-unwritable") },
-  ])("passes on $name", async ({ error }) => {
+    { name: "another LoaderError", error: refuse("module-empty", "no bytes") },
+    { name: "an unexpected error", error: new TypeError("cache-unwritable") },
+  ])("rethrows $name", async ({ error }) => {
     await expect(keep({ write: () => Promise.reject(error) })).rejects.toBe(
       error,
     );
     expect(log.lines).toEqual([]);
   });
 
-  it("stores nothing under the name of something else", async () => {
+  it("refuses content that does not match the digest", async () => {
     await expect(keep({}, "other")).rejects.toMatchObject({
       code: "digest-mismatch",
     });

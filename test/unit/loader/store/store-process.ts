@@ -1,6 +1,6 @@
 /**
- * Another process that uses the stores: started by processes.test.ts, told what to do by messages,
- * which it answers one by one.
+ * A child process that uses the stores. temporary-file-processes.test.ts starts it and sends it
+ * commands over IPC, one at a time.
  */
 import { pathToFileURL } from "node:url";
 import { errorText } from "../../../../src/common/errors.js";
@@ -14,17 +14,20 @@ export const STEPS = ["created", "written", "synced", "renamed"] as const;
 
 export type Command = { readonly cacheDir: string } & (
   | {
-      /** Begins a blob and a pointer for each step, named for it, and stops each there. */
+      /**
+       * For each write step, starts a blob and a pointer named after the step and pauses them
+       * there.
+       */
       readonly do: "stop-at-every-step";
     }
   | {
-      /** Answers with the path or the error of each. */
+      /** Responds with each blob's path or error. */
       readonly do: "write-blobs";
       readonly texts: readonly string[];
-      readonly atOnce: boolean;
+      readonly concurrent: boolean;
     }
   | {
-      /** Answers with what became of it. */
+      /** Responds with the result of the write. */
       readonly do: "write-pointer";
       readonly key: string;
       readonly digest: Digest;
@@ -45,14 +48,14 @@ const clock: Clock = {
   monotonicMs: () => performance.now(),
 };
 
-async function obey(command: Command): Promise<unknown> {
+async function execute(command: Command): Promise<unknown> {
   const { cacheDir } = command;
   switch (command.do) {
     case "stop-at-every-step":
       await stopAtEveryStep(cacheDir);
       return null;
     case "write-blobs":
-      return writeBlobs(cacheDir, command.texts, command.atOnce);
+      return writeBlobs(cacheDir, command.texts, command.concurrent);
     case "write-pointer": {
       const { key, digest, atMs } = command;
       const store = createPointerStore(cacheDir, clock, silent);
@@ -70,7 +73,7 @@ async function obey(command: Command): Promise<unknown> {
   }
 }
 
-/** What could go on is not garbage, which would close its file. */
+/** Keeps the paused writes reachable, because garbage collection would close their files. */
 const held: (() => void)[] = [];
 
 async function stopAtEveryStep(cacheDir: string): Promise<void> {
@@ -81,7 +84,7 @@ async function stopAtEveryStep(cacheDir: string): Promise<void> {
           begin((now) => {
             if (now !== step) return Promise.resolve();
             resolve();
-            return new Promise<void>((goOn) => held.push(goOn));
+            return new Promise<void>((resume) => held.push(resume));
           }).catch(reject);
         });
       return [
@@ -109,7 +112,7 @@ type OnStep = (step: (typeof STEPS)[number]) => Promise<void>;
 async function writeBlobs(
   cacheDir: string,
   texts: readonly string[],
-  atOnce: boolean,
+  concurrent: boolean,
 ): Promise<readonly string[]> {
   const store = createBlobStore({ cacheDir, kind: "blobs" }, clock, silent);
   const write = (text: string) =>
@@ -117,7 +120,7 @@ async function writeBlobs(
       ({ filePath }) => filePath,
       (error: unknown) => errorText(error),
     );
-  if (atOnce) return Promise.all(texts.map(write));
+  if (concurrent) return Promise.all(texts.map(write));
   const results: string[] = [];
   for (const text of texts) results.push(await write(text));
   return results;
@@ -125,10 +128,10 @@ async function writeBlobs(
 
 if (import.meta.url === pathToFileURL(String(process.argv[1])).href) {
   process.on("message", (message) => {
-    obey(message as Command).then(
-      (answer) => process.send?.({ answer }),
+    execute(message as Command).then(
+      (result) => process.send?.({ result }),
       (error: unknown) => process.send?.({ failure: errorText(error) }),
     );
   });
-  process.send?.({ answer: "ready" });
+  process.send?.({ result: "ready" });
 }

@@ -63,64 +63,78 @@ describe("loader/store/sweep-cache by size", () => {
   });
 
   it.each([
-    { name: "no bound", maxBytes: 0, left: ["new", "old", "older", "oldest"] },
+    { name: "no limit", maxBytes: 0, left: ["new", "old", "older", "oldest"] },
     {
-      name: "just enough",
+      name: "a limit equal to the cache size",
       maxBytes: 100,
       left: ["new", "old", "older", "oldest"],
     },
-    { name: "one byte too few", maxBytes: 99, left: ["new", "old", "older"] },
-    // Nine tenths of it are what two files have; of one byte less, they are not.
     {
-      name: "nine tenths reached",
+      name: "a limit one byte below the cache size",
+      maxBytes: 99,
+      left: ["new", "old", "older"],
+    },
+    // The three newest files have 60 bytes, which is within 90% of 67 but not of 66.
+    {
+      name: "one eviction reaches 90% of the limit",
       maxBytes: 67,
       left: ["new", "old", "older"],
     },
-    { name: "nine tenths missed", maxBytes: 66, left: ["new", "old"] },
-    { name: "room for nothing", maxBytes: 1, left: [] },
-  ])("removes what was used longest ago: $name", async ({ maxBytes, left }) => {
-    const report = await sweep({ maxBytes });
+    {
+      name: "one eviction does not reach 90% of the limit",
+      maxBytes: 66,
+      left: ["new", "old"],
+    },
+    { name: "a limit smaller than every file", maxBytes: 1, left: [] },
+  ])(
+    "evicts the least recently used files: $name",
+    async ({ maxBytes, left }) => {
+      const report = await sweep({ maxBytes });
 
-    const files = [
-      ...readdirSync(at("blobs")),
-      ...readdirSync(at("compiled/current")),
-    ].map((name) => name.replace(/^sha256-|\.fast$/g, ""));
-    expect(files.sort()).toEqual(left);
-    const bytes = (...names: readonly [string, number][]) =>
-      names.reduce((sum, [n, size]) => sum + (left.includes(n) ? size : 0), 0);
-    const bytesByKind = {
-      blobs: bytes(["oldest", 40], ["old", 20]),
-      compiled: bytes(["older", 30], ["new", 10]),
-    };
-    expect(report).toEqual({
-      bytesByKind,
-      totalBytes: bytesByKind.blobs + bytesByKind.compiled,
-      removedFiles: 4 - left.length,
-      removedBytes: 100 - bytesByKind.blobs - bytesByKind.compiled,
-    });
-    expect(log.lines).toEqual([]);
-  });
+      const files = [
+        ...readdirSync(at("blobs")),
+        ...readdirSync(at("compiled/current")),
+      ].map((name) => name.replace(/^sha256-|\.fast$/g, ""));
+      expect(files.sort()).toEqual(left);
+      const bytes = (...names: readonly [string, number][]) =>
+        names.reduce(
+          (sum, [n, size]) => sum + (left.includes(n) ? size : 0),
+          0,
+        );
+      const bytesByKind = {
+        blobs: bytes(["oldest", 40], ["old", 20]),
+        compiled: bytes(["older", 30], ["new", 10]),
+      };
+      expect(report).toEqual({
+        bytesByKind,
+        totalBytes: bytesByKind.blobs + bytesByKind.compiled,
+        removedFiles: 4 - left.length,
+        removedBytes: 100 - bytesByKind.blobs - bytesByKind.compiled,
+      });
+      expect(log.lines).toEqual([]);
+    },
+  );
 
-  it("passes over what is in use and what is young", async () => {
+  it("skips files that are in use or newer than keepMs", async () => {
     put("blobs/sha256-young", 5, HOUR_MS - 1000);
     put("blobs/sha256-ripe", 5, HOUR_MS + 1000);
-    const asked: string[] = [];
+    const checked: string[] = [];
 
     const report = await sweep({
       maxBytes: 45,
-      inUse: (name) => asked.push(name) > 0 && name === "sha256-oldest",
+      inUse: (name) => checked.push(name) > 0 && name === "sha256-oldest",
     });
 
     expect(readdirSync(at("blobs")).sort()).toEqual([
       "sha256-oldest",
       "sha256-young",
     ]);
-    expect(asked).toContain("sha256-new.fast");
+    expect(checked).toContain("sha256-new.fast");
     expect(report.bytesByKind).toEqual({ blobs: 45, compiled: 0 });
     expect(log.lines).toEqual([]);
   });
 
-  it("marks what is in use as used now, where this process writes", async () => {
+  it("touches in-use files, except in other engine versions' directories", async () => {
     put("compiled/other/sha256-old", 1, 5 * HOUR_MS);
 
     await sweep({ inUse: (name) => name === "sha256-old" });
@@ -136,7 +150,7 @@ describe("loader/store/sweep-cache by size", () => {
       );
   });
 
-  it("says so once when what must stay is too much", async () => {
+  it("warns once when the files that must be kept exceed the limit", async () => {
     const report = await sweep({
       maxBytes: 39,
       inUse: (name) => name === "sha256-oldest" || name === "sha256-old",
@@ -148,7 +162,7 @@ describe("loader/store/sweep-cache by size", () => {
     ]);
   });
 
-  it("leaves a file that was put to use meanwhile, counts one that vanished", async () => {
+  it("keeps a file that is used during the sweep, and treats a vanished file as freed space", async () => {
     const report = await sweep({
       maxBytes: 90,
       inUse: (name) => {
@@ -169,7 +183,7 @@ describe("loader/store/sweep-cache by size", () => {
     expect(log.lines).toEqual([]);
   });
 
-  it("looks at no other file and follows no link", async () => {
+  it("ignores unrelated files and does not follow symbolic links", async () => {
     const outside = makeDir();
     writeFileSync(path.join(outside, "sha256-x"), "outside");
     setTime(path.join(outside, "sha256-x"), 0);
@@ -209,7 +223,7 @@ describe("loader/store/sweep-cache by size", () => {
 });
 
 describe("loader/store/sweep-cache of leftovers", () => {
-  it("removes temporary files older than an hour, whatever the bound", async () => {
+  it("removes temporary files older than an hour, even without a size limit", async () => {
     for (const dir of ["blobs", "compiled", "compiled/current"]) {
       put(`${dir}/.tmp-old`, 10, HOUR_MS + 1000);
       put(`${dir}/.tmp-young`, 10, HOUR_MS - 1000);
@@ -226,17 +240,17 @@ describe("loader/store/sweep-cache of leftovers", () => {
 
   it.each([
     {
-      name: "was written to within a day",
+      name: "has a file modified within a day",
       fileMs: DAY_MS - 1000,
       dirMs: 9 * DAY_MS,
     },
     {
-      name: "got or lost a file within a day",
+      name: "had a file added or removed within a day",
       fileMs: 9 * DAY_MS,
       dirMs: DAY_MS - 1000,
     },
   ])(
-    "leaves the directory of another version that $name",
+    "keeps another engine version's directory that $name",
     async ({ fileMs, dirMs }) => {
       put("compiled/other/sha256-a", 10, fileMs);
       put("compiled/other/sha256-b", 10, 9 * DAY_MS);
@@ -249,7 +263,7 @@ describe("loader/store/sweep-cache of leftovers", () => {
     },
   );
 
-  it("removes the directory of another version that is out of use", async () => {
+  it("removes another engine version's directory after a day without use", async () => {
     put("compiled/other/sha256-a", 10, DAY_MS + 1000);
     put("compiled/other/.tmp-old", 10, DAY_MS + 1000);
     setTime(at("compiled/other"), clock.nowMs() - DAY_MS - 1000);
@@ -268,7 +282,7 @@ describe("loader/store/sweep-cache of leftovers", () => {
     });
   });
 
-  it("leaves what is not its own in a directory that is out of use", async () => {
+  it("keeps unrelated files in an unused engine version's directory", async () => {
     put("compiled/other/sha256-a", 10, 9 * DAY_MS);
     put("compiled/other/notes", 10, 9 * DAY_MS);
     setTime(at("compiled/other"), clock.nowMs() - 9 * DAY_MS);
@@ -278,7 +292,7 @@ describe("loader/store/sweep-cache of leftovers", () => {
     expect(readdirSync(at("compiled/other"))).toEqual(["notes"]);
   });
 
-  it("leaves all of them when it is not known which is in use", async () => {
+  it("keeps all engine versions' directories if the current one is unknown", async () => {
     put("compiled/other/sha256-a", 10, 9 * DAY_MS);
     setTime(at("compiled/other"), clock.nowMs() - 9 * DAY_MS);
 

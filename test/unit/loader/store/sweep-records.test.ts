@@ -17,7 +17,7 @@ beforeEach(() => {
   put("salt", 100);
 });
 
-/** Last used that many hours ago. */
+/** Writes a record that was last used `ageHours` ago. */
 function put(name: string, ageHours: number): void {
   const filePath = path.join(dir, name);
   writeFileSync(filePath, "{}");
@@ -26,25 +26,25 @@ function put(name: string, ageHours: number): void {
 }
 
 describe("loader/store/sweeper sweepRecords", () => {
-  it("removes those that were used the longest time ago, and nothing else", async () => {
+  it("removes only the least recently used records", async () => {
     expect(await sweepRecords(dir, log.logger, 2)).toBe(2);
 
     expect(readdirSync(dir).sort()).toEqual([NAMES[0], NAMES[1], "salt"]);
   });
 
-  it("counts pointers, too", async () => {
+  it("counts tag pointers as records", async () => {
     put(`${"e".repeat(64)}.json`, 50);
 
     expect(await sweepRecords(dir, log.logger, 4)).toBe(1);
     expect(readdirSync(dir)).not.toContain(`${"e".repeat(64)}.json`);
   });
 
-  it("removes nothing while there are few", async () => {
+  it("removes nothing below the limit", async () => {
     expect(await sweepRecords(dir, log.logger)).toBe(0);
     expect(readdirSync(dir)).toHaveLength(5);
   });
 
-  it("says what keeps it from it, and goes on", async () => {
+  it("logs a failure at debug level and resolves", async () => {
     expect(await sweepRecords(`${dir}/salt`, log.logger, 0)).toBe(0);
 
     expect(log.lines).toEqual([

@@ -29,7 +29,7 @@ beforeEach(async () => {
 
 afterEach(() => rig.close());
 
-/** Sweeps once, with room for nothing, what looks as if it was written two hours ago. */
+/** Backdates every cached file by two hours, then sweeps once with a one-byte limit. */
 async function sweepAll({ loader }: TestLoader): Promise<void> {
   const blobs = path.join(rig.cacheDir, "blobs");
   writeFileSync(path.join(blobs, UNUSED), "unused");
@@ -60,7 +60,7 @@ function age(directory: string, names: readonly string[]): void {
 describe("loader/store/sweeper: a sweep", () => {
   it.each<{ name: string; publish: () => ModuleSource }>([
     {
-      name: "a pinned image with a manifest",
+      name: "a pinned image with a module manifest",
       publish() {
         const { manifestDigest } = registry.addModule("a/b", {
           wasm: WASM,
@@ -84,10 +84,10 @@ describe("loader/store/sweeper: a sweep", () => {
       },
     },
     {
-      name: "a URL with a manifest",
+      name: "a URL with a module manifest",
       publish() {
-        registry.intercept(({ path: asked }) =>
-          asked.endsWith(".json")
+        registry.intercept(({ path: requestPath }) =>
+          requestPath.endsWith(".json")
             ? { status: 200, body: MANIFEST }
             : { status: 200, body: WASM },
         );
@@ -98,7 +98,7 @@ describe("loader/store/sweeper: a sweep", () => {
       },
     },
   ])(
-    "leaves all that $name in use needs to go on without a server",
+    "keeps everything needed to pull $name offline while it is in use",
     async ({ publish }) => {
       const source = publish();
       const first = rig.loader();

@@ -23,7 +23,7 @@ let sweepers: Sweeper[];
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
   cacheDir = makeDir();
-  // Older than every file is when it is written.
+  // Advance the clock, so that newly written files already look old.
   clock = handClock();
   clock.advance(10 * HOUR_MS);
   log = recordingLogger();
@@ -38,7 +38,7 @@ afterEach(async () => {
 
 const at = (name: string) => path.join(cacheDir, name);
 
-/** A file of 100 bytes that was last used `ageMs` ago. */
+/** Writes a 100-byte file that was last used `ageMs` ago. */
 function put(directory: string, name: string, ageMs = 5 * HOUR_MS): string {
   const filePath = path.join(at(directory), name);
   mkdirSync(path.dirname(filePath), { recursive: true });
@@ -75,9 +75,9 @@ function start(
   return sweeper;
 }
 
-/** Waits for so many sweeps in all; `expect.poll` would move the faked time on. */
+/** Waits until `count` sweeps have finished. `expect.poll` would advance the fake timers. */
 async function sweeps(count: number): Promise<void> {
-  // The second of the two metrics ends one.
+  // Each sweep reports two metrics.
   while (swept.length < 2 * count) await setImmediate();
 }
 
@@ -87,7 +87,7 @@ async function loggedLines(count: number): Promise<readonly unknown[]> {
 }
 
 describe("loader/store/sweeper", () => {
-  it("counts at once what is there, manifests aside", async () => {
+  it("reports the blob and compiled cache sizes at startup, excluding manifests", async () => {
     put("blobs", fileNameOf("a"));
     put("blobs", fileNameOf("b"));
     put("manifests", fileNameOf("c"));
@@ -103,7 +103,7 @@ describe("loader/store/sweeper", () => {
     expect(log.lines).toEqual([]);
   });
 
-  it("counts nothing where there is no cache yet", async () => {
+  it("reports zero sizes when the cache directories do not exist", async () => {
     start();
     await sweeps(1);
 
@@ -113,7 +113,7 @@ describe("loader/store/sweeper", () => {
     ]);
   });
 
-  it("removes above --max-cache-size what was used the longest time ago, and says so", async () => {
+  it("evicts the least recently used files above --max-cache-size, and logs it", async () => {
     const oldest = put("blobs", fileNameOf("a"), 7 * HOUR_MS);
     const older = put("manifests", fileNameOf("b"), 6 * HOUR_MS);
     const old = put("compiled/current", fileNameOf("c"), 5 * HOUR_MS);
@@ -135,7 +135,7 @@ describe("loader/store/sweeper", () => {
     ]);
   });
 
-  it("keeps what was used within the hour, and its artifact and variants of it", async () => {
+  it("keeps a module used within the hour, with its compiled artifact and variants", async () => {
     const used = put("blobs", fileNameOf("used"));
     const artifact = put("compiled/current", fileNameOf("used"));
     const variant = put("compiled/current", `${fileNameOf("used")}-v2`);
@@ -160,7 +160,7 @@ describe("loader/store/sweeper", () => {
     expect(since).toEqual([9 * HOUR_MS]);
   });
 
-  it("keeps what was written within the hour", async () => {
+  it("keeps files written within the hour", async () => {
     const young = put("blobs", fileNameOf("young"), HOUR_MS - 1);
     const old = put("blobs", fileNameOf("old"), HOUR_MS);
 
@@ -170,7 +170,7 @@ describe("loader/store/sweeper", () => {
     expect([young, old].map((file) => existsSync(file))).toEqual([true, false]);
   });
 
-  it("removes what another engine version left, not what this one writes", async () => {
+  it("removes another engine version's old artifacts, but not the current version's", async () => {
     const mine = put("compiled/current", fileNameOf("a"), 48 * HOUR_MS);
     const other = put("compiled/other", fileNameOf("a"), 48 * HOUR_MS);
     setTime(at("compiled/current"), clock.nowMs() - 48 * HOUR_MS);
@@ -190,7 +190,7 @@ describe("loader/store/sweeper", () => {
     await sweeps(1);
 
     vi.advanceTimersByTime(TEN_MINUTES_MS - 1);
-    // Time enough for a sweep of an empty directory.
+    // Enough time for a sweep of an empty directory.
     for (let turn = 0; turn < 100; turn += 1) await setImmediate();
     expect(swept).toHaveLength(2);
     put("blobs", fileNameOf("new"), 0);
@@ -199,7 +199,8 @@ describe("loader/store/sweeper", () => {
     await sweeper.close();
     vi.advanceTimersByTime(10 * TEN_MINUTES_MS);
 
-    // The second, and that of the end, which marks what was used and removes nothing.
+    // The second periodic sweep, then the final sweep, which touches used files and removes
+    // nothing.
     expect(swept.slice(2)).toEqual([
       ["blob", 100],
       ["compiled-disk", 0],
@@ -209,7 +210,7 @@ describe("loader/store/sweeper", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it("counts what lies in a directory that came later, too", async () => {
+  it("includes a directory that is added after startup", async () => {
     const blobs = [{ kind: "blob", directory: at("blobs") }];
     put("blobs", fileNameOf("a"));
     put("elsewhere", fileNameOf("b"));
@@ -226,7 +227,7 @@ describe("loader/store/sweeper", () => {
     ]);
   });
 
-  it("logs a fault and goes on", async () => {
+  it("logs an unexpected error and keeps sweeping", async () => {
     start(
       {},
       {

@@ -21,13 +21,13 @@ import { type Command, STEPS } from "./store-process.js";
 
 const PROGRAM = fileURLToPath(new URL("store-process.ts", import.meta.url));
 const HOUR_MS = 3_600_000;
-/** `ulimit -f` counts in 512 or 1024 bytes, as the shell likes. */
+/** `ulimit -f` uses blocks of 512 or 1024 bytes, depending on the shell. */
 const MAX_BLOCKS = 512;
 const TOO_LARGE_BYTES = MAX_BLOCKS * 1024 + 1;
 
 interface Started {
   readonly child: ChildProcess;
-  readonly ask: (command: Command) => Promise<unknown>;
+  readonly send: (command: Command) => Promise<unknown>;
 }
 
 const children: ChildProcess[] = [];
@@ -44,7 +44,7 @@ afterAll(() => {
   rmSync(root, { recursive: true, force: true });
 });
 
-/** A process for which files above {@link TOO_LARGE_BYTES} are too large. */
+/** Starts a child process that cannot write files of {@link TOO_LARGE_BYTES} or more. */
 async function start(): Promise<Started> {
   const child = spawn(
     "sh",
@@ -59,24 +59,24 @@ async function start(): Promise<Started> {
     },
   );
   children.push(child);
-  const answer = async (): Promise<unknown> => {
+  const result = async (): Promise<unknown> => {
     const [message] = (await once(child, "message")) as [
-      { answer?: unknown; failure?: string },
+      { result?: unknown; failure?: string },
     ];
     if (message.failure !== undefined) throw new Error(message.failure);
-    return message.answer;
+    return message.result;
   };
-  expect(await answer()).toBe("ready");
-  const ask = (command: Command): Promise<unknown> => {
-    const answered = answer();
+  expect(await result()).toBe("ready");
+  const send = (command: Command): Promise<unknown> => {
+    const response = result();
     child.send(command);
-    return answered;
+    return response;
   };
-  return { child, ask };
+  return { child, send };
 }
 
 describe("loader/store with several processes", () => {
-  it("the same and different content is written at once", async () => {
+  it("stores identical and different blobs that are written concurrently", async () => {
     const cacheDir = path.join(root, "blobs");
     const filler = "0123456789abcdef".repeat(10_000);
     const textsOf = (...names: readonly string[]) =>
@@ -84,16 +84,16 @@ describe("loader/store with several processes", () => {
     const mine = textsOf("a", "b", "c", "d", "e", "f");
     const yours = textsOf("a", "b", "c", "d", "g", "h");
     const write = (texts: readonly string[]) =>
-      ({ do: "write-blobs", cacheDir, texts, atOnce: true }) as const;
+      ({ do: "write-blobs", cacheDir, texts, concurrent: true }) as const;
 
-    const answers = await Promise.all([
-      one.ask(write(mine)),
-      two.ask(write(yours)),
+    const results = await Promise.all([
+      one.send(write(mine)),
+      two.send(write(yours)),
     ]);
 
     const filePathOf = (text: string) =>
       path.join(cacheDir, "blobs", fileNameOf(text));
-    expect(answers).toEqual([mine.map(filePathOf), yours.map(filePathOf)]);
+    expect(results).toEqual([mine.map(filePathOf), yours.map(filePathOf)]);
     const all = [...new Set([...mine, ...yours])];
     expect(readdirSync(path.join(cacheDir, "blobs")).sort()).toEqual(
       all.map(fileNameOf).sort(),
@@ -102,7 +102,7 @@ describe("loader/store with several processes", () => {
       expect(digestOf(readFileSync(filePathOf(text)))).toBe(digestOf(text));
   });
 
-  it("a pointer ends at what was resolved last, whoever writes last", async () => {
+  it("keeps the most recently resolved pointer, regardless of write order", async () => {
     const cacheDir = path.join(root, "pointers");
     const key = "ghcr.io/acme/greeter:v1";
     const atMs = Date.now();
@@ -110,8 +110,8 @@ describe("loader/store with several processes", () => {
     const late = { ...write, digest: digestOf("late"), atMs };
     const early = { ...write, digest: digestOf("early"), atMs: atMs - 1 };
 
-    expect(await one.ask(late)).toBe("written");
-    expect(await two.ask(early)).toBe("kept");
+    expect(await one.send(late)).toBe("written");
+    expect(await two.send(early)).toBe("kept");
 
     const { logger } = recordingLogger();
     const store = createPointerStore(cacheDir, handClock(), logger);
@@ -121,13 +121,16 @@ describe("loader/store with several processes", () => {
     });
   });
 
-  it("agree on a salt that both of them make at once", async () => {
+  it("agrees on one salt when both processes create it concurrently", async () => {
     const cacheDir = path.join(root, "access");
     const places = ["ghcr.io/acme/a", "ghcr.io/acme/b"] as const;
     const record = (place: string) =>
       ({ do: "record-access", cacheDir, place }) as const;
 
-    await Promise.all([one.ask(record(places[0])), two.ask(record(places[1]))]);
+    await Promise.all([
+      one.send(record(places[0])),
+      two.send(record(places[1])),
+    ]);
 
     const { logger } = recordingLogger();
     const store = createAccessStore(cacheDir, handClock(), logger);
@@ -138,18 +141,18 @@ describe("loader/store with several processes", () => {
   });
 });
 
-describe("loader/store on a disk that is full half-way", () => {
-  it("fails that write, keeps nothing of it, and writes the next one elsewhere", async () => {
+describe("loader/store when the disk fills up during a write", () => {
+  it("fails that write, removes the partial file, and uses the fallback directory for the next", async () => {
     const cacheDir = path.join(root, "full");
 
-    const [failed, stored] = (await two.ask({
+    const [failed, stored] = (await two.send({
       do: "write-blobs",
       cacheDir,
       texts: ["x".repeat(TOO_LARGE_BYTES), "small"],
-      atOnce: false,
+      concurrent: false,
     })) as [string, string];
 
-    // In place of ENOSPC: a bound on the size of a file holds for root, too.
+    // A file size limit simulates ENOSPC, and also applies to root.
     expect(failed).toBe("the download cannot be stored on this machine");
     expect(readdirSync(path.join(cacheDir, "blobs"))).toEqual([]);
     expect(path.dirname(path.dirname(stored))).toBe(root);
@@ -160,19 +163,19 @@ describe("loader/store on a disk that is full half-way", () => {
   });
 });
 
-describe("loader/store after a process was killed while it wrote", () => {
+describe("loader/store after a process was killed during a write", () => {
   let cacheDir: string;
 
   beforeAll(async () => {
     cacheDir = path.join(root, "killed");
-    await one.ask({ do: "stop-at-every-step", cacheDir });
+    await one.send({ do: "stop-at-every-step", cacheDir });
     const exited = once(one.child, "exit");
     one.child.kill("SIGKILL");
     expect(await exited).toEqual([null, "SIGKILL"]);
   });
 
   it.each(STEPS.map((step) => ({ step, isThere: step === "renamed" })))(
-    "at the step $step the whole content is there: $isThere",
+    "after a kill at the step $step, the content exists: $isThere",
     async ({ step, isThere }) => {
       const { logger, lines } = recordingLogger();
       const options = { cacheDir, kind: "blobs" } as const;
@@ -187,12 +190,12 @@ describe("loader/store after a process was killed while it wrote", () => {
       const sizeBytes = step.length;
       expect(blob).toEqual(isThere ? { digest, filePath, sizeBytes } : null);
       expect(pointer?.digest ?? null).toBe(isThere ? digest : null);
-      // Neither was there and found wrong.
+      // No partial blob or pointer was found.
       expect(lines).toEqual([]);
     },
   );
 
-  it("what it left behind is removed an hour later, not before", () => {
+  it("removes the process's temporary files after an hour, not earlier", () => {
     const { logger } = recordingLogger();
     const open = (clock: ReturnType<typeof handClock>) => {
       createBlobStore({ cacheDir, kind: "blobs" }, clock, logger);

@@ -8,8 +8,8 @@ import { createPointerStore } from "../../../../src/loader/store/pointer-store.j
 import { handClock, makeDir, recordingLogger } from "./fixtures.js";
 import { chunksOf, digestOf } from "./store-content.js";
 
-/** What is done to the disk, in order. */
-const done = vi.hoisted((): string[] => []);
+/** The sync and rename calls, in order. */
+const operations = vi.hoisted((): string[] => []);
 
 vi.mock("node:fs/promises", async (original) => {
   const real = await original<typeof fsPromises>();
@@ -17,28 +17,30 @@ vi.mock("node:fs/promises", async (original) => {
     const handle = await real.open(filePath, ...rest);
     const sync = handle.sync.bind(handle);
     handle.sync = async () => {
-      done.push(`sync ${nameOf(filePath)}`);
+      operations.push(`sync ${nameOf(filePath)}`);
       await sync();
     };
     return handle;
   };
   const rename: typeof real.rename = async (from, to) => {
-    done.push(`rename ${nameOf(from)} in ${nameOf(path.dirname(String(to)))}`);
+    operations.push(
+      `rename ${nameOf(from)} in ${nameOf(path.dirname(String(to)))}`,
+    );
     await real.rename(from, to);
   };
   return { ...real, open, rename };
 });
 
-/** Of a temporary file the beginning only. */
+/** The base name, with a temporary file's random suffix removed. */
 function nameOf(filePath: PathLike): string {
   return path.basename(String(filePath)).replace(/^\.tmp-.*$/u, ".tmp");
 }
 
-describe("loader/store when the power fails", () => {
+describe("loader/store durability across a power failure", () => {
   const { logger } = recordingLogger();
 
   beforeEach(() => {
-    done.length = 0;
+    operations.length = 0;
   });
 
   it.each<{
@@ -75,11 +77,11 @@ describe("loader/store when the power fails", () => {
         ),
     },
   ])(
-    "in $directory content is on the disk before its name, and the name after it",
+    "in $directory, syncs the file before the rename and the directory after it",
     async ({ directory, write }) => {
       await write(makeDir());
 
-      expect(done).toEqual([
+      expect(operations).toEqual([
         "sync .tmp",
         `rename .tmp in ${directory}`,
         `sync ${directory}`,

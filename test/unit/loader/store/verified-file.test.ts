@@ -15,7 +15,7 @@ const wanted = digestOf("right");
 const nothing = () => undefined;
 
 describe("loader/store/verified-file", () => {
-  it("leaves alone what was put in the place of a wrong file meanwhile", async () => {
+  it("does not remove a valid file that replaced the corrupt one during the read", async () => {
     const [file, next] = ["file", "next"].map((name) =>
       path.join(makeDir(), name),
     ) as [string, string];
@@ -45,7 +45,7 @@ describe("loader/store/verified-file", () => {
     expect(existsSync(file)).toBe(false);
   });
 
-  it("takes a file of exactly the bound, and none above", async () => {
+  it("accepts a file of exactly maxBytes, and refuses a larger one", async () => {
     const file = path.join(makeDir(), "file");
     writeFileSync(file, "right");
 

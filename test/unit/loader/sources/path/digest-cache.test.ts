@@ -20,11 +20,11 @@ import {
 } from "../../../../../src/common/request-scope.js";
 
 const HOUR_MS = 3_600_000;
-/** Takes so long to hash that a test can get between. */
+/** Large enough that a test can act while the file is being hashed. */
 const LARGE_BYTES = 128 * 1024 * 1024;
 const OK = { kind: "ok" };
 const CANCELLED = { kind: "refused", code: "resolve-cancelled" };
-/** What a file that is not there gives: proof that it was looked for, not remembered. */
+/** The result for a missing file. It shows that the cache was not used. */
 const READ_AGAIN = { kind: "refused", code: "module-changed" };
 
 let dir: string;
@@ -59,24 +59,21 @@ describe("loader/sources/path/digest-cache", () => {
   });
 
   it.each([
-    { name: "just written", ageMs: 0 },
+    { name: "that was just written", ageMs: 0 },
     { name: "written half a second ago", ageMs: 500 },
-    { name: "stamped by a clock a little ahead", ageMs: -500 },
-  ])(
-    "reads a file $name again: its stamps prove nothing yet",
-    async ({ ageMs }) => {
-      const stats = writeFile("a");
-      nowMs = Number(stats.ctimeMs) + ageMs;
+    { name: "with a change time slightly in the future", ageMs: -500 },
+  ])("does not cache the digest of a file $name", async ({ ageMs }) => {
+    const stats = writeFile("a");
+    nowMs = Number(stats.ctimeMs) + ageMs;
 
-      const first = await cache.digestOf(file, stats, caller());
-      const second = await cache.digestOf(missing(), stats, caller());
+    const first = await cache.digestOf(file, stats, caller());
+    const second = await cache.digestOf(missing(), stats, caller());
 
-      expect(first).toMatchObject(OK);
-      expect(second).toMatchObject(READ_AGAIN);
-    },
-  );
+    expect(first).toMatchObject(OK);
+    expect(second).toMatchObject(READ_AGAIN);
+  });
 
-  it("remembers a file stamped by a clock far ahead", async () => {
+  it("caches the digest of a file with a change time far in the future", async () => {
     const stats = writeFile("a");
     nowMs = Number(stats.ctimeMs) - HOUR_MS;
 
@@ -85,7 +82,7 @@ describe("loader/sources/path/digest-cache", () => {
     expect(await cache.digestOf(missing(), stats, caller())).toMatchObject(OK);
   });
 
-  it("tells how long a file took that was read, and of no other", async () => {
+  it("reports the hashing time once, and not for cache hits or failures", async () => {
     const stats = writeFile("a");
 
     const first = cache.digestOf(file, stats, caller());
@@ -98,19 +95,19 @@ describe("loader/sources/path/digest-cache", () => {
     expect(hashed).toEqual([0.25]);
   });
 
-  it("says of a file whether it is remembered", async () => {
+  it("has() is true only for a cached file state", async () => {
     const settled = writeFile("a");
-    expect(cache.remembers(settled)).toBe(false);
+    expect(cache.has(settled)).toBe(false);
     await cache.digestOf(file, settled, caller());
     const fresh = writeFile("bb");
     nowMs = Number(fresh.ctimeMs);
     await cache.digestOf(file, fresh, caller());
 
-    expect(cache.remembers(settled)).toBe(true);
-    expect(cache.remembers(fresh)).toBe(false);
+    expect(cache.has(settled)).toBe(true);
+    expect(cache.has(fresh)).toBe(false);
   });
 
-  it("does not remember a failure", async () => {
+  it("does not cache a failure", async () => {
     const stats = writeFile("a");
 
     const first = await cache.digestOf(missing(), stats, caller());
@@ -120,7 +117,7 @@ describe("loader/sources/path/digest-cache", () => {
     expect(second).toMatchObject(OK);
   });
 
-  it("forgets the file used longest ago beyond 1024", async () => {
+  it("evicts the least recently used digest beyond 1024 entries", async () => {
     const first = writeFile("a");
     await cache.digestOf(file, first, caller());
     for (let i = 0; i < 1024; i++) {
@@ -133,7 +130,7 @@ describe("loader/sources/path/digest-cache", () => {
     );
   });
 
-  it("shares one hash among those who ask at once", async () => {
+  it("shares one hash operation between concurrent callers", async () => {
     const stats = writeLargeFile();
 
     const first = cache.digestOf(file, stats, caller());
@@ -143,7 +140,7 @@ describe("loader/sources/path/digest-cache", () => {
     expect(await second).toEqual(await first);
   });
 
-  it("goes on for the others when one has gone", async () => {
+  it("continues hashing for other callers when one cancels", async () => {
     const stats = writeLargeFile();
     const gone = caller();
 
@@ -156,7 +153,7 @@ describe("loader/sources/path/digest-cache", () => {
     expect(await second).toMatchObject(OK);
   });
 
-  it("gives up, and starts anew for the next, when all have gone", async () => {
+  it("stops hashing when all callers cancel, and restarts for the next caller", async () => {
     const stats = writeLargeFile();
     const gone = caller();
 
@@ -173,7 +170,7 @@ describe("loader/sources/path/digest-cache", () => {
     expect(await cache.digestOf(file, stats, caller())).toMatchObject(OK);
   });
 
-  it("answers a caller whose deadline comes first, and reads on for the next", async () => {
+  it("fails a caller at its deadline and continues hashing for the next caller", async () => {
     const stats = writeLargeFile();
     const hurried = createRequestScope({ deadlineAtMs: nowMs + 2 });
 
@@ -183,7 +180,7 @@ describe("loader/sources/path/digest-cache", () => {
     expect(await cache.digestOf(missing(), stats, caller())).toMatchObject(OK);
   });
 
-  it("answers a caller who has gone already", async () => {
+  it("returns resolve-cancelled to an already cancelled caller", async () => {
     const stats = writeFile("a");
     const gone = caller();
     gone.cancel();

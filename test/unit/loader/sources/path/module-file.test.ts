@@ -25,7 +25,7 @@ afterEach(() => {
 });
 
 describe("loader/sources/path/module-file", () => {
-  it("finds a file, also behind a link", async () => {
+  it("hashes a file through a symbolic link", async () => {
     writeFileSync(path.join(dir, "fn.wasm"), "12345678");
     symlinkSync("fn.wasm", path.join(dir, "link"));
     const hex = createHash("sha256").update("12345678").digest("hex");
@@ -42,7 +42,7 @@ describe("loader/sources/path/module-file", () => {
 
   it.each([
     {
-      name: "nothing",
+      name: "a missing file",
       make: () => undefined,
       code: "module-not-found",
       want: "no such file",
@@ -74,13 +74,13 @@ describe("loader/sources/path/module-file", () => {
     });
   });
 
-  it("escapes the name of a file", async () => {
+  it("escapes the file name in errors", async () => {
     await expect(find("a\n\u202e")).rejects.toThrow(
       `module ${dir}/a\\u000a\\u202e: no such file`,
     );
   });
 
-  it("stops when its caller goes away", async () => {
+  it("stops when the request is cancelled", async () => {
     writeFileSync(path.join(dir, "fn.wasm"), "1");
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     scope.cancel();

@@ -21,7 +21,7 @@ import {
 } from "../../../../../src/loader/index.js";
 import {
   createModuleManifestFiles,
-  readFound,
+  readVerified,
 } from "../../../../../src/loader/sources/path/module-manifest-file.js";
 import type {
   Clock,
@@ -34,7 +34,7 @@ const HOUR_MS = 3_600_000;
 const MAX_BYTES = 65_536;
 
 let root: string;
-/** --module-dir, a real path. */
+/** The --module-dir, with symbolic links resolved. */
 let dir: string;
 
 describe("loader/sources/path/module-manifest-file", () => {
@@ -49,7 +49,7 @@ describe("loader/sources/path/module-manifest-file", () => {
     rmSync(root, { recursive: true });
   });
 
-  it("reads a file and says what it holds", async () => {
+  it("returns a file's bytes and digest", async () => {
     write("sub/wasmfn.yaml", "abi: 2\n");
 
     const manifest = await read("sub/wasmfn.yaml");
@@ -62,10 +62,16 @@ describe("loader/sources/path/module-manifest-file", () => {
   });
 
   it.each([
-    { name: "a link to a file inside", manifestPath: "link.yaml" },
-    { name: "a path with dots that stays inside", manifestPath: "x/../a.yaml" },
     {
-      name: "an absolute path inside",
+      name: "a symbolic link to a file inside --module-dir",
+      manifestPath: "link.yaml",
+    },
+    {
+      name: "a path with .. that stays inside --module-dir",
+      manifestPath: "x/../a.yaml",
+    },
+    {
+      name: "an absolute path inside --module-dir",
       manifestPath: () => path.join(dir, "a.yaml"),
     },
   ])("reads $name", async ({ manifestPath }) => {
@@ -79,7 +85,7 @@ describe("loader/sources/path/module-manifest-file", () => {
     expect(textOf(found)).toBe("a");
   });
 
-  it("reads a file of just the size allowed", async () => {
+  it("reads a file of exactly the size limit", async () => {
     write("a.yaml", "x".repeat(MAX_BYTES));
 
     expect((await read("a.yaml")).bytes).toHaveLength(MAX_BYTES);
@@ -95,7 +101,7 @@ describe("loader/sources/path/module-manifest-file", () => {
     expect(after).toBe(before);
   });
 
-  it("keeps each of several manifests apart from the others", async () => {
+  it("caches several module manifests independently", async () => {
     const manifestOf = createReader();
     const names = ["a", "b", "c"];
     for (const name of names) write(name, name);
@@ -104,7 +110,7 @@ describe("loader/sources/path/module-manifest-file", () => {
       expect(textOf(await manifestOf(name))).toBe(name);
   });
 
-  it("reads again what it had to forget", async () => {
+  it("reads a module manifest again after it was evicted", async () => {
     const manifestOf = createReader();
     const names = Array.from({ length: 70 }, (_, i) => `m${String(i)}`);
     for (const name of names) write(name, name.padEnd(MAX_BYTES));
@@ -117,8 +123,8 @@ describe("loader/sources/path/module-manifest-file", () => {
     expect(again).toEqual(first);
   });
 
-  describe("sees at once that a file", () => {
-    it("was rewritten with as many bytes", async () => {
+  describe("immediately detects that a file", () => {
+    it("was rewritten with the same size", async () => {
       const manifestOf = createReader({ nowMs: Date.now });
       const texts: string[] = [];
 
@@ -130,7 +136,7 @@ describe("loader/sources/path/module-manifest-file", () => {
       expect(texts).toEqual(texts.map((_, i) => String(i % 10)));
     });
 
-    it("was replaced by another of the same age and size", async () => {
+    it("was replaced by another with the same size and modification time", async () => {
       const manifestOf = createReader();
       const then = new Date("2020-01-01T00:00:00Z");
       for (const name of ["a.yaml", "b.yaml"]) {
@@ -145,7 +151,7 @@ describe("loader/sources/path/module-manifest-file", () => {
       expect([textOf(before), textOf(after)]).toEqual(["a", "b"]);
     });
 
-    it("is gone", async () => {
+    it("was removed", async () => {
       const manifestOf = createReader();
       write("a.yaml", "a");
 
@@ -167,19 +173,19 @@ describe("loader/sources/path/module-manifest-file", () => {
         want: "module.manifestPath missing.yaml: no such file under --module-dir",
       },
       {
-        name: "a way out by dots",
+        name: "a path that escapes with ..",
         manifestPath: "../secret",
         code: "path-outside-module-dir",
         want: "module.manifestPath ../secret: the path leads out of --module-dir",
       },
       {
-        name: "an absolute path",
+        name: "an absolute path outside --module-dir",
         manifestPath: "/etc/passwd",
         code: "path-outside-module-dir",
         want: "module.manifestPath /etc/passwd: the path leads out of --module-dir",
       },
       {
-        name: "a link that leads out",
+        name: "a symbolic link that points outside",
         manifestPath: "out",
         code: "path-outside-module-dir",
         want: "module.manifestPath out: a symbolic link leads out of --module-dir",
@@ -209,13 +215,13 @@ describe("loader/sources/path/module-manifest-file", () => {
         want: "module.manifestPath large: the file has 65537 bytes, a module manifest may have 65536",
       },
       {
-        name: "a file of a terabyte, unread",
+        name: "a 1 TiB file without reading it",
         manifestPath: "huge",
         code: "module-too-large",
         want: "module.manifestPath huge: the file has 1099511627776 bytes, a module manifest may have 65536",
       },
       {
-        name: "a NUL and a line break",
+        name: "a path with a NUL and a line break",
         manifestPath: "a\0\nb",
         code: "path-invalid",
         want: "module.manifestPath a\\u0000\\u000ab: the path holds a NUL character",
@@ -241,7 +247,7 @@ describe("loader/sources/path/module-manifest-file", () => {
       });
     });
 
-    it("to go on for a caller who has gone", async () => {
+    it("a cancelled request", async () => {
       write("a.yaml", "a");
       const manifestOf = createReader({ signal: AbortSignal.abort() });
 
@@ -253,7 +259,7 @@ describe("loader/sources/path/module-manifest-file", () => {
     });
   });
 
-  describe("refuses a file that, once found,", () => {
+  describe("refuses a file that, after it was hashed,", () => {
     const CHANGED = {
       code: "module-changed",
       message:
@@ -262,33 +268,35 @@ describe("loader/sources/path/module-manifest-file", () => {
 
     it.each([
       { name: "was rewritten", content: "b: 1" },
-      { name: "was cut short", content: "a:" },
+      { name: "was truncated", content: "a:" },
       { name: "was emptied", content: "" },
     ])("$name", async ({ content }) => {
       const file = found("a: 1");
       write("a.yaml", content);
 
-      expect(await refusal(readFound(file, "a.yaml"))).toMatchObject(CHANGED);
+      expect(await refusal(readVerified(file, "a.yaml"))).toMatchObject(
+        CHANGED,
+      );
     });
 
     it("was removed", async () => {
       const file = found("a: 1");
       rmSync(file.filePath);
 
-      expect(await refusal(readFound(file, "a.yaml"))).toMatchObject({
+      expect(await refusal(readVerified(file, "a.yaml"))).toMatchObject({
         code: "module-unreadable",
         message:
           "cannot resolve module: module.manifestPath a.yaml: the file cannot be read (ENOENT)",
       });
     });
 
-    it("became a link", async () => {
+    it("was replaced by a symbolic link", async () => {
       const file = found("a: 1");
       write("b.yaml", "a: 1");
       rmSync(file.filePath);
       symlinkSync("b.yaml", file.filePath);
 
-      expect(await refusal(readFound(file, "a.yaml"))).toMatchObject({
+      expect(await refusal(readVerified(file, "a.yaml"))).toMatchObject({
         code: "module-unreadable",
         message:
           "cannot resolve module: module.manifestPath a.yaml: the file cannot be read (ELOOP)",
@@ -296,11 +304,11 @@ describe("loader/sources/path/module-manifest-file", () => {
     });
   });
 
-  it("takes of a file that has grown what it held when it was found", async () => {
+  it("reads only the original size of a file that grew after it was hashed", async () => {
     const file = found("a: 1");
     write("a.yaml", `a: 1${"x".repeat(1000)}`);
 
-    expect(Buffer.from(await readFound(file, "a.yaml")).toString()).toBe(
+    expect(Buffer.from(await readVerified(file, "a.yaml")).toString()).toBe(
       "a: 1",
     );
   });
@@ -311,7 +319,7 @@ interface ReaderOptions {
   readonly signal?: AbortSignal;
 }
 
-/** By default at a time when every file has long been settled, so that digests are remembered. */
+/** By default the clock is an hour ahead, so that the digests of new files are cached. */
 function createReader(options: ReaderOptions = {}) {
   const nowMs = options.nowMs ?? (() => Date.now() + HOUR_MS);
   const files = createModuleManifestFiles(dir, { nowMs, monotonicMs: nowMs });
@@ -324,7 +332,7 @@ function read(manifestPath: string): Promise<ModuleManifestBytes> {
   return createReader()(manifestPath);
 }
 
-/** The file `a.yaml`, written and found. */
+/** Writes `a.yaml` and returns it as a resolved file. */
 function found(content: string): ModuleFile {
   write("a.yaml", content);
   const filePath = path.join(dir, "a.yaml");

@@ -30,7 +30,7 @@ const MAX_BYTES = 1000;
 const NOBODY = 65534;
 
 let root: string;
-/** --module-dir, a real path. */
+/** The --module-dir, with symbolic links resolved. */
 let dir: string;
 
 describe("loader/sources/path/path", () => {
@@ -45,7 +45,7 @@ describe("loader/sources/path/path", () => {
     rmSync(root, { recursive: true });
   });
 
-  it("finds a file and says what it holds", async () => {
+  it("returns a file's digest, path, size and description", async () => {
     write("sub/greeter.wasm", "hello");
 
     expect(await resolve("sub/greeter.wasm")).toEqual({
@@ -56,24 +56,27 @@ describe("loader/sources/path/path", () => {
     });
   });
 
-  describe("finds", () => {
+  describe("resolves", () => {
     it.each([
       {
-        name: "a path with dots that stays inside",
+        name: "a path with .. that stays inside --module-dir",
         modulePath: "./x/../sub/a.wasm",
       },
       { name: "a name that begins with two dots", modulePath: "..a.wasm" },
       {
-        name: "an absolute path inside",
+        name: "an absolute path inside --module-dir",
         modulePath: () => path.join(dir, "sub/a.wasm"),
       },
-      { name: "a link to a file inside", modulePath: "link.wasm" },
       {
-        name: "an absolute link to a file inside",
+        name: "a symbolic link to a file inside --module-dir",
+        modulePath: "link.wasm",
+      },
+      {
+        name: "an absolute symbolic link to a file inside --module-dir",
         modulePath: "absolute-link.wasm",
       },
       {
-        name: "a link through a linked directory",
+        name: "a path through a symlinked directory",
         modulePath: "linked/a.wasm",
       },
     ])("$name", async ({ modulePath }) => {
@@ -93,13 +96,13 @@ describe("loader/sources/path/path", () => {
       expect(found.digest).toBe(digestOf("a"));
     });
 
-    it("a file of just the size allowed", async () => {
+    it("a file of exactly the size limit", async () => {
       write("a.wasm", "x".repeat(MAX_BYTES));
 
       expect((await resolve("a.wasm")).sizeBytes).toBe(MAX_BYTES);
     });
 
-    it("what a Kubernetes volume shows, before and after an update", async () => {
+    it("a file in a Kubernetes volume, before and after an update", async () => {
       write("..v1/a.wasm", "one");
       symlinkSync("..v1", path.join(dir, "..data"));
       symlinkSync("..data/a.wasm", path.join(dir, "a.wasm"));
@@ -117,7 +120,7 @@ describe("loader/sources/path/path", () => {
       expect(after.filePath).toBe(path.join(dir, "..v2/a.wasm"));
     });
 
-    it("what a --module-dir that is a link shows, before and after it moves", async () => {
+    it("a file in a symlinked --module-dir, before and after the link is retargeted", async () => {
       writeFileSync(path.join(mkdir("r1"), "a.wasm"), "one");
       writeFileSync(path.join(mkdir("r2"), "a.wasm"), "two");
       const current = path.join(root, "current");
@@ -134,8 +137,8 @@ describe("loader/sources/path/path", () => {
     });
   });
 
-  describe("sees at once that a file", () => {
-    it("was rewritten with as many bytes", async () => {
+  describe("immediately detects that a file", () => {
+    it("was rewritten with the same size", async () => {
       const loader = createTestLoader({ nowMs: Date.now });
       const digests: string[] = [];
 
@@ -147,7 +150,7 @@ describe("loader/sources/path/path", () => {
       expect(digests).toEqual(digests.map((_, i) => digestOf(String(i % 10))));
     });
 
-    it("was rewritten and given its old time of change", async () => {
+    it("was rewritten and had its modification time restored", async () => {
       const loader = createTestLoader();
       const then = new Date("2020-01-01T00:00:00Z");
       write("a.wasm", "a");
@@ -163,7 +166,7 @@ describe("loader/sources/path/path", () => {
       expect(after.digest).toBe(digestOf("b"));
     });
 
-    it("is gone", async () => {
+    it("was removed", async () => {
       const loader = createTestLoader();
       write("a.wasm", "a");
 
@@ -185,67 +188,67 @@ describe("loader/sources/path/path", () => {
         want: "module Path missing.wasm: no such file under --module-dir",
       },
       {
-        name: "a link to nothing",
+        name: "a dangling symbolic link",
         modulePath: "dangling",
         code: "module-not-found",
         want: "no such file under --module-dir",
       },
       {
-        name: "a file taken for a directory",
+        name: "a path that uses a file as a directory",
         modulePath: "a.wasm/b.wasm",
         code: "module-not-found",
         want: "no such file under --module-dir",
       },
       {
-        name: "a way out by dots",
+        name: "a path that escapes with ..",
         modulePath: "../secret",
         code: "path-outside-module-dir",
         want: "the path leads out of --module-dir",
       },
       {
-        name: "a way out by dots from within",
+        name: "a path that escapes with .. from a subdirectory",
         modulePath: "sub/../../secret",
         code: "path-outside-module-dir",
         want: "the path leads out of --module-dir",
       },
       {
-        name: "dots alone",
+        name: "the path ..",
         modulePath: "..",
         code: "path-outside-module-dir",
         want: "the path leads out of --module-dir",
       },
       {
-        name: "a neighbour with the same beginning",
+        name: "a sibling directory with the same name prefix",
         modulePath: "../modules-old/a.wasm",
         code: "path-outside-module-dir",
         want: "the path leads out of --module-dir",
       },
       {
-        name: "an absolute path",
+        name: "an absolute path outside --module-dir",
         modulePath: "/etc/passwd",
         code: "path-outside-module-dir",
         want: "the path leads out of --module-dir",
       },
       {
-        name: "the root",
+        name: "the root directory",
         modulePath: "/",
         code: "path-outside-module-dir",
         want: "the path leads out of --module-dir",
       },
       {
-        name: "an absolute path to nothing",
+        name: "a nonexistent absolute path",
         modulePath: "/no/such/file",
         code: "path-outside-module-dir",
         want: "the path leads out of --module-dir",
       },
       {
-        name: "a link that leads out",
+        name: "a symbolic link that points outside",
         modulePath: "out",
         code: "path-outside-module-dir",
         want: "a symbolic link leads out of --module-dir",
       },
       {
-        name: "a file behind a linked directory that leads out",
+        name: "a path through a symlinked directory that points outside",
         modulePath: "old/a.wasm",
         code: "path-outside-module-dir",
         want: "a symbolic link leads out of --module-dir",
@@ -293,13 +296,13 @@ describe("loader/sources/path/path", () => {
         want: "the file has 1001 bytes, --max-module-size allows 1000",
       },
       {
-        name: "a file of a terabyte",
+        name: "a 1 TiB file",
         modulePath: "huge",
         code: "module-too-large",
         want: "the file has 1099511627776 bytes, --max-module-size allows 1000",
       },
       {
-        name: "a link to itself",
+        name: "a symbolic link loop",
         modulePath: "loop",
         code: "module-unreadable",
         want: "the file cannot be read (ELOOP)",
@@ -311,19 +314,19 @@ describe("loader/sources/path/path", () => {
         want: "the path is empty",
       },
       {
-        name: "a NUL",
+        name: "a path with a NUL",
         modulePath: "a.wasm\0.txt",
         code: "path-invalid",
         want: "module Path a.wasm\\u0000.txt: the path holds a NUL character",
       },
       {
-        name: "a name too long",
+        name: "a name that is too long",
         modulePath: "a".repeat(300),
         code: "path-invalid",
         want: "the path is too long",
       },
       {
-        name: "a line break",
+        name: "a missing file with a line break in its name",
         modulePath: "a\nb",
         code: "module-not-found",
         want: "module Path a\\u000ab: no such file",
@@ -363,7 +366,7 @@ describe("loader/sources/path/path", () => {
       );
       expect(
         error.message,
-        "an operator's path is nobody else's business",
+        "errors must not reveal the operator's directory",
       ).not.toContain(root);
     });
 
@@ -393,7 +396,7 @@ describe("loader/sources/path/path", () => {
       });
     });
 
-    it("a file that may not be read", async () => {
+    it("a file without read permission", async () => {
       chmodSync(root, 0o755);
       write("a.wasm", "a");
       chmodSync(path.join(dir, "a.wasm"), 0o000);
@@ -408,7 +411,7 @@ describe("loader/sources/path/path", () => {
       });
     });
 
-    it("a directory that may not be searched", async () => {
+    it("a file in a directory without search permission", async () => {
       chmodSync(root, 0o755);
       write("closed/a.wasm", "a");
       chmodSync(path.join(dir, "closed"), 0o000);
@@ -437,7 +440,7 @@ describe("loader/sources/path/path", () => {
       });
     });
 
-    it("to go on for a caller who has gone", async () => {
+    it("a cancelled request", async () => {
       write("a.wasm", "a");
 
       const error = await refusal(
@@ -459,7 +462,7 @@ interface TestOptions {
   readonly signal?: AbortSignal;
 }
 
-/** By default at a time when every file has long been settled, so that digests are remembered. */
+/** By default the clock is an hour ahead, so that the digests of new files are cached. */
 function createTestLoader(options: TestOptions = {}) {
   const nowMs = options.nowMs ?? (() => Date.now() + HOUR_MS);
   const source = createPathSource(
@@ -487,7 +490,7 @@ async function refusal(result: Promise<ModuleFile>): Promise<LoaderError> {
   });
 }
 
-/** Root may read everything, so root becomes somebody else for a moment. */
+/** Root can read every file, so temporarily switch to an unprivileged user. */
 async function asOrdinaryUser<T>(act: () => Promise<T>): Promise<T> {
   if (process.geteuid?.() !== 0) return await act();
   process.seteuid?.(NOBODY);

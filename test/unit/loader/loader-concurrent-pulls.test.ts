@@ -16,14 +16,14 @@ import {
   WASM,
 } from "./pulling.js";
 
-/** The directories of the files that were made, in order. */
-const made = vi.hoisted((): string[] => []);
+/** The parent directory of each created file, in order. */
+const createdIn = vi.hoisted((): string[] => []);
 
 vi.mock("node:fs/promises", async (original) => {
   const real = await original<typeof fsPromises>();
   const open: typeof real.open = async (filePath, flags, mode) => {
     if (typeof flags === "number" && (flags & constants.O_CREAT) !== 0)
-      made.push(path.basename(path.dirname(String(filePath))));
+      createdIn.push(path.basename(path.dirname(String(filePath))));
     return await real.open(filePath, flags, mode);
   };
   return { ...real, open };
@@ -35,25 +35,25 @@ let registry: ScriptedRegistry;
 beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
-  made.length = 0;
+  createdIn.length = 0;
 });
 
 afterEach(() => rig.close());
 
-const named = (username: string, password = "hunter2") =>
+const credentialFor = (username: string, password = "hunter2") =>
   regcred({ [registry.authority]: { username, password } });
 
-/** Challenges who shows no login; whether a login is any good is up to `isGood`. */
-function wantLogin(isGood: (authorization: string) => boolean): void {
+/** Responds with a Basic challenge unless `isValid` accepts the Authorization header. */
+function requireLogin(isValid: (authorization: string) => boolean): void {
   registry.intercept(({ headers }) =>
-    isGood(String(headers.authorization))
+    isValid(String(headers.authorization))
       ? "pass"
       : { status: 401, headers: { "www-authenticate": 'Basic realm="r"' } },
   );
 }
 
-describe("loader: what many ask for at once", () => {
-  it("is unpacked once, too", async () => {
+describe("loader: concurrent pulls", () => {
+  it("download and unpack a layer only once", async () => {
     const digest = addImageOf(packed(WASM), registry);
     const source = pinned(`${registry.authority}/a/b`, digest);
     const loading = rig.loader();
@@ -64,28 +64,32 @@ describe("loader: what many ask for at once", () => {
 
     for (const { bytes } of pulled) expect(bytes).toEqual(WASM);
     expect(asked(registry)).toEqual(["GET manifests", "GET blobs"]);
-    // The layer and the module in it.
-    expect(made.filter((directory) => directory === "blobs")).toHaveLength(2);
+    // One file for the layer and one for the module inside it.
+    expect(createdIn.filter((directory) => directory === "blobs")).toHaveLength(
+      2,
+    );
   });
 
-  it("is asked about once for each credential", async () => {
+  it("check access once per credential", async () => {
     const { manifestDigest } = registry.addModule("a/b", { wasm: WASM });
     const source = {
       ...pinned(`${registry.authority}/a/b`, manifestDigest),
       credentials: "regcred",
     };
-    wantLogin((authorization) => authorization.startsWith("Basic "));
+    requireLogin((authorization) => authorization.startsWith("Basic "));
     const loading = rig.loader();
-    await pull(loading, source, named("alice"));
+    await pull(loading, source, credentialFor("alice"));
     const before = registry.requests.length;
 
     const pulled = await Promise.all(
-      Array.from({ length: 20 }, () => pull(loading, source, named("bob"))),
+      Array.from({ length: 20 }, () =>
+        pull(loading, source, credentialFor("bob")),
+      ),
     );
 
     for (const { bytes } of pulled) expect(bytes).toEqual(WASM);
-    // As anybody, and with the login. Bytes that this registry has delivered need not come again
-    // for its word to count.
+    // One anonymous and one authenticated manifest request. A HEAD is enough for the blob, because
+    // this registry has already served it.
     expect(asked(registry).slice(before)).toEqual([
       "GET manifests",
       "GET manifests",
@@ -93,38 +97,38 @@ describe("loader: what many ask for at once", () => {
     ]);
   });
 
-  it("of a tag nobody is told what another credential was told", async () => {
+  it("do not share a tag resolution between credentials", async () => {
     registry.addModule("a/b", { wasm: WASM, tag: "v1" });
     const source = tagged(`${registry.authority}/a/b:v1`, {
       credentials: "regcred",
     });
     const good = `Basic ${btoa("alice:hunter2")}`;
-    wantLogin((authorization) => authorization === good);
+    requireLogin((authorization) => authorization === good);
     const loading = rig.loader();
 
     const [alice, mallory] = await Promise.all([
-      pull(loading, source, named("alice")),
-      failureOf(pull(loading, source, named("mallory"))),
+      pull(loading, source, credentialFor("alice")),
+      failureOf(pull(loading, source, credentialFor("mallory"))),
     ]);
 
     expect(alice.bytes).toEqual(WASM);
     expect(mallory.code).toBe("registry-auth-failed");
     expect(mallory.message).not.toContain("sha256:");
-    // It was refused at the tag already.
+    // Mallory's pull was refused at the tag, before any blob request.
     const blobs = asked(registry).filter((each) => each.endsWith(" blobs"));
     expect(blobs).toEqual(["GET blobs"]);
   });
 
-  it("of a layer nobody is given what another credential fetches", async () => {
+  it("do not share a layer download between credentials", async () => {
     const { manifestDigest } = registry.addModule("a/b", { wasm: WASM });
     const source = {
       ...pinned(`${registry.authority}/a/b`, manifestDigest),
       credentials: "regcred",
     };
     const good = `Basic ${btoa("alice:hunter2")}`;
-    // Everybody may have the manifest, only Alice the layer, and that takes a while.
-    registry.intercept(async ({ headers, path: asks }) => {
-      if (!asks.includes("/blobs/")) return "pass";
+    // The OCI manifest is public. Only Alice may pull the layer, and that download is slow.
+    registry.intercept(async ({ headers, path: requestPath }) => {
+      if (!requestPath.includes("/blobs/")) return "pass";
       if (headers.authorization === good) {
         await delay(200);
         return "pass";
@@ -137,8 +141,8 @@ describe("loader: what many ask for at once", () => {
     const loading = rig.loader();
 
     const [alice, mallory] = await Promise.all([
-      pull(loading, source, named("alice")),
-      failureOf(pull(loading, source, named("mallory"))),
+      pull(loading, source, credentialFor("alice")),
+      failureOf(pull(loading, source, credentialFor("mallory"))),
     ]);
 
     expect(alice.bytes).toEqual(WASM);
