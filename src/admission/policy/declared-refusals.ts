@@ -1,6 +1,6 @@
 import type {
-  ComposeQuestion,
-  RequireQuestion,
+  ComposeResourceRequest,
+  RequireResourceRequest,
   ResourceKind,
 } from "../cedar/actions.js";
 import type { ResponseAction } from "../cedar/response-rules.js";
@@ -9,22 +9,22 @@ import {
   evaluatingLayers,
   permitsResponse,
   type ResponseLayers,
-  type ResponseQuestion,
+  type ResponseActionRequest,
 } from "./response-layer.js";
 
-/** What is known of a step before its module runs. */
+/** The facts about a step that are known before its module runs. */
 interface DeclaringStep {
   readonly xrKind: ResourceKind | null;
   readonly namespace: string;
-  /** Of the restricted profile; "" without it. */
+  /** The restricted profile's name prefix; "" without the profile. */
   readonly namePrefix: string;
 }
 
 /**
- * What a layer would refuse of what a manifest declares, a line each. Names and labels are known when
- * the module has run, so the layers are asked without; of the namespaces and the ways to name an object,
- * one that is permitted is enough. The same holds for the API versions that the policies mention.
- * @param module what messages call it
+ * Lists the manifest declarations that a policy layer would refuse, one line each. Names and labels
+ * are unknown until the module runs, so the requests omit them. A declaration passes if any
+ * combination of namespace, naming mode and API version mentioned in the policies is permitted.
+ * @param module the module's description in messages
  */
 export async function declaredRefusals(
   { composes, resources }: Declarations,
@@ -33,18 +33,18 @@ export async function declaredRefusals(
   layers: ResponseLayers,
 ): Promise<string[]> {
   const refusals: string[] = [];
-  const ask = async (
+  const check = async (
     what: string,
     action: ResponseAction,
-    questions: readonly ResponseQuestion[],
+    requests: readonly ResponseActionRequest[],
   ) => {
     for (const evaluator of evaluatingLayers(layers, action)) {
-      const answers = await Promise.all(
-        questions.map((question) => permitsResponse(evaluator, question)),
+      const decisions = await Promise.all(
+        requests.map((request) => permitsResponse(evaluator, request)),
       );
-      if (answers.includes(true)) continue;
+      if (decisions.includes(true)) continue;
       refusals.push(
-        `module ${module} declares that it ${what}, which the ${evaluator.author} does not permit (${action})`,
+        `module ${module} declares that it ${what}, which the ${evaluator.displayName} does not permit (${action})`,
       );
     }
   };
@@ -57,13 +57,13 @@ export async function declaredRefusals(
     for (const change of changes) {
       const action = "composeResource";
       const name = target === "composed" && change === "add" ? namePrefix : "";
-      const question = { action, kind, change, name, target } as const;
-      await ask(
+      const request = { action, kind, change, name, target } as const;
+      await check(
         `composes ${kind} (${change})`,
         action,
         apiVersionsOf(kind, layers).flatMap((apiVersion) =>
-          identities.map((object): ComposeQuestion => ({
-            ...question,
+          identities.map((object): ComposeResourceRequest => ({
+            ...request,
             ...object,
             apiVersion,
           })),
@@ -72,16 +72,16 @@ export async function declaredRefusals(
     }
   }
   for (const { kind, by } of resources) {
-    for (const way of by) {
+    for (const selectorType of by) {
       const action = "requireResource";
       const selector = {
         action,
         kind,
-        name: way === "name" ? "" : null,
-        labels: way === "labels" ? [] : null,
+        name: selectorType === "name" ? "" : null,
+        labels: selectorType === "labels" ? [] : null,
         namespace: null,
-      } satisfies RequireQuestion;
-      await ask(`requires ${kind} (by ${way})`, action, [
+      } satisfies RequireResourceRequest;
+      await check(`requires ${kind} (by ${selectorType})`, action, [
         selector,
         ...(namespace === "" ? [] : [{ ...selector, namespace }]),
       ]);
@@ -90,7 +90,10 @@ export async function declaredRefusals(
   return refusals;
 }
 
-/** A manifest declares no version: returns `v1` and each one of the kind's group in a policy's text. */
+/**
+ * A manifest declares no version, so this returns `v1` plus each version of the group that a policy
+ * mentions.
+ */
 function apiVersionsOf(
   kind: ResourceKind,
   { composition, operator }: ResponseLayers,

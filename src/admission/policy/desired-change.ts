@@ -1,10 +1,10 @@
-import type { ComposeQuestion, ResourceKind } from "../cedar/actions.js";
+import type { ComposeResourceRequest, ResourceKind } from "../cedar/actions.js";
 
 /** An object in the cluster, as Crossplane will address it. */
 export interface ObjectIdentity {
   /** Null = the resource does not specify one. */
   readonly kind: ResourceKind | null;
-  /** "" when there is none; the namespace and name likewise. */
+  /** `apiVersion`, `namespace` and `name` are "" when unset. */
   readonly apiVersion: string;
   readonly namespace: string;
   readonly name: string;
@@ -16,11 +16,14 @@ export interface ObjectIdentity {
 
 /** One change that a module's response makes to the desired state. */
 export interface DesiredChange {
-  readonly change: ComposeQuestion["change"];
+  readonly change: ComposeResourceRequest["change"];
   /** The composition resource name; null = the composite resource itself. */
   readonly name: string | null;
   readonly object: ObjectIdentity;
-  /** The composition resource name under which the response writes this object, if it is another. */
+  /**
+   * The composition resource name under which the response writes this object, if it differs from
+   * `name`.
+   */
   readonly through?: string;
   /** For the removal of an observed resource: the kind that the response adds under its name. */
   readonly replacedBy?: ResourceKind;

@@ -1,4 +1,4 @@
-/** The rules of the restricted profile that no `permit` lifts. See docs/restricted-profile.md. */
+/** The restricted profile's rules that no `permit` can override. See docs/restricted-profile.md. */
 import { isDeepStrictEqual } from "node:util";
 
 import { quoted } from "../../common/errors.js";
@@ -15,7 +15,7 @@ import type { RestrictedProfile } from "../profile.js";
 import type { Selectors } from "./required-resources.js";
 import type { DesiredChange, ObjectIdentity } from "./desired-change.js";
 
-/** The name of a rule, in refusals and in the manual. */
+/** A rule's name, as used in refusals and in the docs. */
 type Rule =
   | "name-prefix"
   | "generated-name"
@@ -30,10 +30,9 @@ type Rule =
   | "limits.addedData"
   | "limits.selectors";
 
-/** A broken rule. */
 export interface Violation {
   readonly rule: Rule;
-  /** What the module did, to follow its name. */
+  /** Describes the module's action; follows the module's name in the message. */
   readonly what: string;
   readonly fix: string;
 }
@@ -45,10 +44,10 @@ export interface ResourceBodies {
 }
 
 interface Tenant {
-  /** What messages call the module. */
+  /** The module's description in messages. */
   readonly module: string;
   readonly namePrefix: string;
-  /** Of the composite resource or its claim; "" when there is none. */
+  /** The namespace of the XR or its claim; "" when there is none. */
   readonly namespace: string;
 }
 
@@ -159,7 +158,7 @@ function* additionViolations(
       fix: "omit metadata.name; if the object already exists, use a new composition resource name",
     };
   }
-  // A namespaced XR's resources are in its namespace, whatever they state.
+  // Crossplane puts a namespaced XR's resources in its namespace, regardless of their metadata.
   const stated = metadata["namespace"] || object.namespace;
   if (
     namespace === "" ||
@@ -179,7 +178,7 @@ function* additionViolations(
   yield* bodyViolations("set", subject, { before, after: body });
 }
 
-/** @param composite the identity of the composite resource, if that is what is modified */
+/** @param composite the XR's identity, if the XR is the modified resource */
 function* modificationViolations(
   subject: string,
   composite: ObjectIdentity | null,
@@ -221,7 +220,10 @@ function withOwnIdentity(
   };
 }
 
-/** The API server serves no other spelling, and Crossplane could never read or delete the resource. */
+/**
+ * The API server serves the core group only as `v1`; otherwise Crossplane could never read or
+ * delete the resource.
+ */
 function* coreVersionViolations(
   subject: string,
   { apiVersion, kind }: Pick<ObjectIdentity, "apiVersion" | "kind">,
@@ -259,7 +261,7 @@ function* bodyViolations(
         fix: "a module may set only labels and annotations, and the namespace of a resource that it adds",
       };
     }
-    // Crossplane would drop the whole map, with the keys of other steps.
+    // Crossplane would drop the whole map, including the keys that other steps set.
     if (!isStringMap(now[field] ?? {}))
       yield {
         rule: "metadata",
@@ -325,7 +327,8 @@ function changedSecretReference(
       CONNECTION_SECRET_FIELDS.has(key) ||
       (isProviderField && PROVIDER_SECRET_FIELD.test(key))
     ) {
-      // Null is not absent here: Crossplane reads it as a Secret without a name, and fails for good.
+      // Null differs from absent here: Crossplane reads it as an unnamed Secret and fails
+      // permanently.
       if (!isDeepStrictEqual(old[key], now[key])) return [key];
     } else if (isContainer(was) || isContainer(is)) {
       const below = changedSecretReference(
@@ -340,7 +343,7 @@ function changedSecretReference(
   return null;
 }
 
-/** Null counts as absent: Go's Kubernetes types write `creationTimestamp: null`. */
+/** Treats null as absent, because Go's Kubernetes types write `creationTimestamp: null`. */
 function changedKeys(before: JsonObject, after: JsonObject): string[] {
   return keysOf(before, after).filter(
     (key) => !isDeepStrictEqual(member(before, key), member(after, key)),

@@ -9,34 +9,38 @@ import {
   type Requirements,
 } from "../manifest/manifest.js";
 import { type Layer, modeOf } from "./layer.js";
-import { requirementsOf, type Requirement, spending } from "./requirements.js";
+import {
+  requirementsOf,
+  type Requirement,
+  spendCredentialRequest,
+} from "./requirements.js";
 
-/** The policy layers a request is held to; null = there is no such policy. */
+/** The policy layers that evaluate a request; null = that policy is not set. */
 export interface Layers {
-  /** Narrows only the actions that its rules target. */
+  /** Restricts only the actions that its rules target. */
   readonly composition: Layer | null;
-  /** Default deny, and without it nothing is granted. */
+  /** Denies by default. Without an operator policy, nothing is granted. */
   readonly operator: Layer | null;
 }
 
-/** What a module is given beyond the default sandbox. */
+/** The capabilities that a module receives beyond the default sandbox. */
 export interface Grants {
-  /** Variables to set, each from one key of a step credential. */
+  /** Environment variables, each set from one key of a step credential. */
   readonly env: readonly EnvBinding[];
   /** `requires.credentials`, in the manifest's order. */
   readonly credentials: readonly string[];
-  /** Every step credential the module's request carries. */
+  /** The names of all step credentials that are forwarded to the module. */
   readonly carried: ReadonlySet<string>;
-  /** The servers it may ask, and where these may be; `null` = none. */
+  /** The allowed HTTP destinations and IP address rules; `null` = no egress. */
   readonly egress: {
     readonly rules: readonly EgressRule[];
     readonly dial: DialRules;
   } | null;
-  /** Whether it has a /tmp. */
+  /** Whether the module gets a private /tmp. */
   readonly privateTmp: boolean;
 }
 
-/** For a module that requires nothing. */
+/** The grants of a module that requires nothing. */
 export const NO_GRANTS: Grants = Object.freeze({
   env: [],
   credentials: [],
@@ -46,13 +50,14 @@ export const NO_GRANTS: Grants = Object.freeze({
 });
 
 /**
- * Decides what a manifest requires: granted is what it requests and both layers permit.
- * The compositionPolicy is asked first and whole, because its author is nearest to the fix.
- * @param module what messages call it, for example `OCI ghcr.io/example/greeter@sha256:…`
- * @param pullCredential the credential the module is pulled with, which it must never see
+ * Grants the capabilities that a manifest requires, if both layers permit them. The
+ * compositionPolicy evaluates all of them first, because its author can most easily fix a refusal.
+ * @param module the module's description in messages, such as `OCI
+ * ghcr.io/example/greeter@sha256:…`
+ * @param pullCredential the credential used to pull the module, which the module must never see
  * @param offered the step credentials that {@link ANY_CREDENTIAL} may match
  * @throws AdmissionError credential-refused, composition-refused, operator-policy-missing,
- *   operator-refused
+ * operator-refused
  */
 export async function grantRequirements(
   manifest: ModuleManifest,
@@ -66,14 +71,17 @@ export async function grantRequirements(
   const takesAny = requires.credentials.includes(ANY_CREDENTIAL);
   if (requirements.length === 0 && !takesAny) return NO_GRANTS;
   refusePullCredential(requires, module, pullCredential);
-  await mustPermitAll(requirements, module, layers);
+  await authorizeAll(requirements, module, layers);
   const carried = new Set([
     ...requires.env.map(({ credential }) => credential),
     ...requires.credentials.filter((name) => name !== ANY_CREDENTIAL),
   ]);
   // Sorted, because Crossplane's order is random and the response cache key includes it.
   for (const name of takesAny ? offered().toSorted() : [])
-    if (name !== pullCredential && (await bothPermit(spending(name), layers)))
+    if (
+      name !== pullCredential &&
+      (await bothPermit(spendCredentialRequest(name), layers))
+    )
       carried.add(name);
   return {
     env: requires.env,
@@ -88,48 +96,57 @@ export async function grantRequirements(
 }
 
 async function compositionPermits(
-  question: Question,
+  request: Question,
   composition: Layer | null,
 ): Promise<boolean> {
   if (composition === null) return true;
-  const mode = modeOf(composition.policy, question.action);
-  return mode === null || (await composition.permits(question, mode));
+  const mode = modeOf(composition.policy, request.action);
+  return mode === null || (await composition.permits(request, mode));
 }
 
 async function bothPermit(
-  question: Question,
+  request: Question,
   { composition, operator }: Layers,
 ): Promise<boolean> {
   return (
     operator !== null &&
-    (await compositionPermits(question, composition)) &&
-    (await operator.permits(question))
+    (await compositionPermits(request, composition)) &&
+    (await operator.permits(request))
   );
 }
 
-async function mustPermitAll(
+async function authorizeAll(
   requirements: readonly Requirement[],
   module: string,
   { composition, operator }: Layers,
 ): Promise<void> {
-  for (const { question, sentence, refused } of requirements) {
-    if (await compositionPermits(question, composition)) continue;
+  for (const {
+    question: request,
+    sentence: description,
+    refusalSuffix,
+  } of requirements) {
+    if (await compositionPermits(request, composition)) continue;
     throw new AdmissionError(
       "composition-refused",
-      `module ${module} requires ${sentence}, which the compositionPolicy does not permit${refused}`,
+      `module ${module} requires ${description}, which the compositionPolicy does not permit${refusalSuffix}`,
     );
   }
-  for (const { question, sentence, refused, withoutPolicy } of requirements) {
+  for (const {
+    question: request,
+    sentence: description,
+    refusalSuffix,
+    withoutPolicy,
+  } of requirements) {
     if (operator === null) {
       throw new AdmissionError(
         "operator-policy-missing",
         `module ${module} requires ${withoutPolicy.sentence}, but the runtime has no --sandbox-policy-file, which is required to grant ${withoutPolicy.purpose}`,
       );
     }
-    if (await operator.permits(question)) continue;
+    if (await operator.permits(request)) continue;
     throw new AdmissionError(
       "operator-refused",
-      `module ${module} requires ${sentence}, which the operator policy (--sandbox-policy-file) does not permit${refused}`,
+      `module ${module} requires ${description}, which the operator policy (--sandbox-policy-file) does not permit${refusalSuffix}`,
     );
   }
 }

@@ -7,42 +7,42 @@ import type {
   Principal,
 } from "../cedar/policy.js";
 
-/** One policy, asked on behalf of one request. */
+/** One policy, bound to the principal of one function request. */
 export interface Layer {
-  /** By default, whether some `permit` matches and no `forbid` does. */
-  permits(question: Question, mode?: DecisionMode): Promise<boolean>;
+  /** Evaluates a request. The default mode allows it if a `permit` matches and no `forbid` does. */
+  permits(request: Question, mode?: DecisionMode): Promise<boolean>;
   /** Whether some rule names the action: `action == …` or `action in […]`. */
   scopes(action: ActionName): boolean;
-  /** Which addresses it opens or closes. */
+  /** The IP ranges that the policy allows or blocks. */
   readonly dialAddress: DialRules;
   readonly policy: CompiledPolicy;
 }
 
-/** On whose behalf policies are asked. */
-export interface Asker {
+/** The dependencies of a policy evaluation. */
+export interface EvaluationContext {
   readonly engine: PolicyEngine;
   readonly logger: Logger;
-  /** The request that waits for the answers; null = nobody is in a hurry. */
+  /** The function request that waits for the decision; null = no deadline. */
   readonly scope: RequestScope | null;
 }
 
-/** Ties a policy to who asks; every decision is logged at debug level with the rules that made it. */
+/** Binds a policy to a principal. Logs each decision and its deciding rules at debug level. */
 export function createLayer(
   name: "composition" | "operator",
   policy: CompiledPolicy,
   principal: Principal,
-  { engine, logger, scope }: Asker,
+  { engine, logger, scope }: EvaluationContext,
 ): Layer {
   return {
-    async permits(question, mode) {
+    async permits(request, mode) {
       const { allowed, rules } = await engine.decide(
         policy,
         principal,
-        question,
+        request,
         scope,
         mode,
       );
-      const decision = { layer: name, question, allowed, rules };
+      const decision = { layer: name, question: request, allowed, rules };
       logger.debug(decision, "policy decision");
       scope?.witness?.decided(decision);
       return allowed;
@@ -54,8 +54,8 @@ export function createLayer(
 }
 
 /**
- * How a policy evaluates an action that it allows by default; null = no rule targets the action, so
- * it is unrestricted.
+ * Returns the decision mode for an action that is allowed by default; null = no rule targets the
+ * action, so it is unrestricted.
  */
 export function modeOf(
   { scopedActions, responseRules }: CompiledPolicy,

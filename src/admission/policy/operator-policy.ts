@@ -9,44 +9,48 @@ import {
   type PolicyEngine,
 } from "../cedar/policy.js";
 import { AdmissionError } from "../error.js";
-import { operatorRemarks } from "./remarks.js";
+import { operatorPolicyWarnings } from "./warnings.js";
 import type { SignatureFlags } from "./signature.js";
 
-/** The operator layer's policy, which a reload may replace while requests are under way. */
+/** The operator policy. A reload may replace it while requests are in flight. */
 export type OperatorPolicy = Followed<CompiledPolicy>;
 
-/** What {@link openOperatorPolicy} works with. */
 export interface OperatorPolicyOptions {
-  /** Absolute. */
+  /** An absolute path. */
   readonly file: string;
   readonly engine: PolicyEngine;
-  /** Calls `listener` when the file may have changed; returns how to stop. */
+  /** Calls `listener` when the file may have changed. Returns a function that stops watching. */
   readonly watch: (file: string, listener: () => void) => () => void;
   readonly onReload: (result: "ok" | "error") => void;
-  /** For rules that miss them, or that they miss; neither by default. */
+  /** Used to warn when signature rules and flags do not match. Default: neither flag is set. */
   readonly signatureFlags?: SignatureFlags;
   readonly logger: Logger;
-  /** When a reload that failed is tried again, later and later up to 5 minutes; default 5 s. */
+  /**
+   * The initial delay before a failed reload is retried; it backs off to 5 minutes. Default 5 s.
+   */
   readonly retryAfterMs?: number;
 }
 
 /**
- * Reads and compiles the operator policy, then follows its file.
+ * Reads and compiles the operator policy, then reloads it when its file changes.
  * @throws AdmissionError operator-policy-invalid, policy-unavailable
  */
 export async function openOperatorPolicy(
   options: OperatorPolicyOptions,
 ): Promise<OperatorPolicy> {
   const { file, engine, onReload, logger } = options;
-  const warnOf = (policy: CompiledPolicy): void => {
-    for (const remark of operatorRemarks(policy, options.signatureFlags))
-      logger.warn({ file, remark }, "the operator policy may not mean this");
+  const logWarnings = (policy: CompiledPolicy): void => {
+    for (const warning of operatorPolicyWarnings(
+      policy,
+      options.signatureFlags,
+    ))
+      logger.warn({ file, remark: warning }, "operator policy warning");
   };
   let isFirst = true;
   return await follow({
     async read() {
       const policy = await compileOperatorPolicy(file, engine);
-      if (isFirst) warnOf(policy);
+      if (isFirst) logWarnings(policy);
       isFirst = false;
       return policy;
     },
@@ -56,13 +60,13 @@ export async function openOperatorPolicy(
       refuseEmptied(last, next, file);
       onReload("ok");
       logger.info({ file, rules: next.ruleCount }, "operator policy reloaded");
-      warnOf(next);
+      logWarnings(next);
     },
     onFailure(thrown) {
       onReload("error");
       logger.error(
         { file, reason: errorText(thrown) },
-        "cannot reload the operator policy, the last good one stays",
+        "cannot reload the operator policy; keeping the last valid one",
       );
     },
     retryAfterMs: options.retryAfterMs,
@@ -105,7 +109,10 @@ async function readPolicy(file: string): Promise<string> {
   }
 }
 
-/** A file that was cut off while it was being written would drop every `forbid` and every demand. */
+/**
+ * Refuses a reload without rules: a truncated write would drop every `forbid` and signature
+ * requirement.
+ */
 function refuseEmptied(
   last: CompiledPolicy,
   next: CompiledPolicy,
@@ -113,7 +120,7 @@ function refuseEmptied(
 ): void {
   if (last.ruleCount === 0 || next.ruleCount > 0) return;
   throw invalid(
-    `the operator policy (--sandbox-policy-file) ${file} has no rule any more: write a policy that permits nothing, or start again without one`,
+    `the operator policy (--sandbox-policy-file) ${file} no longer has any rule: write a policy that permits nothing, or restart without one`,
   );
 }
 

@@ -1,4 +1,4 @@
-import type { RequireQuestion, ResourceKind } from "../cedar/actions.js";
+import type { RequireResourceRequest, ResourceKind } from "../cedar/actions.js";
 import { AdmissionError } from "../error.js";
 import {
   evaluatingLayers,
@@ -8,11 +8,11 @@ import {
 
 /** A selector in a response's `requirements`. */
 export interface RequiredResource extends Omit<
-  RequireQuestion,
+  RequireResourceRequest,
   "action" | "kind"
 > {
   readonly field: "resources" | "extra_resources" | "schemas";
-  /** The module's name for it. */
+  /** The selector's key in the response. */
   readonly key: string;
   readonly apiVersion: string;
   /** Null = the selector has no valid apiVersion and kind. */
@@ -33,8 +33,8 @@ export interface RequiredObject {
   readonly name: string;
   /** "" for a cluster-scoped object. */
   readonly namespace: string;
-  /** Sorted by key. Called only if no other selector is permitted. */
-  readonly labels: () => NonNullable<RequireQuestion["labels"]>;
+  /** Returns the labels, sorted by key. Called only if no other selector is permitted. */
+  readonly labels: () => NonNullable<RequireResourceRequest["labels"]>;
 }
 
 /** Crossplane parses an OpenAPI document for each schema selector, and ignores its deadline meanwhile. */
@@ -59,9 +59,11 @@ export function limitSelectors(selectors: Selectors, module: string): void {
 }
 
 /**
- * Whether both policies permit some selector that matches an object. A request does not carry the
- * selectors that Crossplane used, so each form is tried, first those that many objects share.
- * @param tenantNamespace a selector for a cluster-scoped object may specify it, to no effect
+ * Whether both policies permit some selector that matches an object. A request does not include the
+ * selectors that Crossplane used, so this tries each form, starting with those that many objects
+ * share.
+ * @param tenantNamespace a selector for a cluster-scoped object may specify this namespace, which
+ * has no effect
  */
 export async function mayRequire(
   { kind, name, namespace, labels }: RequiredObject,
@@ -72,11 +74,11 @@ export async function mayRequire(
   const evaluators = evaluatingLayers(layers, action);
   const namespaces = [...new Set([namespace || tenantNamespace || null, null])];
   const permitsAny = async (
-    match: Pick<RequireQuestion, "name" | "labels">,
+    match: Pick<RequireResourceRequest, "name" | "labels">,
     candidates: readonly (string | null)[],
   ): Promise<boolean> => {
     for (const candidate of candidates) {
-      const question = {
+      const request = {
         action,
         kind,
         ...match,
@@ -84,7 +86,7 @@ export async function mayRequire(
       } as const;
       let isPermitted = true;
       for (const evaluator of evaluators)
-        isPermitted &&= await permitsResponse(evaluator, question);
+        isPermitted &&= await permitsResponse(evaluator, request);
       if (isPermitted) return true;
     }
     return false;

@@ -2,42 +2,45 @@ import { quoted } from "../../common/errors.js";
 import { actions, type Question } from "../cedar/actions.js";
 import { ANY_CREDENTIAL, type Requirements } from "../manifest/manifest.js";
 
-/** One thing a manifest asks for, and what is said when it is refused. */
+/** One capability that a manifest requires, with the text for its refusal. */
 export interface Requirement {
   readonly question: Question;
-  /** What follows `module <type> <location> requires `. */
+  /** The text after `module <type> <location> requires `. */
   readonly sentence: string;
-  /** What follows that when the runtime has no operator policy. */
+  /** The message parts used when the runtime has no operator policy. */
   readonly withoutPolicy: {
     readonly sentence: string;
     readonly purpose: string;
   };
-  /** What follows `does not permit`. */
-  readonly refused:
+  /** The text after `does not permit`. */
+  readonly refusalSuffix:
     "" | " (setEnv)" | " (spendCredential)" | " for this request";
 }
 
-/** Every question a manifest raises, in the order in which it is decided. */
+/** Lists the authorization requests for a manifest's requirements, in evaluation order. */
 export function requirementsOf(requires: Requirements): Requirement[] {
-  return Object.values(raisedBy).flatMap((raise) => raise(requires));
+  return Object.values(buildersByField).flatMap((build) => build(requires));
 }
 
 /** The authorization request for a module to receive a step credential. */
-export function spending(credential: string) {
+export function spendCredentialRequest(credential: string) {
   return { action: "spendCredential", credential, repository: null } as const;
 }
 
-/** What each field of `requires` asks, in the order in which it is decided. */
-const raisedBy = {
+/** Builds the authorization requests for each field of `requires`, in evaluation order. */
+const buildersByField = {
   privateTmp({ privateTmp }) {
     if (!privateTmp) return [];
-    const sentence = actions.usePrivateTmp.sentence();
+    const description = actions.usePrivateTmp.describe();
     return [
       {
         question: { action: "usePrivateTmp" },
-        sentence,
-        withoutPolicy: { sentence, purpose: "sandbox capabilities" },
-        refused: " for this request",
+        sentence: description,
+        withoutPolicy: {
+          sentence: description,
+          purpose: "sandbox capabilities",
+        },
+        refusalSuffix: " for this request",
       },
     ];
   },
@@ -47,36 +50,44 @@ const raisedBy = {
       rule.methods.map((method) => {
         const { host, scheme, port, pathPrefix: path } = rule;
         const action = "grantEgress";
-        const question = { action, host, method, path, scheme, port } as const;
+        const request = { action, host, method, path, scheme, port } as const;
         return {
-          question,
-          sentence: actions.grantEgress.sentence(
-            question,
+          question: request,
+          sentence: actions.grantEgress.describe(
+            request,
             `requires.egress.http[${at}]`,
           ),
           withoutPolicy: {
             sentence: "egress (requires.egress.http)",
             purpose: "egress (grantEgress)",
           },
-          refused: "",
+          refusalSuffix: "",
         };
       }),
     ),
 
-  /** The variables as a whole, then the credential of each. */
+  /** One request for all variables, then one for each variable's credential. */
   env({ env }) {
     if (env.length === 0) return [];
     const keys = env.map(({ name }) => name);
-    const question = { action: "setEnv", keys } as const;
-    const sentence = actions.setEnv.sentence(question);
-    const withoutPolicy = { sentence, purpose: "sandbox capabilities" };
+    const request = { action: "setEnv", keys } as const;
+    const description = actions.setEnv.describe(request);
+    const withoutPolicy: Requirement["withoutPolicy"] = {
+      sentence: description,
+      purpose: "sandbox capabilities",
+    };
     return [
-      { question, sentence, withoutPolicy, refused: " (setEnv)" },
+      {
+        question: request,
+        sentence: description,
+        withoutPolicy,
+        refusalSuffix: " (setEnv)",
+      },
       ...env.map(({ name, credential }): Requirement => ({
-        question: spending(credential),
+        question: spendCredentialRequest(credential),
         sentence: `env ${name} from credential ${quoted(credential)}`,
         withoutPolicy,
-        refused: " (spendCredential)",
+        refusalSuffix: " (spendCredential)",
       })),
     ];
   },
@@ -84,19 +95,19 @@ const raisedBy = {
   credentials: ({ credentials }) =>
     credentials.flatMap((credential, at) => {
       if (credential === ANY_CREDENTIAL) return [];
-      const question = spending(credential);
-      const sentence = actions.spendCredential.sentence(
-        question,
+      const request = spendCredentialRequest(credential);
+      const description = actions.spendCredential.describe(
+        request,
         `requires.credentials[${at}]`,
       );
       return {
-        question,
-        sentence,
+        question: request,
+        sentence: description,
         withoutPolicy: {
-          sentence,
+          sentence: description,
           purpose: "step credentials (spendCredential)",
         },
-        refused: "",
+        refusalSuffix: "",
       };
     }),
 } satisfies Record<

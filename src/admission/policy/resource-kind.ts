@@ -1,11 +1,11 @@
 import type { ResourceKind } from "../cedar/actions.js";
 
-/** A group and a kind have 316 characters at most. */
+/** A valid group and kind total at most 316 characters. */
 const maxChars = 512;
 
 /**
- * What policies call a resource of this `apiVersion` and `kind`; null when they say too little to
- * tell. As Kubernetes reads it, `/v1` is the core group, too.
+ * Returns the `<group>/<Kind>` that policies use for a resource; null if `apiVersion` or `kind` is
+ * invalid. As in Kubernetes, `/v1` also means the core group.
  */
 export function resourceKindOf(
   apiVersion: string,
@@ -20,12 +20,13 @@ export function resourceKindOf(
 }
 
 /**
- * The kinds that must all be permitted for a module to use `stated`: itself, and each kind in the
- * policy that a Kubernetes client may take it for. client-go also maps the lower-case form of a kind,
- * and controller-runtime drops a `List` suffix. No spelling can widen a `permit` this way.
- * @param literals the policy's kinds, by their lower-case form
- * @param isList whether the client lists with it. Otherwise a kind that the policy names in full is a
- *   real one, such as `ManagedPrefixList`.
+ * Lists the kinds that must all be permitted for a module to use `stated`: the kind itself, and
+ * each kind in the policy that a Kubernetes client may resolve it to. client-go also accepts the
+ * lower-case form of a kind, and controller-runtime drops a `List` suffix. An alternative spelling
+ * therefore never widens a `permit`.
+ * @param literals the policy's kinds, keyed by their lower-case form
+ * @param isList whether the client uses the kind in a list call. Otherwise a kind that the policy
+ * names exactly is taken as a real kind, such as `ManagedPrefixList`.
  */
 export function spellingsOf(
   stated: ResourceKind,

@@ -9,24 +9,27 @@ import { type Layer, modeOf } from "./layer.js";
 import { spellingsOf } from "./resource-kind.js";
 
 /** An authorization request about a module's response. */
-export type ResponseQuestion = Extract<Question, { action: ResponseAction }>;
+export type ResponseActionRequest = Extract<
+  Question,
+  { action: ResponseAction }
+>;
 
-/** The policy layers of a response. */
+/** The policy layers that evaluate a response. */
 export interface ResponseLayers extends Layers {
   /** Whether every action needs a `permit` in the compositionPolicy, as in the restricted profile. */
   readonly isDefaultDeny: boolean;
 }
 
 /** A layer that evaluates one action. */
-export interface Evaluator {
+export interface EvaluatingLayer {
   readonly layer: Layer;
   readonly mode: DecisionMode;
   /** The layer's name in messages. */
-  readonly author: string;
+  readonly displayName: string;
 }
 
 /** Whether a policy has a rule about responses. */
-export function judgesAnswers(policy: CompiledPolicy): boolean {
+export function hasResponseRules(policy: CompiledPolicy): boolean {
   return responseActions.some((action) => modeOf(policy, action) !== null);
 }
 
@@ -34,29 +37,29 @@ export function judgesAnswers(policy: CompiledPolicy): boolean {
 export function evaluatingLayers(
   { composition, operator, isDefaultDeny }: ResponseLayers,
   action: ResponseAction,
-): Evaluator[] {
+): EvaluatingLayer[] {
   return (
     [
       [composition, "compositionPolicy", isDefaultDeny],
       [operator, "operator policy (--sandbox-policy-file)", false],
     ] as const
-  ).flatMap(([layer, author, needsPermit]): Evaluator[] => {
+  ).flatMap(([layer, displayName, needsPermit]): EvaluatingLayer[] => {
     if (layer === null) return [];
     const mode = needsPermit ? "allow-list" : modeOf(layer.policy, action);
-    return mode === null ? [] : [{ layer, mode, author }];
+    return mode === null ? [] : [{ layer, mode, displayName }];
   });
 }
 
 /** Whether a layer permits a request under every spelling of its kind. */
 export async function permitsResponse(
-  { layer, mode }: Evaluator,
-  question: ResponseQuestion,
+  { layer, mode }: EvaluatingLayer,
+  request: ResponseActionRequest,
 ): Promise<boolean> {
-  if (!("kind" in question)) return await layer.permits(question, mode);
+  if (!("kind" in request)) return await layer.permits(request, mode);
   const isList =
-    question.action === "requireResource" && question.labels !== null;
+    request.action === "requireResource" && request.labels !== null;
   const { kinds } = layer.policy.responseRules;
-  for (const kind of spellingsOf(question.kind, kinds, isList))
-    if (!(await layer.permits({ ...question, kind }, mode))) return false;
+  for (const kind of spellingsOf(request.kind, kinds, isList))
+    if (!(await layer.permits({ ...request, kind }, mode))) return false;
   return true;
 }

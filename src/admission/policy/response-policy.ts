@@ -1,9 +1,9 @@
 import { escaped, quoted } from "../../common/errors.js";
 import {
   actions,
-  type ComposeQuestion,
-  type ConditionQuestion,
-  type ContextQuestion,
+  type ComposeResourceRequest,
+  type SetConditionRequest,
+  type SetContextRequest,
 } from "../cedar/actions.js";
 import type { CompiledPolicy } from "../cedar/policy.js";
 import type { ResponseAction } from "../cedar/response-rules.js";
@@ -25,14 +25,14 @@ import {
   evaluatingLayers,
   permitsResponse,
   type ResponseLayers,
-  type ResponseQuestion,
+  type ResponseActionRequest,
 } from "./response-layer.js";
 
 /** A status condition that a response sets. */
-export type ConditionChange = Omit<ConditionQuestion, "action">;
+export type ConditionChange = Omit<SetConditionRequest, "action">;
 
 /** A key of the pipeline context that a response changes. */
-export type ContextChange = Omit<ContextQuestion, "action">;
+export type ContextChange = Omit<SetContextRequest, "action">;
 
 /** The step whose responses are checked. */
 export interface CheckedStep {
@@ -43,9 +43,9 @@ export interface CheckedStep {
   readonly namespace: () => string;
 }
 
-/** What policies say of one module's answer. Asks nothing that no rule names. */
+/** The policy checks for one module's response. Actions that no rule targets are not evaluated. */
 export interface AnswerFence {
-  /** Whether some layer judges that at all. */
+  /** Whether any layer evaluates the action. */
   judges(action: ResponseAction): boolean;
   /** Whether {@link admitRequired} has anything to check. */
   readonly checksSelectors: boolean;
@@ -86,15 +86,15 @@ const NEEDS_PERMIT =
 /** How the parts of a response are evaluated for one action. */
 interface Check<Part> {
   readonly action: ResponseAction;
-  question(part: Part, policy: CompiledPolicy): ResponseQuestion;
+  request(part: Part, policy: CompiledPolicy): ResponseActionRequest;
   /** The refusal's text before and after ", which the <layer> does not permit (<action>)". */
   refusal(part: Part, policy: CompiledPolicy): readonly [string, string?];
 }
 
 /**
- * Holds what a module's answer writes and asks for to the layers that have a rule for it; the
- * compositionPolicy is asked first and whole, because its author is nearest to the fix.
- * @param module what messages call it
+ * Checks a module's response against the layers that have rules for it. The compositionPolicy
+ * evaluates all parts first, because its author can most easily fix a refusal.
+ * @param module the module's description in messages
  */
 export function createAnswerFence(
   module: string,
@@ -102,30 +102,30 @@ export function createAnswerFence(
   step: CheckedStep,
 ): AnswerFence {
   const { isTenantStep, profile } = step;
-  const judges = (action: ResponseAction) =>
+  const evaluates = (action: ResponseAction) =>
     evaluatingLayers(layers, action).length > 0;
 
   async function admit<Part>(parts: readonly Part[], check: Check<Part>) {
     const { action } = check;
     for (const evaluator of evaluatingLayers(layers, action)) {
-      const { author, layer } = evaluator;
+      const { layer } = evaluator;
       const permitted = new Set<string>();
-      let previous: ResponseQuestion | undefined;
+      let previous: ResponseActionRequest | undefined;
       for (const part of parts) {
-        const question = check.question(part, layer.policy);
-        if (previous && isRepeated(question, previous)) continue;
-        previous = question;
-        if (!isOfOneResource(question)) {
-          const key = JSON.stringify(Object.values(question));
+        const request = check.request(part, layer.policy);
+        if (previous && isRepeated(request, previous)) continue;
+        previous = request;
+        if (!targetsOneResource(request)) {
+          const key = JSON.stringify(Object.values(request));
           if (permitted.has(key)) continue;
           permitted.add(key);
         }
-        if (await permitsResponse(evaluator, question)) continue;
+        if (await permitsResponse(evaluator, request)) continue;
         const [what, hint = ""] = check.refusal(part, layer.policy);
         const fix = profile && layer === layers.composition ? NEEDS_PERMIT : "";
         throw new AdmissionError(
           codeByAction[action],
-          `module ${module} ${what}, which the ${author} does not permit (${action})${hint}${fix}`,
+          `module ${module} ${what}, which the ${evaluator.displayName} does not permit (${action})${hint}${fix}`,
         );
       }
     }
@@ -139,17 +139,18 @@ export function createAnswerFence(
   }
 
   return {
-    judges,
-    checksSelectors: isTenantStep || judges("requireResource"),
+    judges: evaluates,
+    checksSelectors: isTenantStep || evaluates("requireResource"),
     mayRequire: (object) => mayRequire(object, step.namespace(), layers),
 
     async admitRequired(selectors) {
       const action = "requireResource";
       if (profile) enforceSelectorRules(selectors, profile, module);
       if (isTenantStep) limitSelectors(selectors, module);
-      if (!judges(action)) return;
+      if (!evaluates(action)) return;
       const { resources, schemas } = selectors;
-      // Any authenticated Kubernetes user can read schemas, so only the profile asks for a permit.
+      // Any authenticated Kubernetes user can read schemas, so only the restricted profile requires
+      // a `permit`.
       const parts = [...resources, ...(profile ? schemas : [])].flatMap(
         (selector) => {
           const { field, key, kind, name, labels, namespace } = selector;
@@ -158,23 +159,23 @@ export function createAnswerFence(
               action,
               `required ${field === "schemas" ? "schema" : "resource"} ${quoted(key, 253)} states no apiVersion or kind`,
             );
-          const question = { action, kind, name, labels, namespace } as const;
-          const stated = { field, key, question, hint: "" };
+          const request = { action, kind, name, labels, namespace } as const;
+          const stated = { field, key, request, hint: "" };
           if (namespace === null || selector.isNamespaceHonoured)
             return [stated];
           const hint =
             ": Crossplane 1 ignores the namespace of extra_resources, so use requirements.resources";
           return [
             stated,
-            { ...stated, question: { ...question, namespace: null }, hint },
+            { ...stated, request: { ...request, namespace: null }, hint },
           ];
         },
       );
       await admit(parts, {
         action,
-        question: ({ question }) => question,
-        refusal: ({ field, key, question, hint }) => [
-          `required ${actions[action].sentence(question, `requirements.${field}[${quoted(key, 253)}]`)}`,
+        request: ({ request }) => request,
+        refusal: ({ field, key, request, hint }) => [
+          `required ${actions[action].describe(request, `requirements.${field}[${quoted(key, 253)}]`)}`,
           hint,
         ],
       });
@@ -190,7 +191,8 @@ export function createAnswerFence(
             `composed resource${what} states no apiVersion or kind`,
           );
         }
-        // Crossplane then takes the name from an annotation, and generates another resource's name.
+        // Crossplane would take the name from an annotation, and could generate another resource's
+        // name.
         if (name === "" && change !== "remove")
           throw cannotEvaluate(
             action,
@@ -199,9 +201,9 @@ export function createAnswerFence(
       }
       await admit(changes, {
         action,
-        question: composeQuestion,
+        request: composeRequest,
         refusal: (change, policy) => [
-          `composed ${actions[action].sentence({ ...composeQuestion(change, policy), name: change.name ?? "" })}`,
+          `composed ${actions[action].describe({ ...composeRequest(change, policy), name: change.name ?? "" })}`,
           identityHint(change, policy),
         ],
       });
@@ -218,9 +220,9 @@ export function createAnswerFence(
       const action = "setCondition";
       return admit(conditions, {
         action,
-        question: (condition) => ({ action, ...condition }),
+        request: (condition) => ({ action, ...condition }),
         refusal: (condition) => [
-          `set ${actions[action].sentence({ action, ...condition })}`,
+          `set ${actions[action].describe({ action, ...condition })}`,
         ],
       });
     },
@@ -229,36 +231,44 @@ export function createAnswerFence(
       const action = "setContext";
       return admit(changes, {
         action,
-        question: (change) => ({ action, ...change }),
+        request: (change) => ({ action, ...change }),
         refusal: (change) => [
-          `changed ${actions[action].sentence({ action, ...change })}`,
+          `changed ${actions[action].describe({ action, ...change })}`,
         ],
       });
     },
   };
 }
 
-/** Such a request rarely recurs in one response, so a key for it is wasted work. */
-function isOfOneResource(question: ResponseQuestion): boolean {
-  if (question.action !== "composeResource") return false;
-  return question.name !== "" || question.objectName !== undefined;
+/**
+ * A request about one named resource rarely recurs in a response, so deduplicating it is wasted
+ * work.
+ */
+function targetsOneResource(request: ResponseActionRequest): boolean {
+  if (request.action !== "composeResource") return false;
+  return request.name !== "" || request.objectName !== undefined;
 }
 
-/** Cheaper than a key, and the common case: similar resources have adjacent names. */
-function isRepeated<Q extends ResponseQuestion>(
-  question: Q,
+/**
+ * Cheaper than building a key, and covers the common case: similar resources have adjacent names.
+ */
+function isRepeated<Q extends ResponseActionRequest>(
+  request: Q,
   previous: Q,
 ): boolean {
-  for (const part in question)
-    if (question[part] !== previous[part]) return false;
+  for (const part in request)
+    if (request[part] !== previous[part]) return false;
   return true;
 }
 
-/** Has only what the policy reads, so that a hundred similar resources are one cached decision. */
-function composeQuestion(
+/**
+ * Includes only the attributes that the policy reads, so that similar resources share one cached
+ * decision.
+ */
+function composeRequest(
   { change, name, object }: DesiredChange,
   { responseRules: { reads } }: CompiledPolicy,
-): ComposeQuestion {
+): ComposeResourceRequest {
   const hasName = reads.includes("objectName") && !object.isNamePending;
   const hasNamespace = reads.includes("objectNamespace");
   return {
@@ -276,7 +286,10 @@ function composeQuestion(
   };
 }
 
-/** The cause of a refusal that the composition resource name does not show; "" when there is none. */
+/**
+ * Describes a cause of refusal that the composition resource name does not show; "" when there is
+ * none.
+ */
 function identityHint(
   { name, object, replacedBy, through }: DesiredChange,
   { responseRules: { reads } }: CompiledPolicy,
@@ -301,9 +314,9 @@ function identityHint(
     : object.name === ""
       ? "no name"
       : `the name ${quoted(object.name, 253)}, which Crossplane did not generate,`;
-  const place =
+  const namespaceText =
     namespace === ""
       ? "no namespace"
       : `the namespace ${quoted(namespace, 253)}`;
-  return `: the object has ${version && `${version}, `}${naming} and ${place}`;
+  return `: the object has ${version && `${version}, `}${naming} and ${namespaceText}`;
 }

@@ -2,9 +2,9 @@ import { describeSource } from "../../common/describe-source.js";
 import type { ModuleSource, SignatureDemand } from "../../common/ports.js";
 import type { CompiledPolicy, Principal } from "../cedar/policy.js";
 import { AdmissionError } from "../error.js";
-import { type Asker, createLayer } from "./layer.js";
+import { type EvaluationContext, createLayer } from "./layer.js";
 
-/** What the runtime was given to verify signatures with: --cosign-key, --cosign-trusted-root. */
+/** Whether --cosign-key and --cosign-trusted-root are set. */
 export interface SignatureFlags {
   readonly hasKey: boolean;
   readonly hasTrustedRoot: boolean;
@@ -15,45 +15,46 @@ export const NO_SIGNATURE_FLAGS: SignatureFlags = {
   hasTrustedRoot: false,
 };
 
-/** The demand does not depend on who asks. */
-const NOBODY: Principal = { namespace: "", xrKind: "", claimKind: "" };
+/** Signature requirements do not depend on the principal. */
+const NO_PRINCIPAL: Principal = { namespace: "", xrKind: "", claimKind: "" };
 
 /**
- * The operator's demand that a module be signed; null = it may run as it is. With a policy, its rules
- * for `requireSignature` decide; without one, either flag demands it of every module.
- * @throws AdmissionError signature-unverifiable when no signature could meet it
+ * Returns the operator's signature requirement for a module; null = no signature is required. With
+ * an operator policy, its `requireSignature` rules decide. Without one, either cosign flag requires
+ * a signature for every module.
+ * @throws AdmissionError signature-unverifiable if no signature could meet the requirement
  */
-export async function demandSignature(
+export async function signatureRequirementFor(
   source: ModuleSource,
   policy: CompiledPolicy | null,
   { hasKey, hasTrustedRoot }: SignatureFlags,
-  asker: Asker,
+  context: EvaluationContext,
 ): Promise<SignatureDemand | null> {
   if (policy === null) {
     if (!hasKey && !hasTrustedRoot) return null;
     const flag = hasKey ? "--cosign-key" : "--cosign-trusted-root";
     if (source.type !== "OCI")
-      throw unverifiable(
+      throw unverifiableError(
         source,
-        `${flag} demands a cosign signature of every module, and only OCI modules can have one`,
+        `${flag} requires a cosign signature for every module, and only OCI modules can have one`,
       );
     const { location } = source.ref;
-    // Nobody has said whom to trust.
+    // Without a policy, no keyless signer is trusted.
     return { key: location, location, trusts: () => Promise.resolve(false) };
   }
   if (source.type === "Path") return null;
   if (!policy.scopedActions.has("requireSignature")) return null;
   const { location } = source.type === "OCI" ? source.ref : source.url;
-  const layer = createLayer("operator", policy, NOBODY, asker);
+  const layer = createLayer("operator", policy, NO_PRINCIPAL, context);
   if (!(await layer.permits({ action: "requireSignature", location })))
     return null;
   if (source.type !== "OCI")
-    throw unverifiable(
+    throw unverifiableError(
       source,
       "the operator policy requires a cosign signature (requireSignature), and only OCI modules can have one",
     );
   if (!hasKey && !hasTrustedRoot)
-    throw unverifiable(
+    throw unverifiableError(
       source,
       "the operator policy requires a cosign signature (requireSignature), but the runtime has neither --cosign-key nor --cosign-trusted-root to verify it",
     );
@@ -61,9 +62,9 @@ export async function demandSignature(
     key: `${policy.hash} ${location}`,
     location,
     trusts(signer) {
-      // Checks are shared and outlive requests.
-      const lasting = { ...asker, scope: null };
-      return createLayer("operator", policy, NOBODY, lasting).permits({
+      // Signature checks are shared between requests and can outlive this one.
+      const unscoped = { ...context, scope: null };
+      return createLayer("operator", policy, NO_PRINCIPAL, unscoped).permits({
         action: "trustSigner",
         location,
         ...signer,
@@ -72,7 +73,10 @@ export async function demandSignature(
   };
 }
 
-function unverifiable(source: ModuleSource, reason: string): AdmissionError {
+function unverifiableError(
+  source: ModuleSource,
+  reason: string,
+): AdmissionError {
   return new AdmissionError(
     "signature-unverifiable",
     `cannot verify module ${describeSource(source)}: ${reason}`,

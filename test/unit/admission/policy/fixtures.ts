@@ -12,17 +12,17 @@ import type {
 } from "../../../../src/admission/manifest/manifest.js";
 import type { Layer } from "../../../../src/admission/policy/layer.js";
 
-/** A layer that permits what `permits` says, and remembers what it was asked. */
+/** A fake layer that decides with `permits` and records its requests. */
 export function fakeLayer(
-  permits: (question: Question) => boolean,
+  permits: (request: Question) => boolean,
   scoped: readonly ActionName[] = [],
-): Layer & { readonly asked: Question[] } {
-  const asked: Question[] = [];
+): Layer & { readonly requests: Question[] } {
+  const requests: Question[] = [];
   return {
-    asked,
-    permits(question) {
-      asked.push(question);
-      return Promise.resolve(permits(question));
+    requests,
+    permits(request) {
+      requests.push(request);
+      return Promise.resolve(permits(request));
     },
     scopes: (action) => scoped.includes(action),
     policy: compiledPolicy("", scoped),
@@ -30,7 +30,7 @@ export function fakeLayer(
   };
 }
 
-/** A policy that an engine has compiled. */
+/** A fake compiled policy. */
 export function compiledPolicy(
   text: string,
   scoped: readonly ActionName[] = [],
@@ -51,7 +51,7 @@ export function compiledPolicy(
   };
 }
 
-/** An engine for which every text but `broken` compiles, and that decides as `decide` says. */
+/** A fake engine that compiles any text without `broken` in it, and decides with `decide`. */
 export function fakePolicyEngine(
   decide: PolicyEngine["decide"] = () =>
     Promise.resolve({ allowed: true, rules: ["policy0"] }),
@@ -72,7 +72,7 @@ export function fakePolicyEngine(
   };
 }
 
-/** A manifest of ABI v1 that requires what is given, and nothing else. */
+/** An ABI v1 manifest with only the given requirements. */
 export function manifestOf(
   requires: Partial<Requirements> = {},
   rest: Partial<ModuleManifest> = {},

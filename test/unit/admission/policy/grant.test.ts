@@ -39,8 +39,8 @@ const everyAction = [
 
 const permitsAll = () => fakeLayer(() => true);
 
-/** The questions that `all` raises, in order. */
-const questions: Question[] = [
+/** The authorization requests for `all`, in order. */
+const requests: Question[] = [
   { action: "usePrivateTmp" },
   {
     action: "grantEgress",
@@ -65,8 +65,8 @@ const questions: Question[] = [
   { action: "spendCredential", credential: "db", repository: null },
 ];
 
-/** What is said after `module <type> <location> requires `. */
-const sentences = [
+/** The refusal text after `module <type> <location> requires `, for each capability. */
+const refusalCases = [
   {
     name: "a private /tmp",
     requires: { privateTmp: true },
@@ -112,7 +112,7 @@ async function refusal(promise: Promise<unknown>): Promise<AdmissionError> {
 }
 
 describe("admission/policy/grant", () => {
-  it("grants nothing to a module that requires nothing, and asks nobody", async () => {
+  it("grants nothing and evaluates no policy for a module that requires nothing", async () => {
     const operator = permitsAll();
 
     const grants = await grantRequirements(manifestOf(), MODULE, null, {
@@ -121,7 +121,7 @@ describe("admission/policy/grant", () => {
     });
 
     expect(grants).toBe(NO_GRANTS);
-    expect(operator.asked).toEqual([]);
+    expect(operator.requests).toEqual([]);
   });
 
   it("grants what the manifest requests and both layers permit", async () => {
@@ -138,52 +138,55 @@ describe("admission/policy/grant", () => {
     expect(grants.env).toEqual(all.env);
     expect(grants.credentials).toEqual(["cmdb", "db"]);
     expect([...grants.carried].sort()).toEqual(["api", "cmdb", "db"]);
-    expect(composition.asked).toEqual(questions.slice(3));
-    expect(operator.asked).toEqual(questions.slice(3));
+    expect(composition.requests).toEqual(requests.slice(3));
+    expect(operator.requests).toEqual(requests.slice(3));
   });
 
-  it.each(sentences)("says what is missing for $name", async (row) => {
-    const manifest = manifestOf(row.requires);
-    const yes = fakeLayer(() => true, everyAction);
-    const no = fakeLayer(() => false, everyAction);
+  it.each(refusalCases)(
+    "explains the refusal of $name for each layer, and without an operator policy",
+    async (row) => {
+      const manifest = manifestOf(row.requires);
+      const yes = fakeLayer(() => true, everyAction);
+      const no = fakeLayer(() => false, everyAction);
 
-    const without = await refusal(
-      grantRequirements(manifest, MODULE, null, {
-        composition: yes,
-        operator: null,
-      }),
-    );
-    const byComposition = await refusal(
-      grantRequirements(manifest, MODULE, null, {
-        composition: no,
-        operator: yes,
-      }),
-    );
-    const byOperator = await refusal(
-      grantRequirements(manifest, MODULE, null, {
-        composition: yes,
-        operator: no,
-      }),
-    );
+      const without = await refusal(
+        grantRequirements(manifest, MODULE, null, {
+          composition: yes,
+          operator: null,
+        }),
+      );
+      const byComposition = await refusal(
+        grantRequirements(manifest, MODULE, null, {
+          composition: no,
+          operator: yes,
+        }),
+      );
+      const byOperator = await refusal(
+        grantRequirements(manifest, MODULE, null, {
+          composition: yes,
+          operator: no,
+        }),
+      );
 
-    expect([without.code, without.message]).toEqual([
-      "operator-policy-missing",
-      `module ${MODULE} requires ${row.without}`,
-    ]);
-    expect([byComposition.code, byComposition.message]).toEqual([
-      "composition-refused",
-      `module ${MODULE} requires ${row.requirement}, which the compositionPolicy does not permit${row.suffix}`,
-    ]);
-    expect([byOperator.code, byOperator.message]).toEqual([
-      "operator-refused",
-      `module ${MODULE} requires ${row.requirement}, which the operator policy (--sandbox-policy-file) does not permit${row.suffix}`,
-    ]);
-  });
+      expect([without.code, without.message]).toEqual([
+        "operator-policy-missing",
+        `module ${MODULE} requires ${row.without}`,
+      ]);
+      expect([byComposition.code, byComposition.message]).toEqual([
+        "composition-refused",
+        `module ${MODULE} requires ${row.requirement}, which the compositionPolicy does not permit${row.suffix}`,
+      ]);
+      expect([byOperator.code, byOperator.message]).toEqual([
+        "operator-refused",
+        `module ${MODULE} requires ${row.requirement}, which the operator policy (--sandbox-policy-file) does not permit${row.suffix}`,
+      ]);
+    },
+  );
 
-  it("names the variable whose credential a layer refuses", async () => {
+  it("names the environment variable whose credential a layer refuses", async () => {
     const manifest = manifestOf({ env: all.env });
-    const notApi = (question: Question) =>
-      question.action !== "spendCredential" || question.credential !== "api";
+    const notApi = (request: Question) =>
+      request.action !== "spendCredential" || request.credential !== "api";
 
     const byComposition = await refusal(
       grantRequirements(manifest, MODULE, null, {
@@ -206,14 +209,13 @@ describe("admission/policy/grant", () => {
     );
   });
 
-  it.each(questions.map((refused) => ({ refused })))(
-    "lets one refusal of either layer refuse the module: $refused.action",
+  it.each(requests.map((refused) => ({ refused })))(
+    "refuses the module when either layer denies one $refused.action request",
     async ({ refused }) => {
       const manifest = manifestOf(all);
-      const same = (question: Question) =>
-        JSON.stringify(question) === JSON.stringify(refused);
-      const refuses = () =>
-        fakeLayer((question) => !same(question), everyAction);
+      const same = (request: Question) =>
+        JSON.stringify(request) === JSON.stringify(refused);
+      const refuses = () => fakeLayer((request) => !same(request), everyAction);
 
       const byComposition = await refusal(
         grantRequirements(manifest, MODULE, null, {
@@ -233,7 +235,7 @@ describe("admission/policy/grant", () => {
     },
   );
 
-  it("asks the composition layer about the actions it scopes only, and first", async () => {
+  it("evaluates the compositionPolicy first, and only for the actions that it names", async () => {
     const composition = fakeLayer(() => false, ["setEnv"]);
     const operator = fakeLayer(() => false);
     const manifest = manifestOf({ privateTmp: true, env: all.env });
@@ -242,13 +244,15 @@ describe("admission/policy/grant", () => {
       grantRequirements(manifest, MODULE, null, { composition, operator }),
     );
 
-    // The operator would have refused the private /tmp before that.
+    // The operator policy, if evaluated first, would have refused the private /tmp.
     expect(error.code).toBe("composition-refused");
-    expect(composition.asked).toEqual([{ action: "setEnv", keys: ["A", "B"] }]);
-    expect(operator.asked).toEqual([]);
+    expect(composition.requests).toEqual([
+      { action: "setEnv", keys: ["A", "B"] },
+    ]);
+    expect(operator.requests).toEqual([]);
   });
 
-  it("does not narrow what the composition layer does not scope", async () => {
+  it("does not restrict actions that the compositionPolicy does not name", async () => {
     const composition = fakeLayer(() => false);
 
     const grants = await grantRequirements(
@@ -263,12 +267,12 @@ describe("admission/policy/grant", () => {
 
   it.each([
     {
-      name: "whole",
+      name: "in requires.credentials",
       requires: { credentials: ["cmdb", "registry"] },
       want: 'credential "registry" (requires.credentials[1])',
     },
     {
-      name: "as a variable",
+      name: "as an environment variable",
       requires: { env: [{ name: "A", credential: "registry", key: "k" }] },
       want: 'env A from credential "registry"',
     },
@@ -286,7 +290,7 @@ describe("admission/policy/grant", () => {
     ]);
   });
 
-  it("hands on what every layer permits", async () => {
+  it("returns the private /tmp and egress grants that the layers permit", async () => {
     const operator = permitsAll();
 
     const grants = await grantRequirements(

@@ -11,16 +11,16 @@ const principal: Principal = {
   xrKind: "XApp",
   claimKind: "App",
 };
-const question: Question = { action: "setEnv", keys: ["A"] };
+const request: Question = { action: "setEnv", keys: ["A"] };
 
 describe("admission/policy/layer", () => {
-  it("asks its policy on behalf of the request, and logs the rules that decided", async () => {
+  it("evaluates its policy for the request's principal, and logs the deciding rules", async () => {
     const policy = compiledPolicy("permit …", ["setEnv"]);
-    const asked: unknown[] = [];
+    const calls: unknown[] = [];
     const engine = fakePolicyEngine((...args) => {
-      asked.push(args);
+      calls.push(args);
       return Promise.resolve({
-        allowed: asked.length === 1,
+        allowed: calls.length === 1,
         rules: ["no-env"],
       });
     });
@@ -32,22 +32,22 @@ describe("admission/policy/layer", () => {
       scope,
     });
 
-    const answers = [
-      await layer.permits(question),
-      await layer.permits(question, "deny-list"),
+    const results = [
+      await layer.permits(request),
+      await layer.permits(request, "deny-list"),
     ];
 
-    expect(answers).toEqual([true, false]);
-    expect(asked).toEqual([
-      [policy, principal, question, scope, undefined],
-      [policy, principal, question, scope, "deny-list"],
+    expect(results).toEqual([true, false]);
+    expect(calls).toEqual([
+      [policy, principal, request, scope, undefined],
+      [policy, principal, request, scope, "deny-list"],
     ]);
     expect(lines.map(({ level, fields }) => [level, fields])).toEqual(
       [true, false].map((allowed) => [
         "debug",
         {
           layer: "operator",
-          question,
+          question: request,
           allowed,
           rules: ["no-env"],
         },
@@ -55,7 +55,7 @@ describe("admission/policy/layer", () => {
     );
   });
 
-  it("knows the actions its policy scopes", () => {
+  it("reports which actions its policy names", () => {
     const policy = compiledPolicy("permit …", ["setEnv"]);
     const { logger } = recordingLogger();
     const engine = fakePolicyEngine();

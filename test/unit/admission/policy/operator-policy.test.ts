@@ -14,7 +14,7 @@ import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
 import { AdmissionError } from "../../../../src/admission/index.js";
 import { openOperatorPolicy } from "../../../../src/admission/policy/operator-policy.js";
-import { operatorRemarks } from "../../../../src/admission/policy/remarks.js";
+import { operatorPolicyWarnings } from "../../../../src/admission/policy/warnings.js";
 import { recordingLogger } from "../../function/fixtures.js";
 import { compiledPolicy, fakePolicyEngine } from "./fixtures.js";
 
@@ -27,10 +27,10 @@ beforeEach(() => {
   });
 });
 
-/** What happens between the first look at the file and the watch. */
+/** Runs between the first read of the file and the start of the watch. */
 let whenWatched: () => void = () => undefined;
 
-/** A policy file that is followed. */
+/** Opens the policy file with a fake watcher. */
 async function follow(engine = fakePolicyEngine(), retryAfterMs = 60_000) {
   const { logger, lines } = recordingLogger();
   const reloads: string[] = [];
@@ -60,7 +60,7 @@ async function follow(engine = fakePolicyEngine(), retryAfterMs = 60_000) {
 }
 
 describe("admission/policy/operator-policy", () => {
-  it("compiles the file at the start", async () => {
+  it("compiles the file at startup", async () => {
     writeFileSync(file, "permit (1);");
 
     const { text, lines, reloads } = await follow();
@@ -77,7 +77,7 @@ describe("admission/policy/operator-policy", () => {
       scoped: [],
       signatureFlags: { hasKey: true, hasTrustedRoot: false },
       want: [
-        "it has no rule for requireSignature: no module needs a signature, whatever --cosign-key has",
+        "it has no rule for requireSignature: no module needs a signature, despite --cosign-key",
       ],
     },
     {
@@ -91,7 +91,7 @@ describe("admission/policy/operator-policy", () => {
       scoped: [REQUIRE, TRUST],
       signatureFlags: { hasKey: true, hasTrustedRoot: false },
       want: [
-        "it has a rule for trustSigner, and the runtime no --cosign-trusted-root: no keyless signature can be verified",
+        "it has a rule for trustSigner, but the runtime has no --cosign-trusted-root: no keyless signature can be verified",
       ],
     },
     {
@@ -100,16 +100,16 @@ describe("admission/policy/operator-policy", () => {
       want: [],
     },
   ])(
-    "warns, with $signatureFlags and rules for $scoped: $want",
+    "with $signatureFlags and rules for $scoped, warns $want",
     ({ scoped, signatureFlags, want }) => {
       const policy = compiledPolicy("permit (1);", scoped);
 
-      expect(operatorRemarks(policy, signatureFlags)).toEqual(want);
+      expect(operatorPolicyWarnings(policy, signatureFlags)).toEqual(want);
     },
   );
 
   it.each(["utf8", "utf16le"] as const)(
-    "reads a file of %s with a byte order mark",
+    "reads a %s file with a byte order mark",
     async (encoding) => {
       writeFileSync(file, "\ufeffpermit (1);", encoding);
 
@@ -119,7 +119,7 @@ describe("admission/policy/operator-policy", () => {
     },
   );
 
-  it("warns of a policy without rules, which grants nothing", async () => {
+  it("warns about a policy without rules", async () => {
     writeFileSync(file, "");
 
     const { lines } = await follow();
@@ -127,7 +127,7 @@ describe("admission/policy/operator-policy", () => {
     expect(lines).toMatchObject([
       {
         level: "warn",
-        message: "the operator policy may not mean this",
+        message: "operator policy warning",
         fields: { remark: "it has no rule: it permits nothing" },
       },
     ]);
@@ -152,21 +152,21 @@ describe("admission/policy/operator-policy", () => {
       want: /^cannot read the operator policy .*: expected a regular file$/,
     },
     {
-      name: "a file over the bound",
+      name: "a file over 1 MiB",
       prepare: () => {
         writeFileSync(file, "/".repeat(1024 * 1024 + 1));
       },
       want: /^cannot read the operator policy .*: expected at most 1048576 bytes, got 1048577$/,
     },
     {
-      name: "what is no text",
+      name: "a file with invalid encoding",
       prepare: () => {
         writeFileSync(file, Uint8Array.of(0xff, 0xfe, 0x70));
       },
       want: /^cannot read the operator policy .*: expected UTF-8 text: it is UTF-16, save it as UTF-8$/,
     },
     {
-      name: "what does not compile",
+      name: "a policy that does not compile",
       prepare: () => {
         writeFileSync(file, "broken");
       },
@@ -182,7 +182,7 @@ describe("admission/policy/operator-policy", () => {
     expect((outcome as AdmissionError).message).toMatch(want);
   });
 
-  it("swaps to a changed file", async () => {
+  it("reloads a changed file", async () => {
     writeFileSync(file, "one");
     const { policy, text, change, reloads, lines } = await follow();
 
@@ -198,7 +198,7 @@ describe("admission/policy/operator-policy", () => {
     ]);
   });
 
-  it("follows the swapped link of a Kubernetes volume", async () => {
+  it("follows the symlink swap of a Kubernetes volume", async () => {
     const volume = `${file}.d`;
     mkdirSync(join(volume, "..1"), { recursive: true });
     mkdirSync(join(volume, "..2"));
@@ -224,12 +224,12 @@ describe("admission/policy/operator-policy", () => {
       },
     },
     {
-      name: "is gone",
+      name: "is deleted",
       change: () => {
         rmSync(file);
       },
     },
-  ])("keeps the last good policy when the file $name", async (row) => {
+  ])("keeps the last valid policy when the file $name", async (row) => {
     writeFileSync(file, "one");
     const { policy, text, reloads, lines } = await follow();
 
@@ -241,12 +241,12 @@ describe("admission/policy/operator-policy", () => {
     expect(reloads).toEqual(["error", "ok"]);
     expect(lines[0]).toMatchObject({
       level: "error",
-      message: "cannot reload the operator policy, the last good one stays",
+      message: "cannot reload the operator policy; keeping the last valid one",
     });
     expect(text()).toBe("three");
   });
 
-  it("says nothing of a file that was only touched", async () => {
+  it("logs nothing when the file is rewritten with the same content", async () => {
     writeFileSync(file, "one");
     const { policy, reloads, lines } = await follow();
 
@@ -256,7 +256,7 @@ describe("admission/policy/operator-policy", () => {
     expect([reloads, lines]).toEqual([[], []]);
   });
 
-  it("never lets an older text replace a newer one", async () => {
+  it("never lets a slow reload overwrite a newer policy", async () => {
     writeFileSync(file, "one");
     const engine = fakePolicyEngine();
     const { policy, text } = await follow(engine);
@@ -283,7 +283,7 @@ describe("admission/policy/operator-policy", () => {
     expect(text()).toBe("three");
   });
 
-  it("sees what changed before it was watched", async () => {
+  it("detects a change made before the watch started", async () => {
     writeFileSync(file, "one");
     whenWatched = () => {
       writeFileSync(file, "two");
@@ -298,7 +298,7 @@ describe("admission/policy/operator-policy", () => {
     expect(reloads).toEqual(["ok"]);
   });
 
-  it("tries again what failed for a passing reason", async () => {
+  it("retries a reload after a transient failure", async () => {
     writeFileSync(file, "one");
     const engine = fakePolicyEngine();
     const { policy, text, reloads, lines } = await follow(engine, 1);
@@ -318,7 +318,7 @@ describe("admission/policy/operator-policy", () => {
     expect(lines[0]).toMatchObject({ fields: { reason: "too much" } });
   });
 
-  it("says so when a file that was bad is as it was", async () => {
+  it("logs a successful reload when an invalid file is reverted", async () => {
     writeFileSync(file, "one");
     const { policy, reloads, lines } = await follow();
 
@@ -333,7 +333,7 @@ describe("admission/policy/operator-policy", () => {
     });
   });
 
-  it("does not take a file that was emptied for a policy", async () => {
+  it("keeps the last policy when the file becomes empty", async () => {
     writeFileSync(file, "one");
     const { policy, text, reloads, lines } = await follow();
 
@@ -346,13 +346,13 @@ describe("admission/policy/operator-policy", () => {
       {
         level: "error",
         fields: {
-          reason: expect.stringContaining("has no rule any more") as string,
+          reason: expect.stringContaining("no longer has any rule") as string,
         },
       },
     ]);
   });
 
-  it("compiles as the operator", async () => {
+  it("compiles the file for the operator layer", async () => {
     writeFileSync(file, "one");
     const engine = fakePolicyEngine();
     const layers: unknown[] = [];
@@ -367,7 +367,7 @@ describe("admission/policy/operator-policy", () => {
     expect(new Set(layers)).toEqual(new Set(["operator"]));
   });
 
-  it("stops watching", async () => {
+  it("stops watching when closed", async () => {
     writeFileSync(file, "one");
     const { policy, watched } = await follow();
 

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import type { ActionName } from "../../../../src/admission/cedar/actions.js";
 import { AdmissionError } from "../../../../src/admission/index.js";
 import {
-  demandSignature,
+  signatureRequirementFor,
   type SignatureFlags,
 } from "../../../../src/admission/policy/signature.js";
 import { sourceParsers } from "../../../support/source-parsers.js";
@@ -38,128 +38,140 @@ const none = { hasKey: false, hasTrustedRoot: false };
 const key = { hasKey: true, hasTrustedRoot: false };
 const root = { hasKey: false, hasTrustedRoot: true };
 
-/** What is demanded, what was refused, and what the policy was asked. */
-async function judge(
+/**
+ * Returns the signature requirement or the error, and the arguments that the policy engine
+ * received.
+ */
+async function evaluate(
   source: ModuleSource,
   flags: SignatureFlags,
   {
     allowed = true,
     scoped = ["requireSignature"],
-    isThere = true,
+    hasPolicy = true,
   }: {
     readonly allowed?: boolean;
     readonly scoped?: readonly ActionName[];
-    readonly isThere?: boolean;
+    readonly hasPolicy?: boolean;
   } = {},
 ) {
-  const asked: unknown[] = [];
-  const engine = fakePolicyEngine((_policy, principal, question) => {
-    asked.push(principal, question);
+  const calls: unknown[] = [];
+  const engine = fakePolicyEngine((_policy, principal, request) => {
+    calls.push(principal, request);
     return Promise.resolve({ allowed, rules: [] });
   });
-  const policy = isThere ? compiledPolicy("demand", scoped) : null;
-  const asker = { engine, logger: recordingLogger().logger, scope: null };
+  const policy = hasPolicy ? compiledPolicy("demand", scoped) : null;
+  const context = { engine, logger: recordingLogger().logger, scope: null };
   try {
-    const demand = await demandSignature(source, policy, flags, asker);
-    return { asked, demand, error: null };
+    const requirement = await signatureRequirementFor(
+      source,
+      policy,
+      flags,
+      context,
+    );
+    return { calls, requirement, error: null };
   } catch (thrown) {
     expect(thrown).toBeInstanceOf(AdmissionError);
     const { code, message } = thrown as AdmissionError;
-    return { asked, demand: null, error: `${code}: ${message}` };
+    return { calls, requirement: null, error: `${code}: ${message}` };
   }
 }
 
-const nobody = { namespace: "", xrKind: "", claimKind: "" };
+const noPrincipal = { namespace: "", xrKind: "", claimKind: "" };
 const ociText = `OCI ghcr.io/secure/x@${digest}`;
 const httpText = "HTTP https://example.com/fn.wasm";
 const required =
   "the operator policy requires a cosign signature (requireSignature)";
 
 describe("admission/policy/signature", () => {
-  it("demands what the policy does, by the canonical location, and asks it whom to trust", async () => {
-    const { asked, demand } = await judge(oci, key);
+  it("requires a signature by canonical location, and evaluates trustSigner for the signer", async () => {
+    const { calls, requirement } = await evaluate(oci, key);
 
-    expect(demand?.location).toBe("ghcr.io/secure/x");
+    expect(requirement?.location).toBe("ghcr.io/secure/x");
     const signer = { issuer: "https://issuer", identity: "me" };
-    expect(await demand?.trusts(signer)).toBe(true);
+    expect(await requirement?.trusts(signer)).toBe(true);
     const location = "ghcr.io/secure/x";
-    expect(asked).toEqual([
-      ...[nobody, { action: "requireSignature", location }],
-      ...[nobody, { action: "trustSigner", location, ...signer }],
+    expect(calls).toEqual([
+      ...[noPrincipal, { action: "requireSignature", location }],
+      ...[noPrincipal, { action: "trustSigner", location, ...signer }],
     ]);
   });
 
   it.each([
     {
-      name: "with nothing to verify with",
+      name: "that needs a signature when no cosign flag is set",
       source: oci,
       flags: none,
       want: `${ociText}: ${required}, but the runtime has neither --cosign-key nor --cosign-trusted-root to verify it`,
     },
     {
-      name: "that no signature can be of",
+      name: "over HTTP when the policy requires a signature",
       source: http,
       flags: key,
       want: `${httpText}: ${required}, and only OCI modules can have one`,
     },
     {
-      name: "over HTTP without a policy",
+      name: "over HTTP with --cosign-key and no policy",
       source: http,
       flags: key,
-      isThere: false,
-      want: `${httpText}: --cosign-key demands a cosign signature of every module, and only OCI modules can have one`,
+      hasPolicy: false,
+      want: `${httpText}: --cosign-key requires a cosign signature for every module, and only OCI modules can have one`,
     },
     {
-      name: "from a file without a policy",
+      name: "from a Path with --cosign-trusted-root and no policy",
       source: path,
       flags: root,
-      isThere: false,
-      want: "Path m.wasm: --cosign-trusted-root demands a cosign signature of every module, and only OCI modules can have one",
+      hasPolicy: false,
+      want: "Path m.wasm: --cosign-trusted-root requires a cosign signature for every module, and only OCI modules can have one",
     },
-  ])("refuses a module $name", async ({ source, flags, isThere, want }) => {
-    const { error } = await judge(source, flags, { isThere: isThere ?? true });
+  ])("refuses a module $name", async ({ source, flags, hasPolicy, want }) => {
+    const { error } = await evaluate(source, flags, {
+      hasPolicy: hasPolicy ?? true,
+    });
 
     expect(error).toBe(`signature-unverifiable: cannot verify module ${want}`);
   });
 
-  it("demands it of every OCI module without a policy, and trusts no signer then", async () => {
+  it("without a policy, requires a signature for every OCI module and trusts no keyless signer", async () => {
     for (const flags of [key, root]) {
-      const { demand } = await judge(oci, flags, { isThere: false });
+      const { requirement } = await evaluate(oci, flags, { hasPolicy: false });
 
-      expect(demand?.location).toBe("ghcr.io/secure/x");
-      expect(await demand?.trusts({ issuer: "i", identity: "me" })).toBe(false);
+      expect(requirement?.location).toBe("ghcr.io/secure/x");
+      expect(await requirement?.trusts({ issuer: "i", identity: "me" })).toBe(
+        false,
+      );
     }
   });
 
-  it("demands nothing without policy and flags", async () => {
+  it("requires no signature without a policy or cosign flags", async () => {
     for (const source of [oci, http, path])
-      expect(await judge(source, none, { isThere: false })).toEqual({
-        asked: [],
-        demand: null,
+      expect(await evaluate(source, none, { hasPolicy: false })).toEqual({
+        calls: [],
+        requirement: null,
         error: null,
       });
   });
 
-  it("lets a module pass that need not be signed", async () => {
+  it("requires no signature when no requireSignature rule matches", async () => {
     for (const source of [oci, http])
-      expect(await judge(source, key, { allowed: false })).toMatchObject({
-        demand: null,
+      expect(await evaluate(source, key, { allowed: false })).toMatchObject({
+        requirement: null,
         error: null,
       });
   });
 
-  it("asks nothing of a policy that demands no signatures", async () => {
-    expect(await judge(oci, key, { scoped: ["setEnv"] })).toEqual({
-      asked: [],
-      demand: null,
+  it("skips evaluation when the policy has no requireSignature rule", async () => {
+    expect(await evaluate(oci, key, { scoped: ["setEnv"] })).toEqual({
+      calls: [],
+      requirement: null,
       error: null,
     });
   });
 
-  it("does not ask about a Path module", async () => {
-    expect(await judge(path, key)).toEqual({
-      asked: [],
-      demand: null,
+  it("skips evaluation for a Path module", async () => {
+    expect(await evaluate(path, key)).toEqual({
+      calls: [],
+      requirement: null,
       error: null,
     });
   });

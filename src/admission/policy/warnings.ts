@@ -6,42 +6,47 @@ import {
 import type { CompiledPolicy } from "../cedar/policy.js";
 import { NO_SIGNATURE_FLAGS, type SignatureFlags } from "./signature.js";
 
-/** What the author of a policy may not have meant, a line each. */
-export function policyRemarks(
+/**
+ * Returns warnings about rules that probably do not do what their author intended, one line each.
+ */
+export function policyWarnings(
   policy: CompiledPolicy,
   layer: PolicyLayer,
 ): string[] {
-  const remarks = [...policy.warnings];
+  const warnings = [...policy.warnings];
   if (policy.ruleCount === 0)
-    remarks.push("it has no rule: it permits nothing");
+    warnings.push("it has no rule: it permits nothing");
   for (const action of actionNames) {
     if (!policy.scopedActions.has(action)) continue;
     if (actionNamed(action).layers.includes(layer)) continue;
-    remarks.push(
-      `it has a rule for ${action}, about which this layer is never asked`,
+    warnings.push(
+      `it has a rule for ${action}, which this layer never evaluates`,
     );
   }
-  return remarks;
+  return warnings;
 }
 
-/** The same of the operator's, and where its rules about signatures and the runtime's flags miss each other. */
-export function operatorRemarks(
+/**
+ * Like {@link policyWarnings} for the operator policy, plus mismatches between signature rules and
+ * flags.
+ */
+export function operatorPolicyWarnings(
   policy: CompiledPolicy,
   { hasKey, hasTrustedRoot }: SignatureFlags = NO_SIGNATURE_FLAGS,
 ): string[] {
-  const remarks = policyRemarks(policy, "operator");
+  const warnings = policyWarnings(policy, "operator");
   const { scopedActions } = policy;
   if ((hasKey || hasTrustedRoot) && !scopedActions.has("requireSignature"))
-    remarks.push(
-      `it has no rule for requireSignature: no module needs a signature, whatever ${hasKey ? "--cosign-key" : "--cosign-trusted-root"} has`,
+    warnings.push(
+      `it has no rule for requireSignature: no module needs a signature, despite ${hasKey ? "--cosign-key" : "--cosign-trusted-root"}`,
     );
   if (hasTrustedRoot && !scopedActions.has("trustSigner"))
-    remarks.push(
+    warnings.push(
       "it has no rule for trustSigner: no keyless signature is trusted, despite --cosign-trusted-root",
     );
   if (!hasTrustedRoot && scopedActions.has("trustSigner"))
-    remarks.push(
-      "it has a rule for trustSigner, and the runtime no --cosign-trusted-root: no keyless signature can be verified",
+    warnings.push(
+      "it has a rule for trustSigner, but the runtime has no --cosign-trusted-root: no keyless signature can be verified",
     );
-  return remarks;
+  return warnings;
 }

@@ -9,11 +9,10 @@ import {
 import type { ModuleManifest } from "../manifest/manifest.js";
 
 /**
- * Holds the runtime and the step's `config` to what the manifest needs.
- * @param module what messages call it
- * @param config read only when the manifest has a schema; undefined when the Input has none, which
- *   is the empty object
- * @returns what is to be said all the same, a line each
+ * Checks the runtime version and the step's `config` against the module manifest.
+ * @param module the module's description in messages
+ * @param config called only if the manifest has a schema; undefined is treated as an empty object
+ * @returns warnings, one line each
  * @throws AdmissionError runtime-too-old, config-invalid
  */
 export function checkSuitability(
@@ -40,12 +39,12 @@ export function checkSuitability(
     );
   }
   return configSchema
-    .remarks(given)
-    .map((remark) => `module ${module}: config${remark}`);
+    .warnings(given)
+    .map((warning) => `module ${module}: config${warning}`);
 }
 
 /**
- * Holds a module's binary to the ABI its manifest declares.
+ * Checks that a module's binary has the ABI version that its manifest declares.
  * @throws AdmissionError abi-mismatch
  */
 export function checkAbi(

@@ -6,7 +6,7 @@ import type { JsonValue } from "../../../../src/util/json.js";
 import {
   checkAbi,
   checkSuitability,
-} from "../../../../src/admission/policy/suitability.js";
+} from "../../../../src/admission/policy/compatibility-checks.js";
 import { manifestOf } from "./fixtures.js";
 
 const MODULE = "Path greeter.wasm";
@@ -21,13 +21,13 @@ function refusal(act: () => void): AdmissionError | undefined {
   return undefined;
 }
 
-/** Whoever has no schema has no use for a config, which may be large. */
+/** A config can be large, so it must not be read when the manifest has no schema. */
 const unread = () => {
-  throw new Error("read without need");
+  throw new Error("config was read unnecessarily");
 };
 
-describe("admission/policy/suitability checkSuitability", () => {
-  it("takes a manifest that needs nothing", () => {
+describe("admission/policy/compatibility-checks runtime and config", () => {
+  it("accepts a manifest without minRuntime or schema", () => {
     expect(
       refusal(() => {
         checkSuitability(manifestOf(), MODULE, unread);
@@ -35,7 +35,7 @@ describe("admission/policy/suitability checkSuitability", () => {
     ).toBeUndefined();
   });
 
-  it("takes this runtime, and refuses to be older than a module needs", () => {
+  it("accepts the current runtime version and refuses a newer minRuntime", () => {
     const needing = (minRuntime: string) =>
       refusal(() => {
         checkSuitability(manifestOf({}, { minRuntime }), MODULE, unread);
@@ -48,7 +48,7 @@ describe("admission/policy/suitability checkSuitability", () => {
     });
   });
 
-  it("counts guestfn's releases for a module that was published for it", () => {
+  it("compares a guestfn module's minRuntime with the guestfn compatibility level", () => {
     const needing = (minRuntime: string) =>
       refusal(() => {
         const manifest = manifestOf({}, { minRuntime, isForGuestfn: true });
@@ -63,10 +63,10 @@ describe("admission/policy/suitability checkSuitability", () => {
     });
   });
 
-  it("says what the schema remarks on a config that matches", () => {
+  it("returns the schema's warnings for a valid config", () => {
     const configSchema = {
       check: () => null,
-      remarks: () => ['/homepage: does not match format "uri"'],
+      warnings: () => ['/homepage: does not match format "uri"'],
     };
 
     expect(
@@ -76,10 +76,10 @@ describe("admission/policy/suitability checkSuitability", () => {
     ]);
   });
 
-  it("holds config to the schema, an absent one as an empty object", () => {
+  it("validates config against the schema, treating an absent config as {}", () => {
     const seen: JsonValue[] = [];
     const configSchema = {
-      remarks: () => [],
+      warnings: () => [],
       check(config: JsonValue) {
         seen.push(config);
         return seen.length === 1 ? null : "/greeting: got number, want string";
@@ -104,8 +104,8 @@ describe("admission/policy/suitability checkSuitability", () => {
   });
 });
 
-describe("admission/policy/suitability checkAbi", () => {
-  it("takes the declared ABI and no other", () => {
+describe("admission/policy/compatibility-checks checkAbi", () => {
+  it("accepts only the declared ABI version", () => {
     const check = (abi: 1 | 2) =>
       refusal(() => {
         checkAbi(manifestOf({}, { abi: 2 }), MODULE, abi);
