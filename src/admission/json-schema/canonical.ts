@@ -3,42 +3,45 @@ import {
   type JsonObject,
   type JsonValue,
 } from "../../util/json.js";
-import type { Run } from "./run.js";
+import type { Budget } from "./budget.js";
 
 /**
- * A text that two values share when they are equal, whatever the order of their fields.
+ * Serializes a value so that equal values produce the same string, regardless of key order.
  * @throws WorkExceeded
  */
-export function canonicalText(value: JsonValue, run: Run): string {
+export function canonicalText(value: JsonValue, budget: Budget): string {
   if (value === null || typeof value !== "object") {
     const text = JSON.stringify(value);
-    run.spendChars(text.length);
+    budget.spendChars(text.length);
     return text;
   }
-  run.enter();
+  budget.enter();
   const text = isJsonObject(value)
-    ? `{${fieldNames(value, run)
-        .map((name) => fieldText(value, name, run))
+    ? `{${fieldNames(value, budget)
+        .map((name) => fieldText(value, name, budget))
         .join()}}`
-    : `[${value.map((item) => canonicalText(item, run)).join()}]`;
-  run.leave();
-  run.spendChars(text.length);
+    : `[${value.map((item) => canonicalText(item, budget)).join()}]`;
+  budget.leave();
+  budget.spendChars(text.length);
   return text;
 }
 
 /**
- * An object's names in the order of the alphabet: that of a Struct on the wire is random, and the
- * error a config gets must not be.
+ * Returns an object's keys, sorted. A protobuf Struct arrives in random order, but the same config
+ * must always produce the same error.
  * @throws WorkExceeded
  */
-export function fieldNames(value: JsonObject, run: Run): readonly string[] {
+export function fieldNames(
+  value: JsonObject,
+  budget: Budget,
+): readonly string[] {
   const names = Object.keys(value);
-  // Sorting takes its time.
-  run.spend(names.length * 4);
+  // Charge for the sort.
+  budget.spend(names.length * 4);
   return names.sort();
 }
 
-function fieldText(object: JsonObject, name: string, run: Run): string {
+function fieldText(object: JsonObject, name: string, budget: Budget): string {
   const value = object[name] ?? null;
-  return `${JSON.stringify(name)}:${canonicalText(value, run)}`;
+  return `${JSON.stringify(name)}:${canonicalText(value, budget)}`;
 }

@@ -10,78 +10,73 @@ import {
   textIn,
 } from "./keyword.js";
 import { dependentRequiredKeyword } from "./objects.js";
-import type { Place } from "./place.js";
+import type { InstanceLocation } from "./location.js";
 import { evaluate, type Schema } from "./schema.js";
 
-/** `$ref` */
 export const refKeyword: Keyword = (use) => {
   const target = use.compiler.reference(textIn(use), use.pointer);
-  return (value, place, run, evaluated) =>
-    evaluate(target(), value, place, run, evaluated);
+  return (value, location, budget, evaluated) =>
+    evaluate(target(), value, location, budget, evaluated);
 };
 
-/** `allOf` */
 export const allOfKeyword: Keyword = (use) => {
   const schemas = schemasIn(use);
-  return (value, place, run, evaluated) => {
+  return (value, location, budget, evaluated) => {
     for (const schema of schemas) {
-      const failure = evaluate(schema, value, place, run, evaluated);
+      const failure = evaluate(schema, value, location, budget, evaluated);
       if (failure !== null) return failure;
     }
     return null;
   };
 };
 
-/** `anyOf` */
 export const anyOfKeyword: Keyword = (use) => {
   const schemas = schemasIn(use);
-  return (value, place, run, evaluated) => {
+  return (value, location, budget, evaluated) => {
     const failures: Failure[] = [];
-    const start = run.mark();
+    const start = budget.mark();
     let isClean = false;
     for (const schema of schemas) {
-      const mark = run.mark();
-      const failure = evaluate(schema, value, place, run, evaluated);
+      const mark = budget.mark();
+      const failure = evaluate(schema, value, location, budget, evaluated);
       if (failure !== null) failures.push(failure);
-      // One that matches without a remark is what was meant.
-      else isClean ||= run.mark() === mark;
-      // The others count only for what they evaluate.
+      // If an alternative matches without warnings, the warnings of the others are dropped.
+      else isClean ||= budget.mark() === mark;
+      // The remaining alternatives matter only for the `unevaluated…` keywords.
       if (isClean && evaluated === null) break;
     }
-    if (isClean) run.forget(start);
+    if (isClean) budget.rollback(start);
     return failures.length < schemas.length
       ? null
-      : noneMatches("anyOf", place, failures);
+      : noneMatches("anyOf", location, failures);
   };
 };
 
-/** `oneOf` */
 export const oneOfKeyword: Keyword = (use) => {
   const schemas = schemasIn(use);
-  return (value, place, run, evaluated) => {
+  return (value, location, budget, evaluated) => {
     const failures: Failure[] = [];
     let matching: number | undefined;
     for (const [index, schema] of schemas.entries()) {
-      const failure = evaluate(schema, value, place, run, evaluated);
+      const failure = evaluate(schema, value, location, budget, evaluated);
       if (failure !== null) failures.push(failure);
       else if (matching === undefined) matching = index;
       else {
         const pair = `${String(matching)} and ${String(index)}`;
-        return fail(place, () => `schemas ${pair} of oneOf both match`);
+        return fail(location, () => `schemas ${pair} of oneOf both match`);
       }
     }
     return matching === undefined
-      ? noneMatches("oneOf", place, failures)
+      ? noneMatches("oneOf", location, failures)
       : null;
   };
 };
 
-/** `not` */
 export const notKeyword: Keyword = (use) => {
   const schema = schemaIn(use);
-  return (value, place, run) =>
-    evaluate(schema, value, place, run, null) === null
-      ? fail(place, () => "matches the schema of not")
+  return (value, location, budget) =>
+    evaluate(schema, value, location, budget, null) === null
+      ? fail(location, () => "matches the schema of not")
       : null;
 };
 
@@ -90,39 +85,39 @@ export const ifKeyword: Keyword = (use) => {
   const condition = schemaIn(use);
   const then = siblingSchema(use, "then");
   const otherwise = siblingSchema(use, "else");
-  return (value, place, run, evaluated) => {
-    const mark = run.mark();
-    const met = evaluate(condition, value, place, run, evaluated) === null;
-    run.forget(mark);
+  return (value, location, budget, evaluated) => {
+    const mark = budget.mark();
+    const met =
+      evaluate(condition, value, location, budget, evaluated) === null;
+    budget.rollback(mark);
     const next = met ? then : otherwise;
     return next === undefined
       ? null
-      : evaluate(next, value, place, run, evaluated);
+      : evaluate(next, value, location, budget, evaluated);
   };
 };
 
-/** `then` or `else`: `if` applies them. */
+/** `then` or `else`. Only compiled here; `if` applies them. */
 export const branchKeyword: Keyword = (use) => {
   schemaIn(use);
   return null;
 };
 
-/** `dependentSchemas` */
 export const dependentSchemasKeyword: Keyword = (use) => {
   const schemas = schemaMapIn(use);
-  return (value, place, run, evaluated) => {
+  return (value, location, budget, evaluated) => {
     if (!isJsonObject(value)) return null;
     for (const [name, schema] of schemas) {
-      run.spend(1);
+      budget.spend(1);
       if (!Object.hasOwn(value, name)) continue;
-      const failure = evaluate(schema, value, place, run, evaluated);
+      const failure = evaluate(schema, value, location, budget, evaluated);
       if (failure !== null) return failure;
     }
     return null;
   };
 };
 
-/** `dependencies`, of which 2019-09 made `dependentRequired` and `dependentSchemas`. */
+/** `dependencies`, which draft 2019-09 split into `dependentRequired` and `dependentSchemas`. */
 export const dependenciesKeyword: Keyword = (use) => {
   const entries = entriesIn(use);
   const part = (lists: boolean) => ({
@@ -135,10 +130,10 @@ export const dependenciesKeyword: Keyword = (use) => {
   });
   const required = dependentRequiredKeyword(part(true));
   const schemas = dependentSchemasKeyword(part(false));
-  return (...judged) => required?.(...judged) ?? schemas?.(...judged) ?? null;
+  return (...args) => required?.(...args) ?? schemas?.(...args) ?? null;
 };
 
-/** `$defs`: only `$ref` leads there. */
+/** `$defs`. Its schemas apply only through `$ref`. */
 export const definitionsKeyword: Keyword = (use) => {
   schemaMapIn(use);
   return null;
@@ -156,11 +151,11 @@ function siblingSchema(
 
 function noneMatches(
   keyword: string,
-  place: Place,
+  location: InstanceLocation,
   failures: readonly Failure[],
 ): Failure {
   const closest = deepest(failures);
-  return fail(place, () => {
+  return fail(location, () => {
     const why = closest === undefined ? "" : `: ${failureText(closest)}`;
     return `no schema of ${keyword} matches${why}`;
   });

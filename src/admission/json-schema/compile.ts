@@ -8,32 +8,34 @@ import { nearestName } from "../nearest.js";
 import type { ManifestPurpose } from "../manifest/manifest.js";
 import { currentDraft, type Draft, draftOf } from "./draft.js";
 import { fail } from "./failure.js";
-import { type Compiler, refused, unexpected } from "./keyword.js";
+import { type Compiler, schemaError, unexpectedValue } from "./keyword.js";
 import { formats } from "./formats.js";
-import { refusedKeywords, unpublishedKeywords } from "./keywords.js";
+import { refusedKeywords, unpublishableKeywords } from "./keywords.js";
 import { createSchemaNames } from "./names.js";
 import { createPatterns } from "./pattern.js";
 import type { Schema } from "./schema.js";
 
 const currentUrl = "https://json-schema.org/draft/2020-12/schema";
 
-/** Every schema is known by its pointer, so one long name would be kept many times. */
+/**
+ * Subschemas are keyed by JSON pointer, so a long property name would be stored once per
+ * descendant.
+ */
 const maxPointerChars = 1024;
 const tooLong = `its JSON pointer is longer than ${String(maxPointerChars)} characters`;
 
-/** A schema as a whole. */
 export interface CompiledSchema {
   readonly root: Schema;
-  /** Whether a keyword asks what the others have judged. */
-  readonly tracks: boolean;
-  /** Whether it has a `format` that is looked at. */
+  /** Whether the schema uses `unevaluatedItems` or `unevaluatedProperties`. */
+  readonly tracksEvaluated: boolean;
+  /** Whether the schema uses a supported `format`. */
   readonly hasFormats: boolean;
 }
 
 /**
- * Compiles a JSON Schema without what a module's config has no use for: other documents and dynamic
- * references. To run a module, it is read as the draft that it names has it. To publish one, it has
- * to be of draft 2020-12 and without unknown keywords: a misspelt one would silently check nothing.
+ * Compiles a JSON Schema. External documents and dynamic references are not supported. For the
+ * purpose `run`, the schema follows the draft that it names. For `publish`, it must use draft
+ * 2020-12 and only known keywords, because a misspelled keyword would silently check nothing.
  * @throws AdmissionError input-invalid
  */
 export function compileSchema(
@@ -45,23 +47,23 @@ export function compileSchema(
   const schemas = new Map<string, Schema>();
   const unresolved: (() => void)[] = [];
   const patterns = createPatterns();
-  let tracks = false;
+  let tracksEvaluated = false;
   let hasFormats = false;
 
   const compiler: Compiler = {
     schema(value, pointer) {
       const known = schemas.get(pointer);
       if (known !== undefined) return known;
-      if (pointer.length > maxPointerChars) throw refused(pointer, tooLong);
+      if (pointer.length > maxPointerChars) throw schemaError(pointer, tooLong);
       const compiled: Schema = { checks: [], formats: [] };
       schemas.set(pointer, compiled);
       if (isJsonObject(value)) {
-        if (purpose === "publish") refuseUnpublished(value, pointer);
+        if (purpose === "publish") refuseUnpublishable(value, pointer);
         refuseOtherDraft(value, pointer, draft);
         if (!isLoneRef(value, draft)) names.add(value, pointer);
       }
       addChecks(compiled, value, pointer, compiler, draft);
-      tracks ||= tracksEvaluated(value);
+      tracksEvaluated ||= usesUnevaluated(value);
       hasFormats ||= compiled.formats.length > 0;
       return compiled;
     },
@@ -70,33 +72,35 @@ export function compileSchema(
       unresolved.push(() => {
         const found = names.find(ref, pointer);
         if (found === null) {
-          throw unexpected(
+          throw unexpectedValue(
             { value: ref, pointer },
-            'a place in this schema, such as "#/$defs/name"',
+            'a reference within this schema, such as "#/$defs/name"',
           );
         }
         const named = schemas.get(found);
         if (named === undefined)
-          throw refused(pointer, `there is no schema at ${quoted(ref)}`);
+          throw schemaError(pointer, `there is no schema at ${quoted(ref)}`);
         target = named;
       });
       return () => target;
     },
     pattern(source, pointer) {
       const pattern = patterns.compile(source);
-      if (pattern.kind === "error") throw refused(pointer, pattern.message);
+      if (pattern.kind === "error") throw schemaError(pointer, pattern.message);
       return pattern.value;
     },
   };
 
   const root = compiler.schema(schema, "");
   for (const resolve of unresolved) resolve();
-  return { root, tracks, hasFormats };
+  return { root, tracksEvaluated, hasFormats };
 }
 
-/** `false` as a schema. */
+/** The `false` schema, which matches nothing. */
 const never: Schema = {
-  checks: [(_value, place) => fail(place, () => "no value is allowed here")],
+  checks: [
+    (_value, location) => fail(location, () => "no value is allowed here"),
+  ],
   formats: [],
 };
 
@@ -113,8 +117,8 @@ function addChecks(
     return;
   }
   if (!isJsonObject(value))
-    throw unexpected({ value, pointer: schemaPointer }, "a schema");
-  const siblings = knownTo(draft, value, schemaPointer);
+    throw unexpectedValue({ value, pointer: schemaPointer }, "a schema");
+  const siblings = knownKeywords(draft, value, schemaPointer);
   const lone = isLoneRef(value, draft);
   if (!lone) ownFormats.push(...formatOf(value));
   for (const [name, keyword] of draft.keywords) {
@@ -132,7 +136,7 @@ function addChecks(
   }
 }
 
-/** The `format` of a schema, when it is one that is looked at. */
+/** Returns the schema's `format`, if it is a supported one. */
 function formatOf({ format: name }: JsonObject): Schema["formats"] {
   const format = typeof name === "string" ? formats.get(name) : undefined;
   return typeof name === "string" && format !== undefined
@@ -140,8 +144,8 @@ function formatOf({ format: name }: JsonObject): Schema["formats"] {
     : [];
 }
 
-/** The keywords of a schema; what a draft does not know is there for people and other programs. */
-function knownTo(
+/** Returns the schema's keywords that the draft defines. Others are annotations and are ignored. */
+function knownKeywords(
   { keywords }: Draft,
   schema: JsonObject,
   pointer: string,
@@ -149,7 +153,7 @@ function knownTo(
   const known = Object.entries(schema).filter(([name]) => {
     const advice = refusedKeywords.get(name);
     if (advice !== undefined)
-      throw refused(pointer, notSupported(name, advice));
+      throw schemaError(pointer, notSupported(name, advice));
     return keywords.has(name);
   });
   return Object.fromEntries(known);
@@ -160,7 +164,7 @@ function rootDraft(schema: JsonValue): Draft {
   return named === undefined ? currentDraft : draftOf(named, "/$schema");
 }
 
-/** A schema within another one may say again what it is written in. */
+/** A subschema may repeat `$schema`, but must name the same draft. */
 function refuseOtherDraft(
   { $schema: named }: JsonObject,
   schemaPointer: string,
@@ -169,31 +173,35 @@ function refuseOtherDraft(
   if (named === undefined) return;
   const pointer = `${schemaPointer}/$schema`;
   if (draftOf(named, pointer) !== draft)
-    throw refused(pointer, "expected the draft of the schema around it");
+    throw schemaError(pointer, "expected the draft of the schema around it");
 }
 
 function isLoneRef(schema: JsonObject, { loneRef }: Draft): boolean {
   return loneRef && Object.hasOwn(schema, "$ref");
 }
 
-/** What a module runs with, but is not published with. */
-function refuseUnpublished(schema: JsonObject, pointer: string): void {
+/** Refuses keywords that are tolerated when running a module, but not when publishing one. */
+function refuseUnpublishable(schema: JsonObject, pointer: string): void {
   for (const [name, value] of Object.entries(schema)) {
     if (name === "$schema" || name === "$id") {
       if (pointer !== "")
-        throw refused(pointer, `${name} is supported at the root only`);
+        throw schemaError(pointer, `${name} is supported at the root only`);
       if (
         name === "$schema" &&
         value !== currentUrl &&
         value !== `${currentUrl}#`
       )
-        throw unexpected({ value, pointer: "/$schema" }, quoted(currentUrl));
+        throw unexpectedValue(
+          { value, pointer: "/$schema" },
+          quoted(currentUrl),
+        );
       continue;
     }
-    const advice = unpublishedKeywords.get(name);
+    const advice = unpublishableKeywords.get(name);
     if (advice !== undefined)
-      throw refused(pointer, notSupported(name, advice));
-    if (!currentDraft.keywords.has(name)) throw refused(pointer, unknown(name));
+      throw schemaError(pointer, notSupported(name, advice));
+    if (!currentDraft.keywords.has(name))
+      throw schemaError(pointer, unknownKeyword(name));
   }
 }
 
@@ -201,16 +209,16 @@ function notSupported(name: string, advice: string): string {
   return `keyword ${quoted(name)} is not supported: ${advice}`;
 }
 
-function unknown(name: string): string {
+function unknownKeyword(name: string): string {
   const known = [...currentDraft.keywords.keys()].filter(
-    (each) => !unpublishedKeywords.has(each),
+    (each) => !unpublishableKeywords.has(each),
   );
   const nearest = nearestName(name, known);
   const hint = nearest === undefined ? "" : `, did you mean ${quoted(nearest)}`;
   return `unknown keyword ${quoted(name)}${hint}`;
 }
 
-function tracksEvaluated(value: JsonValue): boolean {
+function usesUnevaluated(value: JsonValue): boolean {
   return (
     isJsonObject(value) &&
     ["unevaluatedItems", "unevaluatedProperties"].some((name) =>

@@ -1,23 +1,26 @@
 import { isJsonObject, type JsonValue } from "../../util/json.js";
 import { counted, fail } from "./failure.js";
 import { countIn, type Keyword } from "./keyword.js";
-import type { Run } from "./run.js";
+import type { Budget } from "./budget.js";
 
-/** What `min…` and `max…` keywords count; null for values that have none. */
+/**
+ * A quantity that `min…` and `max…` keywords limit. `count` returns null for values of another
+ * type.
+ */
 export interface Countable {
-  readonly count: (value: JsonValue, run: Run) => number | null;
+  readonly count: (value: JsonValue, budget: Budget) => number | null;
   readonly one: string;
   readonly many: string;
 }
 
-/** One character, two UTF-16 units. */
+/** One code point encoded as two UTF-16 code units. */
 const SURROGATE_PAIR = /[\ud800-\udbff][\udc00-\udfff]/g;
 
 /** `maxLength` and `minLength` count code points. */
 export const characters: Countable = {
-  count(value, run) {
+  count(value, budget) {
     if (typeof value !== "string") return null;
-    run.spendChars(value.length);
+    budget.spendChars(value.length);
     return value.length - (value.match(SURROGATE_PAIR)?.length ?? 0);
   },
   one: "character",
@@ -33,39 +36,39 @@ export const items: Countable = {
 
 /** `maxProperties` and `minProperties` */
 export const properties: Countable = {
-  count(value, run) {
+  count(value, budget) {
     if (!isJsonObject(value)) return null;
     const { length } = Object.keys(value);
-    run.spend(length);
+    budget.spend(length);
     return length;
   },
   one: "property",
   many: "properties",
 };
 
-/** `min…` of something countable. */
+/** Creates `minLength`, `minItems` or `minProperties`. */
 export function minKeyword(countable: Countable): Keyword {
   return countKeyword(countable, "at least", (count, bound) => count >= bound);
 }
 
-/** `max…` of something countable. */
+/** Creates `maxLength`, `maxItems` or `maxProperties`. */
 export function maxKeyword(countable: Countable): Keyword {
   return countKeyword(countable, "at most", (count, bound) => count <= bound);
 }
 
 function countKeyword(
   { count, one, many }: Countable,
-  words: string,
+  comparison: string,
   isWithin: (count: number, bound: number) => boolean,
 ): Keyword {
   return (use) => {
     const bound = countIn(use);
-    const expected = `${words} ${counted(bound, one, many)}`;
-    return (value, place, run) => {
-      const got = count(value, run);
+    const expected = `${comparison} ${counted(bound, one, many)}`;
+    return (value, location, budget) => {
+      const got = count(value, budget);
       return got === null || isWithin(got, bound)
         ? null
-        : fail(place, () => `expected ${expected}, got ${String(got)}`);
+        : fail(location, () => `expected ${expected}, got ${String(got)}`);
     };
   };
 }

@@ -5,8 +5,8 @@ interface Decimal {
 }
 
 /**
- * Whether `value` is a whole number of times `divisor`, taking both as the decimal numbers they are
- * written as: 0.3 is a multiple of 0.1, though the doubles are not.
+ * Whether `value` is an integer multiple of `divisor`, in decimal arithmetic: 0.3 is a multiple of
+ * 0.1, although their doubles are not.
  */
 export function isMultiple(value: number, divisor: number): boolean {
   const a = decimalOf(value);

@@ -1,21 +1,21 @@
 import type { JsonValue } from "../../util/json.js";
-import { type Keyword, unexpected } from "./keyword.js";
+import { type Keyword, unexpectedValue } from "./keyword.js";
 import { keywords } from "./keywords.js";
 import {
   additionalItemsKeyword,
-  containsWithoutTrace,
+  legacyContainsKeyword,
   itemsOrTupleKeyword,
 } from "./lists.js";
 
-/** A release of JSON Schema, as far as a config schema may be written in it. */
+/** A supported JSON Schema draft. */
 export interface Draft {
-  /** In the order in which they are checked. */
+  /** In evaluation order. */
   readonly keywords: ReadonlyMap<string, Keyword>;
-  /** Whether `$ref` has an object to itself: what is beside it is there for other references only. */
+  /** Whether keywords next to `$ref` are ignored. Their subschemas can still be referenced. */
   readonly loneRef: boolean;
 }
 
-/** The releases in their order; a keyword without a line here is in all of them. */
+/** The draft that introduced each keyword. Keywords not listed are in every supported draft. */
 const since: ReadonlyMap<string, number> = new Map([
   ["if", 7],
   ["then", 7],
@@ -29,14 +29,14 @@ const since: ReadonlyMap<string, number> = new Map([
   ["prefixItems", 2020],
 ]);
 
-/** What these keywords were before 2020-12. */
+/** The keywords that behaved differently before draft 2020-12. */
 const before2020: ReadonlyMap<string, Keyword> = new Map([
   ["items", itemsOrTupleKeyword],
   ["additionalItems", additionalItemsKeyword],
-  ["contains", containsWithoutTrace],
+  ["contains", legacyContainsKeyword],
 ]);
 
-/** What a schema is written in that does not say so. */
+/** The default draft, for a schema without `$schema`. */
 export const currentDraft: Draft = { keywords, loneRef: false };
 
 const drafts: ReadonlyMap<string, Draft> = new Map([
@@ -54,7 +54,7 @@ function earlierDraft(release: number): Draft {
 }
 
 /**
- * The draft that a `$schema` names.
+ * Returns the draft that a `$schema` value names.
  * @throws AdmissionError input-invalid
  */
 export function draftOf(value: JsonValue, pointer: string): Draft {
@@ -62,7 +62,7 @@ export function draftOf(value: JsonValue, pointer: string): Draft {
     typeof value === "string" ? value.replace(/^https?:\/\/|#$/g, "") : "";
   const draft = drafts.get(name);
   if (draft !== undefined) return draft;
-  throw unexpected(
+  throw unexpectedValue(
     { value, pointer },
     "draft 2020-12, 2019-09, 07 or 06 of JSON Schema",
   );

@@ -1,31 +1,33 @@
 import { quoted } from "../../common/errors.js";
 import type { JsonValue } from "../../util/json.js";
-import { pointerText, type Place } from "./place.js";
+import { pointerText, type InstanceLocation } from "./location.js";
 
-/** Why a value does not match. */
+/** A validation failure. */
 export interface Failure {
-  readonly at: Place;
-  /** Made when asked for: most failures are one of many alternatives and never shown. */
+  readonly at: InstanceLocation;
+  /** Lazy, because most failures belong to one of several alternatives and are never shown. */
   readonly text: () => string;
 }
 
 const maxChars = 300;
 const maxValueChars = 40;
 
-/** A failure of what is at `at`. */
-export function fail(at: Place, text: () => string): Failure {
+export function fail(at: InstanceLocation, text: () => string): Failure {
   return { at, text };
 }
 
-/** A failure on one line of at most 300 characters: the pointer, then what is wrong. */
+/** Formats a failure as `<pointer>: <message>`, on one line of at most 300 characters. */
 export function failureText({ at, text }: Failure): string {
   const line = `${pointerText(at)}: ${text()}`;
   if (line.length <= maxChars) return line;
-  // Half a character is no text.
+  // Do not split a surrogate pair.
   return `${line.slice(0, maxChars - 1).replace(/[\ud800-\udbff]$/u, "")}…`;
 }
 
-/** The failure that lies deepest, the first of them: the alternative that came closest. */
+/**
+ * Returns the first of the most deeply nested failures: the alternative that came closest to
+ * matching.
+ */
 export function deepest(failures: readonly Failure[]): Failure | undefined {
   let found = failures[0];
   for (const failure of failures)
@@ -34,7 +36,7 @@ export function deepest(failures: readonly Failure[]): Failure | undefined {
   return found;
 }
 
-/** A value as a message shows it. */
+/** Formats a value for an error message. */
 export function valueText(value: JsonValue): string {
   if (typeof value === "string") return quoted(value, maxValueChars);
   if (typeof value === "number") return numberText(value);
@@ -42,7 +44,9 @@ export function valueText(value: JsonValue): string {
   return Array.isArray(value) ? "a list" : "an object";
 }
 
-/** A number with all the digits a double has, where JavaScript would write zeros. */
+/**
+ * Formats a number. Large integers show their exact digits, where JavaScript would pad with zeros.
+ */
 export function numberText(value: number): string {
   return Number.isInteger(value) && Math.abs(value) < 1e21
     ? String(BigInt(value))

@@ -1,6 +1,6 @@
 import { isIPv4, isIPv6 } from "node:net";
 
-/** Whether a text is what a `format` says; each takes time that grows with the text and no faster. */
+/** Tests a string against a `format`, in linear time. */
 export type Format = (text: string) => boolean;
 
 const URI =
@@ -11,7 +11,7 @@ const TIME =
   /^(?:[01]\d|2[0-3]):[0-5]\d:(?:[0-5]\d|60)(?:\.\d+)?(?:z|[+-](?:[01]\d|2[0-3]):[0-5]\d)$/i;
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
-/** The values of `format` that are looked at; every other one says nothing. */
+/** The supported `format` values. Others are ignored. */
 export const formats: ReadonlyMap<string, Format> = new Map([
   ["uri", (text) => URI.test(text) && URL.canParse(text)],
   ["email", isEmail],
@@ -42,7 +42,7 @@ function isDate(text: string): boolean {
   const { year, month, day } = DATE.exec(text)?.groups ?? {};
   const date = new Date(0);
   date.setUTCFullYear(Number(year), Number(month) - 1, Number(day));
-  // A day that the month does not have is one of the next.
+  // An out-of-range day rolls over into the next month.
   return date.getUTCMonth() === Number(month) - 1 && Number(day) > 0;
 }
 

@@ -7,81 +7,75 @@ import {
   type JsonValue,
 } from "../../util/json.js";
 import type { Pattern } from "./pattern.js";
-import { escapeKey } from "./place.js";
+import { escapeKey } from "./location.js";
 import type { Check, Schema } from "./schema.js";
 
-/** One keyword in a schema, while that is compiled. */
+/** One occurrence of a keyword in a schema that is being compiled. */
 export interface KeywordUse {
   readonly value: JsonValue;
   /** JSON pointer of the value, from the root of the schema. */
   readonly pointer: string;
-  /** The schema it is in, and its pointer. */
+  /** The schema object that contains the keyword. */
   readonly siblings: JsonObject;
   readonly schemaPointer: string;
   readonly compiler: Compiler;
 }
 
 /**
- * What a keyword compiles to; null when there is nothing to check.
+ * Compiles a keyword to a check; null when there is nothing to check.
  * @throws AdmissionError input-invalid
  */
 export type Keyword = (use: KeywordUse) => Check | null;
 
-/** What keywords compile their values with. */
+/** Compiles the subschemas, references and patterns in keyword values. */
 export interface Compiler {
-  /** The schema at a pointer, compiled once. */
+  /** Compiles the schema at a pointer, once. */
   schema(value: JsonValue, pointer: string): Schema;
-  /** The schema a `$ref` names, to be called when all of them are compiled. */
+  /**
+   * Returns a getter for a `$ref` target. Call the getter only after the whole document is
+   * compiled.
+   */
   reference(ref: string, pointer: string): () => Schema;
-  /** A regular expression, compiled once. */
+  /** Compiles a regular expression, once. */
   pattern(source: string, pointer: string): Pattern;
 }
 
-/** The refusal of what is at a pointer. */
-export function refused(pointer: string, problem: string): AdmissionError {
+/** Creates the error for an invalid schema at `pointer`. */
+export function schemaError(pointer: string, problem: string): AdmissionError {
   return invalid(`config.schema${escaped(pointer, 200)}: ${problem}`);
 }
 
-/** The same, for a value of the wrong type. */
-export function unexpected(
+/** Creates the error for a keyword value of the wrong type. */
+export function unexpectedValue(
   { value, pointer }: Pick<KeywordUse, "value" | "pointer">,
   expected: string,
 ): AdmissionError {
-  return refused(pointer, `expected ${expected}, got ${describe(value)}`);
+  return schemaError(pointer, `expected ${expected}, got ${describe(value)}`);
 }
 
-/**
- * The number a keyword has.
- * @throws AdmissionError input-invalid
- */
+/** @throws AdmissionError input-invalid unless the keyword's value is a number */
 export function numberIn(use: KeywordUse): number {
-  if (typeof use.value !== "number") throw unexpected(use, "a number");
+  if (typeof use.value !== "number") throw unexpectedValue(use, "a number");
   return use.value;
 }
 
-/**
- * The whole number of at least 0 a keyword has.
- * @throws AdmissionError input-invalid
- */
+/** @throws AdmissionError input-invalid unless the keyword's value is a non-negative integer */
 export function countIn(use: KeywordUse): number {
   const { value } = use;
   if (typeof value === "number" && Number.isInteger(value) && value >= 0)
     return value;
-  throw unexpected(use, "a whole number of at least 0");
+  throw unexpectedValue(use, "a non-negative integer");
 }
 
-/**
- * The text a keyword has.
- * @throws AdmissionError input-invalid
- */
+/** @throws AdmissionError input-invalid unless the keyword's value is a string */
 export function textIn(use: KeywordUse): string {
-  if (typeof use.value !== "string") throw unexpected(use, "a string");
+  if (typeof use.value !== "string") throw unexpectedValue(use, "a string");
   return use.value;
 }
 
 /**
- * The list of texts a keyword has, perhaps empty.
- * @throws AdmissionError input-invalid
+ * @throws AdmissionError input-invalid unless the keyword's value is a list of strings, possibly
+ * empty
  */
 export function textsIn(
   use: Pick<KeywordUse, "value" | "pointer">,
@@ -92,17 +86,17 @@ export function textsIn(
     value.every((item): item is string => typeof item === "string")
   )
     return value;
-  throw unexpected(use, "a list of strings");
+  throw unexpectedValue(use, "a list of strings");
 }
 
 /**
- * The fields of the object a keyword has, each with its pointer.
+ * Returns the entries of an object-valued keyword, each with its JSON pointer.
  * @throws AdmissionError input-invalid
  */
 export function entriesIn(
   use: KeywordUse,
 ): readonly { name: string; value: JsonValue; pointer: string }[] {
-  if (!isJsonObject(use.value)) throw unexpected(use, "an object");
+  if (!isJsonObject(use.value)) throw unexpectedValue(use, "an object");
   return Object.entries(use.value).map(([name, value]) => ({
     name,
     value,
@@ -111,7 +105,7 @@ export function entriesIn(
 }
 
 /**
- * The schema a keyword has.
+ * Compiles the keyword's value as a schema.
  * @throws AdmissionError input-invalid
  */
 export function schemaIn({ value, pointer, compiler }: KeywordUse): Schema {
@@ -119,20 +113,20 @@ export function schemaIn({ value, pointer, compiler }: KeywordUse): Schema {
 }
 
 /**
- * The schemas a keyword has, at least one.
+ * Compiles the keyword's value as a non-empty list of schemas.
  * @throws AdmissionError input-invalid
  */
 export function schemasIn(use: KeywordUse): readonly Schema[] {
   const { value, pointer, compiler } = use;
   if (!Array.isArray(value) || value.length === 0)
-    throw unexpected(use, "a list of at least one schema");
+    throw unexpectedValue(use, "a list of at least one schema");
   return (value as readonly JsonValue[]).map((item, index) =>
     compiler.schema(item, `${pointer}/${String(index)}`),
   );
 }
 
 /**
- * The schemas a keyword has, by name.
+ * Compiles the keyword's value as a map of schemas.
  * @throws AdmissionError input-invalid
  */
 export function schemaMapIn(use: KeywordUse): ReadonlyMap<string, Schema> {

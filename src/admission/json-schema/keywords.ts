@@ -22,7 +22,7 @@ import {
   containsCountKeyword,
   containsKeyword,
   itemsKeyword,
-  lostAdditionalItemsKeyword,
+  obsoleteAdditionalItemsKeyword,
   prefixItemsKeyword,
   unevaluatedItemsKeyword,
   uniqueItemsKeyword,
@@ -45,12 +45,12 @@ import {
   typeKeyword,
 } from "./scalars.js";
 
-/** Describes and does not check: 2020-12 makes `format` such a keyword. */
+/** A keyword that validates nothing. In draft 2020-12, `format` is one. */
 const annotation: Keyword = () => null;
 
 /**
- * The keywords of JSON Schema 2020-12 that a config schema may have, in the order in which they are
- * checked: what costs least first, and what looks at the verdicts of the others last.
+ * The supported keywords of JSON Schema 2020-12, in evaluation order: the cheapest first, and those
+ * that depend on other keywords' results last.
  */
 export const keywords: ReadonlyMap<string, Keyword> = new Map([
   ["type", typeKeyword],
@@ -78,7 +78,7 @@ export const keywords: ReadonlyMap<string, Keyword> = new Map([
   ["required", requiredKeyword],
   ["dependentRequired", dependentRequiredKeyword],
   ["$defs", definitionsKeyword],
-  // As 2019-09 and earlier call it; 2020-12 still lists it.
+  // The name of `$defs` in earlier drafts; the 2020-12 meta-schema still lists it.
   ["definitions", definitionsKeyword],
   ["$ref", refKeyword],
   ["propertyNames", propertyNamesKeyword],
@@ -87,7 +87,7 @@ export const keywords: ReadonlyMap<string, Keyword> = new Map([
   ["additionalProperties", additionalPropertiesKeyword],
   ["prefixItems", prefixItemsKeyword],
   ["items", itemsKeyword],
-  ["additionalItems", lostAdditionalItemsKeyword],
+  ["additionalItems", obsoleteAdditionalItemsKeyword],
   ["contains", containsKeyword],
   ["minContains", containsCountKeyword],
   ["maxContains", containsCountKeyword],
@@ -116,7 +116,7 @@ export const keywords: ReadonlyMap<string, Keyword> = new Map([
   ["contentSchema", annotation],
 ]);
 
-/** Keywords that lead to a schema in a way that is not followed, and what to do instead. */
+/** The unsupported dynamic reference keywords, each with advice on what to use instead. */
 const dynamicKeywords = [
   ["$dynamicAnchor", "name the schema by its JSON pointer"],
   ["$dynamicRef", "use $ref"],
@@ -124,18 +124,21 @@ const dynamicKeywords = [
   ["$recursiveRef", "use $ref"],
 ] as const;
 
-/** Keywords that no config schema may have, with what to do instead. */
+/** Keywords that are always refused, each with advice on what to use instead. */
 export const refusedKeywords: ReadonlyMap<string, string> = new Map(
   dynamicKeywords,
 );
 
-/** Those that a module is not published with: authors know them from elsewhere. */
-export const unpublishedKeywords: ReadonlyMap<string, string> = new Map([
+/**
+ * Keywords that are refused when publishing a module. Authors know them from other drafts and
+ * tools.
+ */
+export const unpublishableKeywords: ReadonlyMap<string, string> = new Map([
   ...dynamicKeywords,
   ["$anchor", "name the schema by its JSON pointer"],
-  ["$async", "leave it out"],
-  ["$vocabulary", "leave it out"],
-  ["id", "leave it out"],
+  ["$async", "remove it"],
+  ["$vocabulary", "remove it"],
+  ["id", "remove it"],
   ["additionalItems", "use items beside prefixItems"],
   ["dependencies", "use dependentRequired or dependentSchemas"],
   ["nullable", 'add "null" to type'],

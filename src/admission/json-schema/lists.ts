@@ -5,21 +5,20 @@ import {
   countIn,
   type Keyword,
   type KeywordUse,
-  refused,
+  schemaError,
   schemaIn,
   schemasIn,
-  unexpected,
+  unexpectedValue,
 } from "./keyword.js";
-import { placeOf } from "./place.js";
+import { childLocation } from "./location.js";
 import { type Check, evaluate, type Evaluated, type Schema } from "./schema.js";
 
-/** `prefixItems` */
 export const prefixItemsKeyword: Keyword = (use) => {
   const schemas = schemasIn(use);
   return checkItems((index) => schemas[index]);
 };
 
-/** `items`: those after `prefixItems`. */
+/** `items` applies to the items after `prefixItems`. */
 export const itemsKeyword: Keyword = (use) => {
   const schema = schemaIn(use);
   const { prefixItems } = use.siblings;
@@ -27,11 +26,11 @@ export const itemsKeyword: Keyword = (use) => {
   return checkItems((index) => (index < first ? undefined : schema));
 };
 
-/** `items` before 2020-12: a list of schemas is what `prefixItems` is now. */
+/** `items` before 2020-12, where a list of schemas means the same as `prefixItems`. */
 export const itemsOrTupleKeyword: Keyword = (use) =>
   Array.isArray(use.value) ? prefixItemsKeyword(use) : itemsKeyword(use);
 
-/** `additionalItems` before 2020-12: those after a list of `items`. */
+/** `additionalItems` before 2020-12 applies to the items after a list of `items`. */
 export const additionalItemsKeyword: Keyword = (use) => {
   const schema = schemaIn(use);
   const { items } = use.siblings;
@@ -39,10 +38,13 @@ export const additionalItemsKeyword: Keyword = (use) => {
   return checkItems((index) => (index < items.length ? undefined : schema));
 };
 
-/** `additionalItems` since then: beside `prefixItems` its author means what no draft says. */
-export const lostAdditionalItemsKeyword: Keyword = (use) => {
+/**
+ * `additionalItems` in 2020-12 has no effect. Next to `prefixItems` it is refused, because the
+ * author expects one.
+ */
+export const obsoleteAdditionalItemsKeyword: Keyword = (use) => {
   if (use.siblings["prefixItems"] === undefined) return null;
-  throw refused(use.pointer, "use items beside prefixItems");
+  throw schemaError(use.pointer, "use items beside prefixItems");
 };
 
 /** `contains`, with `minContains` and `maxContains`. */
@@ -50,54 +52,56 @@ export const containsKeyword: Keyword = (use) => {
   const schema = schemaIn(use);
   const least = siblingCount(use, "minContains") ?? 1;
   const most = siblingCount(use, "maxContains") ?? Infinity;
-  return (value, place, run, evaluated) => {
+  return (value, location, budget, evaluated) => {
     if (!Array.isArray(value)) return null;
     let got = 0;
-    const mark = run.mark();
+    const mark = budget.mark();
     for (const [index, item] of (value as readonly JsonValue[]).entries()) {
-      const at = placeOf(place, index);
-      if (evaluate(schema, item, at, run, null) !== null) continue;
+      const at = childLocation(location, index);
+      if (evaluate(schema, item, at, budget, null) !== null) continue;
       got += 1;
       evaluated?.add(index);
     }
-    run.forget(mark);
+    budget.rollback(mark);
     if (got >= least && got <= most) return null;
     const bound =
       got < least
         ? `at least ${counted(least, "item", "items")}`
         : `at most ${counted(most, "item", "items")}`;
     return fail(
-      place,
-      () => `expected ${bound} as contains says, got ${String(got)}`,
+      location,
+      () => `expected ${bound} matching contains, got ${String(got)}`,
     );
   };
 };
 
-/** `contains` before 2020-12, when `unevaluatedItems` took no notice of it. */
-export const containsWithoutTrace: Keyword = (use) => {
+/** `contains` before 2020-12, which does not mark items as evaluated for `unevaluatedItems`. */
+export const legacyContainsKeyword: Keyword = (use) => {
   const check = containsKeyword(use);
-  return check && ((value, place, run) => check(value, place, run, null));
+  return (
+    check && ((value, location, budget) => check(value, location, budget, null))
+  );
 };
 
-/** `minContains` or `maxContains`: `contains` looks at them. */
+/** `minContains` or `maxContains`. Only validated here; `contains` applies them. */
 export const containsCountKeyword: Keyword = (use) => {
   countIn(use);
   return null;
 };
 
-/** `uniqueItems` */
 export const uniqueItemsKeyword: Keyword = (use) => {
-  if (typeof use.value !== "boolean") throw unexpected(use, "true or false");
+  if (typeof use.value !== "boolean")
+    throw unexpectedValue(use, "true or false");
   if (!use.value) return null;
-  return (value, place, run) => {
+  return (value, location, budget) => {
     if (!Array.isArray(value)) return null;
     const seen = new Map<string, number>();
     for (const [index, item] of (value as readonly JsonValue[]).entries()) {
-      const text = canonicalText(item, run);
+      const text = canonicalText(item, budget);
       const first = seen.get(text);
       if (first !== undefined) {
         const pair = `${String(first)} and ${String(index)}`;
-        return fail(place, () => `items ${pair} are equal`);
+        return fail(location, () => `items ${pair} are equal`);
       }
       seen.set(text, index);
     }
@@ -105,7 +109,7 @@ export const uniqueItemsKeyword: Keyword = (use) => {
   };
 };
 
-/** `unevaluatedItems`: those that no other keyword has judged. */
+/** `unevaluatedItems` applies to the items that no other keyword evaluated. */
 export const unevaluatedItemsKeyword: Keyword = (use) => {
   const schema = schemaIn(use);
   return checkItems((index, evaluated) =>
@@ -113,18 +117,18 @@ export const unevaluatedItemsKeyword: Keyword = (use) => {
   );
 };
 
-/** Holds every item of a list to the schema for its index, if there is one. */
+/** Validates each list item against the schema for its index, if there is one. */
 function checkItems(
   schemaAt: (index: number, evaluated: Evaluated) => Schema | undefined,
 ): Check {
-  return (value, place, run, evaluated) => {
+  return (value, location, budget, evaluated) => {
     if (!Array.isArray(value)) return null;
     for (const [index, item] of (value as readonly JsonValue[]).entries()) {
-      run.spend(1);
+      budget.spend(1);
       const schema = schemaAt(index, evaluated);
       if (schema === undefined) continue;
-      const at = placeOf(place, index);
-      const failure = evaluate(schema, item, at, run, null);
+      const at = childLocation(location, index);
+      const failure = evaluate(schema, item, at, budget, null);
       if (failure !== null) return failure;
       evaluated?.add(index);
     }

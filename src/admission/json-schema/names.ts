@@ -1,30 +1,33 @@
 import type { JsonObject } from "../../util/json.js";
-import { refused, unexpected } from "./keyword.js";
+import { schemaError, unexpectedValue } from "./keyword.js";
 
-/** What the schemas of a document are called, for `$ref` to find them. */
+/** An index of a document's `$id` and `$anchor` values, for resolving `$ref`. */
 export interface SchemaNames {
   /**
-   * Takes down the `$id` and `$anchor` of the schema at a pointer; those around it come first.
+   * Registers the `$id` and `$anchor` of the schema at a pointer. Enclosing schemas must be added
+   * first.
    * @throws AdmissionError input-invalid
    */
   add(schema: JsonObject, pointer: string): void;
-  /** The pointer that a `$ref` at `pointer` leads to; null when that is not in this document. */
+  /**
+   * Resolves a `$ref` at `pointer` to a JSON pointer; null if the target is not in this document.
+   */
   find(ref: string, pointer: string): string | null;
 }
 
-/** Stands in for the address of a document that has none: only what is relative to it is found. */
-const NO_ADDRESS = "module:/config.schema";
+/** The base URI of a document without `$id`. Only relative references resolve against it. */
+const DEFAULT_BASE_URI = "module:/config.schema";
 const ANCHOR = /^[A-Za-z_][\w.:-]*$/;
 
-/** Nothing is ever fetched: an `$id` is a name, whatever address it looks like. */
+/** Nothing is ever fetched: an `$id` is only an identifier, even if it looks like a URL. */
 export function createSchemaNames(): SchemaNames {
-  /** Schemas with an address of their own: by pointer, and the other way round. */
-  const addresses = new Map([["", NO_ADDRESS]]);
-  const pointers = new Map([[NO_ADDRESS, ""]]);
-  /** By the pointer of the schema with the address, `#` and the anchor. */
+  /** Maps the pointer of each schema with an `$id` to its URI; `pointers` is the inverse. */
+  const addresses = new Map([["", DEFAULT_BASE_URI]]);
+  const pointers = new Map([[DEFAULT_BASE_URI, ""]]);
+  /** Maps `<pointer of the enclosing resource>#<anchor>` to the anchored schema's pointer. */
   const anchors = new Map<string, string>();
 
-  /** The schema around a pointer, or at it, whose address counts there. */
+  /** Returns the nearest schema at or above `pointer` that defines a base URI. */
   function resourceAt(pointer: string): { pointer: string; address: string } {
     for (let at = pointer; ; at = at.slice(0, at.lastIndexOf("/"))) {
       const address = addresses.get(at);
@@ -34,12 +37,12 @@ export function createSchemaNames(): SchemaNames {
 
   function addAddress(id: string, pointer: string): void {
     const address = resolve(id, resourceAt(pointer).address);
-    // At the root it leads nowhere that `#` does not.
+    // An invalid root `$id` is harmless, because `#` reaches the same schema.
     if (address === null && pointer === "") return;
     const at = { value: id, pointer: `${pointer}/$id` };
-    if (address === null) throw unexpected(at, "a URL without fragment");
+    if (address === null) throw unexpectedValue(at, "a URL without fragment");
     if ((pointers.get(address) ?? pointer) !== pointer)
-      throw refused(at.pointer, "another schema has the same $id");
+      throw schemaError(at.pointer, "another schema has the same $id");
     addresses.set(pointer, address);
     pointers.set(address, pointer);
   }
@@ -47,7 +50,10 @@ export function createSchemaNames(): SchemaNames {
   function addAnchor(anchor: string, pointer: string, field: string): void {
     const key = `${resourceAt(pointer).pointer}#${anchor}`;
     if (anchors.has(key))
-      throw refused(`${pointer}/${field}`, "another schema has the same name");
+      throw schemaError(
+        `${pointer}/${field}`,
+        "another schema has the same name",
+      );
     anchors.set(key, pointer);
   }
 
@@ -56,7 +62,8 @@ export function createSchemaNames(): SchemaNames {
       const id = textAt(schema, pointer, "$id");
       const anchor = textAt(schema, pointer, "$anchor");
       if (id?.startsWith("#") === false) addAddress(id, pointer);
-      // Until 2019-09 an anchor was written so; generators also write where the schema is.
+      // Before 2019-09, `$id: "#name"` defined an anchor. Generators also write JSON pointers
+      // there, which are ignored.
       else if (id !== undefined && ANCHOR.test(id.slice(1)))
         addAnchor(id.slice(1), pointer, "$id");
       if (anchor !== undefined) addAnchor(anchor, pointer, "$anchor");
@@ -64,7 +71,7 @@ export function createSchemaNames(): SchemaNames {
 
     find(ref, pointer) {
       const [address = "", ...rest] = ref.split("#");
-      const fragment = decoded(rest.join("#"));
+      const fragment = percentDecode(rest.join("#"));
       if (ref === "" || fragment === null) return null;
       const base = resourceAt(pointer);
       const resolved =
@@ -85,18 +92,18 @@ function textAt(
 ): string | undefined {
   const value = schema[name];
   if (value === undefined || typeof value === "string") return value;
-  throw unexpected({ value, pointer: `${pointer}/${name}` }, "a string");
+  throw unexpectedValue({ value, pointer: `${pointer}/${name}` }, "a string");
 }
 
-/** Null when it is no URL, or has a fragment. */
+/** Returns null if `text` is not a valid URL or has a fragment. */
 function resolve(text: string, base: string): string | null {
   if (!URL.canParse(text, base)) return null;
   const { hash, href } = new URL(text, base);
   return hash === "" ? href.replace(/#$/, "") : null;
 }
 
-/** Null when its percent encoding is broken. */
-function decoded(text: string): string | null {
+/** Returns null if the percent encoding is invalid. */
+function percentDecode(text: string): string | null {
   try {
     return decodeURIComponent(text);
   } catch {

@@ -15,36 +15,34 @@ import {
   textsIn,
 } from "./keyword.js";
 import type { Pattern } from "./pattern.js";
-import { type Place, placeOf } from "./place.js";
-import type { Run } from "./run.js";
+import { type InstanceLocation, childLocation } from "./location.js";
+import type { Budget } from "./budget.js";
 import { type Check, evaluate, type Evaluated } from "./schema.js";
 
-/** `required` */
 export const requiredKeyword: Keyword = (use) => {
   const names = textsIn(use);
-  return (value, place, run) => {
+  return (value, location, budget) => {
     if (!isJsonObject(value)) return null;
-    const missing = firstMissing(value, names, run);
+    const missing = firstMissing(value, names, budget);
     if (missing === undefined) return null;
-    return fail(place, () => `missing property ${quoted(missing)}`);
+    return fail(location, () => `missing property ${quoted(missing)}`);
   };
 };
 
-/** `dependentRequired` */
 export const dependentRequiredKeyword: Keyword = (use) => {
   const needs = entriesIn(use).map(({ name, value, pointer }) => ({
     name,
     names: textsIn({ value, pointer }),
   }));
-  return (value, place, run) => {
+  return (value, location, budget) => {
     if (!isJsonObject(value)) return null;
     for (const { name, names } of needs) {
-      run.spend(1);
+      budget.spend(1);
       if (!Object.hasOwn(value, name)) continue;
-      const missing = firstMissing(value, names, run);
+      const missing = firstMissing(value, names, budget);
       if (missing === undefined) continue;
       return fail(
-        place,
+        location,
         () =>
           `missing property ${quoted(missing)}, which ${quoted(name)} needs`,
       );
@@ -53,18 +51,17 @@ export const dependentRequiredKeyword: Keyword = (use) => {
   };
 };
 
-/** `propertyNames` */
 export const propertyNamesKeyword: Keyword = (use) => {
   const schema = schemaIn(use);
-  return (value, place, run) => {
+  return (value, location, budget) => {
     if (!isJsonObject(value)) return null;
-    for (const name of fieldNames(value, run)) {
-      const mark = run.mark();
-      const failure = evaluate(schema, name, place, run, null);
-      run.forget(mark);
+    for (const name of fieldNames(value, budget)) {
+      const mark = budget.mark();
+      const failure = evaluate(schema, name, location, budget, null);
+      budget.rollback(mark);
       if (failure === null) continue;
       return fail(
-        place,
+        location,
         () => `property name ${quoted(name)}: ${failure.text()}`,
       );
     }
@@ -72,17 +69,16 @@ export const propertyNamesKeyword: Keyword = (use) => {
   };
 };
 
-/** `properties` */
 export const propertiesKeyword: Keyword = (use) => {
   const schemas = schemaMapIn(use);
-  return (value, place, run, evaluated) => {
+  return (value, location, budget, evaluated) => {
     if (!isJsonObject(value)) return null;
     for (const [name, schema] of schemas) {
-      run.spend(1);
+      budget.spend(1);
       if (!Object.hasOwn(value, name)) continue;
       const field = value[name] ?? null;
-      const at = placeOf(place, name);
-      const failure = evaluate(schema, field, at, run, null);
+      const at = childLocation(location, name);
+      const failure = evaluate(schema, field, at, budget, null);
       if (failure !== null) return failure;
       evaluated?.add(name);
     }
@@ -90,20 +86,19 @@ export const propertiesKeyword: Keyword = (use) => {
   };
 };
 
-/** `patternProperties` */
 export const patternPropertiesKeyword: Keyword = (use) => {
   const schemas = entriesIn(use).map(({ name, value, pointer }) => ({
     pattern: use.compiler.pattern(name, pointer),
     schema: use.compiler.schema(value, pointer),
   }));
-  return (value, place, run, evaluated) => {
+  return (value, location, budget, evaluated) => {
     if (!isJsonObject(value)) return null;
-    for (const name of fieldNames(value, run)) {
+    for (const name of fieldNames(value, budget)) {
       const field = value[name] ?? null;
       for (const { pattern, schema } of schemas) {
-        if (!run.matches(pattern, name)) continue;
-        const at = placeOf(place, name);
-        const failure = evaluate(schema, field, at, run, null);
+        if (!budget.matches(pattern, name)) continue;
+        const at = childLocation(location, name);
+        const failure = evaluate(schema, field, at, budget, null);
         if (failure !== null) return failure;
         evaluated?.add(name);
       }
@@ -112,7 +107,10 @@ export const patternPropertiesKeyword: Keyword = (use) => {
   };
 };
 
-/** `additionalProperties`: those that neither `properties` nor `patternProperties` names. */
+/**
+ * `additionalProperties` applies to the properties that neither `properties` nor
+ * `patternProperties` matches.
+ */
 export const additionalPropertiesKeyword: Keyword = (use) => {
   const { properties, patternProperties } = use.siblings;
   const names = new Set(namesOf(properties));
@@ -121,28 +119,34 @@ export const additionalPropertiesKeyword: Keyword = (use) => {
   );
   return checkOthers(
     use,
-    (name, run) => names.has(name) || matchesAny(patterns, name, run),
+    (name, budget) => names.has(name) || matchesAny(patterns, name, budget),
   );
 };
 
-/** `unevaluatedProperties`: those that no other keyword has judged. */
+/** `unevaluatedProperties` applies to the properties that no other keyword evaluated. */
 export const unevaluatedPropertiesKeyword: Keyword = (use) =>
   checkOthers(use, (name, _run, evaluated) => evaluated?.has(name) === true);
 
-/** Holds the properties that are not `known` to a schema. */
+/** Validates the properties that are not `known` against the keyword's schema. */
 function checkOthers(
   use: KeywordUse,
-  known: (name: string, run: Run, evaluated: Evaluated) => boolean,
+  known: (name: string, budget: Budget, evaluated: Evaluated) => boolean,
 ): Check {
   const schema = schemaIn(use);
   const forbidden = use.value === false;
-  return (value, place, run, evaluated) => {
+  return (value, location, budget, evaluated) => {
     if (!isJsonObject(value)) return null;
-    for (const name of fieldNames(value, run)) {
-      if (known(name, run, evaluated)) continue;
-      if (forbidden) return notAllowed(name, place);
+    for (const name of fieldNames(value, budget)) {
+      if (known(name, budget, evaluated)) continue;
+      if (forbidden) return notAllowed(name, location);
       const field = value[name] ?? null;
-      const failure = evaluate(schema, field, placeOf(place, name), run, null);
+      const failure = evaluate(
+        schema,
+        field,
+        childLocation(location, name),
+        budget,
+        null,
+      );
       if (failure !== null) return failure;
       evaluated?.add(name);
     }
@@ -150,10 +154,10 @@ function checkOthers(
   };
 }
 
-/** At the object, for that is where a misspelt name is to be mended. */
-function notAllowed(name: string, place: Place): Failure {
+/** Reported at the parent object, where a misspelled name must be fixed. */
+function notAllowed(name: string, location: InstanceLocation): Failure {
   return fail(
-    place,
+    location,
     () => `additional property ${quoted(name)} is not allowed`,
   );
 }
@@ -165,16 +169,16 @@ function namesOf(map: JsonValue | undefined): readonly string[] {
 function matchesAny(
   patterns: readonly Pattern[],
   name: string,
-  run: Run,
+  budget: Budget,
 ): boolean {
-  return patterns.some((pattern) => run.matches(pattern, name));
+  return patterns.some((pattern) => budget.matches(pattern, name));
 }
 
 function firstMissing(
   object: JsonObject,
   names: readonly string[],
-  run: Run,
+  budget: Budget,
 ): string | undefined {
-  run.spend(names.length);
+  budget.spend(names.length);
   return names.find((name) => !Object.hasOwn(object, name));
 }

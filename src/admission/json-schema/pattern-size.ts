@@ -1,26 +1,29 @@
-/** What a regular expression costs, told from its text. */
+/** The estimated cost of a regular expression. */
 export interface PatternSize {
-  /** At least the instructions of its program. */
+  /** An upper bound on the number of compiled instructions. */
   readonly instructions: number;
   /** Characters inside `[…]`. */
   readonly classChars: number;
 }
 
-/** Instructions of an open group: of its last atom, to which a repetition applies, and before it. */
+/**
+ * Instruction counts of an open group: its last atom, to which a repetition applies, and everything
+ * before it.
+ */
 interface Group {
   before: number;
   atom: number;
 }
 
 const TOKEN = /\\(?:[pPx]\{[^}]*\}|.)|\{(?<least>\d+)(?:,(?<most>\d*))?\}|./suy;
-/** The beginning and the end of a program. */
+/** The fixed instructions at the start and end of a program. */
 const FRAME = 8;
 
 /**
- * Bounds what compiling a regular expression of RE2 makes, without making it: a few characters,
- * such as `(\w{9}){99}`, become thousands of instructions. Null for `\Q` and for `[:` in a class,
- * which ECMA-262 does not have and with which one could hide characters from this. Of text that is
- * no regular expression the result means nothing.
+ * Estimates the compiled size of an RE2 pattern without compiling it. A short pattern such as
+ * `(\w{9}){99}` expands to thousands of instructions. Returns null for `\Q`, and for `[:` in a
+ * class: ECMA-262 has neither, and they could hide characters from this estimate. The result is
+ * meaningless for an invalid pattern.
  */
 export function patternSize(pattern: string): PatternSize | null {
   const outer: Group[] = [];
@@ -67,11 +70,11 @@ function tokenAt(
   return { token, times: /^[*+?]$/u.test(token) ? 1 : undefined };
 }
 
-/** The index after the `]` of the class that starts at an index. */
+/** Returns the index after the `]` of the character class at `start`. */
 function classEnd(pattern: string, start: number): number {
   let at = start + 1;
   if (pattern[at] === "^") at += 1;
-  // First of all, "]" is an ordinary character.
+  // A "]" in first position is a literal.
   if (pattern[at] === "]") at += 1;
   while (at < pattern.length && pattern[at] !== "]")
     at += pattern[at] === "\\" ? 2 : 1;

@@ -7,7 +7,9 @@ import { type PatternSize, patternSize } from "./pattern-size.js";
 /** A regular expression whose work is bounded by its size and the text's length. */
 export interface Pattern {
   readonly source: string;
-  /** At least the instructions of its program: what a character can cost. */
+  /**
+   * An upper bound on the number of compiled instructions, and so on the cost per input character.
+   */
   readonly size: number;
   /** Whether it matches anywhere in `text`. */
   test(text: string): boolean;
@@ -15,25 +17,25 @@ export interface Pattern {
 
 /** The regular expressions of one schema. */
 export interface Patterns {
-  /** Compiles `source`, or recalls it. */
+  /** Compiles `source`, or returns the cached pattern. */
   compile(source: string): Parsed<Pattern>;
 }
 
-/** Translated, it would be taken for the letter k. */
+/** RE2JS would translate `\k` to a literal k. */
 const NAMED_BACKREFERENCE = /(?<!\\)(?:\\\\)*\\k/u;
 const maxInstructions = 2000;
-/** Of all patterns together; compiling that much takes about 50 ms. */
+/** The limit for all patterns of a schema together; compiling that much takes about 50 ms. */
 const maxCost = 5000;
-/** A Unicode class is hundreds of ranges. */
+/** A Unicode class expands to hundreds of ranges. */
 const unicodeClassCost = 12;
 /** `(?i)` looks up every character of a range. */
 const foldedClassCharCost = 150;
-/** What a pattern may remember of the texts it has seen, so that the next one takes less time. */
-const maxRememberedBytes = 64 * 1024;
+/** The size of a pattern's DFA cache, which speeds up later matches. */
+const maxDfaCacheBytes = 64 * 1024;
 
 /**
- * RE2 for JSON Schema: the syntax of ECMA-262 without what needs backtracking, which is lookaround
- * and backreferences.
+ * Compiles JSON Schema patterns with RE2. Supports ECMA-262 syntax except lookaround and
+ * backreferences, which need backtracking.
  */
 export function createPatterns(): Patterns {
   const known = new Map<string, Pattern>();
@@ -43,16 +45,20 @@ export function createPatterns(): Patterns {
       const same = known.get(source);
       if (same !== undefined) return { kind: "ok", value: same };
       if (NAMED_BACKREFERENCE.test(source))
-        return refused(source, "backreferences are not supported");
+        return patternError(source, "backreferences are not supported");
       const text = RE2JS.translateRegExp(source);
       const size = patternSize(text);
       if (size === null)
-        return refused(source, '"\\\\Q" and "[:" are not supported');
+        return patternError(source, '"\\\\Q" and "[:" are not supported');
       cost += costOf(text, size);
       if (size.instructions > maxInstructions || cost > maxCost)
-        return refused(source, "it is too large, or all of them together are");
+        return patternError(
+          source,
+          "it is too large, alone or together with the other patterns",
+        );
       const compiled = compileText(text);
-      if (compiled.kind === "error") return refused(source, compiled.message);
+      if (compiled.kind === "error")
+        return patternError(source, compiled.message);
       const pattern: Pattern = {
         source,
         size: size.instructions,
@@ -64,7 +70,7 @@ export function createPatterns(): Patterns {
   };
 }
 
-/** How much work compiling is, about 10 µs each. */
+/** Estimates the compile cost, in units of about 10 µs. */
 function costOf(text: string, size: PatternSize): number {
   const unicodeClasses = text.match(/\\p/giu)?.length ?? 0;
   const folded = /\(\?[A-Za-z]*i/u.test(text) ? size.classChars : 0;
@@ -76,10 +82,10 @@ function costOf(text: string, size: PatternSize): number {
   );
 }
 
-/** A set of one: only sets can be told how much to remember. */
+/** Uses a one-element RE2Set, because only sets accept a memory limit. */
 function compileText(text: string): Parsed<RE2Set> {
   try {
-    const set = new RE2Set(RE2Set.UNANCHORED, 0, maxRememberedBytes);
+    const set = new RE2Set(RE2Set.UNANCHORED, 0, maxDfaCacheBytes);
     set.add(text);
     set.compile();
     return { kind: "ok", value: set };
@@ -91,7 +97,7 @@ function compileText(text: string): Parsed<RE2Set> {
   }
 }
 
-function refused(source: string, reason: string): Parsed<Pattern> {
+function patternError(source: string, reason: string): Parsed<Pattern> {
   return {
     kind: "error",
     message: `cannot compile the pattern ${quoted(source)}: ${reason}`,

@@ -8,9 +8,9 @@ import {
   numberIn,
   textIn,
   textsIn,
-  unexpected,
+  unexpectedValue,
 } from "./keyword.js";
-import { Run } from "./run.js";
+import { Budget } from "./budget.js";
 import type { Check } from "./schema.js";
 
 const typeNames = [
@@ -24,67 +24,71 @@ const typeNames = [
 ];
 const maxShownValues = 8;
 
-/** `type` */
 export const typeKeyword: Keyword = (use) => {
   const wanted = typeof use.value === "string" ? [use.value] : textsIn(use);
   if (wanted.length === 0 || wanted.some((name) => !typeNames.includes(name)))
-    throw unexpected(use, `one or more of ${typeNames.join(", ")}`);
+    throw unexpectedValue(use, `one or more of ${typeNames.join(", ")}`);
   const integers = wanted.includes("integer");
-  return (value, place) => {
+  return (value, location) => {
     const got = typeName(value);
     if (wanted.includes(got)) return null;
     if (integers && Number.isInteger(value)) return null;
-    return fail(place, () => `got ${got}, want ${wanted.join(" or ")}`);
+    return fail(location, () => `got ${got}, want ${wanted.join(" or ")}`);
   };
 };
 
-/** `const` */
 export const constKeyword: Keyword = ({ value }) => anyOfValues([value]);
 
-/** `enum` */
 export const enumKeyword: Keyword = (use) => {
-  if (!Array.isArray(use.value)) throw unexpected(use, "a list");
+  if (!Array.isArray(use.value)) throw unexpectedValue(use, "a list");
   return anyOfValues(use.value as readonly JsonValue[]);
 };
 
-/** `multipleOf` */
 export const multipleOfKeyword: Keyword = (use) => {
   const divisor = numberIn(use);
-  if (divisor <= 0) throw unexpected(use, "a number above 0");
-  return (value, place, run) => {
+  if (divisor <= 0) throw unexpectedValue(use, "a number above 0");
+  return (value, location, budget) => {
     if (typeof value !== "number") return null;
-    run.spend(20);
+    budget.spend(20);
     if (isMultiple(value, divisor)) return null;
     const expected = `a multiple of ${numberText(divisor)}`;
-    return fail(place, () => `expected ${expected}, got ${numberText(value)}`);
+    return fail(
+      location,
+      () => `expected ${expected}, got ${numberText(value)}`,
+    );
   };
 };
 
 /**
- * `minimum`, `maximum` and their exclusive kin.
- * @param words for a message, such as `at least`
+ * Creates `minimum`, `maximum` or one of their exclusive forms.
+ * @param comparison the wording in messages, such as `at least`
  */
 export function limitKeyword(
-  words: string,
+  comparison: string,
   isWithin: (value: number, limit: number) => boolean,
 ): Keyword {
   return (use) => {
     const limit = numberIn(use);
-    const expected = `${words} ${numberText(limit)}`;
-    return (value, place) =>
+    const expected = `${comparison} ${numberText(limit)}`;
+    return (value, location) =>
       typeof value !== "number" || isWithin(value, limit)
         ? null
-        : fail(place, () => `expected ${expected}, got ${numberText(value)}`);
+        : fail(
+            location,
+            () => `expected ${expected}, got ${numberText(value)}`,
+          );
   };
 }
 
-/** `pattern` */
 export const patternKeyword: Keyword = (use) => {
   const pattern = use.compiler.pattern(textIn(use), use.pointer);
-  return (value, place, run) =>
-    typeof value !== "string" || run.matches(pattern, value)
+  return (value, location, budget) =>
+    typeof value !== "string" || budget.matches(pattern, value)
       ? null
-      : fail(place, () => `does not match pattern ${quoted(pattern.source)}`);
+      : fail(
+          location,
+          () => `does not match pattern ${quoted(pattern.source)}`,
+        );
 };
 
 function typeName(value: JsonValue): string {
@@ -93,20 +97,20 @@ function typeName(value: JsonValue): string {
 }
 
 function anyOfValues(values: readonly JsonValue[]): Check {
-  // No bound of its own: the manifest has one.
-  const run = new Run(false, Infinity);
-  const texts = new Set(values.map((value) => canonicalText(value, run)));
+  // No step limit is needed: the manifest's size limit bounds this work.
+  const unlimited = new Budget(false, Infinity);
+  const texts = new Set(values.map((value) => canonicalText(value, unlimited)));
   const anyNested = values.some(isNested);
   const shown = values.slice(0, maxShownValues).map(valueText);
   if (values.length > maxShownValues) shown.push("…");
   const expected =
     values.length === 1 ? shown.join() : `one of ${shown.join(", ")}`;
-  return (value, place, checking) => {
-    // Writing a large object out to compare it with scalars would be work for nothing.
+  return (value, location, budget) => {
+    // Avoid serializing a large object only to compare it with scalars.
     const found =
       (anyNested || !isNested(value)) &&
-      texts.has(canonicalText(value, checking));
-    return found ? null : fail(place, () => `value must be ${expected}`);
+      texts.has(canonicalText(value, budget));
+    return found ? null : fail(location, () => `value must be ${expected}`);
   };
 }
 

@@ -2,75 +2,77 @@ import type { JsonValue } from "../../util/json.js";
 import { quoted } from "../../common/errors.js";
 import { fail, type Failure } from "./failure.js";
 import type { Format } from "./formats.js";
-import type { Place } from "./place.js";
-import type { Run } from "./run.js";
+import type { InstanceLocation } from "./location.js";
+import type { Budget } from "./budget.js";
 
 /**
- * Field names and indexes of one value that a keyword has judged; null when nobody asks.
- * `unevaluatedProperties` and `unevaluatedItems` apply to the others.
+ * The property names and indexes of a value that some keyword evaluated; null when they are not
+ * tracked. `unevaluatedProperties` and `unevaluatedItems` apply to the rest.
  */
 export type Evaluated = Set<string | number> | null;
 
-/** One keyword of a schema: what is wrong with a value, or null. */
+/** A compiled keyword. Returns the failure, or null if the value is valid. */
 export type Check = (
   value: JsonValue,
-  place: Place,
-  run: Run,
+  location: InstanceLocation,
+  budget: Budget,
   evaluated: Evaluated,
 ) => Failure | null;
 
-/** A schema, compiled: the checks are in the order in which they are made. */
+/** A compiled schema. Its checks are in evaluation order. */
 export interface Schema {
   readonly checks: Check[];
-  /** What its `format` looks at, at most one; a text that does not match it matches the schema. */
+  /** The schema's `format`, if any. A mismatch produces a warning, not a failure. */
   readonly formats: (readonly [name: string, matches: Format])[];
 }
 
 /**
- * Holds a value to a schema.
- * @param evaluated gets what the schema evaluates of the value, when it matches
+ * Validates a value against a schema.
+ * @param evaluated receives the properties or items that the schema evaluated, if the value is
+ * valid
  * @throws WorkExceeded
  */
 export function evaluate(
   schema: Schema,
   value: JsonValue,
-  place: Place,
-  run: Run,
+  location: InstanceLocation,
+  budget: Budget,
   evaluated: Evaluated,
 ): Failure | null {
-  run.enter();
-  const mark = run.mark();
-  const own: Evaluated = run.tracks ? new Set() : null;
+  budget.enter();
+  const mark = budget.mark();
+  const own: Evaluated = budget.tracksEvaluated ? new Set() : null;
   for (const check of schema.checks) {
-    run.spend(1);
-    const failure = check(value, place, run, own);
+    budget.spend(1);
+    const failure = check(value, location, budget, own);
     if (failure !== null) {
-      run.forget(mark);
-      run.leave();
+      budget.rollback(mark);
+      budget.leave();
       return failure;
     }
   }
-  if (run.remarks !== null) remarkFormats(schema, value, place, run);
-  run.leave();
+  if (budget.warnings !== null)
+    collectFormatWarnings(schema, value, location, budget);
+  budget.leave();
   if (own !== null && evaluated !== null) {
-    run.spend(own.size);
+    budget.spend(own.size);
     for (const key of own) evaluated.add(key);
   }
   return null;
 }
 
-function remarkFormats(
+function collectFormatWarnings(
   { formats }: Schema,
   value: JsonValue,
-  place: Place,
-  run: Run,
+  location: InstanceLocation,
+  budget: Budget,
 ): void {
   if (typeof value !== "string") return;
   for (const [name, matches] of formats) {
-    run.spendChars(value.length);
+    budget.spendChars(value.length);
     if (matches(value)) continue;
-    run.remarks?.push(
-      fail(place, () => `does not match format ${quoted(name)}`),
+    budget.warnings?.push(
+      fail(location, () => `does not match format ${quoted(name)}`),
     );
   }
 }

@@ -1,18 +1,21 @@
 import semver from "semver";
 
 /**
- * Our compatibility level: the release of function-wasm whose modules and Inputs run here
- * unchanged. A manifest's `minRuntime` is compared with it.
+ * The compatibility level: the function-wasm release whose modules and Inputs run unchanged on this
+ * runtime. A manifest's `minRuntime` is compared with it.
  */
 export const runtimeCompatibility = "1.0.0";
 
-/** The same for modules that were published for guestfn: the release whose modules run here. */
+/**
+ * The compatibility level for guestfn modules: the guestfn release whose modules run on this
+ * runtime.
+ */
 export const guestfnCompatibility = "1.1.0";
 
 /**
- * Whether a module needs a newer runtime than this.
- * @param minRuntime semantic version without `v`
- * @param level this runtime's, as the module counts
+ * Whether a module needs a newer runtime.
+ * @param minRuntime a semantic version without `v`
+ * @param level the compatibility level that applies to the module
  */
 export function isRuntimeTooOld(
   minRuntime: string,

@@ -3,9 +3,9 @@ import { isJsonObject, type JsonValue } from "../../util/json.js";
 import { readDocument } from "./document.js";
 
 /**
- * `config.schema` as a manifest has it, for people and their tools; null = it has none. A server keeps
- * only what it compiles of it.
- * @param bytes of a manifest that was read before
+ * Returns a manifest's raw `config.schema` for display and tooling; null if it has none. The server
+ * keeps only the compiled schema.
+ * @param bytes an already validated manifest
  */
 export function configSchemaOf(
   form: "file" | "layer",

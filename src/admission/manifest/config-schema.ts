@@ -2,50 +2,50 @@ import type { JsonValue } from "../../util/json.js";
 import type { ConfigSchema, ManifestPurpose } from "./manifest.js";
 import { compileSchema } from "../json-schema/compile.js";
 import { type Failure, failureText } from "../json-schema/failure.js";
-import { rootPlace } from "../json-schema/place.js";
-import { Run, WorkExceeded } from "../json-schema/run.js";
+import { rootLocation } from "../json-schema/location.js";
+import { Budget, WorkExceeded } from "../json-schema/budget.js";
 import { evaluate } from "../json-schema/schema.js";
 
-/** Each is an event of the composite resource. */
-const maxRemarks = 10;
+/** Each warning becomes an event on the composite resource. */
+const maxWarnings = 10;
 
-const tooMuchWork =
+const budgetExceededMessage =
   "/: validation exceeds the step or depth limit for a module's schema";
 
 /**
- * Compiles a manifest's `config.schema`. Nothing of it becomes code: it is the module author's, and
- * this program trusts no module.
+ * Compiles a manifest's `config.schema`. The schema is untrusted, so it is interpreted and never
+ * turned into generated code.
  * @throws AdmissionError input-invalid
  */
 export function compileConfigSchema(
   schema: JsonValue,
   purpose: ManifestPurpose = "run",
 ): ConfigSchema {
-  const { root, tracks, hasFormats } = compileSchema(schema, purpose);
+  const { root, tracksEvaluated, hasFormats } = compileSchema(schema, purpose);
   return {
     check(config) {
       try {
-        const run = new Run(tracks);
-        const failure = evaluate(root, config, rootPlace, run, null);
+        const budget = new Budget(tracksEvaluated);
+        const failure = evaluate(root, config, rootLocation, budget, null);
         return failure === null ? null : failureText(failure);
       } catch (thrown) {
         if (!(thrown instanceof WorkExceeded)) throw thrown;
-        return tooMuchWork;
+        return budgetExceededMessage;
       }
     },
 
-    remarks(config) {
+    warnings(config) {
       if (!hasFormats) return [];
-      const remarks: Failure[] = [];
+      const warnings: Failure[] = [];
       try {
-        // Apart from the check, which must not fail for what is only remarked.
-        const run = new Run(tracks, undefined, remarks);
-        evaluate(root, config, rootPlace, run, null);
+        // A separate pass with its own budget, so that `format` warnings can never fail validation.
+        const budget = new Budget(tracksEvaluated, undefined, warnings);
+        evaluate(root, config, rootLocation, budget, null);
       } catch (thrown) {
         if (!(thrown instanceof WorkExceeded)) throw thrown;
         return [];
       }
-      const lines = remarks.slice(0, maxRemarks).map(failureText);
+      const lines = warnings.slice(0, maxWarnings).map(failureText);
       return [...new Set(lines)];
     },
   };

@@ -9,13 +9,13 @@ const MAX_ITEMS = 64;
 const MAX_KIND_CHARS = 317;
 const KIND = /^[a-z0-9][a-z0-9.-]*\/[A-Za-z][A-Za-z0-9]*$/u;
 const CHANGES = ["add", "modify", "remove"] as const;
-const WAYS = ["name", "labels"] as const;
+const SELECTOR_TYPES = ["name", "labels"] as const;
 
 /**
- * Reads what a manifest says that the module writes and asks for. Nothing is granted or refused for
- * it before a run, so that to run a module what cannot be read there is left out.
- * @param resources of `requires`
- * @throws AdmissionError input-invalid, field-unknown; not to run a module
+ * Reads the resources that a manifest declares the module composes and requires. Declarations grant
+ * nothing, so invalid ones are ignored when the purpose is `run`.
+ * @param resources the value of `requires.resources`
+ * @throws AdmissionError input-invalid, field-unknown; only when the purpose is `publish`
  */
 export function readDeclarations(
   composes: JsonValue | undefined,
@@ -25,7 +25,7 @@ export function readDeclarations(
   return {
     composes: readItems(composes, "composes", purpose, (item, path) => ({
       kind: readKind(item, path, "changes"),
-      changes: readWords(item, path, "changes", CHANGES),
+      changes: readEnumList(item, path, "changes", CHANGES),
     })),
     resources: readItems(
       resources,
@@ -33,7 +33,7 @@ export function readDeclarations(
       purpose,
       (item, path) => ({
         kind: readKind(item, path, "by"),
-        by: readWords(item, path, "by", WAYS),
+        by: readEnumList(item, path, "by", SELECTOR_TYPES),
       }),
     ),
   };
@@ -75,26 +75,26 @@ function readKind(item: JsonValue, path: string, other: string): string {
   );
 }
 
-/** All of `words` when the field is absent. */
-function readWords<W extends string>(
+/** Reads a list of enum values. Defaults to all of `allowed` when the field is absent. */
+function readEnumList<W extends string>(
   item: JsonValue,
   path: string,
   name: string,
-  words: readonly W[],
+  allowed: readonly W[],
 ): readonly W[] {
   const value = fieldsOf(item, path, name).get(name);
-  if (value === undefined) return words;
+  if (value === undefined) return allowed;
   const at = joinFieldPath(path, name);
-  const given = listOf(value, at, words.length);
-  for (const [index, word] of given.entries()) {
-    if (words.some((known) => known === word)) continue;
+  const given = listOf(value, at, allowed.length);
+  for (const [index, entry] of given.entries()) {
+    if (allowed.some((known) => known === entry)) continue;
     throw invalidAt(
       `${at}[${String(index)}]`,
-      `expected one of ${words.join(", ")}, got ${describe(word)}`,
+      `expected one of ${allowed.join(", ")}, got ${describe(entry)}`,
     );
   }
   if (given.length === 0) throw invalidAt(at, "expected at least one");
-  return words.filter((word) => given.includes(word));
+  return allowed.filter((entry) => given.includes(entry));
 }
 
 function fieldsOf(item: JsonValue, path: string, other: string) {

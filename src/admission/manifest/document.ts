@@ -6,12 +6,12 @@ import { parseYaml } from "./yaml-document.js";
 
 const maxBytes = 64 * 1024;
 
-/** No byte order mark, unless it is the first character: that one is dropped. */
+/** Strips a leading byte order mark, and throws on invalid UTF-8. */
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /**
- * The value a manifest's bytes stand for: at most 64 KiB of UTF-8, at most 64 levels of objects and
- * lists. How many values there are is bounded by the bytes.
+ * Parses a manifest's bytes: at most 64 KiB of UTF-8, nested at most 64 levels deep. The size limit
+ * also bounds the number of values.
  * @param form "file" is YAML 1.2, and may be UTF-16 with a byte order mark; "layer" is JSON
  * @throws AdmissionError input-invalid
  */

@@ -14,7 +14,7 @@ import type { JsonValue } from "../../util/json.js";
 import { parseHost, parseHostPattern } from "./host.js";
 import { egressMethods } from "./manifest.js";
 import { parsePathPrefix } from "./path-prefix.js";
-import { lineOf, listOf, refuseTwice, required } from "./values.js";
+import { lineOf, listOf, refuseDuplicates, required } from "./values.js";
 
 const MAX_TEXT_CHARS = 1024;
 const MAX_PORT = 65535;
@@ -38,15 +38,15 @@ export function readEgressRule(value: JsonValue, path: string): EgressRule {
   return {
     host: readHost(fields, path),
     methods: readMethods(fields, path),
-    pathPrefix: parsed(fields, path, "pathPrefix", parsePathPrefix) ?? "",
+    pathPrefix: parseField(fields, path, "pathPrefix", parsePathPrefix) ?? "",
     scheme,
     port: readPort(fields, path) ?? (scheme === "https" ? 443 : 80),
   };
 }
 
 function readHost(fields: Fields, path: string): string {
-  const host = parsed(fields, path, "host", parseHost);
-  const pattern = parsed(fields, path, "hostPattern", parseHostPattern);
+  const host = parseField(fields, path, "host", parseHost);
+  const pattern = parseField(fields, path, "hostPattern", parseHostPattern);
   if (host !== undefined && pattern !== undefined)
     throw invalidAt(path, "expected one of host and hostPattern, got both");
   const either = host ?? pattern;
@@ -66,7 +66,7 @@ function readMethods(fields: Fields, path: string): readonly string[] {
   }
   const pathOf = (index: number) => `${at}[${String(index)}]`;
   const methods = list.map((item, index) => readMethod(item, pathOf(index)));
-  refuseTwice(methods, pathOf);
+  refuseDuplicates(methods, pathOf);
   return methods;
 }
 
@@ -81,14 +81,14 @@ function readMethod(value: JsonValue, path: string): string {
 
 function methodHint(value: JsonValue): string {
   const upper = typeof value === "string" ? value.toUpperCase() : "";
-  const meant = egressMethods.find((known) => known === upper);
-  return meant === undefined ? "" : `: write ${quoted(meant)}`;
+  const suggestion = egressMethods.find((known) => known === upper);
+  return suggestion === undefined ? "" : `: write ${quoted(suggestion)}`;
 }
 
 function readScheme(fields: Fields, path: string): "http" | "https" {
   const value = fields.get("scheme") ?? "https";
   if (value === "https" || value === "http") return value;
-  throw wrong(path, "scheme", "https or http", value);
+  throw unexpectedValue(path, "scheme", "https or http", value);
 }
 
 function readPort(fields: Fields, path: string): number | undefined {
@@ -101,15 +101,15 @@ function readPort(fields: Fields, path: string): number | undefined {
     value <= MAX_PORT
   )
     return value;
-  throw wrong(
+  throw unexpectedValue(
     path,
     "port",
-    `a whole number from 1 to ${String(MAX_PORT)}`,
+    `an integer from 1 to ${String(MAX_PORT)}`,
     value,
   );
 }
 
-function parsed(
+function parseField(
   fields: Fields,
   path: string,
   name: string,
@@ -123,7 +123,7 @@ function parsed(
   return result.value;
 }
 
-function wrong(
+function unexpectedValue(
   path: string,
   name: string,
   expected: string,

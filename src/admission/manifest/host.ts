@@ -2,12 +2,12 @@ import { canonicalHost } from "../../util/canonical-host.js";
 import { quoted } from "../../common/errors.js";
 import type { Parsed } from "../../common/ports.js";
 
-/** Without brackets. */
+/** An IPv6 address without brackets. */
 const BARE_IPV6 = /^[0-9a-f:.]*:[0-9a-f:.]*$/iu;
 
 /**
- * Reads a DNS name or an IP address, and writes it as {@link canonicalHost} does, but IPv6 without
- * brackets.
+ * Parses a DNS name or IP address and normalizes it like {@link canonicalHost}, except that IPv6
+ * has no brackets.
  */
 export function parseHost(text: string): Parsed<string> {
   const found = canonicalHost(BARE_IPV6.test(text) ? `[${text}]` : text);
@@ -28,7 +28,7 @@ export function parseHost(text: string): Parsed<string> {
   }
 }
 
-/** Reads `*.` and a DNS name of at least one label: the names under it, not itself. */
+/** Parses `*.<domain>`, which matches the domain's subdomains but not the domain itself. */
 export function parseHostPattern(text: string): Parsed<string> {
   const found = text.startsWith("*.") ? canonicalHost(text.slice(2)) : null;
   if (found?.kind === "ok" && !isAddress(found.host))

@@ -4,8 +4,8 @@ import type { JsonValue } from "../../util/json.js";
 import { maxLevels, tooDeep } from "./levels.js";
 
 /**
- * Reads JSON of at most 64 levels. An object that names a field twice is refused: two readers of
- * the same bytes would disagree about what the module requires.
+ * Parses JSON nested at most 64 levels deep. Duplicate keys are refused, because two parsers could
+ * disagree about what the module requires.
  * @throws AdmissionError input-invalid
  */
 export function parseJson(text: string): JsonValue {
@@ -16,19 +16,22 @@ export function parseJson(text: string): JsonValue {
 
 function parse(text: string): JsonValue {
   try {
-    // Deep nesting costs it no stack.
+    // JSON.parse is iterative, so deep nesting cannot overflow the stack.
     return JSON.parse(text) as JsonValue;
   } catch (thrown) {
     throw invalid(`it is not JSON: ${escaped(errorText(thrown), 200)}`);
   }
 }
 
-/** Strings, numbers and the characters that give JSON its structure. */
+/** Matches strings, numbers and JSON's structural characters. */
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]:]|-?\d[\d.eE+-]*/gsu;
 
-/** Depth, a name twice, numbers that no double holds. `text` is JSON, so its tokens are enough. */
+/**
+ * Refuses deep nesting, duplicate keys and out-of-range numbers. `text` is valid JSON, so a token
+ * scan suffices.
+ */
 function refuseHazards(text: string): void {
-  /** Of every open object or list, the names it has so far. */
+  /** The keys seen so far in each open object or list. */
   const open: Set<string>[] = [];
   let lastString = "";
   for (const [token] of text.matchAll(TOKEN)) {

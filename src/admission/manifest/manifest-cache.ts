@@ -4,32 +4,32 @@ import type { ModuleManifestBytes, Parsed } from "../../common/ports.js";
 import type { ModuleManifest } from "./manifest.js";
 import { readModuleManifest } from "./read-manifest.js";
 
-/** Remembers what manifests say. */
+/** A cache of parsed module manifests. */
 export interface ManifestCache {
-  /** As `readManifest`, once per digest and form while it is remembered; failures included. */
+  /** Like `readManifest`, but cached by digest and form. Failures are cached too. */
   get(manifest: ModuleManifestBytes): Parsed<ModuleManifest>;
 }
 
 const maxEntries = 256;
-/** Of the manifests' own bytes: what is read out of them is some times larger. */
+/** Measured in raw manifest bytes; the parsed form is several times larger. */
 const maxCachedBytes = 2 * 1024 * 1024;
 
 /**
- * Remembers the last 256 manifests, of 2 MiB altogether.
+ * Creates an LRU cache of at most 256 manifests and 2 MiB.
  * @param read for tests
  */
 export function createManifestCache(read = readModuleManifest): ManifestCache {
-  const known = new LRUCache<string, Parsed<ModuleManifest>>({
+  const cache = new LRUCache<string, Parsed<ModuleManifest>>({
     max: maxEntries,
     maxSize: maxCachedBytes,
   });
   return {
     get({ form, bytes, digest }) {
       const key = `${form} ${digest}`;
-      const remembered = known.get(key);
-      if (remembered !== undefined) return remembered;
+      const cached = cache.get(key);
+      if (cached !== undefined) return cached;
       const parsed = read(form, bytes);
-      known.set(key, parsed, { size: Math.max(1, bytes.length) });
+      cache.set(key, parsed, { size: Math.max(1, bytes.length) });
       return parsed;
     },
   };

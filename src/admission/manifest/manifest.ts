@@ -1,7 +1,7 @@
 import type { EgressRule } from "../../common/ports.js";
 import type { JsonValue } from "../../util/json.js";
 
-/** HTTP methods a manifest may ask for. */
+/** The HTTP methods that an egress rule may list. */
 export const egressMethods = [
   "GET",
   "HEAD",
@@ -15,24 +15,30 @@ export const egressMethods = [
 /** One binding of `requires.env`. */
 export interface EnvBinding {
   readonly name: string;
-  /** A step credential, and one key of it. */
+  /** The step credential whose `key` provides the value. */
   readonly credential: string;
   readonly key: string;
 }
 
-/** What a module cannot run without. */
+/** The capabilities that a module needs in order to run. */
 export interface Requirements {
   readonly egress: readonly EgressRule[];
   readonly privateTmp: boolean;
   readonly env: readonly EnvBinding[];
-  /** Step credentials it reads whole from its request. One may be {@link ANY_CREDENTIAL}. */
+  /**
+   * The step credentials that the module reads in full from its request. May include
+   * {@link ANY_CREDENTIAL}.
+   */
   readonly credentials: readonly string[];
 }
 
 /** In `requires.credentials`: every step credential that the policies permit. None is required. */
 export const ANY_CREDENTIAL = "*";
 
-/** What a module says that its answers write and ask for. For tools only: nothing is granted for it. */
+/**
+ * The resources that a module declares it composes and requires. Informational: declarations grant
+ * nothing.
+ */
 export interface Declarations {
   readonly composes: readonly {
     /** `<group>/<Kind>`, as policies name it. */
@@ -47,41 +53,43 @@ export interface Declarations {
 }
 
 /**
- * What a manifest is read for. A module that is published already runs whatever its manifest says to
- * people; what is to be published is held to all that is written down.
+ * How strictly a manifest is validated. `run` tolerates invalid informational fields, so that
+ * published modules keep running. `publish` enforces every documented rule.
  */
 export type ManifestPurpose = "run" | "publish";
 
 /** A module's manifest (`wasmfn.yaml`). Frozen. */
 export interface ModuleManifest {
-  /** As the next one: text of its author's, on one line. */
+  /** `name` and `version` are single lines of untrusted text from the module author. */
   readonly name: string | null;
-  /** Semantic version without `v`, where it is one. */
+  /** Has no leading `v` if it is a semantic version. */
   readonly version: string | null;
   readonly abi: 1 | 2;
-  /** Whether it was published for guestfn, whose releases `minRuntime` then counts. */
+  /**
+   * Whether the module was published for guestfn, in which case `minRuntime` is a guestfn release.
+   */
   readonly isForGuestfn: boolean;
   readonly source: string | null;
   /** Semantic version without `v`. */
   readonly minRuntime: string | null;
   readonly requires: Requirements;
   readonly declares: Declarations;
-  /** Whether its runs may begin with a snapshot of it. */
+  /** Whether runs may start from a snapshot of the initialized module. */
   readonly snapshot: boolean;
-  /** Judges a step's `config`; null when the manifest has no schema. */
+  /** Validates a step's `config`; null when the manifest has no schema. */
   readonly configSchema: ConfigSchema | null;
 }
 
 /** A compiled `config.schema`. */
 export interface ConfigSchema {
   /**
-   * What is wrong with `config` (an absent one is `{}`), for example
-   * `/greeting: got number, want string`; null when nothing is. One line, bounded time.
+   * Validates `config` in bounded time; pass `{}` if it is absent. Returns a one-line error, such
+   * as `/greeting: got number, want string`, or null if it is valid.
    */
   check(config: JsonValue): string | null;
   /**
-   * What a `config` that matches may not mean, for example
-   * `/homepage: does not match format "uri"`: at most 10, a line each. Bounded time.
+   * Returns at most 10 one-line warnings for a valid `config`, such as `/homepage: does not match
+   * format "uri"`. Runs in bounded time.
    */
-  remarks(config: JsonValue): readonly string[];
+  warnings(config: JsonValue): readonly string[];
 }

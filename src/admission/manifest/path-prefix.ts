@@ -2,12 +2,13 @@ import { hasDotSegment, hidesStructure } from "../../util/ambiguous-path.js";
 import { quoted } from "../../common/errors.js";
 import type { Parsed } from "../../common/ports.js";
 
-/** What a path may hold as it is, and percent escapes. */
+/** Unescaped URL path characters, and percent escapes. */
 const PATH = /^\/(?:[\w\-.~!$&'()*+,;=:@/]|%[0-9a-f]{2})*$/iu;
 
 /**
- * Reads the beginning of a URL's path, as a URL parser writes it. Whatever might mean another path
- * to the server than to us is refused: dot segments, with parameters (`..;x`) or without, backslashes, hidden slashes and dots.
+ * Parses a URL path prefix, which must be in normalized form. Refuses anything that a server could
+ * interpret as a different path: dot segments with or without parameters (`..;x`), backslashes, and
+ * percent-encoded slashes and dots.
  */
 export function parsePathPrefix(text: string): Parsed<string> {
   const problem = problemOf(text);

@@ -49,9 +49,9 @@ const MAX_VERSION_CHARS = 256;
 const MAX_SOURCE_CHARS = 2048;
 
 /**
- * Reads a module's manifest. No unknown field is let through, but for those at the top of an OCI
- * layer's JSON, which a newer tool may have written. To run a module, what its manifest says to
- * people may be anything: the digest that Compositions pin does not change any more.
+ * Parses and validates a module manifest. Unknown fields are refused, except at the top level of an
+ * OCI layer, where a newer tool may have added them. For the purpose `run`, informational fields
+ * may hold anything, because a manifest pinned by digest cannot be corrected.
  */
 export function readModuleManifest(
   form: "file" | "layer",
@@ -81,7 +81,7 @@ function manifestOf(
 ): ModuleManifest {
   const fields = readFields(document, "", { supported: FIELDS });
   return {
-    ...(purpose === "run" ? wordsOf(fields) : strictWordsOf(fields)),
+    ...(purpose === "run" ? readMetadata(fields) : readStrictMetadata(fields)),
     abi: readAbi(fields),
     isForGuestfn: fields.has("contract"),
     minRuntime: readMinRuntime(fields, purpose),
@@ -99,10 +99,10 @@ function manifestOf(
   };
 }
 
-/** What a manifest says to people. */
-type Words = Pick<ModuleManifest, "name" | "version" | "source">;
+/** The manifest's informational fields. */
+type Metadata = Pick<ModuleManifest, "name" | "version" | "source">;
 
-function strictWordsOf(fields: Fields): Words {
+function readStrictMetadata(fields: Fields): Metadata {
   checkDescription(fields.get("description"));
   return {
     name: optionalLine(fields, "name", MAX_NAME_CHARS),
@@ -111,18 +111,21 @@ function strictWordsOf(fields: Fields): Words {
   };
 }
 
-function wordsOf(fields: Fields): Words {
-  const version = shownLine(fields, "version", MAX_VERSION_CHARS);
+function readMetadata(fields: Fields): Metadata {
+  const version = printableLine(fields, "version", MAX_VERSION_CHARS);
   const read = parseVersion(version ?? "");
   return {
-    name: shownLine(fields, "name", MAX_NAME_CHARS),
+    name: printableLine(fields, "name", MAX_NAME_CHARS),
     version: read.kind === "ok" ? read.value : version,
-    source: shownLine(fields, "source", MAX_SOURCE_CHARS),
+    source: printableLine(fields, "source", MAX_SOURCE_CHARS),
   };
 }
 
-/** Cut and escaped where it is not fit for a line; null when it is no text and no number. */
-function shownLine(
+/**
+ * Returns a scalar field, truncated and escaped to one line; null if it is empty, an object or a
+ * list.
+ */
+function printableLine(
   fields: Fields,
   name: string,
   maxChars: number,
@@ -132,7 +135,7 @@ function shownLine(
   return printable(String(value).replaceAll("\t", " "), maxChars);
 }
 
-/** It is for people and not kept: whatever lines it has, no message shows them. */
+/** The description may have several lines, because it is not stored or shown in messages. */
 function checkDescription(value: JsonValue | undefined): void {
   if (value === undefined) return;
   if (typeof value !== "string")
@@ -159,7 +162,7 @@ function optionalLine(
   return value === undefined ? null : lineOf(value, name, maxChars);
 }
 
-/** It decides, so that it has to be a version, whoever reads it. */
+/** `minRuntime` affects admission, so it must be a valid version for both purposes. */
 function readMinRuntime(
   fields: Fields,
   purpose: ManifestPurpose,
@@ -180,7 +183,7 @@ function readVersion(
   return version.value;
 }
 
-/** Tools that read YAML 1.1 make booleans of `on` and `off`. */
+/** Also accepts booleans, because YAML 1.1 tools convert `on` and `off` to them. */
 function readSnapshot(value: JsonValue | undefined): boolean {
   const word = typeof value === "string" ? value.toLowerCase() : value;
   if (word === undefined || word === "on" || word === true) return true;
@@ -203,8 +206,8 @@ function readConfigSchema(
 }
 
 /**
- * Reads which ABI a manifest declares: `abi`, or `contract` in one that was published for guestfn.
- * @throws AdmissionError input-invalid, for what this runtime cannot know it serves
+ * Reads the ABI version that a manifest declares: `abi`, or `contract` in a guestfn manifest.
+ * @throws AdmissionError input-invalid for a missing or unsupported version
  */
 function readAbi(fields: Fields): 1 | 2 {
   const contract = fields.get("contract");

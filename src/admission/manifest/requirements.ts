@@ -8,7 +8,7 @@ import {
   lineOf,
   listOf,
   maxNameChars,
-  refuseTwice,
+  refuseDuplicates,
   required,
 } from "./values.js";
 
@@ -17,8 +17,8 @@ const MAX_VARIABLE_CHARS = 128;
 const VARIABLE = /^[A-Za-z_][A-Za-z0-9_]*$/u;
 
 /**
- * Reads a manifest's `requires`. What is unknown is refused in every form: a requirement that is
- * not understood cannot be judged.
+ * Reads a manifest's `requires`. Unknown fields are refused in files and layers alike, because a
+ * policy cannot evaluate an unknown requirement.
  * @throws AdmissionError input-invalid, field-unknown
  */
 export function readRequirements(value: JsonValue | undefined): Requirements {
@@ -26,7 +26,7 @@ export function readRequirements(value: JsonValue | undefined): Requirements {
     objectField(value, "requires") ?? {},
     "requires",
     {
-      // The last one is no requirement, see declarations.ts.
+      // `resources` is a declaration, not a requirement: see declarations.ts.
       supported: ["egress", "filesystem", "env", "credentials", "resources"],
     },
   );
@@ -66,7 +66,7 @@ function readEnv(value: JsonValue | undefined): readonly EnvBinding[] {
   const bindings = listOf(value, "requires.env", MAX_ITEMS).map(
     (binding, index) => readBinding(binding, pathOf(index)),
   );
-  refuseTwice(
+  refuseDuplicates(
     bindings.map(({ name }) => name),
     (index) => `${pathOf(index)}.name`,
   );
@@ -117,6 +117,6 @@ function readCredentials(value: JsonValue | undefined): readonly string[] {
   const names = listOf(value, "requires.credentials", MAX_ITEMS).map(
     (name, index) => lineOf(name, pathOf(index), maxNameChars),
   );
-  refuseTwice(names, pathOf);
+  refuseDuplicates(names, pathOf);
   return names;
 }

@@ -3,10 +3,10 @@ import semver from "semver";
 import { quoted } from "../../common/errors.js";
 import type { Parsed } from "../../common/ports.js";
 
-/** Reads a semantic version, with or without `v` before it, as one without. */
+/** Parses a semantic version and strips an optional leading `v`. */
 export function parseVersion(text: string): Parsed<string> {
   const version = text.replace(/^v/u, "");
-  // semver also takes blanks and `=` around a version.
+  // semver also accepts whitespace and `=` around a version.
   if (/^\d.*[\dA-Za-z-]$/u.test(version) && semver.valid(version) !== null)
     return { kind: "ok", value: version };
   return {
@@ -15,7 +15,7 @@ export function parseVersion(text: string): Parsed<string> {
   };
 }
 
-/** The same, also of one or two numbers: `v1` is 1.0.0, and `0.2` is 0.2.0. */
+/** Like {@link parseVersion}, but also accepts short forms: `v1` is 1.0.0, and `0.2` is 0.2.0. */
 export function parseShortVersion(text: string): Parsed<string> {
   const isShort = /^v?\d+(?:\.\d+)?$/u.test(text);
   const whole = isShort ? `${text}${text.includes(".") ? ".0" : ".0.0"}` : text;

@@ -2,14 +2,14 @@ import { joinFieldPath } from "../../util/field-path.js";
 import { describe, invalid, invalidAt } from "../fields.js";
 import type { JsonValue } from "../../util/json.js";
 
-/** Names of credentials and of keys in them: what Kubernetes allows. */
+/** The Kubernetes length limit for credential names and keys. */
 export const maxNameChars = 253;
 
-/** Characters that end a line, or that a terminal obeys instead of showing. */
+/** Line breaks, and characters that a terminal interprets instead of displaying. */
 const INVISIBLE = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/u;
 
 /**
- * The text at `path`: one line of 1 to `maxChars` characters.
+ * Reads the string at `path`: one line of 1 to `maxChars` characters.
  * @throws AdmissionError input-invalid
  */
 export function lineOf(
@@ -18,7 +18,7 @@ export function lineOf(
   maxChars: number,
 ): string {
   if (typeof value !== "string") {
-    // What YAML takes for a number or a boolean, as in `version: 1.0`.
+    // YAML parses an unquoted value such as `version: 1.0` as a number or boolean.
     const hint =
       typeof value === "number" || typeof value === "boolean"
         ? ": put it in quotes"
@@ -41,7 +41,7 @@ export function lineOf(
 }
 
 /**
- * What is in the required field `name` of the object at `path`.
+ * Returns the required field `name` of the object at `path`.
  * @throws AdmissionError input-invalid
  */
 export function required(
@@ -54,7 +54,7 @@ export function required(
 }
 
 /**
- * The list at `path`, of at most `maxItems`; empty when absent.
+ * Reads the list at `path`, with at most `maxItems` items; empty when absent.
  * @throws AdmissionError input-invalid
  */
 export function listOf(
@@ -75,11 +75,11 @@ export function listOf(
 }
 
 /**
- * Refuses a text that comes twice.
- * @param pathOf the path of the item at an index
+ * Refuses duplicate strings.
+ * @param pathOf returns the path of the item at an index
  * @throws AdmissionError input-invalid
  */
-export function refuseTwice(
+export function refuseDuplicates(
   texts: readonly string[],
   pathOf: (index: number) => string,
 ): void {

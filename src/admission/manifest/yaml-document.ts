@@ -16,27 +16,26 @@ import type { JsonObject, JsonValue } from "../../util/json.js";
 import { maxLevels, tooDeep } from "./levels.js";
 
 /**
- * Reads the one document of a YAML 1.2 text as JSON: at most 64 levels, no aliases, no merge keys,
- * no tags but those of the core schema. Keys are texts, whatever they look like, and no key comes
- * twice.
- * @throws AdmissionError input-invalid, naming the line
+ * Parses a single YAML 1.2 document to JSON. Refuses aliases, merge keys, duplicate keys, tags
+ * outside the core schema, and nesting deeper than 64 levels. All keys are read as strings.
+ * @throws AdmissionError input-invalid, with the line number
  */
 export function parseYaml(text: string): JsonValue {
   const { contents } = composeYaml(text, { maxLexemes, stringKeys: true });
   return toJson(contents, locatorIn(text));
 }
 
-/** What is read of a text. */
 export interface YamlOptions {
-  /** Each costs some microseconds. */
+  /** Bounds parse time: each token costs a few microseconds. */
   readonly maxLexemes: number;
-  /** Whether a key is a text, whatever it looks like. */
+  /** Whether keys that look like numbers or booleans are read as strings. */
   readonly stringKeys: boolean;
 }
 
 /**
- * The tree of the one document of a YAML 1.2 text, at most 64 levels deep. Keys may come twice.
- * @throws AdmissionError input-invalid, naming the line
+ * Parses a single YAML 1.2 document to a syntax tree, at most 64 levels deep. Does not check for
+ * duplicate keys.
+ * @throws AdmissionError input-invalid, with the line number
  */
 export function composeYaml(
   text: string,
@@ -58,10 +57,10 @@ export function composeYaml(
   return document;
 }
 
-/** A `wasmfn.yaml` of 64 KiB has 10 000 to 21 000 of them, the more the shorter its lines are. */
+/** A 64 KiB `wasmfn.yaml` has 10,000 to 21,000 tokens, depending on its line length. */
 const maxLexemes = 24_576;
 
-/** Makes the refusal of what is at an offset. */
+/** Creates an error that names the line of an offset. */
 type Locator = (offset: number, problem: string) => AdmissionError;
 
 function locatorIn(text: string): Locator {
@@ -71,7 +70,7 @@ function locatorIn(text: string): Locator {
   };
 }
 
-/** It would change what `yes` and `0777` mean. */
+/** YAML 1.1 would change the meaning of `yes` and `0777`. */
 function refuseOtherVersion(
   { directives }: Document.Parsed,
   at: Locator,
@@ -101,7 +100,7 @@ function objectOf(map: YAMLMap.Parsed, at: Locator): JsonObject {
       throw at(start, "expected a string as key");
     if (isMergeKey(key)) throw at(start, "merge keys are not supported");
     if (Object.hasOwn(object, key.value))
-      throw at(start, `the key ${quoted(key.value)} comes twice`);
+      throw at(start, `duplicate key ${quoted(key.value)}`);
     object[key.value] = toJson(value, at);
   }
   return object;

@@ -21,11 +21,11 @@ describe("admission/json-schema/decimal", () => {
     { value: 1, divisor: 5e-324, want: true },
     { value: 7.5e-10, divisor: 2.5e-10, want: true },
     { value: 7.5e-10, divisor: 1e-9, want: false },
-  ])("$value of $divisor: $want", ({ value, divisor, want }) => {
+  ])("$value is a multiple of $divisor: $want", ({ value, divisor, want }) => {
     expect(isMultiple(value, divisor)).toBe(want);
   });
 
-  it("agrees with the remainder of integers", () => {
+  it("agrees with the % operator for integers", () => {
     fc.assert(
       fc.property(fc.integer(), fc.integer({ min: 1 }), (value, divisor) => {
         expect(isMultiple(value, divisor)).toBe(value % divisor === 0);

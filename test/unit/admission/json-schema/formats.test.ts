@@ -18,7 +18,7 @@ describe("admission/json-schema/formats", () => {
     { name: "date-time", text: "2024-02-29T23:59:60.5+01:00" },
     { name: "date-time", text: "2024-02-29t00:00:00z" },
     { name: "uuid", text: "2EB8AA08-AA98-11EA-B4AA-73B441D16380" },
-  ])("$name has $text", ({ name, text }) => {
+  ])("$name accepts $text", ({ name, text }) => {
     expect(matches(name, text)).toBe(true);
   });
 
@@ -47,7 +47,7 @@ describe("admission/json-schema/formats", () => {
     { name: "date-time", text: "2024-01-01T00:00:00" },
     { name: "date-time", text: "2024-01-01T24:00:00Z" },
     { name: "uuid", text: "2eb8aa08aa9811eab4aa73b441d16380" },
-  ])("$name has not $text", ({ name, text }) => {
+  ])("$name rejects $text", ({ name, text }) => {
     expect(matches(name, text)).toBe(false);
   });
 
@@ -67,7 +67,7 @@ describe("admission/json-schema/formats", () => {
         })
         .map((date) => date.toISOString()),
     },
-  ])("$name has every one there is", ({ name, texts }) => {
+  ])("$name accepts every generated valid value", ({ name, texts }) => {
     fc.assert(
       fc.property(texts, (text) => {
         expect(matches(name, text)).toBe(true);
@@ -75,7 +75,7 @@ describe("admission/json-schema/formats", () => {
     );
   });
 
-  it("never throws, whatever the text", () => {
+  it("never throws for any input", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary" }), (text) => {
         for (const name of formats.keys())

@@ -10,7 +10,7 @@ const PARTS =
   );
 
 describe("admission/json-schema/pattern-size", () => {
-  it("is never less than what RE2 makes of it", () => {
+  it("never underestimates RE2's program size", () => {
     const pattern = fc
       .array(fc.constantFrom(...PARTS), { maxLength: 16 })
       .map((parts) => parts.join(""))
@@ -36,14 +36,17 @@ describe("admission/json-schema/pattern-size", () => {
     { pattern: "^\\d+\\.\\d+\\.\\d+(-[0-9A-Za-z.-]+)?$", atMost: 50 },
     { pattern: "a".repeat(500), atMost: 510 },
     { pattern: "[\\]abc(){1000}]", atMost: 10 },
-  ])("is not much more: $pattern", ({ pattern, atMost }) => {
-    const { instructions } = patternSize(pattern) ?? { instructions: 0 };
+  ])(
+    "stays close to RE2's program size for $pattern",
+    ({ pattern, atMost }) => {
+      const { instructions } = patternSize(pattern) ?? { instructions: 0 };
 
-    expect(instructions).toBeGreaterThanOrEqual(
-      RE2JS.compile(pattern).programSize(),
-    );
-    expect(instructions).toBeLessThanOrEqual(atMost);
-  });
+      expect(instructions).toBeGreaterThanOrEqual(
+        RE2JS.compile(pattern).programSize(),
+      );
+      expect(instructions).toBeLessThanOrEqual(atMost);
+    },
+  );
 
   it.each([
     { pattern: "(a{1000}){1000}", atLeast: 1_000_000 },
@@ -52,16 +55,21 @@ describe("admission/json-schema/pattern-size", () => {
     { pattern: "[)]{100}", atLeast: 100 },
     { pattern: "([(]a{9}){100}", atLeast: 1000 },
     { pattern: "(\\)a{9}){100}", atLeast: 1000 },
-  ])("multiplies: $pattern", ({ pattern, atLeast }) => {
-    expect(patternSize(pattern)?.instructions).toBeGreaterThanOrEqual(atLeast);
-  });
+  ])(
+    "multiplies the size by the repetition count in $pattern",
+    ({ pattern, atLeast }) => {
+      expect(patternSize(pattern)?.instructions).toBeGreaterThanOrEqual(
+        atLeast,
+      );
+    },
+  );
 
-  it("counts the characters of classes", () => {
+  it("counts the characters inside character classes", () => {
     expect(patternSize("a[bc][^]d\\]]e")?.classChars).toBe(11);
   });
 
   it.each(["\\Qa\\E", "(\\Q)(\\E){1000}", "[[:x:]", "[?-[:alpha:]a{3}]"])(
-    "gives up on %s, which may hide characters",
+    "returns null for %s, which may hide characters from the estimate",
     (pattern) => {
       expect(patternSize(pattern)).toBeNull();
     },

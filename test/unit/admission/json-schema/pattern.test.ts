@@ -7,14 +7,24 @@ import {
 } from "../../../../src/admission/json-schema/pattern.js";
 
 const BACKTRACKING = "(RE2 syntax, without lookaround and backreferences)";
-const TOO_LARGE = "it is too large, or all of them together are";
+const TOO_LARGE = "it is too large";
 
 describe("admission/json-schema/pattern", () => {
   it.each([
-    { name: "anywhere in the text", source: "b+", text: "abbc", want: true },
-    { name: "nowhere", source: "b+", text: "ac", want: false },
-    { name: "from start to end", source: "^a$", text: "a", want: true },
-    { name: "the end, not a line's", source: "^a$", text: "a\n", want: false },
+    {
+      name: "a match anywhere in the text",
+      source: "b+",
+      text: "abbc",
+      want: true,
+    },
+    { name: "text without a match", source: "b+", text: "ac", want: false },
+    { name: "an anchored match", source: "^a$", text: "a", want: true },
+    {
+      name: "$ before a trailing newline",
+      source: "^a$",
+      text: "a\n",
+      want: false,
+    },
     {
       name: "a character beyond the BMP",
       source: "^.$",
@@ -28,29 +38,39 @@ describe("admission/json-schema/pattern", () => {
       want: true,
     },
     {
-      name: "a character by its number",
+      name: "a code point escape",
       source: "^\\u{1F600}$",
       text: "😀",
       want: true,
     },
     { name: "an escaped slash", source: "^a\\/b$", text: "a/b", want: true },
-    { name: "any character", source: "^[^]$", text: "\n", want: true },
+    { name: "[^] on a newline", source: "^[^]$", text: "\n", want: true },
     { name: "a Unicode class", source: "^\\p{L}+$", text: "äß", want: true },
-    { name: "ASCII digits only", source: "^\\d$", text: "١", want: false },
+    {
+      name: "\\d on a non-ASCII digit",
+      source: "^\\d$",
+      text: "١",
+      want: false,
+    },
     { name: "a named group", source: "^(?<x>a)$", text: "a", want: true },
-    { name: "either case", source: "(?i)^[a-z]+$", text: "ABC", want: true },
+    {
+      name: "a case-insensitive match",
+      source: "(?i)^[a-z]+$",
+      text: "ABC",
+      want: true,
+    },
     { name: "an empty pattern", source: "", text: "", want: true },
     {
-      name: "a brace that repeats nothing",
+      name: "a literal brace",
       source: "^a{,2}$",
       text: "a{,2}",
       want: true,
     },
-  ])("matches $name", ({ source, text, want }) => {
+  ])("returns $want for $name", ({ source, text, want }) => {
     expect(compile(source).test(text)).toBe(want);
   });
 
-  it("agrees with RegExp on what both know", () => {
+  it("agrees with RegExp on the syntax that both support", () => {
     const parts = fc.constantFrom(
       "a",
       "b",
@@ -91,7 +111,7 @@ describe("admission/json-schema/pattern", () => {
     );
   });
 
-  it("takes time linear in the text where RegExp takes for ever", () => {
+  it("runs in linear time on patterns where RegExp backtracks catastrophically", () => {
     const text = `${"a".repeat(50_000)}!`;
 
     expect(compile("^(a+)+$").test(text)).toBe(false);
@@ -114,13 +134,13 @@ describe("admission/json-schema/pattern", () => {
     { name: "negative lookahead", source: "(?!a)", reason: "`(?!`" },
     { name: "lookbehind", source: "(?<=a)b", reason: "`(?<=a)b`" },
     { name: "a backreference", source: "(a)\\1", reason: "`\\\\1`" },
-    { name: "an open group", source: "(a", reason: "missing closing )" },
+    { name: "an unclosed group", source: "(a", reason: "missing closing )" },
     {
       name: "a repetition from 2 to 1",
       source: "a{2,1}",
       reason: "`{2,1}`",
     },
-  ])("refuses $name and names it", ({ source, reason }) => {
+  ])("refuses $name and quotes the cause", ({ source, reason }) => {
     const result = createPatterns().compile(source);
 
     if (result.kind === "ok") throw new Error("it was compiled");
@@ -129,18 +149,18 @@ describe("admission/json-schema/pattern", () => {
   });
 
   it.each([
-    { name: "repetitions of repetitions", source: "(a{1000}){1000}" },
+    { name: "nested repetitions", source: "(a{1000}){1000}" },
     { name: "repetitions of a group", source: `(${"a".repeat(100)}){100}` },
-    { name: "repetitions in a row", source: "a{999}".repeat(10) },
-    { name: "repetitions up to many", source: "[ab]{0,1000}" },
-    { name: "repetitions beyond all numbers", source: `a{${"9".repeat(400)}}` },
+    { name: "consecutive repetitions", source: "a{999}".repeat(10) },
+    { name: "a repetition with a large upper bound", source: "[ab]{0,1000}" },
+    { name: "a 400-digit repetition count", source: `a{${"9".repeat(400)}}` },
     {
       name: "many alternatives",
       source: Array.from({ length: 1500 }, (_, n) => `a${String(n)}`).join("|"),
     },
     { name: "Unicode classes", source: "\\p{L}".repeat(300) },
     {
-      name: "wide classes without case",
+      name: "wide case-insensitive classes",
       source: "(?i)[B-\\x{1e940}][B-\\x{1e940}][B-\\x{1e940}]",
     },
   ])("refuses $name as too large", ({ source }) => {
@@ -151,7 +171,7 @@ describe("admission/json-schema/pattern", () => {
     });
   });
 
-  it("refuses what is too large together", () => {
+  it("refuses patterns that exceed the size limit together", () => {
     const patterns = createPatterns();
 
     const results = Array.from({ length: 100 }, (_, n) =>
@@ -166,7 +186,7 @@ describe("admission/json-schema/pattern", () => {
   });
 
   it.each(["\\Q(a\\E", "[[:alpha:]]", "[a[:digit:]]"])(
-    "refuses %s, which ECMA-262 does not have",
+    "refuses %s, which is not ECMA-262 syntax",
     (source) => {
       expect(createPatterns().compile(source)).toMatchObject({
         message: expect.stringMatching(
@@ -177,7 +197,7 @@ describe("admission/json-schema/pattern", () => {
   );
 
   it.each(["(?<x>a)\\k<x>", "\\\\\\k<x>", "\\k"])(
-    "refuses %s, which RE2 would take for the letter k",
+    "refuses %s, which RE2 would read as the letter k",
     (source) => {
       expect(createPatterns().compile(source)).toMatchObject({
         message: expect.stringMatching(
@@ -187,11 +207,11 @@ describe("admission/json-schema/pattern", () => {
     },
   );
 
-  it("takes a k after a backslash that is escaped", () => {
+  it("accepts a k after an escaped backslash", () => {
     expect(compile("^\\\\k$").test("\\k")).toBe(true);
   });
 
-  it("returns a result for any text", () => {
+  it("never throws for any pattern", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary" }), (source) => {
         const result = createPatterns().compile(source);

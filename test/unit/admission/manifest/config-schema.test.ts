@@ -6,11 +6,11 @@ import { describe, expect, it } from "vitest";
 import type { JsonValue } from "../../../../src/util/json.js";
 import { compileConfigSchema } from "../../../../src/admission/manifest/config-schema.js";
 
-const TOO_MUCH =
+const LIMIT_EXCEEDED =
   "/: validation exceeds the step or depth limit for a module's schema";
 
 describe("admission/manifest/config-schema", () => {
-  describe("says what is wrong", () => {
+  describe("reports", () => {
     it.each<{
       name: string;
       schema: JsonValue;
@@ -18,37 +18,37 @@ describe("admission/manifest/config-schema", () => {
       want: string;
     }>([
       {
-        name: "a type",
+        name: "a wrong type",
         schema: { properties: { greeting: { type: "string" } } },
         config: { greeting: 1 },
         want: "/greeting: got number, want string",
       },
       {
-        name: "types",
+        name: "a value that matches none of several types",
         schema: { properties: { greeting: { type: ["string", "null"] } } },
         config: { greeting: true },
         want: "/greeting: got boolean, want string or null",
       },
       {
-        name: "a fraction where an integer is wanted",
+        name: "a fraction where an integer is expected",
         schema: { properties: { n: { type: "integer" } } },
         config: { n: 1.5 },
         want: "/n: got number, want integer",
       },
       {
-        name: "the type of the whole",
+        name: "a wrong root type",
         schema: { type: "array" },
         config: {},
         want: "/: got object, want array",
       },
       {
-        name: "null",
+        name: "null where an object is expected",
         schema: { properties: { a: { type: "object" } } },
         config: { a: null },
         want: "/a: got null, want object",
       },
       {
-        name: "a list in a list",
+        name: "a wrong type in a nested list",
         schema: { properties: { a: { items: { items: { type: "string" } } } } },
         config: { a: [[], ["x", []]] },
         want: "/a/1/1: got array, want string",
@@ -60,7 +60,7 @@ describe("admission/manifest/config-schema", () => {
         want: '/: missing property "name"',
       },
       {
-        name: "a property too many, at its object",
+        name: "an additional property, at its parent object",
         schema: {
           properties: { greeting: { additionalProperties: false } },
         },
@@ -68,7 +68,7 @@ describe("admission/manifest/config-schema", () => {
         want: '/greeting: additional property "greting" is not allowed',
       },
       {
-        name: "a property that no keyword has judged",
+        name: "an unevaluated property",
         schema: {
           allOf: [{ properties: { a: true } }],
           unevaluatedProperties: false,
@@ -77,7 +77,7 @@ describe("admission/manifest/config-schema", () => {
         want: '/: additional property "b" is not allowed',
       },
       {
-        name: "an item that no keyword has judged",
+        name: "an unevaluated item",
         schema: {
           properties: {
             a: { prefixItems: [true], unevaluatedItems: { type: "string" } },
@@ -93,49 +93,49 @@ describe("admission/manifest/config-schema", () => {
         want: "/b: got number, want string",
       },
       {
-        name: "a value not among those allowed",
+        name: "a value outside an enum",
         schema: { properties: { a: { enum: ["a", "b", 1, null] } } },
         config: { a: "c" },
         want: '/a: value must be one of "a", "b", 1, null',
       },
       {
-        name: "a value not among many",
+        name: "a value outside a long enum, listing the first 8",
         schema: { enum: [1, 2, 3, 4, 5, 6, 7, 8, { a: 1 }] },
         config: {},
         want: "/: value must be one of 1, 2, 3, 4, 5, 6, 7, 8, …",
       },
       {
-        name: "an enum of one",
+        name: "a value outside a one-value enum",
         schema: { properties: { a: { enum: [true] } } },
         config: { a: "true" },
         want: "/a: value must be true",
       },
       {
-        name: "a constant",
+        name: "a const mismatch",
         schema: { properties: { a: { const: "x" } } },
         config: { a: "y" },
         want: '/a: value must be "x"',
       },
       {
-        name: "a constant that is no scalar",
+        name: "a mismatch with an object const",
         schema: { properties: { a: { const: { x: 1 } } } },
         config: { a: { x: 2 } },
         want: "/a: value must be an object",
       },
       {
-        name: "a text too short",
+        name: "a string that is too short",
         schema: { properties: { a: { minLength: 3 } } },
         config: { a: "😀a" },
         want: "/a: expected at least 3 characters, got 2",
       },
       {
-        name: "a text too long",
+        name: "a string that is too long",
         schema: { properties: { a: { maxLength: 1 } } },
         config: { a: "ab" },
         want: "/a: expected at most 1 character, got 2",
       },
       {
-        name: "a pattern",
+        name: "a pattern mismatch",
         schema: { properties: { a: { pattern: "^[a-z]+$" } } },
         config: { a: "A" },
         want: '/a: does not match pattern "^[a-z]+$"',
@@ -165,7 +165,7 @@ describe("admission/manifest/config-schema", () => {
         want: "/: expected at most 0 properties, got 1",
       },
       {
-        name: "equal items",
+        name: "duplicate items",
         schema: { properties: { a: { uniqueItems: true } } },
         config: { a: [{ x: 1, y: [2] }, 1, { y: [2], x: 1 }] },
         want: "/a: items 0 and 2 are equal",
@@ -183,37 +183,37 @@ describe("admission/manifest/config-schema", () => {
         want: "/a: expected at most 1, got 2",
       },
       {
-        name: "a number at its lower end",
+        name: "a number equal to exclusiveMinimum",
         schema: { properties: { a: { exclusiveMinimum: 1 } } },
         config: { a: 1 },
         want: "/a: expected more than 1, got 1",
       },
       {
-        name: "a number at its upper end",
+        name: "a number equal to exclusiveMaximum",
         schema: { properties: { a: { exclusiveMaximum: 1 } } },
         config: { a: 1 },
         want: "/a: expected less than 1, got 1",
       },
       {
-        name: "a number that is no multiple",
+        name: "a multipleOf violation",
         schema: { properties: { a: { multipleOf: 0.1 } } },
         config: { a: 0.35 },
         want: "/a: expected a multiple of 0.1, got 0.35",
       },
       {
-        name: "an integer that no double holds, with the digits the double has",
+        name: "an integer above 2^53 with the exact digits of its double",
         schema: { properties: { a: { maximum: 10 } } },
         config: { a: Number("9123456789012345678") },
         want: "/a: expected at most 10, got 9123456789012345856",
       },
       {
-        name: "a property that another needs",
+        name: "a missing dependentRequired property",
         schema: { dependentRequired: { a: ["b"] } },
         config: { a: 1 },
         want: '/: missing property "b", which "a" needs',
       },
       {
-        name: "a property's name",
+        name: "an invalid property name",
         schema: { propertyNames: { pattern: "^[a-z]$" } },
         config: { a: 1, B: 2 },
         want: '/: property name "B": does not match pattern "^[a-z]$"',
@@ -222,7 +222,7 @@ describe("admission/manifest/config-schema", () => {
         name: "no item that matches contains",
         schema: { properties: { a: { contains: { type: "string" } } } },
         config: { a: [1] },
-        want: "/a: expected at least 1 item as contains says, got 0",
+        want: "/a: expected at least 1 item matching contains, got 0",
       },
       {
         name: "too many items that match contains",
@@ -230,10 +230,10 @@ describe("admission/manifest/config-schema", () => {
           properties: { a: { contains: { type: "string" }, maxContains: 1 } },
         },
         config: { a: ["a", "b"] },
-        want: "/a: expected at most 1 item as contains says, got 2",
+        want: "/a: expected at most 1 item matching contains, got 2",
       },
       {
-        name: "no alternative, of which it shows the closest",
+        name: "an anyOf failure with its closest alternative",
         schema: {
           properties: {
             a: {
@@ -249,25 +249,25 @@ describe("admission/manifest/config-schema", () => {
         want: "/a: no schema of anyOf matches: /a/b: got number, want string",
       },
       {
-        name: "none of one",
+        name: "a oneOf without a match",
         schema: { properties: { a: { oneOf: [{ type: "string" }] } } },
         config: { a: 1 },
         want: "/a: no schema of oneOf matches: /a: got number, want string",
       },
       {
-        name: "two of one",
+        name: "a oneOf with two matches",
         schema: { properties: { a: { oneOf: [false, true, {}] } } },
         config: { a: 1 },
         want: "/a: schemas 1 and 2 of oneOf both match",
       },
       {
-        name: "what must not be",
+        name: 'a value that matches "not"',
         schema: { properties: { a: { not: { type: "string" } } } },
         config: { a: "x" },
         want: "/a: matches the schema of not",
       },
       {
-        name: "a branch",
+        name: "a failure in the else branch",
         schema: {
           if: { properties: { kind: { const: "a" } } },
           then: { required: ["x"] },
@@ -277,13 +277,13 @@ describe("admission/manifest/config-schema", () => {
         want: '/: missing property "y"',
       },
       {
-        name: "a property for which nothing is allowed",
+        name: "a property whose schema is false",
         schema: { properties: { a: false } },
         config: { a: 1 },
         want: "/a: no value is allowed here",
       },
       {
-        name: "a pointer with escapes",
+        name: "a JSON pointer with escapes",
         schema: { additionalProperties: { type: "string" } },
         config: { "a/b~c": 1 },
         want: "/a~1b~0c: got number, want string",
@@ -292,7 +292,7 @@ describe("admission/manifest/config-schema", () => {
       expect(compileConfigSchema(schema).check(config)).toBe(want);
     });
 
-    it("on one line of at most 300 characters, whatever the config holds", () => {
+    it("a failure on one line of at most 300 characters, without config values", () => {
       const name = `\n\u001b[31m\u202e"${"😀\u0000".repeat(1000)}`;
       const value = "secret ".repeat(10_000);
       const schemas = [
@@ -314,7 +314,7 @@ describe("admission/manifest/config-schema", () => {
       }
     });
 
-    it("the same, whatever the order of the config's fields", () => {
+    it("the same failure regardless of the config's field order", () => {
       const check = checkerOf({
         patternProperties: { "^p": { type: "string" } },
         propertyNames: { maxLength: 3 },
@@ -327,15 +327,15 @@ describe("admission/manifest/config-schema", () => {
 
       fc.assert(
         fc.property(fields, (entries) => {
-          const there = check(Object.fromEntries(entries));
-          const back = check(Object.fromEntries(entries.toReversed()));
-          expect(back).toBe(there);
+          const forward = check(Object.fromEntries(entries));
+          const backward = check(Object.fromEntries(entries.toReversed()));
+          expect(backward).toBe(forward);
         }),
       );
     });
   });
 
-  describe("takes", () => {
+  describe("accepts", () => {
     it.each<{ name: string; schema: JsonValue; config: JsonValue }>([
       { name: "anything for true", schema: true, config: { a: 1 } },
       { name: "anything for {}", schema: {}, config: { a: 1 } },
@@ -350,7 +350,7 @@ describe("admission/manifest/config-schema", () => {
         config: { a: null },
       },
       {
-        name: "an integer that no double holds",
+        name: "an integer above 2^53",
         schema: { properties: { id: { type: "integer", maximum: 2 ** 63 } } },
         config: { id: Number("9007199254740993") },
       },
@@ -365,7 +365,7 @@ describe("admission/manifest/config-schema", () => {
         config: -0,
       },
       {
-        name: "any text for format",
+        name: "a string that does not match its format",
         schema: { properties: { a: { format: "uri" }, b: { format: "own" } } },
         config: { a: "no uri", b: "x" },
       },
@@ -404,7 +404,7 @@ describe("admission/manifest/config-schema", () => {
         config: ["x", null],
       },
       {
-        name: "what any of several alternatives has judged",
+        name: "properties that any matching anyOf alternative evaluated",
         schema: {
           anyOf: [{ properties: { a: true } }, { properties: { b: true } }],
           unevaluatedProperties: false,
@@ -412,12 +412,12 @@ describe("admission/manifest/config-schema", () => {
         config: { a: 1, b: 2 },
       },
       {
-        name: "what a matching contains has judged",
+        name: "items that contains evaluated",
         schema: { contains: { type: "string" }, unevaluatedItems: false },
         config: ["a", "b"],
       },
       {
-        name: "inherited names as absent",
+        name: "a config without own properties named like those of Object.prototype",
         schema: {
           properties: { constructor: { type: "string" }, toString: false },
           dependentRequired: { valueOf: ["x"] },
@@ -442,7 +442,7 @@ describe("admission/manifest/config-schema", () => {
   });
 
   it.each(["__proto__", "constructor", "toString", "hasOwnProperty"])(
-    "treats %s as a name like any other",
+    "treats %s as an ordinary property name",
     (name) => {
       const json = (text: string) =>
         JSON.parse(text.replaceAll("NAME", name)) as JsonValue;
@@ -465,7 +465,7 @@ describe("admission/manifest/config-schema", () => {
     },
   );
 
-  it("tells patterns apart", () => {
+  it("applies each of several patterns to its own property", () => {
     const check = checkerOf({
       properties: { a: { pattern: "^a+$" }, b: { pattern: "^b+$" } },
       patternProperties: { "^x": { type: "string" }, "^y": { type: "number" } },
@@ -478,10 +478,10 @@ describe("admission/manifest/config-schema", () => {
     expect(check({ y1: "x" })).toBe("/y1: got string, want number");
   });
 
-  describe("remarks", () => {
+  describe("format warnings", () => {
     const text = (format: string) => ({ type: "string", format });
 
-    it("on texts that do not match their format, and takes them", () => {
+    it("are reported for mismatching strings, which remain valid", () => {
       const schema = compileConfigSchema({
         properties: { homepage: text("uri"), host: text("hostname") },
         additionalProperties: text("of my own"),
@@ -489,10 +489,10 @@ describe("admission/manifest/config-schema", () => {
       const config = { homepage: "example", host: "a.example", other: "x" };
 
       expect(schema.check(config)).toBeNull();
-      expect(schema.remarks(config)).toEqual([
+      expect(schema.warnings(config)).toEqual([
         '/homepage: does not match format "uri"',
       ]);
-      expect(schema.remarks({ homepage: "https://example.com" })).toEqual([]);
+      expect(schema.warnings({ homepage: "https://example.com" })).toEqual([]);
     });
 
     it.each<{ name: string; schema: JsonValue; config: JsonValue }>([
@@ -502,7 +502,7 @@ describe("admission/manifest/config-schema", () => {
         config: "::1",
       },
       {
-        name: "another alternative matches and all are judged",
+        name: "another alternative matches and unevaluatedProperties evaluates them all",
         schema: {
           anyOf: [text("ipv4"), text("ipv6")],
           unevaluatedProperties: false,
@@ -510,51 +510,51 @@ describe("admission/manifest/config-schema", () => {
         config: "::1",
       },
       {
-        name: "the alternative is not the one that matches",
+        name: "the format is in an alternative that does not match",
         schema: { anyOf: [{ ...text("uri"), maxLength: 1 }, text("ipv6")] },
         config: "::1",
       },
       {
-        name: "it is a condition",
+        name: 'the format is in an "if" condition',
         schema: { if: text("uri"), then: { minLength: 1 } },
         config: "x",
       },
       {
-        name: "one item of several is looked for",
+        name: 'the format is in "contains"',
         schema: { contains: text("uri") },
         config: ["x", "https://example.com"],
       },
       {
-        name: "it is what a name is like",
+        name: 'the format is in "propertyNames"',
         schema: { propertyNames: text("uri") },
         config: { a: 1 },
       },
       {
-        name: "it is no text",
+        name: "the value is not a string",
         schema: { format: "uri" },
         config: 1,
       },
-    ])("on nothing when $name", ({ schema, config }) => {
-      expect(compileConfigSchema(schema).remarks(config)).toEqual([]);
+    ])("are not reported when $name", ({ schema, config }) => {
+      expect(compileConfigSchema(schema).warnings(config)).toEqual([]);
     });
 
-    it("on ten texts at most", () => {
-      const { remarks } = compileConfigSchema({ items: text("uuid") });
+    it("are limited to ten", () => {
+      const { warnings } = compileConfigSchema({ items: text("uuid") });
 
-      expect(remarks(Array<string>(50).fill("x"))).toHaveLength(10);
+      expect(warnings(Array<string>(50).fill("x"))).toHaveLength(10);
     });
 
-    it("on nothing where that is too much work", () => {
+    it("are skipped when collecting them exceeds the step limit", () => {
       const schema = compileConfigSchema({ items: text("uri") });
       const config = Array<string>(1000).fill("x".repeat(10_000));
 
       expect(schema.check(config)).toBeNull();
-      expect(schema.remarks(config)).toEqual([]);
+      expect(schema.warnings(config)).toEqual([]);
     });
   });
 
   describe("$ref", () => {
-    it("leads to any schema of the document", () => {
+    it("resolves to any subschema in the document", () => {
       const check = checkerOf({
         $defs: { "a/b c": { type: "string" } },
         definitions: { old: { type: "null" } },
@@ -580,7 +580,7 @@ describe("admission/manifest/config-schema", () => {
       );
     });
 
-    it("applies beside its siblings", () => {
+    it("applies together with its sibling keywords", () => {
       const check = checkerOf({
         $defs: { text: { type: "string" } },
         properties: { a: { $ref: "#/$defs/text", minLength: 2 } },
@@ -602,7 +602,7 @@ describe("admission/manifest/config-schema", () => {
       expect(() =>
         compileConfigSchema({ properties: { a: { $ref: ref } } }),
       ).toThrow(
-        `config.schema/properties/a/$ref: expected a place in this schema, such as "#/$defs/name", got "${ref}"`,
+        `config.schema/properties/a/$ref: expected a reference within this schema, such as "#/$defs/name", got "${ref}"`,
       );
     });
 
@@ -613,7 +613,7 @@ describe("admission/manifest/config-schema", () => {
       "#/properties/a/contentSchema",
       "#/__proto__",
       "#/",
-    ])("is refused for %s, where no schema is", (ref) => {
+    ])("is refused for %s, which is not a schema", (ref) => {
       const schema = {
         properties: { a: { enum: [{}], contentSchema: {} }, b: { $ref: ref } },
       };
@@ -625,14 +625,14 @@ describe("admission/manifest/config-schema", () => {
   });
 
   describe("refuses to publish a schema with", () => {
-    it.each<{ name: string; schema: JsonValue; want: string }>([
+    it.each<{ name: string; schema: JsonValue; want: string | RegExp }>([
       {
-        name: "no object or boolean",
+        name: "a list as its root",
         schema: [],
         want: "config.schema: expected a schema, got a list",
       },
       {
-        name: "a misspelt keyword",
+        name: "a misspelled keyword",
         schema: { properties: { a: { tipe: "string" } } },
         want: 'config.schema/properties/a: unknown keyword "tipe", did you mean "type"',
       },
@@ -667,17 +667,17 @@ describe("admission/manifest/config-schema", () => {
         want: 'config.schema/$schema: expected "https://json-schema.org/draft/2020-12/schema", got "http://json-schema.org/draft-07/schema#"',
       },
       {
-        name: "another draft further down",
+        name: "a nested $schema",
         schema: { items: { $schema: "x" } },
         want: "config.schema/items: $schema is supported at the root only",
       },
       {
-        name: "an id further down, which would move references",
+        name: "a nested $id, which would change how references resolve",
         schema: { items: { $id: "https://example.com/x" } },
         want: "config.schema/items: $id is supported at the root only",
       },
       {
-        name: "an id that is no text",
+        name: "an $id that is not a string",
         schema: { $id: 1 },
         want: "config.schema/$id: expected a string, got 1",
       },
@@ -687,42 +687,42 @@ describe("admission/manifest/config-schema", () => {
         want: "config.schema/type: expected one or more of null, boolean, object, array, number, integer, string, got a list",
       },
       {
-        name: "no type",
+        name: "an empty type list",
         schema: { type: [] },
         want: "config.schema/type: expected one or more of null, boolean, object, array, number, integer, string, got a list",
       },
       {
-        name: "a type that is no text",
+        name: "a type that is not a string",
         schema: { type: 1 },
         want: "config.schema/type: expected a list of strings, got 1",
       },
       {
-        name: "an enum that is no list",
+        name: "an enum that is not a list",
         schema: { enum: "a" },
         want: 'config.schema/enum: expected a list, got "a"',
       },
       {
         name: "a negative count",
         schema: { minLength: -1 },
-        want: "config.schema/minLength: expected a whole number of at least 0, got -1",
+        want: "config.schema/minLength: expected a non-negative integer, got -1",
       },
       {
-        name: "half a count",
+        name: "a fractional count",
         schema: { maxItems: 0.5 },
-        want: "config.schema/maxItems: expected a whole number of at least 0, got 0.5",
+        want: "config.schema/maxItems: expected a non-negative integer",
       },
       {
-        name: "a limit that is a text",
+        name: "a minimum that is a string",
         schema: { minimum: "1" },
         want: 'config.schema/minimum: expected a number, got "1"',
       },
       {
-        name: "multiples of 0",
+        name: "multipleOf 0",
         schema: { multipleOf: 0 },
         want: "config.schema/multipleOf: expected a number above 0, got 0",
       },
       {
-        name: "uniqueItems that is no boolean",
+        name: "uniqueItems that is not a boolean",
         schema: { uniqueItems: 1 },
         want: "config.schema/uniqueItems: expected true or false, got 1",
       },
@@ -732,7 +732,7 @@ describe("admission/manifest/config-schema", () => {
         want: "config.schema/properties/a/required: expected a list of strings, got true",
       },
       {
-        name: "required that holds no texts",
+        name: "required with a non-string item",
         schema: { required: [1] },
         want: "config.schema/required: expected a list of strings, got a list",
       },
@@ -742,12 +742,12 @@ describe("admission/manifest/config-schema", () => {
         want: "config.schema/properties: expected an object, got a list",
       },
       {
-        name: "a property that is no schema",
+        name: "a property that is not a schema",
         schema: { properties: { "a/b": "string" } },
         want: 'config.schema/properties/a~1b: expected a schema, got "string"',
       },
       {
-        name: "items of earlier drafts",
+        name: "the list form of items from earlier drafts",
         schema: { items: [{}] },
         want: "config.schema/items: expected a schema, got a list",
       },
@@ -757,17 +757,17 @@ describe("admission/manifest/config-schema", () => {
         want: "config.schema/anyOf: expected a list of at least one schema, got a list",
       },
       {
-        name: "then that is no schema",
+        name: '"then" that is not a schema',
         schema: { then: 1 },
         want: "config.schema/then: expected a schema, got 1",
       },
       {
-        name: "minContains that is no count",
+        name: "minContains that is not an integer",
         schema: { minContains: "1" },
-        want: 'config.schema/minContains: expected a whole number of at least 0, got "1"',
+        want: "config.schema/minContains: expected a non-negative integer",
       },
       {
-        name: "a dependency that is no list",
+        name: "dependentRequired that is not a list",
         schema: { dependentRequired: { a: "b" } },
         want: 'config.schema/dependentRequired/a: expected a list of strings, got "b"',
       },
@@ -777,17 +777,17 @@ describe("admission/manifest/config-schema", () => {
         want: 'config.schema/properties/a/pattern: cannot compile the pattern "^(?!x)": invalid or unsupported Perl syntax: `(?!` (RE2 syntax, without lookaround and backreferences)',
       },
       {
-        name: "a pattern that is no text",
+        name: "a pattern that is not a string",
         schema: { pattern: 1 },
         want: "config.schema/pattern: expected a string, got 1",
       },
       {
-        name: "a broken pattern as name",
+        name: "an invalid pattern in patternProperties",
         schema: { patternProperties: { "(": true } },
         want: 'config.schema/patternProperties/(: cannot compile the pattern "(": ',
       },
       {
-        name: "a $ref that is no text",
+        name: "a $ref that is not a string",
         schema: { $ref: 1 },
         want: "config.schema/$ref: expected a string, got 1",
       },
@@ -796,8 +796,8 @@ describe("admission/manifest/config-schema", () => {
     });
   });
 
-  describe("of a published module", () => {
-    it("may have keywords that decide nothing", () => {
+  describe("the schema of an already published module", () => {
+    it("may have unknown keywords, which are ignored", () => {
       const check = checkerOf({
         "x-own": { type: "nothing" },
         properties: {
@@ -818,7 +818,7 @@ describe("admission/manifest/config-schema", () => {
       expect(check({ a: null })).toBe("/a: got null, want string");
     });
 
-    it("may name other drafts, with what they have in other ways", () => {
+    it("may use draft-07 and its keyword semantics", () => {
       const check = checkerOf({
         $schema: "http://json-schema.org/draft-07/schema#",
         $ref: "#/definitions/config",
@@ -852,7 +852,7 @@ describe("admission/manifest/config-schema", () => {
       "http://json-schema.org/draft-07/schema",
       "https://json-schema.org/draft/2019-09/schema",
       "https://json-schema.org/draft/2020-12/schema",
-    ])("may be of %s, also further down", ($schema) => {
+    ])("may declare %s, also in a subschema", ($schema) => {
       const check = checkerOf({
         $schema,
         properties: { a: { $schema, type: "string" } },
@@ -861,7 +861,7 @@ describe("admission/manifest/config-schema", () => {
       expect(check({ a: 1 })).toBe("/a: got number, want string");
     });
 
-    it("may name its schemas", () => {
+    it("may use $id and $anchor", () => {
       const check = checkerOf({
         $id: "https://example.com/config",
         $defs: {
@@ -897,7 +897,7 @@ describe("admission/manifest/config-schema", () => {
       expect(check({ d: 1 })).toBe("/d: got number, want string");
     });
 
-    it("may name them as draft-07 does, or by where they are", () => {
+    it("may use a draft-07 anchor or a JSON pointer as $id", () => {
       const check = checkerOf({
         $schema: "http://json-schema.org/draft-07/schema#",
         definitions: { text: { $id: "#text", type: "string" } },
@@ -912,9 +912,9 @@ describe("admission/manifest/config-schema", () => {
       expect(check({ a: 1 })).toBe("/a: got number, want string");
     });
 
-    it.each<{ name: string; schema: JsonValue; want: string }>([
+    it.each<{ name: string; schema: JsonValue; want: string | RegExp }>([
       {
-        name: "a draft that is not known",
+        name: "an unknown draft",
         schema: { $schema: "http://json-schema.org/draft-04/schema#" },
         want: 'config.schema/$schema: expected draft 2020-12, 2019-09, 07 or 06 of JSON Schema, got "http://json-schema.org/draft-04/schema#"',
       },
@@ -931,41 +931,41 @@ describe("admission/manifest/config-schema", () => {
         want: 'config.schema: keyword "$dynamicRef" is not supported: use $ref',
       },
       {
-        name: "a list of items without a draft that has it",
+        name: "the list form of items in draft 2020-12",
         schema: { items: [{}] },
         want: "config.schema/items: expected a schema, got a list",
       },
       {
-        name: "additionalItems where items belongs",
+        name: "additionalItems next to prefixItems",
         schema: { prefixItems: [{}], additionalItems: false },
         want: "config.schema/additionalItems: use items beside prefixItems",
       },
       {
-        name: "one name for two schemas",
+        name: "a duplicate $anchor",
         schema: { $anchor: "a", items: { $anchor: "a" } },
         want: "config.schema/items/$anchor: another schema has the same name",
       },
       {
-        name: "one id for two schemas",
+        name: "a duplicate $id",
         schema: { $id: "https://a.example/", items: { $id: "/" } },
         want: "config.schema/items/$id: another schema has the same $id",
       },
       {
-        name: "a name that is none",
+        name: "a $ref to an anchor that is out of scope",
         schema: { $ref: "#a", $defs: { a: { $id: "b", $anchor: "a" } } },
-        want: 'config.schema/$ref: expected a place in this schema, such as "#/$defs/name", got "#a"',
+        want: /^config\.schema\/\$ref: expected a reference .*, got "#a"$/,
       },
       {
-        name: "another document",
+        name: "a $ref to another document",
         schema: { $id: "https://a.example/b", $ref: "c" },
-        want: 'config.schema/$ref: expected a place in this schema, such as "#/$defs/name", got "c"',
+        want: /^config\.schema\/\$ref: expected a reference .*, got "c"$/,
       },
     ])("may not have $name", ({ schema, want }) => {
       expect(() => compileConfigSchema(schema)).toThrow(want);
     });
   });
 
-  it("does not write out what no scalar can equal", () => {
+  it("compares a large list with a scalar enum without serializing it", () => {
     const config = Array<number>(200_000).fill(1);
 
     expect(checkerOf({ enum: ["a", 1] })(config)).toBe(
@@ -973,7 +973,7 @@ describe("admission/manifest/config-schema", () => {
     );
   });
 
-  it("takes constants as large as a manifest", () => {
+  it("compiles const and enum values as large as a manifest", () => {
     const value = nested(60, Array<JsonValue>(20_000).fill({}));
 
     expect(checkerOf({ const: value, enum: [value] })(1)).toBe(
@@ -990,7 +990,7 @@ describe("admission/manifest/config-schema", () => {
     );
   });
 
-  describe("gives up on", () => {
+  describe("the step and depth limits", () => {
     const twice = (schema: JsonValue) => ({ anyOf: [schema, schema] });
     const doubling = Object.fromEntries(
       Array.from({ length: 40 }, (_, n) => [
@@ -1000,19 +1000,23 @@ describe("admission/manifest/config-schema", () => {
     );
 
     it.each<{ name: string; schema: JsonValue; config: JsonValue }>([
-      { name: "a schema that is itself", schema: { $ref: "#" }, config: {} },
       {
-        name: "a schema that is itself in two ways",
+        name: "a schema that refers to itself",
+        schema: { $ref: "#" },
+        config: {},
+      },
+      {
+        name: "a schema that refers to itself twice",
         schema: twice({ $ref: "#" }),
         config: {},
       },
       {
-        name: "a schema that is not itself",
+        name: "a schema that negates itself",
         schema: { not: { $ref: "#" } },
         config: {},
       },
       {
-        name: "names that have names",
+        name: "self-reference through propertyNames and if",
         schema: {
           propertyNames: { $ref: "#" },
           dependentSchemas: {},
@@ -1021,7 +1025,7 @@ describe("admission/manifest/config-schema", () => {
         config: { a: 1 },
       },
       {
-        name: "two ways at every level of the config",
+        name: "branching at every level of the config",
         schema: twice({
           required: ["a"],
           properties: { a: { $ref: "#" }, b: false },
@@ -1029,7 +1033,7 @@ describe("admission/manifest/config-schema", () => {
         config: nested(30, { b: 1 }),
       },
       {
-        name: "two ways at every level of the schema",
+        name: "branching at every level of the schema",
         schema: {
           $ref: "#/$defs/a0",
           $defs: { ...doubling, a40: { type: "object" } },
@@ -1037,7 +1041,7 @@ describe("admission/manifest/config-schema", () => {
         config: {},
       },
       {
-        name: "the same while it notes what was judged",
+        name: "branching with unevaluatedProperties",
         schema: {
           $ref: "#/$defs/a0",
           $defs: { ...doubling, a40: { properties: { a: true } } },
@@ -1046,17 +1050,17 @@ describe("admission/manifest/config-schema", () => {
         config: { a: 1 },
       },
       {
-        name: "a config too deep",
+        name: "a deeply nested config",
         schema: { properties: { a: { $ref: "#" } } },
         config: nested(10_000, {}),
       },
       {
-        name: "a config too deep to compare",
+        name: "a deeply nested item under uniqueItems",
         schema: { properties: { a: { uniqueItems: true } } },
         config: { a: [nested(10_000, {})] },
       },
       {
-        name: "a config too deep to be a constant",
+        name: "a deeply nested config under const",
         schema: { const: { a: {} } },
         config: nested(10_000, {}),
       },
@@ -1076,25 +1080,25 @@ describe("admission/manifest/config-schema", () => {
         ),
       },
       {
-        name: "too many items to compare",
+        name: "too many items under uniqueItems",
         schema: { uniqueItems: true },
         config: Array.from({ length: 200_000 }, (_, n) => n),
       },
       {
-        name: "too many texts to count",
+        name: "too many strings under maxLength",
         schema: { items: { maxLength: 1000 } },
         config: Array<string>(10_000).fill("x".repeat(1000)),
       },
       {
-        name: "a pattern that is large for a text that is long",
+        name: "a large pattern on a long string",
         schema: { pattern: "[ab]*a[ab]{900}$" },
         config: "ab".repeat(50_000),
       },
-    ])("$name", ({ schema, config }) => {
-      expect(compileConfigSchema(schema).check(config)).toBe(TOO_MUCH);
+    ])("stop validation for $name", ({ schema, config }) => {
+      expect(compileConfigSchema(schema).check(config)).toBe(LIMIT_EXCEEDED);
     });
 
-    it("none of what configs are like", () => {
+    it("allow realistic large configs", () => {
       const check = checkerOf({
         type: "object",
         additionalProperties: {
@@ -1184,9 +1188,12 @@ describe("admission/manifest/config-schema", () => {
       config: { a: 1 },
       isRefused: false,
     },
-  ])("judges what ajv gets wrong: $schema", ({ schema, config, isRefused }) => {
-    expect(checkerOf(schema)(config) !== null).toBe(isRefused);
-  });
+  ])(
+    "handles an unevaluated* case that ajv gets wrong: $schema",
+    ({ schema, config, isRefused }) => {
+      expect(checkerOf(schema)(config) !== null).toBe(isRefused);
+    },
+  );
 
   it("agrees with ajv", () => {
     fc.assert(
@@ -1200,7 +1207,8 @@ describe("admission/manifest/config-schema", () => {
             ownProperties: true,
             validateFormats: false,
           });
-          // It notes what was judged even where nobody asks, and stumbles over its notes.
+          // ajv tracks evaluated properties even when no keyword needs them, and that tracking has
+          // bugs.
           ajv.opts.unevaluated = false;
           const validate = ajv.compile(schema as object);
 
@@ -1226,7 +1234,7 @@ describe("admission/manifest/config-schema", () => {
 
   it("agrees with ajv on draft-07", () => {
     const $schema = "http://json-schema.org/draft-07/schema#";
-    const schemas = arbitrarySchema().map(tupled);
+    const schemas = arbitrarySchema().map(toDraft07);
 
     fc.assert(
       fc.property(
@@ -1257,9 +1265,9 @@ describe("admission/manifest/config-schema", () => {
   });
 });
 
-/** A schema of 2020-12 in the words of draft-07. */
-function tupled(schema: JsonValue): JsonValue {
-  if (Array.isArray(schema)) return (schema as JsonValue[]).map(tupled);
+/** Rewrites a draft 2020-12 schema with draft-07 keywords. */
+function toDraft07(schema: JsonValue): JsonValue {
+  if (Array.isArray(schema)) return (schema as JsonValue[]).map(toDraft07);
   if (typeof schema !== "object" || schema === null) return schema;
   const names = new Map([
     ["prefixItems", "items"],
@@ -1271,7 +1279,7 @@ function tupled(schema: JsonValue): JsonValue {
   return Object.fromEntries(
     Object.entries(schema).map(([name, value]) => [
       (name === "items" && !isTuple ? undefined : names.get(name)) ?? name,
-      name === "const" || name === "enum" ? value : tupled(value),
+      name === "const" || name === "enum" ? value : toDraft07(value),
     ]),
   );
 }
@@ -1287,7 +1295,7 @@ function nested(levels: number, inner: JsonValue): JsonValue {
   return value;
 }
 
-/** No names of Object.prototype, nor objects without one: with those ajv is wrong. */
+/** Avoids Object.prototype names and null-prototype objects, which ajv handles incorrectly. */
 const NAMES = ["a", "b", "c", "d"];
 const SCALARS: JsonValue[] = [
   null,

@@ -8,25 +8,28 @@ const bytesOf = (document: object) =>
 const KIND = "policy/PodDisruptionBudget";
 
 describe("admission/manifest/declarations", () => {
-  it.each(["file", "layer"] as const)("reads them in a %s", (form) => {
-    const bytes = bytesOf({
-      composes: [{ kind: KIND, changes: ["modify", "add"] }, { kind: "a/B" }],
-      requires: { resources: [{ kind: "core/ConfigMap", by: ["name"] }] },
-    });
+  it.each(["file", "layer"] as const)(
+    "reads composes and requires.resources from a %s",
+    (form) => {
+      const bytes = bytesOf({
+        composes: [{ kind: KIND, changes: ["modify", "add"] }, { kind: "a/B" }],
+        requires: { resources: [{ kind: "core/ConfigMap", by: ["name"] }] },
+      });
 
-    expect(readManifest(form, bytes, "publish")).toMatchObject({
-      kind: "ok",
-      value: {
-        declares: {
-          composes: [
-            { kind: KIND, changes: ["add", "modify"] },
-            { kind: "a/B", changes: ["add", "modify", "remove"] },
-          ],
-          resources: [{ kind: "core/ConfigMap", by: ["name"] }],
+      expect(readManifest(form, bytes, "publish")).toMatchObject({
+        kind: "ok",
+        value: {
+          declares: {
+            composes: [
+              { kind: KIND, changes: ["add", "modify"] },
+              { kind: "a/B", changes: ["add", "modify", "remove"] },
+            ],
+            resources: [{ kind: "core/ConfigMap", by: ["name"] }],
+          },
         },
-      },
-    });
-  });
+      });
+    },
+  );
 
   it.each([
     {
@@ -53,17 +56,20 @@ describe("admission/manifest/declarations", () => {
       document: { requires: { resources: {} } },
       want: "requires.resources: expected a list, got an object",
     },
-  ])("to publish, refuses: $want", ({ document, want }) => {
-    const bytes = bytesOf(document);
+  ])(
+    "refuses when publishing, but ignores when running: $want",
+    ({ document, want }) => {
+      const bytes = bytesOf(document);
 
-    expect(readManifest("file", bytes, "publish")).toEqual({
-      kind: "error",
-      message: want,
-    });
-    // It has been published, and nothing is granted for it.
-    expect(readManifest("file", bytes, "run")).toMatchObject({
-      kind: "ok",
-      value: { declares: { composes: [], resources: [] } },
-    });
-  });
+      expect(readManifest("file", bytes, "publish")).toEqual({
+        kind: "error",
+        message: want,
+      });
+      // Declarations grant nothing, so a published module still runs.
+      expect(readManifest("file", bytes, "run")).toMatchObject({
+        kind: "ok",
+        value: { declares: { composes: [], resources: [] } },
+      });
+    },
+  );
 });

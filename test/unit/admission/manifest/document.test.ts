@@ -21,7 +21,7 @@ describe("admission/manifest/document", () => {
     },
   );
 
-  it("reads a file of UTF-16, which a layer never is", () => {
+  it("accepts UTF-16 in a file, but not in a layer", () => {
     const bytes = Buffer.from('\uFEFF{"abi": 2}', "utf16le");
 
     expect(readDocument("file", bytes)).toEqual({ abi: 2 });
@@ -31,7 +31,7 @@ describe("admission/manifest/document", () => {
   });
 
   it.each(["file", "layer"] as const)(
-    "takes 64 KiB and no more (%s)",
+    "accepts 64 KiB and refuses one byte more (%s)",
     (form) => {
       const manifest = '{"abi": 2}';
       const largest = utf8(manifest + " ".repeat(64 * 1024 - manifest.length));
@@ -44,9 +44,9 @@ describe("admission/manifest/document", () => {
   );
 
   it.each([
-    { name: "a broken sequence", bytes: Uint8Array.of(0x61, 0xc3) },
+    { name: "a truncated UTF-8 sequence", bytes: Uint8Array.of(0x61, 0xc3) },
     { name: "a surrogate", bytes: Uint8Array.of(0xed, 0xa0, 0x80) },
-    { name: "torn UTF-16", bytes: Uint8Array.of(0xff, 0xfe, 0x61) },
+    { name: "truncated UTF-16", bytes: Uint8Array.of(0xff, 0xfe, 0x61) },
   ])("refuses $name", ({ bytes }) => {
     expect(() => readDocument("file", bytes)).toThrow("it is not UTF-8: ");
     expect(() => readDocument("layer", bytes)).toThrow("it is not UTF-8: ");

@@ -5,7 +5,6 @@ import type {
 } from "../../../../src/admission/manifest/manifest.js";
 import { readModuleManifest } from "../../../../src/admission/manifest/read-manifest.js";
 
-/** The bytes of a text. */
 export function utf8(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
@@ -18,16 +17,16 @@ export function readLayer(
   return readModuleManifest("layer", utf8(JSON.stringify(manifest)), purpose);
 }
 
-/** What a manifest of abi 2 with these fields says. */
+/** Parses an ABI 2 manifest with these fields. */
 export function manifestWith(fields: object): ModuleManifest {
   const result = readLayer({ abi: 2, ...fields });
   if (result.kind === "error") throw new Error(result.message);
   return result.value;
 }
 
-/** Why a manifest of abi 2 with these fields is refused. */
+/** Returns the error message for an ABI 2 manifest with these fields. */
 export function refusalOf(fields: object): string {
   const result = readLayer({ abi: 2, ...fields });
-  if (result.kind === "ok") throw new Error("it was read");
+  if (result.kind === "ok") throw new Error("the manifest is valid");
   return result.message;
 }

@@ -50,13 +50,13 @@ describe("admission/manifest/host", () => {
         want: "2001:db8::1",
       },
       { name: "the IPv6 loopback", text: "::1", want: "::1" },
-      { name: "no IPv6 address yet", text: "::", want: "::" },
+      { name: "the unspecified IPv6 address", text: "::", want: "::" },
     ])("reads $name", ({ text, want }) => {
       expect(parseHost(text)).toEqual({ kind: "ok", value: want });
     });
 
     it.each([
-      { name: "nothing", text: "", hint: "" },
+      { name: "an empty string", text: "", hint: "" },
       {
         name: "a URL",
         text: "https://example.com",
@@ -98,7 +98,7 @@ describe("admission/manifest/host", () => {
         hint: ": write an international name in its ASCII form (xn--…)",
       },
       {
-        name: "a name that looks like another",
+        name: "a name with a fullwidth lookalike character",
         text: "ｅxample.com",
         hint: ": write an international name in its ASCII form (xn--…)",
       },
@@ -108,7 +108,7 @@ describe("admission/manifest/host", () => {
         hint: ": an IPv4 address is four decimal numbers",
       },
       {
-        name: "an IPv4 of one number",
+        name: "an IPv4 address as one integer",
         text: "2130706433",
         hint: ": an IPv4 address is four decimal numbers",
       },
@@ -128,16 +128,16 @@ describe("admission/manifest/host", () => {
         hint: ": an IPv4 address is four decimal numbers",
       },
       { name: "an IPv6 too long", text: "1:2:3:4:5:6:7:8:9", hint: "" },
-      { name: "half a bracket", text: "[::1", hint: "" },
-      { name: "the other half", text: "::1]", hint: "" },
+      { name: "an unclosed bracket", text: "[::1", hint: "" },
+      { name: "an unopened bracket", text: "::1]", hint: "" },
       { name: "brackets around IPv4", text: "[127.0.0.1]", hint: "" },
       { name: "two trailing dots", text: "example.com..", hint: "" },
       { name: "a leading dot", text: ".example.com", hint: "" },
       { name: "a leading hyphen", text: "-a.example", hint: "" },
       { name: "a trailing hyphen", text: "a-.example", hint: "" },
       { name: "a label too long", text: `${LONGEST_LABEL}a`, hint: "" },
-      { name: "a blank", text: "exa mple.com", hint: "" },
-      { name: "broken punycode", text: "xn--a.example", hint: "" },
+      { name: "a space", text: "exa mple.com", hint: "" },
+      { name: "invalid punycode", text: "xn--a.example", hint: "" },
     ])("refuses $name", ({ text, hint }) => {
       expect(parseHost(text)).toEqual({
         kind: "error",
@@ -157,18 +157,18 @@ describe("admission/manifest/host", () => {
       { name: "by a local NAT64", text: "64:ff9b:1::a9fe:a9fe" },
       { name: "by 6to4", text: "2002:7f00:1::1" },
       { name: "by Teredo", text: "2001:0:a00:1::1" },
-    ])("refuses an IPv4 address inside an IPv6 one, $name", ({ text }) => {
+    ])("refuses an IPv4 address embedded in IPv6 ($name)", ({ text }) => {
       expect(parseHost(text)).toEqual({
         kind: "error",
         message: `"${text}" is an IPv6 address with an IPv4 address inside, write the IPv4 address`,
       });
     });
 
-    it("refuses a name too long", () => {
+    it("refuses a name longer than 253 characters", () => {
       expect(parseHost(`${LONGEST_NAME}b`).kind).toBe("error");
     });
 
-    it("yields only what a URL parser leaves as it is", () => {
+    it("returns only hosts that the URL parser leaves unchanged", () => {
       const text = fc.oneof(
         fc.domain(),
         fc.ipV4Extended(),
@@ -201,13 +201,13 @@ describe("admission/manifest/host", () => {
     });
 
     it.each([
-      { name: "every name", text: "*" },
+      { name: "a bare *", text: "*" },
       { name: "nothing after the dot", text: "*." },
-      { name: "a name", text: "example.com" },
+      { name: "a name without a wildcard", text: "example.com" },
       { name: "a wildcard inside", text: "api.*.com" },
       { name: "two wildcards", text: "*.*.com" },
-      { name: "half a label", text: "api*.example.com" },
-      { name: "a wildcard and half a label", text: "*api.example.com" },
+      { name: "a wildcard at the end of a label", text: "api*.example.com" },
+      { name: "a wildcard at the start of a label", text: "*api.example.com" },
       { name: "IPv4", text: "*.0.0.1" },
       { name: "a whole IPv4", text: "*.127.0.0.1" },
       { name: "IPv6", text: "*.::1" },

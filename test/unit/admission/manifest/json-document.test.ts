@@ -6,7 +6,7 @@ import { parseJson } from "../../../../src/admission/manifest/json-document.js";
 const nested = (levels: number) => "[".repeat(levels) + "]".repeat(levels);
 
 describe("admission/manifest/json-document", () => {
-  it("reads what JSON.parse reads, but for what it refuses", () => {
+  it("agrees with JSON.parse on generated values", () => {
     fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const text = JSON.stringify(value);
@@ -22,22 +22,22 @@ describe("admission/manifest/json-document", () => {
     { name: "a trailing comma", text: '{"a": 1,}', want: "it is not JSON: " },
     { name: "NaN", text: "NaN", want: "it is not JSON: " },
     {
-      name: "a number beyond all doubles",
+      name: "a number outside the double range",
       text: '{"a": [1, -1e999]}',
       want: "-1e999 is out of the range of a number",
     },
     {
-      name: "a name twice",
+      name: "a duplicate key",
       text: '{"a": {"abi": 1, "b": 2, "abi": 2}}',
       want: 'an object has the field "abi" twice',
     },
     {
-      name: "a name twice, once escaped",
+      name: "a duplicate key that is escaped once",
       text: '{"abi": 1, "\\u0061bi": 2}',
       want: 'an object has the field "abi" twice',
     },
     {
-      name: "a name twice, with quotes in it",
+      name: "a duplicate key that contains a quote",
       text: '{"a\\"b": 1, "a\\"b": 2}',
       want: 'an object has the field "a\\"b" twice',
     },
@@ -55,22 +55,25 @@ describe("admission/manifest/json-document", () => {
     expect(() => parseJson(text)).toThrow(want);
   });
 
-  it("does not print what is no JSON on several lines", () => {
+  it("reports invalid JSON on one printable line", () => {
     expect(() => parseJson("{\n\u001b[31m")).toThrow(
       /^it is not JSON: [\x20-\x7e]*$/,
     );
   });
 
   it.each([
-    { name: "the same name in two objects", text: '[{"a": 1}, {"a": 1}]' },
-    { name: "a name inside its own object", text: '{"a": {"a": {"a": 1}}}' },
-    { name: "texts like names and brackets", text: '{"a": ":[{", "b": ":[{"}' },
+    { name: "the same key in two objects", text: '[{"a": 1}, {"a": 1}]' },
+    { name: "the same key in nested objects", text: '{"a": {"a": {"a": 1}}}' },
+    {
+      name: "strings that contain colons and brackets",
+      text: '{"a": ":[{", "b": ":[{"}',
+    },
     { name: "64 levels", text: nested(64) },
     {
-      name: "64 levels again and again",
+      name: "several siblings that each reach 64 levels",
       text: `[${Array(9).fill(nested(63)).join()}]`,
     },
-  ])("takes $name", ({ text }) => {
+  ])("accepts $name", ({ text }) => {
     expect(parseJson(text)).toEqual(JSON.parse(text));
   });
 });

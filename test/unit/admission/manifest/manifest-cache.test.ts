@@ -20,7 +20,7 @@ describe("admission/manifest/manifest-cache", () => {
     expect(read).toHaveBeenCalledTimes(1);
   });
 
-  it("remembers a failure, too", () => {
+  it("caches a failure too", () => {
     const { cache, read } = countingCache();
     const broken = { ...manifest(1), bytes: utf8("{}") };
 
@@ -32,7 +32,7 @@ describe("admission/manifest/manifest-cache", () => {
     expect(read).toHaveBeenCalledTimes(1);
   });
 
-  it("reads both forms of the same bytes: they are not equally strict", () => {
+  it("caches file and layer forms separately, because their rules differ", () => {
     const { cache } = countingCache();
     const layer = { ...manifest(1), bytes: utf8('{"abi": 2, "later": 1}') };
 
@@ -41,7 +41,7 @@ describe("admission/manifest/manifest-cache", () => {
     expect(cache.get(layer).kind).toBe("ok");
   });
 
-  it("reads manifests of other digests", () => {
+  it("parses each distinct digest", () => {
     const { cache, read } = countingCache();
 
     cache.get(manifest(1));
@@ -50,7 +50,7 @@ describe("admission/manifest/manifest-cache", () => {
     expect(read).toHaveBeenCalledTimes(2);
   });
 
-  it("forgets the one used longest ago, of more than 256", () => {
+  it("evicts the least recently used manifest beyond 256", () => {
     const { cache, read } = countingCache();
     for (let n = 0; n < 256; n++) cache.get(manifest(n));
     cache.get(manifest(0));
@@ -64,7 +64,7 @@ describe("admission/manifest/manifest-cache", () => {
     expect(read).toHaveBeenCalledTimes(258);
   });
 
-  it("keeps 2 MiB of manifests at most", () => {
+  it("caches at most 2 MiB of manifests", () => {
     const { cache, read } = countingCache();
     const bytes = utf8(`{"abi": 2}${" ".repeat(64 * 1024 - 10)}`);
     for (let n = 0; n < 32; n++) cache.get({ ...manifest(n), bytes });
@@ -77,7 +77,7 @@ describe("admission/manifest/manifest-cache", () => {
     expect(read).toHaveBeenCalledTimes(34);
   });
 
-  it("takes a manifest of no bytes, or of more than it remembers", () => {
+  it("returns an error for an empty manifest and for one larger than the cache", () => {
     const { cache } = countingCache();
 
     expect(cache.get({ ...manifest(1), bytes: new Uint8Array() }).kind).toBe(

@@ -56,7 +56,7 @@ describe("admission/manifest/path-prefix", () => {
     });
   });
 
-  it("yields only what a URL parser leaves as it is", () => {
+  it("returns only paths that the URL parser leaves unchanged", () => {
     fc.assert(
       fc.property(fc.string({ unit: "grapheme-ascii" }), (text) => {
         const parsed = parsePathPrefix(`/${text}`);

@@ -6,7 +6,12 @@ import type { JsonValue } from "../../../../src/util/json.js";
 import { readModuleManifest } from "../../../../src/admission/manifest/read-manifest.js";
 import { manifestWith, readLayer, refusalOf, utf8 } from "./fixtures.js";
 
-const NOTHING = { egress: [], privateTmp: false, env: [], credentials: [] };
+const NO_REQUIREMENTS = {
+  egress: [],
+  privateTmp: false,
+  env: [],
+  credentials: [],
+};
 
 const FULL = `
 name: greeter
@@ -79,7 +84,7 @@ describe("admission/manifest/read-manifest", () => {
         snapshot: false,
         configSchema: {
           check: expect.any(Function) as unknown,
-          remarks: expect.any(Function) as unknown,
+          warnings: expect.any(Function) as unknown,
         },
       },
     });
@@ -96,7 +101,7 @@ describe("admission/manifest/read-manifest", () => {
     );
   });
 
-  it("reads the smallest manifest, which requires nothing", () => {
+  it("reads a minimal manifest, which requires nothing", () => {
     expect(readModuleManifest("file", utf8("abi: 1"))).toEqual({
       kind: "ok",
       value: {
@@ -106,7 +111,7 @@ describe("admission/manifest/read-manifest", () => {
         isForGuestfn: false,
         source: null,
         minRuntime: null,
-        requires: NOTHING,
+        requires: NO_REQUIREMENTS,
         declares: { composes: [], resources: [] },
         snapshot: true,
         configSchema: null,
@@ -114,7 +119,7 @@ describe("admission/manifest/read-manifest", () => {
     });
   });
 
-  it("takes null for absent", () => {
+  it("treats null as absent", () => {
     const nulls = {
       name: null,
       version: null,
@@ -144,7 +149,7 @@ describe("admission/manifest/read-manifest", () => {
     ).toEqual(manifestWith({}));
   });
 
-  it("freezes what it read", () => {
+  it("deep-freezes the result", () => {
     const result = readModuleManifest("file", utf8(FULL));
 
     if (result.kind === "error") throw new Error(result.message);
@@ -158,7 +163,7 @@ describe("admission/manifest/read-manifest", () => {
   });
 
   it.each(["", "one line", "l\n".repeat(512)])(
-    "takes a description of people's and keeps nothing of it: %j",
+    "accepts and discards the description %j",
     (description) => {
       expect(manifestWith({ description })).toEqual(manifestWith({}));
     },
@@ -167,7 +172,7 @@ describe("admission/manifest/read-manifest", () => {
   describe("unknown fields", () => {
     it.each([
       {
-        name: "at the top",
+        name: "at the top level",
         text: "abi: 2\nminRuntme: 1.0.0",
         want: "unknown field minRuntme, did you mean minRuntime",
       },
@@ -196,14 +201,14 @@ describe("admission/manifest/read-manifest", () => {
         text: "abi: 2\n__proto__: {name: x}",
         want: "unknown field __proto__, expected one of name, version, description, abi, contract, source, minRuntime, requires, composes, snapshot, config",
       },
-    ])("refuses one $name of a file", ({ text, want }) => {
+    ])("refuses an unknown field $name of a file", ({ text, want }) => {
       expect(readModuleManifest("file", utf8(text))).toEqual({
         kind: "error",
         message: want,
       });
     });
 
-    it("ignores one at the top of a layer: a newer tool may have written it", () => {
+    it("ignores an unknown top-level field of a layer, which a newer tool may have written", () => {
       expect(manifestWith({ later: { any: 1 } })).toEqual(manifestWith({}));
       expect(
         readModuleManifest("layer", utf8('{"abi":2,"__proto__":{"name":"x"}}')),
@@ -236,7 +241,7 @@ describe("admission/manifest/read-manifest", () => {
         fields: { config: { schema: true, defaults: {} } },
         want: "unknown field config.defaults, expected one of schema",
       },
-    ])("refuses one in $name of a layer", ({ fields, want }) => {
+    ])("refuses an unknown field in $name of a layer", ({ fields, want }) => {
       expect(refusalOf(fields)).toBe(want);
     });
   });
@@ -290,7 +295,7 @@ describe("admission/manifest/read-manifest", () => {
         want: 'name: expected one line without control characters, got "a\\u000ab"',
       },
       {
-        name: "a name that reorders what follows",
+        name: "a name with a bidirectional override",
         manifest: { abi: 2, name: "a\u202eb" },
         want: 'name: expected one line without control characters, got "a\\u202eb"',
       },
@@ -330,7 +335,7 @@ describe("admission/manifest/read-manifest", () => {
         want: "requires: expected an object, got a list",
       },
       {
-        name: "config that is a text",
+        name: "config that is a string",
         manifest: { abi: 2, config: "x" },
         want: 'config: expected an object, got "x"',
       },
@@ -347,7 +352,7 @@ describe("admission/manifest/read-manifest", () => {
     });
   });
 
-  describe("lets a published module run whatever it says to people:", () => {
+  describe("tolerates invalid informational fields in a published module:", () => {
     it.each([
       { name: "a short version", fields: { version: "1.0" }, want: "1.0" },
       { name: "a word as version", fields: { version: "latest" } },
@@ -364,7 +369,7 @@ describe("admission/manifest/read-manifest", () => {
       },
       { name: "an empty version", fields: { version: "" }, want: null },
       {
-        name: "a semantic version, which loses its v",
+        name: "a semantic version, whose v is stripped",
         fields: { version: "v1.2.3" },
         want: "1.2.3",
       },
@@ -381,7 +386,7 @@ describe("admission/manifest/read-manifest", () => {
       expect(manifestWith(fields)).toEqual(manifestWith({}));
     });
 
-    it("cuts and escapes what is shown", () => {
+    it("long or unprintable values, which are truncated and escaped", () => {
       expect(
         manifestWith({ name: "n".repeat(200), source: "a\nb\tc\u202e" }),
       ).toMatchObject({
@@ -390,7 +395,7 @@ describe("admission/manifest/read-manifest", () => {
       });
     });
 
-    it("reads a wasmfn.yaml alike", () => {
+    it("the same values in a wasmfn.yaml", () => {
       const text = "abi: 2\nversion: 1.10\ndescription: 7";
 
       expect(readModuleManifest("file", utf8(text))).toEqual({
@@ -400,7 +405,7 @@ describe("admission/manifest/read-manifest", () => {
     });
   });
 
-  describe("minRuntime, which decides,", () => {
+  describe("minRuntime", () => {
     it.each([
       { minRuntime: "v0.2", want: "0.2.0" },
       { minRuntime: "v1", want: "1.0.0" },
@@ -419,7 +424,7 @@ describe("admission/manifest/read-manifest", () => {
       },
     );
 
-    it("is published in full only", () => {
+    it("must be a full version when publishing", () => {
       expect(readLayer({ abi: 2, minRuntime: "v1" }, "publish").kind).toBe(
         "error",
       );
@@ -456,12 +461,12 @@ describe("admission/manifest/read-manifest", () => {
       {
         name: "port: 1_000",
         text: "abi: 2\nrequires: {egress: {http: [{host: a, methods: [GET], port: 1_000}]}}",
-        want: 'requires.egress.http[0].port: expected a whole number from 1 to 65535, got "1_000"',
+        want: 'requires.egress.http[0].port: expected an integer from 1 to 65535, got "1_000"',
       },
       {
         name: "a port that YAML 1.1 reads as a time",
         text: "abi: 2\nrequires: {egress: {http: [{host: a, methods: [GET], port: 1:30}]}}",
-        want: 'requires.egress.http[0].port: expected a whole number from 1 to 65535, got "1:30"',
+        want: 'requires.egress.http[0].port: expected an integer from 1 to 65535, got "1:30"',
       },
     ])("refuses $name", ({ text, want }) => {
       expect(readModuleManifest("file", utf8(text), "publish")).toEqual({
@@ -471,7 +476,7 @@ describe("admission/manifest/read-manifest", () => {
     });
 
     it.each(["no", "on", "2001-01-01", "1_000", "1:30"])(
-      "reads %s as text, as YAML 1.2 does",
+      "reads %s as a string, as YAML 1.2 does",
       (name) => {
         expect(
           readModuleManifest("file", utf8(`abi: 2\nname: ${name}`)),
@@ -490,7 +495,7 @@ describe("admission/manifest/read-manifest", () => {
     });
   });
 
-  it("returns a result for every JSON value, in both forms", () => {
+  it("never throws for any JSON value, as file or layer", () => {
     fc.assert(
       fc.property(fc.json(), (text) => {
         expect(["ok", "error"]).toContain(
@@ -503,7 +508,7 @@ describe("admission/manifest/read-manifest", () => {
     );
   });
 
-  it("returns a result for any bytes, in both forms", () => {
+  it("returns an error for arbitrary bytes, as file or layer", () => {
     fc.assert(
       fc.property(
         fc.oneof(fc.uint8Array(), fc.string({ unit: "binary" }).map(utf8)),
@@ -515,7 +520,7 @@ describe("admission/manifest/read-manifest", () => {
     );
   });
 
-  it("returns a result for a manifest with any value in any field", () => {
+  it("never throws for any value in any field", () => {
     const field = (name: string) =>
       fc.jsonValue().map((value) => ({ [name]: value }));
     const fields = fc.oneof(
@@ -537,7 +542,7 @@ describe("admission/manifest/read-manifest", () => {
     );
   });
 
-  it("reads the same from a file and from a layer", () => {
+  it("parses a file and a layer with the same content identically", () => {
     fc.assert(
       fc.property(arbitraryManifest(), (manifest) => {
         const layer = readLayer(manifest);
@@ -601,7 +606,7 @@ function arbitraryManifest(): fc.Arbitrary<JsonValue> {
   });
 }
 
-/** Two schemas are two functions. */
+/** Replaces the compiled schema with a boolean, because functions cannot be compared. */
 function comparable(result: ReturnType<typeof readModuleManifest>): unknown {
   if (result.kind === "error") return result;
   return { ...result.value, configSchema: result.value.configSchema !== null };

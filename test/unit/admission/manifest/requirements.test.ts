@@ -7,7 +7,7 @@ const RULE = { host: "example.com", methods: ["GET"] };
 const BINDING = { name: "A", fromCredential: { name: "db", key: "password" } };
 
 describe("admission/manifest/requirements", () => {
-  it("binds variables", () => {
+  it("reads env bindings", () => {
     const { requires } = manifestWith({
       requires: { env: [BINDING, { ...BINDING, name: "_b9" }] },
     });
@@ -18,7 +18,7 @@ describe("admission/manifest/requirements", () => {
     ]);
   });
 
-  it("names credentials", () => {
+  it("reads credential names", () => {
     const names = ["cmdb", "a name with blanks", "n".repeat(253)];
 
     expect(manifestWith({ requires: { credentials: names } })).toMatchObject({
@@ -32,7 +32,7 @@ describe("admission/manifest/requirements", () => {
     ).toMatchObject({ requires: { privateTmp } });
   });
 
-  it("takes 64 of each, and no more", () => {
+  it("accepts at most 64 env bindings, credentials and egress rules", () => {
     const env = numbered(65, (n) => ({ ...BINDING, name: `A${n}` }));
     const credentials = numbered(65, (n) => `c${n}`);
     const http = numbered(65, () => RULE);
@@ -59,7 +59,7 @@ describe("admission/manifest/requirements", () => {
 
   it.each([
     {
-      name: "privateTmp that is no boolean",
+      name: "privateTmp that is not a boolean",
       requires: { filesystem: { privateTmp: 1 } },
       want: "requires.filesystem.privateTmp: expected true or false, got 1",
     },
@@ -84,22 +84,22 @@ describe("admission/manifest/requirements", () => {
       want: "requires.env[0].name is required",
     },
     {
-      name: "a variable without source",
+      name: "a variable without fromCredential",
       requires: { env: [{ name: "A" }] },
       want: "requires.env[0].fromCredential is required",
     },
     {
-      name: "a source without name",
+      name: "fromCredential without name",
       requires: { env: [{ name: "A", fromCredential: { key: "k" } }] },
       want: "requires.env[0].fromCredential.name is required",
     },
     {
-      name: "a source without key",
+      name: "fromCredential without key",
       requires: { env: [{ name: "A", fromCredential: { name: "n" } }] },
       want: "requires.env[0].fromCredential.key is required",
     },
     {
-      name: "a source that is a text",
+      name: "fromCredential that is a string",
       requires: { env: [{ name: "A", fromCredential: "db" }] },
       want: 'requires.env[0].fromCredential: expected an object, got "db"',
     },
@@ -128,7 +128,7 @@ describe("admission/manifest/requirements", () => {
       want: "requires.env[0].name is 129 characters long, expected at most 128",
     },
     {
-      name: "a variable twice",
+      name: "a duplicate variable",
       requires: { env: [BINDING, { ...BINDING, name: "B" }, BINDING] },
       want: 'requires.env[2].name: "A" is in requires.env[0].name already',
     },
@@ -148,7 +148,7 @@ describe("admission/manifest/requirements", () => {
       want: "requires.credentials[0] is 254 characters long, expected at most 253",
     },
     {
-      name: "a credential twice",
+      name: "a duplicate credential",
       requires: { credentials: ["a", "b", "b"] },
       want: 'requires.credentials[2]: "b" is in requires.credentials[1] already',
     },
@@ -159,7 +159,7 @@ describe("admission/manifest/requirements", () => {
   describe("an egress rule", () => {
     it.each([
       {
-        name: "https on 443 without prefix unless it says so",
+        name: "https on port 443 without a path prefix by default",
         rule: RULE,
         want: {
           host: "example.com",
@@ -170,22 +170,22 @@ describe("admission/manifest/requirements", () => {
         },
       },
       {
-        name: "http on 80",
+        name: "port 80 by default for http",
         rule: { ...RULE, scheme: "http" },
         want: { scheme: "http", port: 80 },
       },
       {
-        name: "https on 443, said",
+        name: "an explicit https on port 443",
         rule: { ...RULE, scheme: "https", port: 443 },
         want: { scheme: "https", port: 443 },
       },
       {
-        name: "another port",
+        name: "a custom port",
         rule: { ...RULE, port: 65535 },
         want: { scheme: "https", port: 65535 },
       },
       {
-        name: "every method, in its own order",
+        name: "every method, in the given order",
         rule: { ...RULE, methods: METHODS.split(", ").reverse() },
         want: { methods: METHODS.split(", ").reverse() },
       },
@@ -200,11 +200,11 @@ describe("admission/manifest/requirements", () => {
         want: { host: "example.com" },
       },
       {
-        name: "a literal address, which whoever dials judges",
+        name: "an IP address, which is checked when connecting",
         rule: { ...RULE, host: "169.254.169.254" },
         want: { host: "169.254.169.254" },
       },
-    ])("is $name", ({ rule, want }) => {
+    ])("can have $name", ({ rule, want }) => {
       const { requires } = manifestWith({
         requires: { egress: { http: [rule] } },
       });
@@ -219,12 +219,12 @@ describe("admission/manifest/requirements", () => {
         want: ": expected one of host and hostPattern, got neither",
       },
       {
-        name: "two hosts",
+        name: "both host and hostPattern",
         rule: { ...RULE, hostPattern: "*.example.com" },
         want: ": expected one of host and hostPattern, got both",
       },
       {
-        name: "a host that is none",
+        name: "an invalid host",
         rule: { ...RULE, host: "https://example.com" },
         want: '.host: expected a DNS name or an IP address, got "https://example.com": a host has no scheme and no path',
       },
@@ -234,7 +234,7 @@ describe("admission/manifest/requirements", () => {
         want: ".host: expected a string, got 127.1: put it in quotes",
       },
       {
-        name: "a pattern that is none",
+        name: "an invalid hostPattern",
         rule: { hostPattern: "*", methods: ["GET"] },
         want: '.hostPattern: expected "*." and a DNS name, such as "*.example.com", got "*"',
       },
@@ -249,7 +249,7 @@ describe("admission/manifest/requirements", () => {
         want: `.methods: expected at least one of ${METHODS}, got an empty list`,
       },
       {
-        name: "a method that is no list",
+        name: "methods that is not a list",
         rule: { ...RULE, methods: "GET" },
         want: '.methods: expected a list, got "GET"',
       },
@@ -259,7 +259,7 @@ describe("admission/manifest/requirements", () => {
         want: `.methods[1]: expected one of ${METHODS}, got "post": write "POST"`,
       },
       {
-        name: "a method not among them",
+        name: "an unsupported method",
         rule: { ...RULE, methods: ["CONNECT"] },
         want: `.methods[0]: expected one of ${METHODS}, got "CONNECT"`,
       },
@@ -269,7 +269,7 @@ describe("admission/manifest/requirements", () => {
         want: `.methods[0]: expected one of ${METHODS}, got null`,
       },
       {
-        name: "a method twice",
+        name: "a duplicate method",
         rule: { ...RULE, methods: ["GET", "GET"] },
         want: '.methods[1]: "GET" is in requires.egress.http[0].methods[0] already',
       },
@@ -279,7 +279,7 @@ describe("admission/manifest/requirements", () => {
         want: ".methods: expected at most 7 items, got 8",
       },
       {
-        name: "a prefix that leads out",
+        name: "a pathPrefix with a dot segment",
         rule: { ...RULE, pathPrefix: "/a/../b" },
         want: '.pathPrefix: expected a path such as "/v1/", got "/a/../b": it has a segment "." or ".."',
       },
@@ -306,7 +306,7 @@ describe("admission/manifest/requirements", () => {
       ...[0, 65536, 1.5, "443", true, -1].map((port) => ({
         name: `port ${JSON.stringify(port)}`,
         rule: { ...RULE, port },
-        want: `.port: expected a whole number from 1 to 65535, got ${JSON.stringify(port)}`,
+        want: `.port: expected an integer from 1 to 65535, got ${JSON.stringify(port)}`,
       })),
     ])("is refused for $name", ({ rule, want }) => {
       const http = [rule];
@@ -316,7 +316,7 @@ describe("admission/manifest/requirements", () => {
       );
     });
 
-    it("is refused when it is null, or in no list", () => {
+    it("is refused when it is null or not in a list", () => {
       expect(refusalOf({ requires: { egress: { http: [RULE, null] } } })).toBe(
         "requires.egress.http[1]: expected an object, got null",
       );

@@ -47,12 +47,12 @@ describe("admission/manifest/semantic-version", () => {
     { text: "v1", want: "1.0.0" },
     { text: "v0.2", want: "0.2.0" },
     { text: "v1.2.3-rc.1", want: "1.2.3-rc.1" },
-  ])("reads $text where short ones are allowed", ({ text, want }) => {
+  ])("parseShortVersion reads $text", ({ text, want }) => {
     expect(parseShortVersion(text)).toEqual({ kind: "ok", value: want });
   });
 
   it.each(["", "v", "01", "1.02", "1.", "1.2-rc", "1.2.3.4", "1.x", " 1"])(
-    "refuses %j there",
+    "parseShortVersion refuses %j",
     (text) => {
       expect(parseShortVersion(text)).toEqual({
         kind: "error",
@@ -61,7 +61,7 @@ describe("admission/manifest/semantic-version", () => {
     },
   );
 
-  it("reads one and two numbers as the version that ends in zeros", () => {
+  it("parseShortVersion pads one or two numbers with zeros", () => {
     fc.assert(
       fc.property(fc.nat(), fc.nat(), (major, minor) => {
         const [one, two] = [`v${major}`, `${major}.${minor}`];

@@ -7,13 +7,13 @@ import { parseYaml } from "../../../../src/admission/manifest/yaml-document.js";
 const deep = "it nests deeper than 64 levels";
 
 describe("admission/manifest/yaml-document", () => {
-  it("reads what YAML writes", () => {
+  it("round-trips any JSON value through YAML", () => {
     fc.assert(
       fc.property(fc.jsonValue({ stringUnit: "grapheme" }), (value) => {
         // JSON has no -0.
         const json = JSON.parse(JSON.stringify(value)) as unknown;
         const text = stringify(json, { aliasDuplicateObjects: false });
-        // At the beginning of a key, these are refused.
+        // The parser refuses these characters at the start of a key.
         fc.pre(!/[^\P{Zs} ]|~~~/u.test(text));
 
         expect(parseYaml(text)).toEqual(json);
@@ -35,7 +35,7 @@ describe("admission/manifest/yaml-document", () => {
       want: { a: 1 },
     },
     {
-      name: "the directive of its version",
+      name: "a %YAML 1.2 directive",
       text: "%YAML 1.2\n---\na: yes",
       want: { a: "yes" },
     },
@@ -46,17 +46,17 @@ describe("admission/manifest/yaml-document", () => {
       want: [17, 15, 15, 1000],
     },
     {
-      name: "booleans of YAML 1.1 as texts",
+      name: "YAML 1.1 booleans as strings",
       text: "[yes, No, on, y]",
       want: ["yes", "No", "on", "y"],
     },
     {
-      name: "keys as texts",
+      name: "all keys as strings",
       text: "{404: a, true: b, null: c, 1.0: d}",
       want: { 404: "a", true: "b", null: "c", "1.0": "d" },
     },
     {
-      name: "an anchor that nothing refers to",
+      name: "an unused anchor",
       text: "a: &x 1",
       want: { a: 1 },
     },
@@ -81,7 +81,7 @@ describe("admission/manifest/yaml-document", () => {
     expect(parseYaml(text)).toEqual(want);
   });
 
-  it("keeps __proto__ as a key like any other", () => {
+  it("treats __proto__ as an ordinary key", () => {
     const value = parseYaml("__proto__: {a: 1}") as object;
 
     expect(Object.keys(value)).toEqual(["__proto__"]);
@@ -101,19 +101,19 @@ describe("admission/manifest/yaml-document", () => {
       want: "line 2: merge keys are not supported",
     },
     {
-      name: "a key twice",
+      name: "a duplicate key",
       text: "a: 1\nb:\n  c: 1\n  c: 2",
-      want: 'line 4: the key "c" comes twice',
+      want: 'line 4: duplicate key "c"',
     },
     {
-      name: "a key twice, once quoted",
+      name: "a duplicate key that is quoted once",
       text: 'a: 1\n"a": 2',
-      want: 'line 2: the key "a" comes twice',
+      want: 'line 2: duplicate key "a"',
     },
     {
-      name: "a key twice, once a number",
+      name: "a duplicate key written as a number and as a string",
       text: '1: a\n"1": b',
-      want: 'line 2: the key "1" comes twice',
+      want: 'line 2: duplicate key "1"',
     },
     { name: "a list as key", text: "? [a]\n: 1", want: "line 1: " },
     {
@@ -132,7 +132,7 @@ describe("admission/manifest/yaml-document", () => {
       want: "line 1: Unresolved tag: !env",
     },
     {
-      name: "a binary",
+      name: "a !!binary tag",
       text: "a: !!binary aGk=",
       want: "line 1: Unresolved tag: tag:yaml.org,2002:binary",
     },
@@ -157,7 +157,7 @@ describe("admission/manifest/yaml-document", () => {
       want: "line 1: .nan is out of the range of a number",
     },
     {
-      name: "a number beyond all doubles",
+      name: "a number outside the double range",
       text: "a: 1e999",
       want: "line 1: 1e999 is out of the range of a number",
     },
@@ -172,7 +172,7 @@ describe("admission/manifest/yaml-document", () => {
       text: `${"{a: ".repeat(65)}1${"}".repeat(65)}`,
       want: deep,
     },
-    // Each of these overflows the stack of a parser that calls itself.
+    // Each of these would overflow the stack of a recursive parser.
     { name: "5000 open brackets", text: "[".repeat(5000), want: deep },
     {
       name: "30 000 closed brackets",
@@ -209,7 +209,7 @@ describe("admission/manifest/yaml-document", () => {
     expect(() => parseYaml(text)).toThrow(want);
   });
 
-  // All the others would each be made into an Error.
+  // Continuing would allocate an Error for every further problem.
   it.each([
     {
       name: "a warning before an error",
@@ -217,12 +217,12 @@ describe("admission/manifest/yaml-document", () => {
       want: "line 1: Unresolved tag: !env",
     },
     {
-      name: "60 000 brackets that nothing opened",
+      name: "60,000 unmatched closing brackets",
       text: "]".repeat(60_000),
       want: "line 1: Unexpected flow-seq-end token",
     },
     {
-      name: "a problem inside of others, said once",
+      name: "a nested problem, reported once",
       text: 'a:\n  - [{b: "\\x"}]',
       want: /^line 2: Invalid escape sequence \\\\x\\"$/,
     },
@@ -230,7 +230,7 @@ describe("admission/manifest/yaml-document", () => {
     expect(() => parseYaml(text)).toThrow(want);
   });
 
-  it("reads a manifest of 64 KiB whose lines are short", () => {
+  it("parses a 64 KiB manifest with short lines", () => {
     const names = Array.from(
       { length: 1620 },
       (_, i) => `property${String(i)}`,
@@ -247,14 +247,14 @@ describe("admission/manifest/yaml-document", () => {
     expect(() => parseYaml(text)).not.toThrow();
   });
 
-  it("says on one line what is wrong", () => {
+  it("reports an error on one printable line", () => {
     expect(() => parseYaml("a: !\u001b[31m\u202e x\nb: [")).toThrow(
       /^line \d+: [\x20-\x7e]*$/,
     );
   });
 });
 
-/** Nine times nine times nine… texts, if it were expanded. */
+/** A "billion laughs" document: it expands to 9^8 strings. */
 function bomb(): string {
   const names = ["a", "b", "c", "d", "e", "f", "g", "h"];
   const lines = names.map((name, index) => {

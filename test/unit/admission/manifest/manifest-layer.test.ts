@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 
-import { layerOfFile } from "../../../../src/admission/manifest/layer-of-file.js";
+import { layerOfFile } from "../../../../src/admission/manifest/manifest-layer.js";
 
-describe("admission/manifest/layer-of-file", () => {
-  it("writes the fields of the file as JSON, in their order", () => {
+describe("admission/manifest/manifest-layer", () => {
+  it("converts the file to JSON, keeping field order", () => {
     const text = `\
 # A comment.
 version: v1.2.3
@@ -28,11 +28,15 @@ config: { schema: { minimum: 1.5, const: null } }
   it.each([
     { name: "no abi", text: "name: a", want: "abi is required" },
     {
-      name: "a field that a layer may have, and a file may not",
+      name: "an unknown field, which only a layer may have",
       text: "abi: 1\nnew: 1",
       want: "unknown field new, expected one of name, version, description, abi, contract, source, minRuntime, requires, composes, snapshot, config",
     },
-    { name: "no object", text: "[]", want: "expected an object, got a list" },
+    {
+      name: "a list as its root",
+      text: "[]",
+      want: "expected an object, got a list",
+    },
   ])("refuses a file with $name", ({ text, want }) => {
     expect(layerOfFile(Buffer.from(text))).toEqual({
       kind: "error",
@@ -40,8 +44,8 @@ config: { schema: { minimum: 1.5, const: null } }
     });
   });
 
-  it("refuses a file that is too long as JSON only", () => {
-    // Each of these characters is one byte in YAML and six in JSON.
+  it("refuses a file that exceeds the size limit only as JSON", () => {
+    // Each of these characters takes two bytes in YAML and six in JSON.
     const text = `abi: 1\nconfig:\n  schema:\n    const: "${"\\a".repeat(12_000)}"\n`;
 
     expect(layerOfFile(Buffer.from(text))).toEqual({

@@ -5,25 +5,25 @@ import { readDocument } from "./document.js";
 import type { ModuleManifest } from "./manifest.js";
 import { readModuleManifest } from "./read-manifest.js";
 
-/** A module's manifest, and the bytes it is published as. */
+/** A module manifest and its OCI layer encoding. */
 export interface LayerOfFile {
   readonly manifest: ModuleManifest;
-  /** What it says of itself, for people; null = nothing. */
+  /** The manifest's `description`; null when it has none. */
   readonly description: string | null;
   /** JSON, for an OCI layer. */
   readonly layerBytes: Uint8Array;
 }
 
 /**
- * Reads a `wasmfn.yaml` strictly, and writes the same fields as the JSON of an OCI layer, which is
- * then read as a runtime will read it.
+ * Validates a `wasmfn.yaml` for publishing and converts it to the JSON of an OCI layer. Validates
+ * that JSON too, because it is what the runtime reads.
  */
 export function layerOfFile(fileBytes: Uint8Array): Parsed<LayerOfFile> {
   const read = readModuleManifest("file", fileBytes, "publish");
   if (read.kind === "error") return read;
   const document = readDocument("file", fileBytes);
   const layerBytes = Buffer.from(JSON.stringify(document), "utf8");
-  // It can be longer than the file, which needs fewer quotes.
+  // The JSON can exceed the size limit even if the YAML does not, because it needs more quotes.
   const asLayer = readModuleManifest("layer", layerBytes, "publish");
   if (asLayer.kind === "error")
     return { kind: "error", message: `as JSON, ${asLayer.message}` };
