@@ -3,17 +3,18 @@ import type { Digest } from "../../common/ports.js";
 import { PresenceError } from "./error.js";
 import type { SignedManifest } from "./manifest.js";
 
-/** What was applied, or is to be. */
+/** A signed manifest that was applied or is about to be. */
 export interface Candidate {
   readonly manifest: SignedManifest;
   readonly digest: Digest;
 }
 
 /**
- * Whether a host takes a manifest: `accept` a new one, `replay` one that it has.
- * @param previous what it applied for this binding; null = nothing
+ * Decides whether a host applies a manifest: `accept` for a new one, `replay` for the one already
+ * applied.
+ * @param previous the manifest applied for this binding; null = none
  * @throws PresenceError wrong-host, applied-unusable, wrong-domain, stale-generation, withdrawn,
- *   rewritten-generation
+ * rewritten-generation
  */
 export function admitManifest(
   coordinate: string,
@@ -27,7 +28,7 @@ export function admitManifest(
   if (applied.binding !== binding) {
     throw new PresenceError(
       "applied-unusable",
-      `what this host recorded for ${quoted(binding)} is of ${quoted(applied.binding)}`,
+      `this host's record for ${quoted(binding)} belongs to ${quoted(applied.binding)}`,
     );
   }
   refuseOtherHost(
@@ -62,9 +63,9 @@ export function admitManifest(
 }
 
 /**
- * Refuses an alias that others have.
- * @param reserved namespaces that no manifest may take a name in
- * @param applied on this host, whatever their binding
+ * Refuses an alias that is reserved or that another binding uses.
+ * @param reserved namespaces in which no manifest may have an alias
+ * @param applied all manifests applied on this host
  * @throws PresenceError collision
  */
 export function checkAlias(
@@ -91,7 +92,7 @@ export function checkAlias(
       continue;
     throw new PresenceError(
       "collision",
-      `alias ${quoted(alias)} of ${binding} is that of ${other.binding} already`,
+      `alias ${quoted(alias)} of ${binding} is already used by ${other.binding}`,
     );
   }
 }

@@ -13,66 +13,74 @@ import type { PinnedKey } from "./keys.js";
 import type { SignedManifest } from "./manifest.js";
 import type { RecordName, Records } from "./records.js";
 
-/** Keys by their ids. */
+/** Pinned keys, by ID. */
 export type Keys = ReadonlyMap<string, PinnedKey>;
 
-/** What a binding is on this host. */
+/** The state of one binding on this host. */
 export interface AppliedBinding {
   readonly binding: string;
   readonly generation: bigint;
   /**
-   * `live`, or `withdrawn` for good; `untrusted` when no pinned key vouches for it any more, and
-   * `unusable` when its record is no manifest of it.
+   * `live`; `withdrawn`, which is permanent; `untrusted` if its signature no longer verifies with a
+   * pinned key; or `unusable` if its record is not a valid manifest for this binding.
    */
   readonly state: AppliedState;
-  /** Null when it is unusable. */
+  /** Null when the state is `unusable`. */
   readonly manifest: SignedManifest | null;
   readonly digest: Digest | null;
-  /** Null unless a pinned key vouches for it. */
+  /** Null unless a pinned key verified the signature. */
   readonly keyId: string | null;
-  /** Why it is neither live nor withdrawn. */
+  /** The reason why the binding is neither live nor withdrawn. */
   readonly message: string | null;
 }
 
 export type AppliedState = "live" | "unusable" | "untrusted" | "withdrawn";
 
-/** What one host has applied. */
+/** The manifests that one host has applied. */
 export interface Applied {
-  /** Learns what others have recorded; all records are read again when the keys are others. */
+  /**
+   * Loads the records that other processes wrote. Verifies all records again if the keys changed.
+   */
   refresh(keys: Keys): Promise<void>;
   /**
-   * Takes what was delivered, and records it.
-   * @param carrier what the candidate was verified in
-   * @throws PresenceError why it is refused; Error when it cannot be recorded, and then only a withdrawal
-   *   counts, in this process
+   * Applies a delivered manifest and records it on disk.
+   * @param carrier the signed bytes from which `candidate` was verified
+   * @throws PresenceError if the manifest is refused; Error if it cannot be recorded, in which case
+   * only a withdrawal takes effect, and only in this process
    */
   take(
     candidate: VerifiedManifest,
     carrier: Uint8Array,
   ): Promise<"accept" | "replay">;
-  /** What a carrier says that is recorded just so, and whose key is pinned: that was found out already. */
-  known(carrier: Uint8Array): VerifiedManifest | null;
+  /**
+   * Returns the cached verification of a carrier that is identical to a record signed by a pinned
+   * key.
+   */
+  cachedVerification(carrier: Uint8Array): VerifiedManifest | null;
   all(): Iterable<AppliedBinding>;
-  /** Grows whenever a binding becomes another, or none: what was refused may be taken now. */
+  /**
+   * A counter that increases when a binding changes or is removed. Refused manifests may then be
+   * acceptable.
+   */
   changes(): number;
 }
 
 export interface AppliedOptions {
   readonly coordinate: string;
   readonly reservedAliases: readonly string[];
-  /** Null = a new host, which keeps nothing. */
+  /** Null = behave as a new host without persistent state. */
   readonly records: Records | null;
-  /** Whether it records what it accepts; else it knows it by itself. */
+  /** Whether accepted manifests are recorded on disk; otherwise they are kept in memory only. */
   readonly writes: boolean;
 }
 
-/** A host that knows nothing yet. */
+/** Starts with no bindings; `refresh` loads the records. */
 export function createApplied(options: AppliedOptions): Applied {
   const { coordinate, records, reservedAliases, writes } = options;
   const bindings = new Map<string, AppliedBinding>();
-  /** What live and withdrawn bindings were recorded with, by its hash. */
+  /** The verified carriers of live and withdrawn bindings, by hash. */
   const carriers = new Map<string, VerifiedManifest>();
-  /** Bindings whose last delivery did not get to the disk. */
+  /** Bindings whose last delivery could not be written to disk. */
   const unrecorded = new Set<string>();
   let keysBefore: Keys | undefined;
   let changes = 0;
@@ -83,21 +91,23 @@ export function createApplied(options: AppliedOptions): Applied {
   }
 
   async function refresh(keys: Keys): Promise<void> {
-    const isRekeyed = keys !== keysBefore;
+    const keysChanged = keys !== keysBefore;
     keysBefore = keys;
-    if (isRekeyed) carriers.clear();
+    if (keysChanged) carriers.clear();
     if (records === null) return;
-    const news = [...(await records.list()).values()].filter((name) => {
+    const changed = [...(await records.list()).values()].filter((name) => {
       const known = bindings.get(name.binding);
-      // What only this process knows has no record to read again.
+      // A generation that exists only in memory has no record to reload.
       const isSame = name.generation === known?.generation;
       const isUnusable = known?.state === "unusable";
       return (
         name.generation > (known?.generation ?? 0n) ||
-        (isSame && (isRekeyed || isUnusable))
+        (isSame && (keysChanged || isUnusable))
       );
     });
-    const read = news.map((name) => recorded(name, records, keys, carriers));
+    const read = changed.map((name) =>
+      loadRecord(name, records, keys, carriers),
+    );
     for (const binding of await Promise.all(read)) set(binding);
   }
 
@@ -106,7 +116,7 @@ export function createApplied(options: AppliedOptions): Applied {
     if (previous?.state !== "unusable") return previous;
     throw new PresenceError(
       "applied-unusable",
-      `what this host recorded for ${quoted(binding)} cannot be used: ${String(previous.message)}`,
+      `this host's record for ${quoted(binding)} cannot be used: ${String(previous.message)}`,
     );
   }
 
@@ -116,10 +126,10 @@ export function createApplied(options: AppliedOptions): Applied {
       previous?.manifest && previous.digest
         ? { manifest: previous.manifest, digest: previous.digest }
         : null;
-    const answer = admitManifest(coordinate, before, candidate);
-    if (answer === "replay") return answer;
+    const outcome = admitManifest(coordinate, before, candidate);
+    if (outcome === "replay") return outcome;
     checkAlias(reservedAliases, manifests(), candidate.manifest);
-    return answer;
+    return outcome;
   }
 
   function* manifests(): Generator<SignedManifest> {
@@ -139,38 +149,38 @@ export function createApplied(options: AppliedOptions): Applied {
   return {
     refresh,
     async take(candidate, carrier) {
-      const answer = decide(candidate);
+      const outcome = decide(candidate);
       const { binding, generation, removed } = candidate.manifest;
-      if (answer === "replay" && !unrecorded.has(binding)) {
-        // Somebody vouches for it again, whose key is pinned.
+      if (outcome === "replay" && !unrecorded.has(binding)) {
+        // The same manifest is now signed by a pinned key, so it is trusted again.
         if (bindings.get(binding)?.state === "untrusted") apply(candidate);
-        return answer;
+        return outcome;
       }
-      // Whatever the disk does, a withdrawal ends the module here.
-      if (removed && answer === "accept") apply(candidate);
+      // A withdrawal takes effect immediately, even if the write below fails.
+      if (removed && outcome === "accept") apply(candidate);
       if (records !== null && writes) {
         unrecorded.add(binding);
         const isNew = await records.write(binding, generation, carrier);
         unrecorded.delete(binding);
         if (!isNew) {
-          // Somebody else was quicker: what he recorded is what counts.
+          // Another process recorded this generation first, and its record takes precedence.
           bindings.delete(binding);
           changes += 1;
           if (keysBefore !== undefined) await refresh(keysBefore);
           return decide(candidate);
         }
       }
-      if (answer === "accept") apply(candidate);
-      return answer;
+      if (outcome === "accept") apply(candidate);
+      return outcome;
     },
-    known: (carrier) => carriers.get(hashOf(carrier)) ?? null,
+    cachedVerification: (carrier) => carriers.get(hashOf(carrier)) ?? null,
     all: () => bindings.values(),
     changes: () => changes,
   };
 }
 
-/** Verified anew: other keys may be pinned than before. */
-async function recorded(
+/** Loads a record and verifies it again, because the pinned keys may have changed. */
+async function loadRecord(
   name: RecordName,
   records: Records,
   keys: Keys,
@@ -179,12 +189,12 @@ async function recorded(
   const { binding, generation, file } = name;
   try {
     const carrier = await records.read(name);
-    const { state, ...known } = judge(carrier, keys);
+    const { state, ...known } = verifyRecord(carrier, keys);
     const { digest, keyId, manifest } = known;
     if (keyId !== null)
       carriers.set(hashOf(carrier), { digest, keyId, manifest });
     if (manifest.binding !== binding || manifest.generation !== generation)
-      throw new Error("it is of another binding or generation");
+      throw new Error("it belongs to another binding or generation");
     return { binding, generation, state, ...known };
   } catch (thrown) {
     return {
@@ -195,7 +205,7 @@ async function recorded(
   }
 }
 
-function judge(carrier: Uint8Array, keys: Keys) {
+function verifyRecord(carrier: Uint8Array, keys: Keys) {
   const stateOf = ({ removed }: SignedManifest, otherwise: AppliedState) =>
     removed ? "withdrawn" : otherwise;
   try {

@@ -9,7 +9,7 @@ import {
   type Surface,
 } from "./manifest.js";
 
-/** What is written: absent fields, empty lists and empty objects' fields are left out. */
+/** A value to encode. Fields that are undefined or empty lists are omitted. */
 type Json =
   | string
   | bigint
@@ -18,7 +18,10 @@ type Json =
   | readonly Json[]
   | { readonly [name: string]: Json };
 
-/** The bytes that a signature covers: they change only when the manifest does. */
+/**
+ * Returns the canonical encoding that a signature covers. It changes only when the manifest's
+ * content does.
+ */
 export function canonicalBytes(manifest: SignedManifest): Buffer {
   return Buffer.from(encode(objectOf(manifest)));
 }
@@ -28,7 +31,7 @@ export function digestOf(canonical: Uint8Array): Digest {
   return `sha256:${createHash("sha256").update(canonical).digest("hex")}`;
 }
 
-/** How many canonical bytes a frontend takes. */
+/** Returns the size of a frontend's canonical encoding, in bytes. */
 export function frontendSize(frontend: Frontend): number {
   return Buffer.byteLength(encode(frontendObject(frontend)));
 }
@@ -111,7 +114,7 @@ function authorityObject(authority: Authority): Json {
   };
 }
 
-/** By the bytes of UTF-8: JavaScript compares units of UTF-16. */
+/** Sorts by UTF-8 bytes; JavaScript's default order compares UTF-16 code units. */
 function sorted<T>(
   items: readonly T[],
   keysOf: (item: T) => readonly string[],
@@ -158,7 +161,7 @@ function isList(value: Json): value is readonly Json[] {
   return Array.isArray(value);
 }
 
-/** As Go writes it. */
+/** Escapes the same characters as Go's encoding/json. */
 function encodeText(text: string): string {
   return JSON.stringify(text).replace(
     /[<>&\u2028\u2029]/gu,

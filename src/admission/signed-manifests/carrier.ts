@@ -19,10 +19,13 @@ import {
 import type { Digest } from "../../common/ports.js";
 import { fromBase64, signedBytes } from "../../util/dsse.js";
 
-/** A manifest that somebody signed whose key is pinned. */
+/** A manifest whose signature was verified with a pinned key. */
 export interface VerifiedManifest {
   readonly manifest: SignedManifest;
-  /** Of its canonical bytes; never of the signature, which has a twin. */
+  /**
+   * The digest of the canonical bytes. It excludes the signature, because ECDSA signatures are
+   * malleable.
+   */
   readonly digest: Digest;
   readonly keyId: string;
 }
@@ -33,7 +36,7 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /**
  * Signs a manifest.
- * @returns the carrier, on one line that is not ended
+ * @returns the carrier (the document and its DSSE envelope) as one line without a trailing newline
  */
 export function signManifest(
   manifest: SignedManifest,
@@ -55,9 +58,10 @@ export function signManifest(
 }
 
 /**
- * Finds out what a carrier says, and who said it. Until its signature holds nothing is read but JSON.
- * @throws PresenceError unsigned, schema, invalid, not-canonical, wrong-domain; no message has anything
- *   of a payload or a signature
+ * Verifies a carrier's signature, and returns its manifest and key ID. Only JSON is parsed before
+ * the signature is verified.
+ * @throws PresenceError unsigned, schema, invalid, not-canonical, wrong-domain; messages never
+ * include payload or signature bytes
  */
 export function verifyCarrier(
   bytes: Uint8Array,
@@ -68,21 +72,23 @@ export function verifyCarrier(
   const { schema } = document as { readonly schema?: unknown };
   checkSchema(typeof schema === "string" ? schema : undefined);
   if (type !== payloadType) {
-    throw unsigned(
+    throw unsignedError(
       `envelope.payloadType: expected ${payloadType}, got ${quoted(type)}`,
     );
   }
   const key = keys.get(keyId);
   if (key === undefined)
-    throw unsigned(`the key ${quoted(keyId)} is not pinned`);
-  const isGenuine = verify(
+    throw unsignedError(`the key ${quoted(keyId)} is not pinned`);
+  const isValid = verify(
     algorithmOf(key.publicKey),
     signedBytes({ payload, payloadType }),
     key.publicKey,
     signature,
   );
-  if (!isGenuine)
-    throw unsigned(`the signature is not that of the key ${quoted(keyId)}`);
+  if (!isValid)
+    throw unsignedError(
+      `the signature does not match the key ${quoted(keyId)}`,
+    );
   const attested = readAttested(payload);
   const { domain } = attested.manifest.host;
   if (!key.domains.has(domain)) {
@@ -95,8 +101,8 @@ export function verifyCarrier(
 }
 
 /**
- * What a carrier says that this host has verified before, and kept: whose keys are pinned now does not
- * matter.
+ * Reads a carrier that this host verified and recorded earlier, without checking its signature
+ * against the current keys.
  * @throws PresenceError unsigned, schema, invalid, not-canonical
  */
 export function readVerified(
@@ -108,12 +114,12 @@ export function readVerified(
 function readAttested(payload: Buffer): Omit<VerifiedManifest, "keyId"> {
   const known = readIfCanonical(payload);
   if (known !== null) return { manifest: known, digest: digestOf(payload) };
-  // Says what is wrong in the words that everybody knows, and takes generations beyond 2^53.
+  // The full parser gives the usual error messages, and supports generations above 2^53.
   const manifest = readSignedManifest(payload);
   if (!canonicalBytes(manifest).equals(payload)) {
     throw new PresenceError(
       "not-canonical",
-      "the signature is genuine, and what it covers is not the canonical form: sign what `manifest canonical` writes",
+      "the signature is valid, but the signed bytes are not in canonical form: sign the output of `manifest canonical`",
     );
   }
   return { manifest, digest: digestOf(payload) };
@@ -144,12 +150,12 @@ function readCarrier(bytes: Uint8Array): Carrier {
   ]);
   const { signatures } = envelope;
   if (!Array.isArray(signatures) || signatures.length !== 1)
-    throw unsigned("envelope.signatures: expected exactly one");
+    throw unsignedError("envelope.signatures: expected exactly one");
   const [only] = signatures as readonly JsonValue[];
   const signature = members(only, "envelope.signatures[0]", ["keyid", "sig"]);
   const payload = decodeBase64(envelope["payload"], "envelope.payload");
   if (!isDocument(text, payload)) {
-    throw unsigned("document is not, byte for byte, what envelope.payload has");
+    throw unsignedError("document is not byte-identical to envelope.payload");
   }
   return {
     payload,
@@ -160,21 +166,23 @@ function readCarrier(bytes: Uint8Array): Carrier {
 }
 
 function parseCarrier(bytes: Uint8Array) {
-  if (bytes.length > maxCarrierBytes) throw unsigned("it has more than 3 MiB");
+  if (bytes.length > maxCarrierBytes)
+    throw unsignedError("it has more than 3 MiB");
   try {
     const text = strictUtf8.decode(bytes);
     return { text, value: parseJson(text) };
   } catch {
-    // Why is not said: it would quote what is there.
-    throw unsigned(
-      "expected a signed module manifest, as `manifest sign` writes it, got no JSON",
+    // Omit the parser's error, which would quote the file's contents.
+    throw unsignedError(
+      "expected a signed module manifest, as `manifest sign` writes it, got invalid JSON",
     );
   }
 }
 
 /**
- * Whether the payload's text stands in the carrier as its `document`: inside a string its quotes would
- * be escaped, and with `null` in its place the document must be that.
+ * Whether the carrier's `document` is byte-identical to the payload. The payload cannot match
+ * inside a string, where its quotes would be escaped. Replacing the match with `null` must make
+ * `document` null.
  */
 function isDocument(text: string, payload: Buffer): boolean {
   const document = payload.toString();
@@ -191,22 +199,24 @@ function members(
   names: readonly string[],
 ): JsonObject {
   if (value === undefined || !isJsonObject(value))
-    throw unsigned(`${path}: expected an object`);
+    throw unsignedError(`${path}: expected an object`);
   const found = Object.keys(value);
   const isExact =
     found.length === names.length &&
     names.every((name) => Object.hasOwn(value, name));
   if (!isExact)
-    throw unsigned(`${path}: expected exactly the fields ${names.join(", ")}`);
+    throw unsignedError(
+      `${path}: expected exactly the fields ${names.join(", ")}`,
+    );
   return value;
 }
 
 function textOf(value: JsonValue | undefined, path: string): string {
   if (typeof value === "string") return value;
-  throw unsigned(`${path}: expected a string`);
+  throw unsignedError(`${path}: expected a string`);
 }
 
-/** Standard or for URLs, with its padding. */
+/** Accepts standard or URL-safe base64, with padding. */
 function decodeBase64(value: JsonValue | undefined, path: string): Buffer {
   const text = textOf(value, path);
   const standard = /[+/]/u.test(text)
@@ -214,14 +224,14 @@ function decodeBase64(value: JsonValue | undefined, path: string): Buffer {
     : text.replaceAll("-", "+").replaceAll("_", "/");
   const bytes = fromBase64(standard);
   if (bytes !== null) return bytes;
-  throw unsigned(`${path}: expected base64`);
+  throw unsignedError(`${path}: expected base64`);
 }
 
-/** Ed25519 hashes by itself. */
+/** Ed25519 takes no separate hash algorithm. */
 function algorithmOf({ asymmetricKeyType }: KeyObject): "sha256" | null {
   return asymmetricKeyType === "ed25519" ? null : "sha256";
 }
 
-function unsigned(message: string): PresenceError {
+function unsignedError(message: string): PresenceError {
   return new PresenceError("unsigned", message);
 }

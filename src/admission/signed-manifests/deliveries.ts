@@ -5,13 +5,13 @@ import { type VerifiedManifest, verifyCarrier } from "./carrier.js";
 import { PresenceError } from "./error.js";
 import type { Inbox } from "./inbox.js";
 
-/** What is in the inbox, and what came of it. */
+/** Verifies and applies the files in the inbox, and tracks the refused ones. */
 export function createDeliveries(
   inbox: Inbox,
   applied: Applied,
   logger: Logger,
 ) {
-  /** Why files were refused; they may be taken another time. */
+  /** The refusal reason for each file. A refused file may be accepted on a later poll. */
   const refused = new Map<string, string>();
   let changesBefore = 0;
   let isUnrecorded = false;
@@ -29,14 +29,15 @@ export function createDeliveries(
     const { binding, generation } = candidate?.manifest ?? {};
     logger.warn(
       { file, binding, generation: generation?.toString(), code, reason },
-      "a signed module manifest is refused",
+      "signed module manifest refused",
     );
   }
 
   async function verify(file: string, keys: Keys) {
     try {
       const carrier = await inbox.read(file);
-      const candidate = applied.known(carrier) ?? verifyCarrier(carrier, keys);
+      const candidate =
+        applied.cachedVerification(carrier) ?? verifyCarrier(carrier, keys);
       return [{ file, carrier, candidate }];
     } catch (thrown) {
       refuse(file, thrown);
@@ -47,19 +48,21 @@ export function createDeliveries(
   return {
     refused: () => refused.size,
 
-    async look(keys: Keys, isRekeyed: boolean): Promise<void> {
-      const { changed, gone } = await inbox.look(isRekeyed);
+    async poll(keys: Keys, keysChanged: boolean): Promise<void> {
+      const { changed, gone } = await inbox.scan(keysChanged);
       for (const file of gone) refused.delete(file);
-      const mayHaveLuck = isUnrecorded || applied.changes() !== changesBefore;
+      const shouldRetryRefused =
+        isUnrecorded || applied.changes() !== changesBefore;
       const files = new Set([
         ...changed,
-        ...(mayHaveLuck ? refused.keys() : []),
+        ...(shouldRetryRefused ? refused.keys() : []),
       ]);
       isUnrecorded = false;
       const delivered = (
         await Promise.all([...files].map((file) => verify(file, keys)))
       ).flat();
-      // A later generation refuses the earlier ones, which may lie beside it.
+      // Apply in generation order: the inbox may hold several, and a later one would make earlier
+      // ones stale.
       delivered.sort((a, b) => (generationOf(a) < generationOf(b) ? -1 : 1));
       for (const { candidate, carrier, file } of delivered) {
         try {

@@ -1,30 +1,30 @@
 import { WasmFunctionError } from "../../common/errors.js";
 
-/** Why a signed module manifest is refused; the specification's names. */
+/** The reason why a signed module manifest is refused. The specification defines these names. */
 export type PresenceErrorCode =
-  /** Another document, or a version of this one that is not read here. */
+  /** The document has a different schema, or an unsupported version of this one. */
   | "schema"
-  /** It breaks a rule. */
+  /** The document breaks a validation rule. */
   | "invalid"
-  /** There is no signature that a pinned key made over exactly these bytes. */
+  /** No pinned key signed exactly these bytes. */
   | "unsigned"
-  /** The signature is genuine, and the bytes are not the canonical ones. */
+  /** The signature is valid, but the signed bytes are not in canonical form. */
   | "not-canonical"
-  /** The key may not speak for the domain, or the binding belongs to another one. */
+  /** The key is not authorized for the domain, or the binding belongs to another domain. */
   | "wrong-domain"
-  /** It is for another host. */
+  /** The manifest is addressed to another host. */
   | "wrong-host"
   /** A later generation was applied. */
   | "stale-generation"
-  /** The same generation was applied with other content. */
+  /** The same generation was applied with different content. */
   | "rewritten-generation"
-  /** The binding was withdrawn, for good. */
+  /** The binding was permanently withdrawn. */
   | "withdrawn"
   /** The host's own record of the binding cannot be used. */
   | "applied-unusable"
   /** The alias is reserved, or another binding has it. */
   | "collision"
-  /** The file of keys cannot be used: nothing is wrong with a manifest. */
+  /** The keys file is invalid; the manifest itself is not at fault. */
   | "keys-invalid";
 
 /** Thrown by everything in `src/admission/signed-manifests/`. */
@@ -32,7 +32,6 @@ export class PresenceError extends WasmFunctionError<PresenceErrorCode> {
   override readonly name = "PresenceError";
 }
 
-/** The most common kind. */
 export function invalid(message: string): PresenceError {
   return new PresenceError("invalid", message);
 }

@@ -9,14 +9,15 @@ import { createLogOnce } from "../../util/log-once.js";
 import type { Presence } from "./host.js";
 import type { SignedManifest } from "./manifest.js";
 
-/** How a step's module is held to the signed module manifests. */
+/** Checks a step's module against the signed module manifests. */
 export interface Gate {
   /** @throws AdmissionError module-absent, module-ambiguous */
   admit(source: ModuleSource, logger: Logger): void;
   /**
-   * Whether the module's signed manifest asks for all that its own one requires.
-   * @param module what messages call it
-   * @throws AdmissionError authority-refused, and as {@link admit}
+   * Checks that the module's signed manifest lists every capability that its module manifest
+   * requires.
+   * @param module the module's description in messages
+   * @throws AdmissionError authority-refused, and the errors of {@link admit}
    */
   authorise(
     source: ModuleSource,
@@ -25,30 +26,30 @@ export interface Gate {
     logger: Logger,
   ): void;
   /** Whether the signed manifest covers an optional capability. Always true in audit mode. */
-  allows(source: ModuleSource, question: Question): boolean;
+  allows(source: ModuleSource, request: Question): boolean;
 }
 
-/** How a look at the gate ended. */
+/** The outcome of a gate check. */
 export type PresenceDecision =
   "authority-refused" | "module-absent" | "module-ambiguous" | "present";
 
-/** Hears of a refusal that is none. */
+/** Receives a refusal that audit mode does not enforce. */
 export type Audit = (
   refusal: AdmissionError,
-  /** Of the request that it was about. */
+  /** The logger of the affected request. */
   logger: Logger,
 ) => void;
 
 export interface GateOptions {
   readonly presence: Pick<Presence, "coordinate" | "find">;
-  /** What is refused runs, and is told here; null = it is refused. */
+  /** If set, refusals are reported here and the module still runs; null = refusals are enforced. */
   readonly audit: Audit | null;
   readonly onDecided: (decision: PresenceDecision) => void;
 }
 
 const auditRepeatMs = 600_000;
 
-/** Logs what would be refused, and not for every reconcile. */
+/** Logs each distinct unenforced refusal at most once every 10 minutes. */
 export function createAuditLog(clock: Clock): Audit {
   const logOnce = createLogOnce({
     afterMs: auditRepeatMs,
@@ -75,28 +76,28 @@ export function createGate({ audit, onDecided, presence }: GateOptions): Gate {
     audit(refusal, logger);
   }
 
-  /** Null when it was refused, and that is only logged. */
+  /** Returns null if the module is refused in audit mode. */
   function find(
     source: ModuleSource,
     module: string,
     logger: Logger,
   ): SignedManifest | null {
-    const answer = presence.find(source);
+    const lookup = presence.find(source);
     const host = `host ${quoted(presence.coordinate)}`;
-    switch (answer.kind) {
+    switch (lookup.kind) {
       case "present":
-        return answer.manifest;
+        return lookup.manifest;
       case "absent":
         refuse(
           "module-absent",
-          `module ${module} is not present on ${host}: no signed module manifest declares ${escaped(answer.place, 4096)}`,
+          `module ${module} is not present on ${host}: no signed module manifest declares ${escaped(lookup.location, 4096)}`,
           logger,
         );
         return null;
       case "ambiguous":
         refuse(
           "module-ambiguous",
-          `module ${module} is declared by more than one signed module manifest on ${host}: ${answer.bindings.join(", ")}`,
+          `module ${module} is declared by more than one signed module manifest on ${host}: ${lookup.bindings.join(", ")}`,
           logger,
         );
         return null;
@@ -114,28 +115,31 @@ export function createGate({ audit, onDecided, presence }: GateOptions): Gate {
       if (requirements.length === 0) return;
       const manifest = find(source, module, logger);
       if (manifest === null) return;
-      for (const { question, sentence } of requirements) {
-        const need = actionOf(question).authority(question);
-        if (need === null || asksFor(manifest, need)) continue;
+      for (const { question: request, sentence: description } of requirements) {
+        const need = actionOf(request).authority(request);
+        if (need === null || listsAuthority(manifest, need)) continue;
         refuse(
           "authority-refused",
-          `module ${module} requires ${sentence}, which its signed module manifest ${manifest.binding} does not ask for: expected ${need.scope} for audience ${quoted(need.audience, 255)}`,
+          `module ${module} requires ${description}, which its signed module manifest ${manifest.binding} does not ask for: expected ${need.scope} for audience ${quoted(need.audience, 255)}`,
           logger,
         );
       }
     },
 
-    allows(source, question) {
-      const need = actionOf(question).authority(question);
+    allows(source, request) {
+      const need = actionOf(request).authority(request);
       if (need === null || audit !== null) return true;
-      const answer = presence.find(source);
-      return answer.kind === "present" && asksFor(answer.manifest, need);
+      const lookup = presence.find(source);
+      return lookup.kind === "present" && listsAuthority(lookup.manifest, need);
     },
   };
 }
 
-/** There is no person in a run, so what asks for one does not count. */
-function asksFor({ authority }: SignedManifest, need: Authority): boolean {
+/** Only `headless` operations apply, because no user is present during a run. */
+function listsAuthority(
+  { authority }: SignedManifest,
+  need: Authority,
+): boolean {
   return (authority?.bindings ?? []).some(
     ({ audience, operations }) =>
       audience === need.audience &&

@@ -14,49 +14,52 @@ import { createDeliveries } from "./deliveries.js";
 import { createInbox } from "./inbox.js";
 import { followKeys } from "./keys-file.js";
 import type { SignedManifest } from "./manifest.js";
-import { createPlaces, declaredPlaces } from "./places.js";
+import { createPlaces, declaredPlaces } from "./locations.js";
 import { openRecords, recordsIn } from "./records.js";
 
-/** Which modules may run here, as their signed manifests say. */
+/** The modules that signed manifests allow on this host. */
 export interface Presence {
   readonly coordinate: string;
-  /** Looks at nothing but memory. */
-  find(source: ModuleSource): PresenceAnswer;
-  /** Looks at once at what was delivered, recorded and pinned. Never rejects. */
+  /** An in-memory lookup; does no I/O. */
+  find(source: ModuleSource): PresenceLookup;
+  /** Immediately rereads the inbox, the records and the keys file. Never rejects. */
   reload(): Promise<void>;
   close(): void;
 }
 
-export type PresenceAnswer =
+export type PresenceLookup =
   | { readonly kind: "present"; readonly manifest: SignedManifest }
-  /** No live manifest declares the place. */
-  | { readonly kind: "absent"; readonly place: string }
+  /** No live manifest declares the location. */
+  | { readonly kind: "absent"; readonly location: string }
   | { readonly kind: "ambiguous"; readonly bindings: readonly string[] };
 
-/** How the bindings of a host are, and files that were delivered and refused. */
+/** The state of a binding, or `refused` for a delivered file that was not applied. */
 export type PresenceState = AppliedState | "refused";
 
 export interface PresenceOptions {
   readonly coordinate: string;
   readonly reservedAliases: readonly string[];
   readonly keysFile: string;
-  /** Null = nothing is delivered. */
+  /** Null = there is no inbox. */
   readonly inboxDir: string | null;
-  /** Null = a new host, which keeps nothing. */
+  /** Null = behave as a new host without persistent state. */
   readonly stateDir: string | null;
-  /** Whether what is accepted is recorded; else what cannot be read is thrown, once and for all. */
+  /**
+   * Whether accepted manifests are recorded. When false, read errors are thrown instead of logged
+   * and retried.
+   */
   readonly writes: boolean;
-  /** As --module-dir; null = unset. */
+  /** The value of --module-dir; null = unset. */
   readonly moduleDir: string | null;
   readonly parsers: SourceParsers;
   readonly logger: Logger;
   readonly onStates: (counts: ReadonlyMap<PresenceState, number>) => void;
 }
 
-const lookEveryMs = 1_000;
+const pollIntervalMs = 1_000;
 
 /**
- * Reads what is pinned, recorded and delivered, and follows it.
+ * Reads the keys file, the records and the inbox, then polls them for changes.
  * @throws PresenceError keys-invalid, applied-unusable
  */
 export async function openPresence(
@@ -64,7 +67,7 @@ export async function openPresence(
 ): Promise<Presence> {
   const { coordinate, inboxDir, keysFile, logger, onStates, stateDir } =
     options;
-  const places = createPlaces(options.parsers, options.moduleDir);
+  const locations = createPlaces(options.parsers, options.moduleDir);
   const keys = await followKeys(keysFile, logger);
   const records =
     stateDir === null
@@ -82,14 +85,14 @@ export async function openPresence(
   let changesBefore = 0;
   let hasStarted = false;
 
-  async function look(): Promise<void> {
-    const { isNew, pinned } = await keys.look();
+  async function poll(): Promise<void> {
+    const { isNew, pinned } = await keys.poll();
     try {
       await applied.refresh(pinned);
       logOnce.forget("records");
     } catch (thrown) {
       const reason = errorText(thrown);
-      // A host that was never started has none.
+      // A host that has never run has no state directory.
       if (!options.writes && errnoOf(thrown) !== "ENOENT")
         throw new Error(`--signed-manifest-state-dir: ${reason}`, {
           cause: thrown,
@@ -102,15 +105,16 @@ export async function openPresence(
       }
     }
     try {
-      await deliveries?.look(pinned, isNew);
+      await deliveries?.poll(pinned, isNew);
       logOnce.forget("inbox");
     } catch (thrown) {
       const reason = errorText(thrown);
-      // With nothing applied yet, this is a wrong path, and a server would refuse every module.
+      // At startup with nothing applied, the path is probably wrong, and a server would refuse
+      // every module.
       const isMisconfigured = !hasStarted && [...applied.all()].length === 0;
       if (!options.writes || isMisconfigured)
         throw new Error(`--signed-manifest-dir: ${reason}`, { cause: thrown });
-      // Absence is never removal.
+      // Applied manifests stay in effect: a missing file never withdraws a module.
       if (logOnce.shouldLog("inbox", reason)) {
         logger.error(
           { reason },
@@ -120,7 +124,7 @@ export async function openPresence(
     }
     const bindings = [...applied.all()];
     if (applied.changes() !== changesBefore) {
-      for (const binding of bindings) tellOf(binding, logOnce, logger);
+      for (const binding of bindings) logBindingState(binding, logOnce, logger);
       declared = declaredBy(bindings);
       changesBefore = applied.changes();
     }
@@ -132,43 +136,45 @@ export async function openPresence(
     const found = new Map<string, SignedManifest[]>();
     for (const { manifest, state } of bindings) {
       if (manifest === null || state !== "live") continue;
-      // The host was called otherwise when it was applied.
+      // The manifest was applied when this host had a different coordinate.
       if (manifest.host.coordinate !== coordinate) continue;
-      for (const place of new Set(declaredPlaces(manifest.endpoints, places))) {
-        const others = found.get(place);
-        if (others === undefined) found.set(place, [manifest]);
+      for (const location of new Set(
+        declaredPlaces(manifest.endpoints, locations),
+      )) {
+        const others = found.get(location);
+        if (others === undefined) found.set(location, [manifest]);
         else others.push(manifest);
       }
     }
     return found;
   }
 
-  // One at a time, and none that nobody waits for.
-  let looking = Promise.resolve();
+  // Polls run one at a time, with at most one more queued.
+  let polling = Promise.resolve();
   let isWaiting = false;
   const reload = (): Promise<void> => {
-    if (isWaiting) return looking;
+    if (isWaiting) return polling;
     isWaiting = true;
-    looking = looking
+    polling = polling
       .then(() => {
         isWaiting = false;
-        return look();
+        return poll();
       })
       .catch((thrown: unknown) => {
-        logger.error({ err: thrown }, "cannot look at signed module manifests");
+        logger.error({ err: thrown }, "cannot reload signed module manifests");
       });
-    return looking;
+    return polling;
   };
-  await look();
-  const timer = setInterval(() => void reload(), lookEveryMs);
+  await poll();
+  const timer = setInterval(() => void reload(), pollIntervalMs);
   timer.unref();
 
   return {
     coordinate,
     find(source) {
-      const place = places.ofSource(source);
-      const [manifest, ...others] = declared.get(place) ?? [];
-      if (manifest === undefined) return { kind: "absent", place };
+      const location = locations.ofSource(source);
+      const [manifest, ...others] = declared.get(location) ?? [];
+      if (manifest === undefined) return { kind: "absent", location };
       if (others.length === 0) return { kind: "present", manifest };
       const bindings = [manifest, ...others].map(({ binding }) => binding);
       return { kind: "ambiguous", bindings: bindings.sort() };
@@ -196,7 +202,7 @@ function countStates(
   return counts;
 }
 
-function tellOf(
+function logBindingState(
   { binding, generation, message, state }: AppliedBinding,
   logOnce: LogOnce,
   logger: Logger,
@@ -205,11 +211,11 @@ function tellOf(
   if (!logOnce.shouldLog(`binding ${binding}`, `${state} ${fields.generation}`))
     return;
   if (state === "live" || state === "withdrawn")
-    logger.info(fields, "a signed module manifest counts");
+    logger.info(fields, "signed module manifest applied");
   else {
     logger.warn(
       { ...fields, reason: message },
-      "a signed module manifest does not count any more",
+      "signed module manifest is no longer valid",
     );
   }
 }

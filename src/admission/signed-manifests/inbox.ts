@@ -5,29 +5,34 @@ import path from "node:path";
 import { readUpTo } from "../../util/bounded-file.js";
 import { asUtf8 } from "../../util/utf8.js";
 
-/** A carrier may have 3 MiB; one byte more is enough to see that it has too many. */
+/** One byte more than the 3 MiB carrier limit, which is enough to detect an oversized file. */
 const maxBytes = 3 * 1024 * 1024 + 1;
 
-/** The files that are delivered to a host. */
+/** The directory to which signed manifests are delivered. */
 export interface Inbox {
-  /** Those that are others than at the last look, or all of them, and those that are gone. */
-  look(isAll: boolean): Promise<{
+  /**
+   * Lists the files that changed since the last scan (all files if `isAll`), and those that were
+   * removed.
+   */
+  scan(isAll: boolean): Promise<{
     readonly changed: readonly string[];
     readonly gone: readonly string[];
   }>;
-  /** Its text as bytes of UTF-8. */
+  /** Returns a file's contents, converted to UTF-8. */
   read(name: string): Promise<Uint8Array>;
 }
 
-/** Nothing was looked at yet. */
+/** The first scan reports every file as changed. */
 export function createInbox(dir: string): Inbox {
   const seen = new Map<string, string>();
   return {
-    async look(isAll) {
+    async scan(isAll) {
       const names = (await readdir(dir)).filter(
         (name) => !name.startsWith("."),
       );
-      const states = await Promise.all(names.map((name) => stateOf(dir, name)));
+      const states = await Promise.all(
+        names.map((name) => fingerprintOf(dir, name)),
+      );
       const changed = names.filter((name, index) => {
         const state = states[index] ?? null;
         if (state === null || (!isAll && state === seen.get(name)))
@@ -35,8 +40,10 @@ export function createInbox(dir: string): Inbox {
         seen.set(name, state);
         return true;
       });
-      const there = new Set(names.filter((_, index) => states[index] !== null));
-      const gone = [...seen.keys()].filter((name) => !there.has(name));
+      const existing = new Set(
+        names.filter((_, index) => states[index] !== null),
+      );
+      const gone = [...seen.keys()].filter((name) => !existing.has(name));
       for (const name of gone) seen.delete(name);
       return { changed, gone };
     },
@@ -47,7 +54,7 @@ export function createInbox(dir: string): Inbox {
       try {
         const { size } = await handle.stat();
         const found = await readUpTo(handle, Math.min(maxBytes, size + 1));
-        // Half of a text would have another fault than its length.
+        // Do not transcode a truncated file: it must be refused for its size, not for its encoding.
         return found.length === maxBytes ? found : asUtf8(found);
       } finally {
         await handle.close();
@@ -56,8 +63,14 @@ export function createInbox(dir: string): Inbox {
   };
 }
 
-/** Tells a file from what it was; null for what is no file, or has just gone. */
-async function stateOf(dir: string, name: string): Promise<string | null> {
+/**
+ * Returns a fingerprint for change detection; null if the entry is not a regular file or was just
+ * removed.
+ */
+async function fingerprintOf(
+  dir: string,
+  name: string,
+): Promise<string | null> {
   let stats: BigIntStats;
   try {
     stats = await stat(path.join(dir, name), { bigint: true });

@@ -1,10 +1,10 @@
 /**
- * Signed module manifests: which modules may run here, because a signed document says so. What a module
- * requires is in another document, its own manifest: `src/admission/manifest/`.
+ * Signed module manifests: signed documents that authorize modules to run on a host. A module's
+ * requirements are in a different document, its module manifest (`src/admission/manifest/`).
  *
- * Owns: the document, its rules and its signature, what a host decides when one is delivered, and the
- * gate that holds modules to it.
- * Knows the disk in `records.ts`, `inbox.ts` and `keys-file.ts` only.
+ * This folder owns the document format, its signature, the rules for applying a delivered manifest,
+ * and the gate that checks modules against the applied ones. Only `records.ts`, `inbox.ts` and
+ * `keys-file.ts` access the disk.
  */
 export {
   type AppliedBinding,
@@ -20,6 +20,6 @@ export { openPresence, type Presence, type PresenceState } from "./host.js";
 export { readKeysFile } from "./keys-file.js";
 export { isSupported as isSupportedKey } from "./keys.js";
 export type { SignedManifest } from "./manifest.js";
-export { createPlaces, declaredPlaces, type Places } from "./places.js";
+export { createPlaces, declaredPlaces, type Places } from "./locations.js";
 export { readFrontendFile, readSignedManifest } from "./read-manifest.js";
 export { openRecords, recordsIn } from "./records.js";

@@ -8,8 +8,8 @@ import { PresenceError } from "./error.js";
 import { readPinnedKeys } from "./keys.js";
 
 /**
- * Reads the file of keys once.
- * @throws PresenceError keys-invalid, which names the file; no message has anything of a key
+ * Reads the keys file once.
+ * @throws PresenceError keys-invalid; the message names the file and never includes key material
  */
 export async function readKeysFile(file: string): Promise<Keys> {
   return keysIn(await readKeysBytes(file), file);
@@ -36,7 +36,7 @@ function keysRefusal(file: string, reason: string, cause?: unknown) {
   return new PresenceError("keys-invalid", message, { cause });
 }
 
-/** Follows the file of keys; one that cannot be used leaves the last good one. */
+/** Loads the keys file and reloads it on each poll. An invalid update keeps the last valid keys. */
 export async function followKeys(file: string, logger: Logger) {
   let bytes = await readKeysBytes(file);
   let keys = keysIn(bytes, file);
@@ -45,7 +45,7 @@ export async function followKeys(file: string, logger: Logger) {
   let isFirst = true;
   const logOnce = createLogOnce();
   return {
-    async look(): Promise<{ readonly pinned: Keys; readonly isNew: boolean }> {
+    async poll(): Promise<{ readonly pinned: Keys; readonly isNew: boolean }> {
       let isNew = isFirst;
       isFirst = false;
       try {
@@ -65,7 +65,7 @@ export async function followKeys(file: string, logger: Logger) {
         if (logOnce.shouldLog("keys", reason)) {
           logger.error(
             { file, reason },
-            "cannot reload the keys of signed module manifests, the last good ones stay",
+            "cannot reload the keys of signed module manifests; keeping the last valid ones",
           );
         }
       }

@@ -4,13 +4,18 @@ import { escaped } from "../../common/errors.js";
 import { readDocument } from "../manifest/document.js";
 import { describe, invalid, invalidAt, readFields } from "../fields.js";
 import { isJsonObject, type JsonValue } from "../../util/json.js";
-import { listOf, lineOf, refuseTwice, required } from "../manifest/values.js";
+import {
+  listOf,
+  lineOf,
+  refuseDuplicates,
+  required,
+} from "../manifest/values.js";
 
-/** A key whose signatures are believed. */
+/** A trusted signing key. */
 export interface PinnedKey {
   readonly id: string;
   readonly publicKey: KeyObject;
-  /** For which it may speak. */
+  /** The domains that the key may sign manifests for. */
   readonly domains: ReadonlySet<string>;
 }
 
@@ -20,9 +25,8 @@ const pem =
   /^\s*-----BEGIN PUBLIC KEY-----[A-Za-z0-9+/=\s]+-----END PUBLIC KEY-----\s*$/u;
 
 /**
- * Reads the file of keys, a YAML list. An empty one is a list, too: whether that will do is for the
- * caller to say.
- * @throws AdmissionError input-invalid, field-unknown; no message has anything of a key
+ * Parses the keys file, a YAML list. The caller decides whether an empty list is acceptable.
+ * @throws AdmissionError input-invalid, field-unknown; messages never include key material
  */
 export function readPinnedKeys(
   bytes: Uint8Array,
@@ -30,7 +34,7 @@ export function readPinnedKeys(
   const document = readDocument("file", bytes);
   const items = listOf(document, "the file", maxKeys);
   const keys = items.map((item, index) => readKey(item, `[${String(index)}]`));
-  refuseTwice(
+  refuseDuplicates(
     keys.map(({ id }) => id),
     (index) => `[${String(index)}].id`,
   );
@@ -75,14 +79,14 @@ function readDomains(
   );
   if (domains.length === 0)
     throw invalid(`${path}: expected at least one domain`);
-  refuseTwice(domains, pathOf);
+  refuseDuplicates(domains, pathOf);
   return new Set(domains);
 }
 
 function readPublicKey(value: JsonValue, path: string): KeyObject {
   const expected =
     "expected one PEM block PUBLIC KEY, of an Ed25519 or P-256 key";
-  // createPublicKey() would take a private key, too.
+  // createPublicKey() would also accept a private key.
   if (typeof value !== "string" || !pem.test(value))
     throw invalidAt(path, expected);
   let key: KeyObject;
@@ -98,7 +102,7 @@ function readPublicKey(value: JsonValue, path: string): KeyObject {
   );
 }
 
-/** Whether signatures are made with it here: Ed25519, or ECDSA over P-256. */
+/** Whether the key type is supported: Ed25519, or ECDSA over P-256. */
 export function isSupported(key: KeyObject): boolean {
   const { asymmetricKeyDetails: details, asymmetricKeyType: type } = key;
   return (

@@ -1,11 +1,11 @@
-/** What a signed module manifest says, read and held to the rules. */
+/** A parsed and validated signed module manifest. */
 export interface SignedManifest {
-  /** The instance's name, for ever. */
+  /** The permanent name of the module instance. */
   readonly binding: string;
   readonly alias: string;
   readonly kind: "module" | "solution";
   readonly generation: bigint;
-  /** A withdrawal: then there is nothing but the identity. */
+  /** True for a withdrawal, which has only the identity fields. */
   readonly removed: boolean;
   readonly host: { readonly coordinate: string; readonly domain: string };
   readonly release: {

@@ -15,10 +15,10 @@ import {
   type Workload,
 } from "./manifest.js";
 import { readTree, type Tree, treeOfJson } from "./tree.js";
-import { Place, readUnique } from "./values.js";
+import { Field, readUnique } from "./values.js";
 
 const schema = "codefly/module-manifest/v1";
-/** What this document replaced. */
+/** The earlier schemas that this document replaced. */
 const replaced =
   /^codefly\/(?:solution-host-binding|solution-authority|endpoint-delivery)\//u;
 
@@ -29,15 +29,15 @@ const artifactPattern = /^[A-Za-z0-9][A-Za-z0-9._-]*$/u;
 const digestPattern = /^sha256:[0-9a-f]{64}$/u;
 const mediaTypePattern =
   /^[a-z0-9][a-z0-9!#$&^_.+-]*\/[a-z0-9][a-z0-9!#$&^_.+-]*$/u;
-/** A path on the own origin. */
+/** A same-origin URL path. */
 const modulePattern = /^\/(?!\/)[^\\\p{Cc}]*$/u;
 const maxAddressBytes = 4096;
 const maxSurfaces = 64;
 const maxFrontendBytes = 128 * 1024;
 
 /**
- * Reads a signed module manifest's own bytes, YAML 1.2 or JSON, and holds it to all rules, in the order
- * that the specification has.
+ * Parses a signed module manifest's document (YAML 1.2 or JSON) and validates it, in the order that
+ * the specification defines.
  * @throws PresenceError schema, invalid
  */
 export function readSignedManifest(bytes: Uint8Array): SignedManifest {
@@ -45,7 +45,8 @@ export function readSignedManifest(bytes: Uint8Array): SignedManifest {
 }
 
 /**
- * The same of canonical bytes, in a tenth of the time; null when they are none.
+ * Like {@link readSignedManifest} for canonical bytes, and ten times faster. Returns null if the
+ * bytes are not canonical.
  * @throws PresenceError schema, invalid
  */
 export function readCanonical(payload: Buffer): SignedManifest | null {
@@ -56,7 +57,7 @@ export function readCanonical(payload: Buffer): SignedManifest | null {
 }
 
 function manifestOf(tree: ReadonlyMap<string, Tree>): SignedManifest {
-  const at = new Place(tree, "").fields([
+  const at = new Field(tree, "").fields([
     "schema",
     "binding",
     "alias",
@@ -81,37 +82,38 @@ function manifestOf(tree: ReadonlyMap<string, Tree>): SignedManifest {
     release: readRelease(at.release),
   };
   if (identity.removed) {
-    for (const place of [
+    for (const field of [
       at.workloads,
       at.endpoints,
       at.authority,
       at.frontend,
       at.group,
     ])
-      if (!place.isEmpty)
+      if (!field.isEmpty)
         throw invalid(
-          `${place.path}: a withdrawal (removed: true) has its identity and nothing else`,
+          `${field.path}: a withdrawal (removed: true) has its identity and nothing else`,
         );
-    return { ...identity, ...nothing };
+    return { ...identity, ...emptyBody };
   }
   const workloads = readWorkloads(at.workloads);
   return {
     ...identity,
     workloads,
     endpoints: readEndpoints(at.endpoints, workloads),
-    frontend: at.frontend.isThere ? readFrontend(at.frontend, true) : null,
+    frontend: at.frontend.isPresent ? readFrontend(at.frontend, true) : null,
     group: readGroup(at.group, identity.kind),
-    authority: at.authority.isThere ? readAuthority(at.authority) : null,
+    authority: at.authority.isPresent ? readAuthority(at.authority) : null,
   };
 }
 
 /**
- * Reads a frontend's own file, which follows the rules of a manifest's `frontend` and has no payload.
+ * Reads a standalone frontend file. It follows the rules of a manifest's `frontend`, but has no
+ * payload.
  * @throws PresenceError invalid
  */
 export function readFrontendFile(bytes: Uint8Array): Frontend {
   return readFrontend(
-    new Place(
+    new Field(
       readTree(bytes, () => undefined),
       "",
     ),
@@ -120,7 +122,7 @@ export function readFrontendFile(bytes: Uint8Array): Frontend {
 }
 
 /**
- * Whether `text` names this document.
+ * Checks the document's `schema` field.
  * @throws PresenceError schema
  */
 export function checkSchema(text: string | undefined): void {
@@ -133,7 +135,7 @@ export function checkSchema(text: string | undefined): void {
   throw new PresenceError("schema", `the schema is ${found}, ${remedy}`);
 }
 
-const nothing = {
+const emptyBody = {
   workloads: [],
   endpoints: [],
   frontend: null,
@@ -141,28 +143,28 @@ const nothing = {
   authority: null,
 } as const;
 
-function readBinding(place: Place): string {
-  const binding = place.matching(
+function readBinding(field: Field): string {
+  const binding = field.matching(
     bindingPattern,
     "2 to 128 letters, digits, '.', '_' and '-', a letter or digit at both ends",
   );
   if (binding === "base")
-    throw invalid(`${place.path}: "base" is the name of no instance`);
+    throw invalid(`${field.path}: "base" is a reserved name`);
   return binding;
 }
 
-function readKind(place: Place): SignedManifest["kind"] {
-  const kind = place.matching(/^(?:module|solution)$/u, "module or solution");
+function readKind(field: Field): SignedManifest["kind"] {
+  const kind = field.matching(/^(?:module|solution)$/u, "module or solution");
   return kind as SignedManifest["kind"];
 }
 
-function readHost(place: Place): SignedManifest["host"] {
-  const at = place.fields(["coordinate", "domain"]);
+function readHost(field: Field): SignedManifest["host"] {
+  const at = field.fields(["coordinate", "domain"]);
   return { coordinate: at.coordinate.name(), domain: at.domain.name() };
 }
 
-function readRelease(place: Place): SignedManifest["release"] {
-  const at = place.fields(["publisher", "name", "version"]);
+function readRelease(field: Field): SignedManifest["release"] {
+  const at = field.fields(["publisher", "name", "version"]);
   return {
     publisher: at.publisher.segment(),
     name: at.name.segment(),
@@ -173,9 +175,9 @@ function readRelease(place: Place): SignedManifest["release"] {
   };
 }
 
-function readWorkloads(place: Place): Workload[] {
+function readWorkloads(field: Field): Workload[] {
   const workloads = readUnique(
-    place.list(),
+    field.list(),
     (item) => {
       const at = item.fields(["service", "container"]);
       return {
@@ -186,16 +188,16 @@ function readWorkloads(place: Place): Workload[] {
     ({ service }) => service,
   );
   if (workloads.length === 0)
-    throw invalid(`${place.path}: expected at least one`);
+    throw invalid(`${field.path}: expected at least one`);
   return workloads;
 }
 
 function readEndpoints(
-  place: Place,
+  field: Field,
   workloads: readonly Workload[],
 ): Endpoint[] {
   return readUnique(
-    place.list(),
+    field.list(),
     (item) => {
       const at = item.fields(["name", "service", "api", "address"]);
       const endpoint = {
@@ -206,7 +208,7 @@ function readEndpoints(
       };
       if (!workloads.some(({ service }) => service === endpoint.service)) {
         throw invalid(
-          `${at.service.path}: ${quoted(endpoint.service)} is the service of no workload`,
+          `${at.service.path}: no workload has the service ${quoted(endpoint.service)}`,
         );
       }
       return endpoint;
@@ -215,13 +217,13 @@ function readEndpoints(
   );
 }
 
-function readFrontend(place: Place, mayHavePayload: boolean): Frontend {
+function readFrontend(field: Field, mayHavePayload: boolean): Frontend {
   const names = [
     ...(["title", "order", "exposed_module", "host_contract"] as const),
     ...(["surfaces", "payload"] as const),
   ];
-  const at = place.fields(names);
-  if (at.payload.isThere && !mayHavePayload) {
+  const at = field.fields(names);
+  if (at.payload.isPresent && !mayHavePayload) {
     throw invalid(
       `${at.payload.path}: a frontend file has none, the renderer adds it`,
     );
@@ -231,7 +233,7 @@ function readFrontend(place: Place, mayHavePayload: boolean): Frontend {
     order: at.order.order(),
     exposedModule: at.exposed_module.text(),
     hostContract: at.host_contract.count(1n),
-    payload: at.payload.isThere ? readPayload(at.payload) : null,
+    payload: at.payload.isPresent ? readPayload(at.payload) : null,
     surfaces: readUnique(
       at.surfaces.list(maxSurfaces),
       readSurface,
@@ -240,14 +242,14 @@ function readFrontend(place: Place, mayHavePayload: boolean): Frontend {
   };
   const bytes = frontendSize(frontend);
   if (bytes <= maxFrontendBytes) return frontend;
-  const what = place.path === "" ? "it" : place.path;
+  const what = field.path === "" ? "it" : field.path;
   throw invalid(
     `${what} takes ${String(bytes)} bytes, expected at most ${String(maxFrontendBytes)} (128 KiB)`,
   );
 }
 
-function readPayload(place: Place): Frontend["payload"] {
-  const at = place.fields(["artifact", "digest", "media_type"]);
+function readPayload(field: Field): Frontend["payload"] {
+  const at = field.fields(["artifact", "digest", "media_type"]);
   return {
     artifact: at.artifact.matching(
       artifactPattern,
@@ -261,8 +263,8 @@ function readPayload(place: Place): Frontend["payload"] {
   };
 }
 
-function readSurface(place: Place): Surface {
-  const at = place.fields([
+function readSurface(field: Field): Surface {
+  const at = field.fields([
     "id",
     "client",
     "title",
@@ -276,10 +278,10 @@ function readSurface(place: Place): Surface {
     id: at.id.slug(),
     client: at.client.segment(),
     title: at.title.text(),
-    description: at.description.isThere ? at.description.text() : "",
+    description: at.description.isPresent ? at.description.text() : "",
     module: at.module.matching(
       modulePattern,
-      "a path on the own origin, beginning with one /",
+      "a same-origin path that starts with a single /",
     ),
     contract: at.contract.count(1n),
     applies: readApplies(at.applies),
@@ -291,21 +293,21 @@ function readSurface(place: Place): Surface {
   };
 }
 
-function readApplies(place: Place): Surface["applies"] {
-  if (place.tree === "always") return "always";
-  if (!(place.tree instanceof Map))
-    throw place.isNot("always, or an object with the field tagged");
-  const { tagged } = place.fields(["tagged"]);
+function readApplies(field: Field): Surface["applies"] {
+  if (field.tree === "always") return "always";
+  if (!(field.tree instanceof Map))
+    throw field.unexpected("always, or an object with the field tagged");
+  const { tagged } = field.fields(["tagged"]);
   const tags = tagged.list(maxSurfaces).map((tag) => tag.text());
   if (tags.length === 0) throw invalid(`${tagged.path}: expected at least one`);
   return { tagged: tags };
 }
 
-function readGroup(place: Place, kind: SignedManifest["kind"]): Group | null {
-  if (!place.isThere) return null;
+function readGroup(field: Field, kind: SignedManifest["kind"]): Group | null {
+  if (!field.isPresent) return null;
   if (kind !== "solution")
-    throw invalid(`${place.path}: a module has none, only a solution has`);
-  const at = place.fields(["id", "title", "order"]);
+    throw invalid(`${field.path}: allowed only with kind solution`);
+  const at = field.fields(["id", "title", "order"]);
   return {
     id: at.id.slug(),
     title: at.title.text(),
@@ -313,8 +315,8 @@ function readGroup(place: Place, kind: SignedManifest["kind"]): Group | null {
   };
 }
 
-function readAuthority(place: Place): Authority {
-  const at = place.fields([
+function readAuthority(field: Field): Authority {
+  const at = field.fields([
     "principal",
     "bindings",
     "queues",
@@ -333,29 +335,29 @@ function readAuthority(place: Place): Authority {
     queues: readLines(at.queues),
     namespaces: readLines(at.namespaces),
     resourceKinds: readLines(at.resource_kinds),
-    installationRole: at.installation_role.anyText(),
+    installationRole: at.installation_role.optionalString(),
     edgeDependencies: at.edge_dependencies.list().map((item) => {
       const { module, presence } = item.fields(["module", "presence"]);
       return {
-        module: module.writtenText(),
-        presence: presence.writtenText(),
+        module: module.requiredString(),
+        presence: presence.requiredString(),
       };
     }),
   };
 }
 
-function readLines(place: Place): string[] {
-  return readUnique(place.list(), (item) => item.line(), String);
+function readLines(field: Field): string[] {
+  return readUnique(field.list(), (item) => item.line(), String);
 }
 
-function readAuthorityBinding(place: Place): AuthorityBinding {
-  const at = place.fields(["id", "audience", "operations"]);
+function readAuthorityBinding(field: Field): AuthorityBinding {
+  const at = field.fields(["id", "audience", "operations"]);
   const id = at.id.opaqueId();
   const audience = at.audience.line();
-  const asked = at.operations.fields(operations);
+  const requested = at.operations.fields(operations);
   const scopes: Partial<Record<Operation, readonly string[]>> = {};
   for (const name of operations)
-    if (asked[name].isThere) scopes[name] = readScopes(asked[name]);
+    if (requested[name].isPresent) scopes[name] = readScopes(requested[name]);
   if (Object.keys(scopes).length === 0) {
     throw invalid(
       `${at.operations.path}: expected at least one of ${operations.join(", ")}`,
@@ -364,18 +366,18 @@ function readAuthorityBinding(place: Place): AuthorityBinding {
   return { id, audience, operations: scopes };
 }
 
-function readScopes(place: Place): string[] {
+function readScopes(field: Field): string[] {
   const scopes = readUnique(
-    place.list(),
+    field.list(),
     (item) => {
       const scope = item.line();
       if (!/^[^:]+:[^:]+$/u.test(scope))
-        throw item.isNot("<resource kind>:<action>");
+        throw item.unexpected("<resource kind>:<action>");
       return scope;
     },
     String,
   );
   if (scopes.length === 0)
-    throw invalid(`${place.path}: expected at least one`);
+    throw invalid(`${field.path}: expected at least one`);
   return scopes;
 }

@@ -10,19 +10,19 @@ import { PresenceError } from "./error.js";
 export interface RecordName {
   readonly binding: string;
   readonly generation: bigint;
-  /** In the directory of records. */
+  /** Relative to the state directory. */
   readonly file: string;
 }
 
 /**
- * What a host has accepted, a file for each binding and generation. None is ever changed: several
- * processes may write here, and the highest generation counts.
+ * The manifests that a host has accepted, one file per binding and generation. Files are immutable,
+ * because several processes may share the directory. The highest generation takes precedence.
  */
 export interface Records {
-  /** The highest generation of each binding, by the names of the files alone. */
+  /** Returns the highest generation of each binding, based on file names only. */
   list(): Promise<ReadonlyMap<string, RecordName>>;
   read(name: RecordName): Promise<Buffer>;
-  /** Resolves to false when that generation was recorded already. */
+  /** Resolves to false if that generation is already recorded. */
   write(
     binding: string,
     generation: bigint,
@@ -30,12 +30,12 @@ export interface Records {
   ): Promise<boolean>;
 }
 
-/** No binding has an `@`. */
+/** A binding name cannot contain `@`. */
 const namePattern = /^(?<binding>[^@]+)@(?<generation>[1-9][0-9]*)\.signed$/u;
 
 /**
- * Makes the directory where it is missing.
- * @throws PresenceError applied-unusable when nothing can be recorded there
+ * Creates the directory if necessary, and checks that it is writable.
+ * @throws PresenceError applied-unusable when records cannot be written there
  */
 export async function openRecords(dir: string): Promise<Records> {
   const records = recordsIn(dir);
@@ -52,7 +52,7 @@ export async function openRecords(dir: string): Promise<Records> {
   return records;
 }
 
-/** Records that are only read. */
+/** Opens the records without creating or probing the directory. */
 export function recordsIn(dir: string): Records {
   return {
     async list() {
@@ -76,7 +76,7 @@ export function recordsIn(dir: string): Records {
   };
 }
 
-/** Whole or not at all, and never over what is there. */
+/** Writes atomically and never overwrites. Returns false if the file exists. */
 async function writeOnce(
   dir: string,
   name: string,

@@ -16,7 +16,7 @@ import type { JsonValue } from "../../util/json.js";
 import { composeYaml } from "../manifest/yaml-document.js";
 import { invalid, PresenceError } from "./error.js";
 
-/** A number as it is written: not every one of 64 bits is a number to JavaScript. */
+/** A number's source text, because a JavaScript number cannot hold every 64-bit integer. */
 export class Digits {
   readonly text: string;
   constructor(text: string) {
@@ -24,21 +24,21 @@ export class Digits {
   }
 }
 
-/** What a document says, aliases resolved. */
+/** A parsed document, with aliases resolved. */
 export type Tree =
   string | boolean | Digits | readonly Tree[] | ReadonlyMap<string, Tree>;
 
 const maxBytes = 1024 * 1024;
-/** Each takes a byte or more. */
+/** Every token takes at least one byte. */
 const maxLexemes = maxBytes;
-/** Values with those that aliases repeat; more do not fit into so many bytes by themselves. */
+/** Limits the values after alias expansion. A document without aliases cannot exceed it. */
 const maxValues = maxBytes;
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /**
- * Reads the one mapping of a YAML 1.2 or JSON document, strictly: nothing is repaired.
- * @param checkSchema is handed what the field `schema` says, before anything is complained of
- * @throws PresenceError invalid; what `checkSchema` throws
+ * Strictly parses a YAML 1.2 or JSON document that contains one mapping.
+ * @param checkSchema called with the `schema` field before any other field is validated
+ * @throws PresenceError invalid; the errors of `checkSchema`
  */
 export function readTree(
   bytes: Uint8Array,
@@ -58,8 +58,8 @@ export function readTree(
 }
 
 /**
- * The tree of what JSON.parse() made: of canonical bytes it is the same. A number that is not exact, and
- * null, come out as what no rule allows.
+ * Converts a JSON.parse() result to a tree. For canonical bytes it equals the result of
+ * {@link readTree}. Null and inexact numbers become a value that every rule refuses.
  */
 export function treeOfJson(value: JsonValue): Tree {
   if (typeof value === "number")
@@ -102,30 +102,38 @@ function schemaOf(map: YAMLMap.Parsed): string | undefined {
     : undefined;
 }
 
-type Reading = Anchors<Tree>;
+type TreeAnchors = Anchors<Tree>;
 
-function read(reading: Reading, node: ParsedNode | null, path: string): Tree {
+function read(
+  anchors: TreeAnchors,
+  node: ParsedNode | null,
+  path: string,
+): Tree {
   if (isAlias(node)) {
-    const anchored = reading.repeat(node);
+    const anchored = anchors.repeat(node);
     if (anchored === undefined)
       throw invalid(
-        `${path}: the alias *${escaped(node.source)} stands for nothing before it`,
+        `${path}: the alias *${escaped(node.source)} has no earlier anchor`,
       );
-    checkCount(reading);
+    checkCount(anchors);
     return anchored.value;
   }
-  if (node === null) throw isNull(path);
-  return reading.read(node, () => {
-    checkCount(reading);
-    return readContent(reading, node, path);
+  if (node === null) throw nullError(path);
+  return anchors.read(node, () => {
+    checkCount(anchors);
+    return readContent(anchors, node, path);
   });
 }
 
-function readContent(reading: Reading, node: ParsedNode, path: string): Tree {
-  if (isMap(node)) return readMap(reading, node, path);
+function readContent(
+  anchors: TreeAnchors,
+  node: ParsedNode,
+  path: string,
+): Tree {
+  if (isMap(node)) return readMap(anchors, node, path);
   if (isSeq(node)) {
     return node.items.map((item, index) =>
-      read(reading, item, `${path}[${String(index)}]`),
+      read(anchors, item, `${path}[${String(index)}]`),
     );
   }
   return readScalar(node as Scalar.Parsed, path);
@@ -136,16 +144,16 @@ function readScalar({ source, value }: Scalar.Parsed, path: string): Tree {
   if (typeof value === "boolean") {
     if (source === String(value)) return value;
     throw invalid(
-      `${path}: expected true or false, got ${escaped(source)}: a text is in quotes`,
+      `${path}: expected true or false, got ${escaped(source)}: quote it if it is a string`,
     );
   }
-  if (typeof value !== "string") throw isNull(path);
+  if (typeof value !== "string") throw nullError(path);
   if (!/\p{Cs}/u.test(value)) return value;
-  throw invalid(`${path}: expected text, got half a character`);
+  throw invalid(`${path}: expected Unicode text, got half of a surrogate pair`);
 }
 
 function readMap(
-  reading: Reading,
+  anchors: TreeAnchors,
   map: YAMLMap.Parsed,
   path: string,
 ): ReadonlyMap<string, Tree> {
@@ -154,23 +162,23 @@ function readMap(
   for (const { key, value } of map.items) {
     const name = isMergeKey(key)
       ? null
-      : read(reading, key, `a key of ${where}`);
+      : read(anchors, key, `a key of ${where}`);
     if (name === null)
       throw invalid(`${where}: the merge key << is not supported`);
     if (typeof name !== "string")
-      throw invalid(`${where}: expected texts as keys, write them in quotes`);
+      throw invalid(`${where}: expected strings as keys, put them in quotes`);
     if (fields.has(name))
-      throw invalid(`${where}: the key ${quoted(name)} comes twice`);
-    fields.set(name, read(reading, value, joinFieldPath(path, escaped(name))));
+      throw invalid(`${where}: duplicate key ${quoted(name)}`);
+    fields.set(name, read(anchors, value, joinFieldPath(path, escaped(name))));
   }
   return fields;
 }
 
-function checkCount({ valueCount }: Reading): void {
+function checkCount({ valueCount }: TreeAnchors): void {
   if (valueCount > maxValues)
-    throw invalid("its aliases repeat more than a document can hold");
+    throw invalid("its aliases expand to more values than a document can hold");
 }
 
-function isNull(path: string): PresenceError {
-  return invalid(`${path} is null: leave out what is not declared`);
+function nullError(path: string): PresenceError {
+  return invalid(`${path} is null: omit the field instead`);
 }

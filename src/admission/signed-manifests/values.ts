@@ -10,13 +10,15 @@ const opaqueIdPattern = /^[A-Za-z0-9][A-Za-z0-9._:-]{0,254}[A-Za-z0-9]$/u;
 const slugPattern = /^[a-z0-9]+(?:-[a-z0-9]+)*$/u;
 const countPattern = /^(?:0|[1-9][0-9]{0,19})$/u;
 const orderPattern = /^(?:0|-?[1-9][0-9]{0,18})$/u;
-/** Blanks and control characters, those of the first 128 alone. */
+/** ASCII whitespace and control characters. */
 const blankOrControl = /[^\u0021-\u007E\u0080-\u{10FFFF}]/u;
 const control = /\p{Cc}/u;
 const maxTextBytes = 1024;
 
-/** A value that the document has at a path; `tree` is undefined where it has none. */
-export class Place {
+/**
+ * A document value and its path, with typed readers. `tree` is undefined if the field is absent.
+ */
+export class Field {
   readonly tree: Tree | undefined;
   readonly path: string;
   constructor(tree: Tree | undefined, path: string) {
@@ -24,73 +26,73 @@ export class Place {
     this.path = path;
   }
 
-  get isThere(): boolean {
+  get isPresent(): boolean {
     return this.tree !== undefined;
   }
 
   /** Absent, or an empty list. */
   get isEmpty(): boolean {
     return (
-      !this.isThere || (Array.isArray(this.tree) && this.tree.length === 0)
+      !this.isPresent || (Array.isArray(this.tree) && this.tree.length === 0)
     );
   }
 
   /**
-   * The fields of an object; all are absent when it is.
-   * @throws PresenceError invalid for another value, and for a field that is not in `names`
+   * Returns the fields of an object. If the object is absent, so are all its fields.
+   * @throws PresenceError invalid for a non-object, or for a field that is not in `names`
    */
-  fields<N extends string>(names: readonly N[]): Record<N, Place> {
+  fields<N extends string>(names: readonly N[]): Record<N, Field> {
     const { path, tree } = this;
     if (tree !== undefined && !(tree instanceof Map))
-      throw this.isNot("an object");
+      throw this.unexpected("an object");
     for (const name of tree?.keys() ?? []) {
       if ((names as readonly string[]).includes(name as string)) continue;
       throw unknownField(joinFieldPath(path, ""), name as string, names);
     }
-    const places = names.map((name) => {
+    const items = names.map((name) => {
       const value = tree?.get(name) as Tree | undefined;
-      return [name, new Place(value, joinFieldPath(path, name))] as const;
+      return [name, new Field(value, joinFieldPath(path, name))] as const;
     });
-    return Object.fromEntries(places) as Record<N, Place>;
+    return Object.fromEntries(items) as Record<N, Field>;
   }
 
-  /** The elements of a list; none when it is absent. */
-  list(maxItems = Infinity): Place[] {
+  /** Returns the items of a list; empty if the list is absent. */
+  list(maxItems = Infinity): Field[] {
     const { path, tree } = this;
     if (tree === undefined) return [];
-    if (!Array.isArray(tree)) throw this.isNot("a list");
+    if (!Array.isArray(tree)) throw this.unexpected("a list");
     if (tree.length > maxItems) {
       throw invalid(
         `${path}: expected at most ${String(maxItems)} items, got ${String(tree.length)}`,
       );
     }
     return (tree as readonly Tree[]).map(
-      (item, index) => new Place(item, `${path}[${String(index)}]`),
+      (item, index) => new Field(item, `${path}[${String(index)}]`),
     );
   }
 
   flag(): boolean {
     if (this.tree === undefined) return false;
-    if (typeof this.tree !== "boolean") throw this.isNot("true or false");
+    if (typeof this.tree !== "boolean") throw this.unexpected("true or false");
     return this.tree;
   }
 
-  /** Any text; empty when it is absent. */
-  anyText(): string {
+  /** Reads an optional string; "" if it is absent. */
+  optionalString(): string {
     if (this.tree === undefined) return "";
-    if (typeof this.tree !== "string") throw this.isNot("a text");
+    if (typeof this.tree !== "string") throw this.unexpected("a string");
     return this.tree;
   }
 
-  /** A text that is written, empty or not. */
-  writtenText(): string {
+  /** Reads a required string, which may be empty. */
+  requiredString(): string {
     this.#require();
-    return this.anyText();
+    return this.optionalString();
   }
 
   matching(pattern: RegExp, expected: string): string {
-    const text = this.writtenText();
-    if (!pattern.test(text)) throw this.isNot(expected);
+    const text = this.requiredString();
+    if (!pattern.test(text)) throw this.unexpected(expected);
     return text;
   }
 
@@ -116,11 +118,11 @@ export class Place {
     );
   }
 
-  /** Not empty, and without blanks or control characters. */
+  /** Reads a non-empty string without whitespace or control characters. */
   line(maxBytes = Infinity): string {
-    const text = this.writtenText();
+    const text = this.requiredString();
     if (text === "" || blankOrControl.test(text))
-      throw this.isNot("text without blanks and line ends");
+      throw this.unexpected("a string without whitespace");
     if (Buffer.byteLength(text) > maxBytes) {
       throw invalid(
         `${this.path}: expected at most ${String(maxBytes)} bytes, got ${String(Buffer.byteLength(text))}`,
@@ -129,10 +131,11 @@ export class Place {
     return text;
   }
 
-  /** For people to read. */
+  /** Reads one line of human-readable text. */
   text(): string {
-    const text = this.writtenText();
-    if (text === "" || control.test(text)) throw this.isNot("one line of text");
+    const text = this.requiredString();
+    if (text === "" || control.test(text))
+      throw this.unexpected("one line of text");
     if (Buffer.byteLength(text) > maxTextBytes)
       throw invalid(`${this.path}: expected at most 1024 bytes`);
     return text;
@@ -141,8 +144,8 @@ export class Place {
   count(min: 0n | 1n): bigint {
     const count = this.#number(countPattern);
     if (count === null || count < min || count >= 2n ** 64n)
-      throw this.isNot(
-        `a whole number from ${String(min)} to 18446744073709551615, in plain digits`,
+      throw this.unexpected(
+        `an integer from ${String(min)} to 18446744073709551615, in plain digits`,
       );
     return count;
   }
@@ -150,7 +153,7 @@ export class Place {
   order(): bigint {
     const order = this.#number(orderPattern);
     if (order === null || BigInt.asIntN(64, order) !== order)
-      throw this.isNot("a whole number of 64 bits, in plain digits");
+      throw this.unexpected("a 64-bit integer, in plain digits");
     return order;
   }
 
@@ -164,8 +167,8 @@ export class Place {
     if (this.tree === undefined) throw invalid(`${this.path} is required`);
   }
 
-  /** The refusal of what is here. */
-  isNot(expected: string): PresenceError {
+  /** Creates the error for an unexpected value. */
+  unexpected(expected: string): PresenceError {
     return invalid(
       `${this.path}: expected ${expected}, got ${show(this.tree)}`,
     );
@@ -173,22 +176,22 @@ export class Place {
 }
 
 /**
- * The values of a list, each of which is there once.
- * @param keyOf what tells one from another
+ * Reads the items of a list, and refuses duplicates.
+ * @param keyOf returns the key that must be unique
  */
 export function readUnique<T>(
-  places: readonly Place[],
-  read: (place: Place) => T,
+  items: readonly Field[],
+  read: (field: Field) => T,
   keyOf: (value: T) => string,
 ): T[] {
   const seen = new Map<string, string>();
-  return places.map((place) => {
-    const value = read(place);
+  return items.map((field) => {
+    const value = read(field);
     const key = keyOf(value);
     const first = seen.get(key);
     if (first !== undefined)
-      throw invalid(`${place.path}: ${quoted(key)} is in ${first} already`);
-    seen.set(key, place.path);
+      throw invalid(`${field.path}: ${quoted(key)} is in ${first} already`);
+    seen.set(key, field.path);
     return value;
   });
 }

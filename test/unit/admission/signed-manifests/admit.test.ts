@@ -11,7 +11,7 @@ import {
 import { type Fields, read, wiki, withdrawn } from "./documents.js";
 
 const HOST = "obin/local/dev";
-const of = (fields: Fields) => {
+const candidateOf = (fields: Fields) => {
   const manifest = read(fields);
   return { manifest, digest: digestOf(canonicalBytes(manifest)) };
 };
@@ -67,13 +67,13 @@ describe("admission/signed-manifests/admit", () => {
       "stale-generation",
     ],
   ] as [string, Fields | null, Fields, string][])(
-    "[%s] decides by what was applied",
+    "[%s] accepts, replays or refuses a manifest based on the one already applied",
     (_id, previous, candidate, want) => {
-      const applied = previous && of(previous);
+      const applied = previous && candidateOf(previous);
 
-      expect(outcome(() => admitManifest(HOST, applied, of(candidate)))).toBe(
-        want,
-      );
+      expect(
+        outcome(() => admitManifest(HOST, applied, candidateOf(candidate))),
+      ).toBe(want);
     },
   );
 });
@@ -94,7 +94,7 @@ describe("admission/signed-manifests/admit alias", () => {
     ["L7", { ...other, alias: "codefly.old" }, { alias: "fresh" }, undefined],
     ["L8", other, { ...withdrawn }, undefined],
   ] as [string, Fields | null, Fields, string | undefined][])(
-    "[%s] gives an alias to one live binding",
+    "[%s] allows an alias only if it is not reserved or used by another live binding",
     (_id, applied, change, want) => {
       const others = applied === null ? [] : [read(applied)];
       const candidate = read({ ...wiki, ...change });

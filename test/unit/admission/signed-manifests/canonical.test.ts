@@ -74,7 +74,7 @@ const full = {
   },
 };
 
-/** Every list turned round, at every depth. */
+/** Reverses every list and key order, recursively. */
 function reversed(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(reversed).reverse();
   if (typeof value !== "object" || value === null) return value;
@@ -271,7 +271,7 @@ const vectors: [id: string, fields: Fields, bytes: number, sha256: string][] = [
     750,
     "6f4f809023bbef7c3c3c49eedb86028f00931cfde10f6adde2c349a14b39d758",
   ],
-  // What codefly's own library writes.
+  // Output of Codefly's own library.
   [
     "C14",
     {
@@ -328,17 +328,20 @@ const vectors: [id: string, fields: Fields, bytes: number, sha256: string][] = [
 ];
 
 describe("admission/signed-manifests/canonical", () => {
-  it.each(vectors)("[%s] writes the same bytes as everybody", (...vector) => {
-    const [, fields, length, sha256] = vector;
-    const bytes = canonicalBytes(read(fields));
+  it.each(vectors)(
+    "[%s] produces the reference length and digest",
+    (...vector) => {
+      const [, fields, length, sha256] = vector;
+      const bytes = canonicalBytes(read(fields));
 
-    expect(bytes.length).toBe(length);
-    expect(digestOf(bytes)).toBe(`sha256:${sha256}`);
-    // They are a manifest themselves, and the same one.
-    expect(canonicalBytes(readSignedManifest(bytes))).toEqual(bytes);
-  });
+      expect(bytes.length).toBe(length);
+      expect(digestOf(bytes)).toBe(`sha256:${sha256}`);
+      // The canonical bytes parse back to the same manifest.
+      expect(canonicalBytes(readSignedManifest(bytes))).toEqual(bytes);
+    },
+  );
 
-  it("[R15] takes an alias for what it stands for", () => {
+  it("[R15] expands a YAML alias before encoding", () => {
     const text = bytesOf(wiki)
       .toString()
       .replace('"domain":"obin"', '"domain":&o "obin"')
@@ -349,7 +352,7 @@ describe("admission/signed-manifests/canonical", () => {
     expect(digestOf(canonicalBytes(manifest))).toBe(digestOfFields(wiki));
   });
 
-  it("survives any text in any order", () => {
+  it("round-trips arbitrary strings, regardless of list order", () => {
     const text = fc
       .string({ unit: "binary", minLength: 1 })
       .filter((value) => !/[\p{Cc}\p{Cs} ]/u.test(value));

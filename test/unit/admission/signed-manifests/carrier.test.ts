@@ -18,11 +18,11 @@ import { readPinnedKeys } from "../../../../src/admission/signed-manifests/keys.
 import { read, wiki, withdrawn } from "./documents.js";
 
 const TYPE = "application/vnd.codefly.module-manifest+json";
-/** Published test keys, of RFC 8032 and RFC 6979. */
+/** The published test keys of RFC 8032 and RFC 6979. */
 const ED25519 = "MCowBQYDK2VwAyEA11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=";
 const P256 =
   "MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEYP7UuiVanTHJYet0xjVtaMBJuJI7Yfps5mliLmDyn7Z5A/4QCLi8maQa6elWKLxk8vGyDC1+n1F3o8KU1EYimQ==";
-/** The first of them, whole: its seed is in the RFC. */
+/** The private key for ED25519, from the seed in RFC 8032. */
 const ed25519Private = createPrivateKey({
   key: Buffer.concat([
     Buffer.from("302e020100300506032b657004220420", "hex"),
@@ -74,8 +74,8 @@ function carrier({ document, ...parts }: Parts = {}): string {
   return `{"document":${document ?? body.toString()},"envelope":${JSON.stringify(envelope)}}`;
 }
 
-/** A genuine signature over whatever it may be. */
-function genuine(text: string, type = TYPE): Parts {
+/** Signs an arbitrary payload with the valid key. */
+function validlySigned(text: string, type = TYPE): Parts {
   const head = `DSSEv1 ${type.length} ${type} ${Buffer.byteLength(text)} `;
   const sig = sign(null, Buffer.from(head + text), ed25519Private);
   return { payload: text, payloadType: type, sig: sig.toString("base64") };
@@ -126,7 +126,7 @@ describe("admission/signed-manifests/carrier", () => {
     ["D8", { keyid: "https://k/x" }, "unsigned"],
     ["D9", { keyid: "other" }, "unsigned"],
     ["D9", { keyid: "ec" }, "unsigned"],
-    ["D11", genuine(text, "application/json"), "unsigned"],
+    ["D11", validlySigned(text, "application/json"), "unsigned"],
     ["D12", { document: text.replace('"wiki"', '"wikj"') }, "unsigned"],
     ["D12", { document: `{"a":${text}}` }, "unsigned"],
     ["D12", { document: `[${text}]` }, "unsigned"],
@@ -139,16 +139,27 @@ describe("admission/signed-manifests/carrier", () => {
       },
       "valid",
     ],
-    ["D17", genuine('{"schema":"codefly/endpoint-delivery/v1"}'), "schema"],
-    ["D18", genuine(text.replace("{", '{"approved_builds":[],')), "invalid"],
+    [
+      "D17",
+      validlySigned('{"schema":"codefly/endpoint-delivery/v1"}'),
+      "schema",
+    ],
+    [
+      "D18",
+      validlySigned(text.replace("{", '{"approved_builds":[],')),
+      "invalid",
+    ],
     ["D19", { sig: D1.replaceAll("+", "-").replaceAll("/", "_") }, "valid"],
     ["padding", { sig: D1.replaceAll("=", "") }, "unsigned"],
     ["base64", { sig: ` ${D1}` }, "unsigned"],
-  ] satisfies [string, Parts, string][])("[%s] %j", (_id, parts, want) => {
-    expect(codeOf(carrier(parts))).toBe(want);
-  });
+  ] satisfies [string, Parts, string][])(
+    "[%s] verifies a carrier with %j",
+    (_id, parts, want) => {
+      expect(codeOf(carrier(parts))).toBe(want);
+    },
+  );
 
-  it("[D7] lets a key speak for its domains alone", () => {
+  it("[D7] refuses a key that is not authorized for the manifest's domain", () => {
     const pins = pinned({ id: "ed", der: ED25519, domains: ["other"] });
 
     expect(codeOf(carrier(), pins)).toBe("wrong-domain");
@@ -157,33 +168,40 @@ describe("admission/signed-manifests/carrier", () => {
   it.each([
     [
       "D10",
-      (made: string) => made.replace(/"signatures":\[.*\]/u, '"signatures":[]'),
+      (original: string) =>
+        original.replace(/"signatures":\[.*\]/u, '"signatures":[]'),
     ],
-    ["D10", (made: string) => made.replace(/\[(\{"keyid".*\})\]/u, "[$1,$1]")],
-    ["D13", (made: string) => made.replace("{", '{"cert":"",')],
+    [
+      "D10",
+      (original: string) => original.replace(/\[(\{"keyid".*\})\]/u, "[$1,$1]"),
+    ],
+    ["D13", (original: string) => original.replace("{", '{"cert":"",')],
     [
       "D13",
-      (made: string) =>
-        made.replace('"envelope":{', '"envelope":{"public_key":"",'),
+      (original: string) =>
+        original.replace('"envelope":{', '"envelope":{"public_key":"",'),
     ],
-    ["D13", (made: string) => made.replace('{"keyid"', '{"cert":"","keyid"')],
-    ["D14", (made: string) => `${made}]`],
-    ["D14", (made: string) => `${made}{}`],
-    ["twice", (made: string) => made.replace("{", '{"document":{},')],
-    ["YAML", (made: string) => `document: 1 # ${made}`],
-    ["size", (made: string) => made + " ".repeat(3 * 1024 * 1024)],
+    [
+      "D13",
+      (original: string) => original.replace('{"keyid"', '{"cert":"","keyid"'),
+    ],
+    ["D14", (original: string) => `${original}]`],
+    ["D14", (original: string) => `${original}{}`],
+    ["twice", (original: string) => original.replace("{", '{"document":{},')],
+    ["YAML", (original: string) => `document: 1 # ${original}`],
+    ["size", (original: string) => original + " ".repeat(3 * 1024 * 1024)],
   ])(
-    "[%s] takes nothing but its own members, one signature and one object: %#",
+    "[%s] refuses a carrier with extra members, extra data or not exactly one signature: %#",
     (_id, change) => {
       expect(codeOf(change(carrier()))).toBe("unsigned");
     },
   );
 
-  it("[D14] takes a line end", () => {
+  it("[D14] accepts a trailing newline", () => {
     expect(codeOf(`${carrier()}\n`)).toBe("valid");
   });
 
-  it("[D16] knows a delivery by its bytes, whatever is done to what it gave", () => {
+  it("[D16] returns a result that is unaffected by later changes to the input buffer", () => {
     const bytes = Buffer.from(carrier());
     const first = verifyCarrier(bytes, keys);
     bytes.fill(0);
@@ -195,11 +213,11 @@ describe("admission/signed-manifests/carrier", () => {
     expect(first.keyId).toBe("ed");
   });
 
-  it("signs as others do: RFC 8032 gives the same signature", () => {
+  it("produces the reference signature with the RFC 8032 key", () => {
     expect(signManifest(read(wiki), ed25519Private, "ed")).toBe(carrier());
   });
 
-  it("verifies what it signed with a new key of either kind", () => {
+  it("verifies its own signature with a new Ed25519 or P-256 key", () => {
     for (const pair of [
       generateKeyPairSync("ed25519"),
       generateKeyPairSync("ec", { namedCurve: "P-256" }),
@@ -213,17 +231,19 @@ describe("admission/signed-manifests/carrier", () => {
     }
   });
 
-  it("refuses whatever was changed in a carrier", () => {
-    const made = carrier();
+  it("refuses a carrier with any single character changed", () => {
+    const original = carrier();
     const change = fc.tuple(
-      fc.nat(made.length - 1),
+      fc.nat(original.length - 1),
       fc.integer({ min: 32, max: 126 }),
     );
     fc.assert(
       fc.property(change, ([at, code]) => {
         const changed =
-          made.slice(0, at) + String.fromCharCode(code) + made.slice(at + 1);
-        if (changed !== made) expect(codeOf(changed)).not.toBe("valid");
+          original.slice(0, at) +
+          String.fromCharCode(code) +
+          original.slice(at + 1);
+        if (changed !== original) expect(codeOf(changed)).not.toBe("valid");
       }),
       { numRuns: 1_000, seed: 14 },
     );

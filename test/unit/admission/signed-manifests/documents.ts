@@ -1,6 +1,6 @@
 import { readSignedManifest } from "../../../../src/admission/signed-manifests/read-manifest.js";
 
-/** A manifest's fields, as a test writes them. */
+/** The raw fields of a signed manifest. */
 export type Fields = Readonly<Record<string, unknown>>;
 
 /** The smallest live manifest. */
@@ -15,7 +15,7 @@ export const wiki: Fields = {
   workloads: [{ service: "backend", container: "backend" }],
 };
 
-/** The same, withdrawn. */
+/** The withdrawal of {@link wiki}. */
 export const withdrawn: Fields = {
   ...wiki,
   workloads: undefined,
@@ -23,7 +23,10 @@ export const withdrawn: Fields = {
   removed: true,
 };
 
-/** A document's bytes: JSON, which is YAML. A text that begins with `=` is written as it is behind that. */
+/**
+ * Encodes a document as JSON, which is valid YAML. A string that starts with `=` is written raw,
+ * without the `=` or quotes.
+ */
 export function bytesOf(fields: Fields): Buffer {
   const text = JSON.stringify(fields).replace(/"=([^"]*)"/gu, "$1");
   return Buffer.from(text);
@@ -31,7 +34,7 @@ export function bytesOf(fields: Fields): Buffer {
 
 export const read = (fields: Fields) => readSignedManifest(bytesOf(fields));
 
-/** What reading it ends with. */
+/** Returns the error that parsing the document throws; an empty code if it is valid. */
 export function refusalOf(document: Fields | string): {
   code: string;
   message: string;

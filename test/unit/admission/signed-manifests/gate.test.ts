@@ -5,7 +5,7 @@ import {
   createAuditLog,
   createGate,
 } from "../../../../src/admission/signed-manifests/gate.js";
-import type { PresenceAnswer } from "../../../../src/admission/signed-manifests/host.js";
+import type { PresenceLookup } from "../../../../src/admission/signed-manifests/host.js";
 import type { ModuleSource } from "../../../../src/common/ports.js";
 import { recordingLogger } from "../../function/fixtures.js";
 import { type Fields, read, wiki } from "./documents.js";
@@ -15,28 +15,31 @@ const source: ModuleSource = {
   path: "m.wasm",
   manifestPath: null,
 };
-const nothing: Requirements = {
+const noRequirements: Requirements = {
   egress: [],
   privateTmp: false,
   env: [],
   credentials: [],
 };
 
-const asking = (audience: string, operations: Fields): PresenceAnswer => {
+const withAuthority = (
+  audience: string,
+  operations: Fields,
+): PresenceLookup => {
   const bindings = [{ id: "it", audience, operations }];
   const authority = { principal: "wiki", bindings };
   return { kind: "present", manifest: read({ ...wiki, authority }) };
 };
 
-function gateOf(answer: PresenceAnswer, isAudit = false) {
+function gateOf(lookup: PresenceLookup, isAudit = false) {
   const decided: string[] = [];
   const { lines, logger } = recordingLogger();
   const gate = createGate({
-    presence: { coordinate: "example-org/prod", find: () => answer },
+    presence: { coordinate: "example-org/prod", find: () => lookup },
     audit: isAudit
       ? createAuditLog({ nowMs: () => 0, monotonicMs: () => 0 })
       : null,
-    onDecided: (answer) => decided.push(answer),
+    onDecided: (decision) => decided.push(decision),
   });
   return {
     decided,
@@ -51,7 +54,7 @@ function gateOf(answer: PresenceAnswer, isAudit = false) {
     authorise: (requires: Partial<Requirements>) =>
       gate.authorise(
         source,
-        { ...nothing, ...requires },
+        { ...noRequirements, ...requires },
         "Path m.wasm",
         logger,
       ),
@@ -68,22 +71,24 @@ function refusal(work: () => void) {
   }
 }
 
-const absent = { kind: "absent", place: "path:m.wasm" } as const;
+const absent = { kind: "absent", location: "path:m.wasm" } as const;
 
 describe("admission/signed-manifests/gate", () => {
-  it('limits "*" to the credentials that the signed manifest lists, unless it only audits', () => {
-    const answer = asking("db", { headless: ["credential:spend"] });
-    const { allows, authorise } = gateOf(answer);
+  it('limits "*" to the credentials that the signed manifest lists, except in audit mode', () => {
+    const lookup = withAuthority("db", { headless: ["credential:spend"] });
+    const { allows, authorise } = gateOf(lookup);
 
     authorise({ credentials: ["*"] });
 
     expect(["db", "admin"].filter(allows)).toEqual(["db"]);
     expect(gateOf(absent).allows("db")).toBe(false);
-    expect(gateOf(answer, true).allows("admin")).toBe(true);
+    expect(gateOf(lookup, true).allows("admin")).toBe(true);
   });
 
-  it("lets a module in that is present", () => {
-    const { admit, decided } = gateOf(asking("db", { headless: ["a:b"] }));
+  it("admits a module that a signed manifest declares", () => {
+    const { admit, decided } = gateOf(
+      withAuthority("db", { headless: ["a:b"] }),
+    );
 
     admit();
 
@@ -92,13 +97,13 @@ describe("admission/signed-manifests/gate", () => {
 
   it.each([
     {
-      answer: absent,
+      lookup: absent,
       code: "module-absent",
       message:
         'module Path m.wasm is not present on host "example-org/prod": no signed module manifest declares path:m.wasm',
     },
     {
-      answer: {
+      lookup: {
         kind: "ambiguous",
         bindings: ["acme.prod.a", "acme.prod.b"],
       } as const,
@@ -106,23 +111,26 @@ describe("admission/signed-manifests/gate", () => {
       message:
         'module Path m.wasm is declared by more than one signed module manifest on host "example-org/prod": acme.prod.a, acme.prod.b',
     },
-  ])("refuses with $code, or logs it once", ({ answer, code, message }) => {
-    const enforced = gateOf(answer);
-    expect(refusal(enforced.admit)).toEqual({ code, message });
-    expect(enforced.decided).toEqual([code]);
+  ])(
+    "refuses with $code, or logs it once in audit mode",
+    ({ lookup, code, message }) => {
+      const enforced = gateOf(lookup);
+      expect(refusal(enforced.admit)).toEqual({ code, message });
+      expect(enforced.decided).toEqual([code]);
 
-    const audited = gateOf(answer, true);
-    audited.admit();
-    audited.admit();
-    expect(audited.decided).toEqual([code, code]);
-    expect(audited.lines).toEqual([
-      {
-        level: "warn",
-        message: "--signed-manifests=enforce would refuse this module",
-        fields: { code, reason: message },
-      },
-    ]);
-  });
+      const audited = gateOf(lookup, true);
+      audited.admit();
+      audited.admit();
+      expect(audited.decided).toEqual([code, code]);
+      expect(audited.lines).toEqual([
+        {
+          level: "warn",
+          message: "--signed-manifests=enforce would refuse this module",
+          fields: { code, reason: message },
+        },
+      ]);
+    },
+  );
 
   const egress = {
     host: "api.example.com",
@@ -136,7 +144,7 @@ describe("admission/signed-manifests/gate", () => {
   it.each([
     ["a credential", { credentials: ["cmdb"] }, "cmdb", ["credential:spend"]],
     [
-      "a variable's",
+      "an environment variable's credential",
       { env: [{ name: "A", credential: "cmdb", key: "k" }] },
       "cmdb",
       ["credential:spend"],
@@ -154,15 +162,15 @@ describe("admission/signed-manifests/gate", () => {
       [...get, "egress.http:post"],
     ],
   ] as [string, Partial<Requirements>, string, string[]][])(
-    "grants %s only to a run that its signed manifest asks it for",
+    "grants %s only if the signed manifest lists it as a headless operation for that audience",
     (_name, requires, audience, scopes) => {
       const outcomes = [
-        asking(audience, { headless: scopes }),
-        asking("other", { headless: scopes }),
-        asking(audience, { invoke: scopes, lookup: scopes }),
-        asking(audience, { headless: ["other:x"] }),
+        withAuthority(audience, { headless: scopes }),
+        withAuthority("other", { headless: scopes }),
+        withAuthority(audience, { invoke: scopes, lookup: scopes }),
+        withAuthority(audience, { headless: ["other:x"] }),
       ].map(
-        (answer) => refusal(() => gateOf(answer).authorise(requires))?.code,
+        (lookup) => refusal(() => gateOf(lookup).authorise(requires))?.code,
       );
 
       expect(outcomes).toEqual([
@@ -172,9 +180,9 @@ describe("admission/signed-manifests/gate", () => {
     },
   );
 
-  it("says what to ask for", () => {
+  it("names the missing scope and audience in the refusal", () => {
     const { authorise } = gateOf(
-      asking("db", { headless: ["credential:spend"] }),
+      withAuthority("db", { headless: ["credential:spend"] }),
     );
 
     expect(refusal(() => authorise({ credentials: ["cmdb"] }))?.message).toBe(
@@ -182,15 +190,17 @@ describe("admission/signed-manifests/gate", () => {
     );
   });
 
-  it("needs one method after the other", () => {
-    const { authorise } = gateOf(asking("api.example.com", { headless: get }));
+  it("requires a scope for each egress method", () => {
+    const { authorise } = gateOf(
+      withAuthority("api.example.com", { headless: get }),
+    );
 
     expect(refusal(() => authorise({ egress: [egress] }))?.message).toContain(
       "expected egress.http:post",
     );
   });
 
-  it("refuses what was withdrawn meanwhile, and asks nothing for nothing", () => {
+  it("refuses a module withdrawn since admission, unless it requires nothing", () => {
     const { authorise, decided } = gateOf(absent);
 
     authorise({});

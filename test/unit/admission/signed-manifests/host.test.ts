@@ -96,7 +96,7 @@ const source = oci("ghcr.io/a/greeter:v1");
 const kindOf = (presence: Presence, of = source) => presence.find(of).kind;
 
 describe("admission/signed-manifests/host", () => {
-  it("has a module where a signed manifest was delivered, also after a restart without it", async () => {
+  it("keeps a delivered module present after the inbox is removed and after a restart", async () => {
     const first = await open();
     expect(kindOf(first)).toBe("absent");
     writeFileSync(at("greeter"), signer.sign(greeter));
@@ -109,7 +109,7 @@ describe("admission/signed-manifests/host", () => {
     expect(kindOf(await open())).toBe("present");
   });
 
-  it("takes what a shell wrote in UTF-16, and records it in UTF-8", async () => {
+  it("accepts a UTF-16 file and records it as UTF-8", async () => {
     const carrier = signer.sign(greeter);
     writeFileSync(at("greeter"), `\uFEFF${carrier}\r\n`, "utf16le");
 
@@ -121,20 +121,20 @@ describe("admission/signed-manifests/host", () => {
     );
   });
 
-  it("looks by itself within two seconds", async () => {
+  it("polls the inbox within two seconds", async () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
     onTestFinished(() => void vi.useRealTimers());
     const presence = await open();
     writeFileSync(at("greeter"), signer.sign(greeter));
 
     vi.advanceTimersByTime(2_000);
-    // Discards the interval, so that no later check can find the file.
+    // Discards the interval, so that no later poll can find the file.
     vi.useRealTimers();
 
     await expect.poll(() => kindOf(presence)).toBe("present");
   });
 
-  it("follows the links of a volume that is swapped whole", async () => {
+  it("follows the symlink swap of a Kubernetes volume", async () => {
     for (const [version, text] of [
       ["v1", "{}"],
       ["v2", signer.sign(greeter)],
@@ -159,13 +159,13 @@ describe("admission/signed-manifests/host", () => {
     ["ghcr.io/a/greeter@sha256:" + "0".repeat(64), "present"],
     ["ghcr.io/a/greeter-other:v1", "absent"],
     ["ghcr.io/a/greeter/sub:v1", "absent"],
-  ])("holds %s to the place, and to no more or less: %s", async (ref, want) => {
+  ])("matches the exact repository: %s is %s", async (ref, want) => {
     writeFileSync(at("greeter"), signer.sign(greeter));
 
     expect(kindOf(await open(), oci(ref))).toBe(want);
   });
 
-  it("knows files and URLs, too, and no address that pins something", async () => {
+  it("matches Path and HTTP addresses, but not OCI addresses with a tag or without a scheme", async () => {
     const addresses = [
       "path:sub/../m.wasm",
       "https://example.com:443/m.wasm?a=b",
@@ -205,7 +205,7 @@ describe("admission/signed-manifests/host", () => {
     expect(kindOf(presence, oci("ghcr.io/a/c:v1"))).toBe("absent");
   });
 
-  it("names all who declare the same place", async () => {
+  it("lists every binding that declares the same location", async () => {
     writeFileSync(at("a"), signer.sign(greeter));
     const other = { ...greeter, binding: "acme.local.a", alias: "other" };
     writeFileSync(at("b"), signer.sign(other));
@@ -216,7 +216,7 @@ describe("admission/signed-manifests/host", () => {
     });
   });
 
-  it("refuses a file for itself alone, says so once, and takes it once it is good", async () => {
+  it("refuses only the invalid files, logs each once, and accepts a file once it is fixed", async () => {
     writeFileSync(at("half"), signer.sign(greeter).slice(0, 200));
     writeFileSync(
       at("stranger"),
@@ -238,7 +238,7 @@ describe("admission/signed-manifests/host", () => {
       refused: 2,
     });
     const refusals = log.lines.filter(
-      ({ message }) => message === "a signed module manifest is refused",
+      ({ message }) => message === "signed module manifest refused",
     );
     expect(refusals.map(({ fields }) => fields["file"]).sort()).toEqual([
       "half",
@@ -253,7 +253,7 @@ describe("admission/signed-manifests/host", () => {
     expect(counts.get("refused")).toBe(1);
   });
 
-  it("ends a module with its withdrawal, for good, whatever the disk does", async () => {
+  it("applies a withdrawal even when recording fails, and records it later", async () => {
     writeFileSync(at("greeter"), signer.sign(greeter));
     const presence = await open();
     const link = vi.spyOn(fs, "link").mockRejectedValue(new Error("ENOSPC"));
@@ -280,11 +280,11 @@ describe("admission/signed-manifests/host", () => {
     syncBuiltinESMExports();
     await presence.reload();
     expect(kindOf(presence, oci("ghcr.io/a/new:v1"))).toBe("present");
-    // It was recorded now, so that its delivery is needed no more.
+    // The withdrawal is now recorded, so it holds without the inbox.
     expect(kindOf(await open({ inboxDir: null }), source)).toBe("absent");
   });
 
-  it("never goes back to an earlier generation, in whichever order they come", async () => {
+  it("applies the highest generation, regardless of file order", async () => {
     writeFileSync(at("a"), signer.sign({ ...greeter, generation: 9 }));
     writeFileSync(
       at("b"),
@@ -296,7 +296,7 @@ describe("admission/signed-manifests/host", () => {
     expect(kindOf(presence, oci("ghcr.io/a/old:v1"))).toBe("absent");
   });
 
-  it("sees what another process records in the same directory", async () => {
+  it("loads records that another process writes to the same directory", async () => {
     const [one, two] = [await open({ inboxDir: null }), await open()];
     writeFileSync(at("greeter"), signer.sign(greeter));
     await two.reload();
@@ -305,7 +305,7 @@ describe("admission/signed-manifests/host", () => {
     expect(kindOf(one)).toBe("present");
   });
 
-  it("refuses a binding whose record is torn, with no way back, and leaves the others alone", async () => {
+  it("refuses a binding with a corrupt record without falling back, and keeps other bindings", async () => {
     writeFileSync(at("greeter"), signer.sign(greeter));
     const other = declaring("oci://ghcr.io/a/other", {
       binding: "other",
@@ -332,7 +332,7 @@ describe("admission/signed-manifests/host", () => {
     ).toBe("torn");
   });
 
-  it("believes the keys that are pinned now, and counts generations all the same", async () => {
+  it("distrusts a manifest after key rotation, but still refuses older generations", async () => {
     writeFileSync(at("greeter"), signer.sign(greeter));
     const presence = await open();
     const next = createSigner("next");
@@ -349,7 +349,7 @@ describe("admission/signed-manifests/host", () => {
     expect(kindOf(presence)).toBe("present");
   });
 
-  it("believes the same document by another pinned key", async () => {
+  it("keeps trusting a manifest that is re-signed with the new key", async () => {
     writeFileSync(at("greeter"), signer.sign(greeter));
     const presence = await open();
     const next = createSigner("next");
@@ -364,27 +364,27 @@ describe("admission/signed-manifests/host", () => {
     expect(kindOf(await open())).toBe("present");
   });
 
-  it("lets nothing in that it applied under another name", async () => {
+  it("ignores records applied under a different host coordinate", async () => {
     writeFileSync(at("greeter"), signer.sign(greeter));
     (await open()).close();
 
     expect(kindOf(await open({ coordinate: "obin/prod" }))).toBe("absent");
   });
 
-  it("says what it cannot read to whoever looks once", async () => {
-    const looking = (options: Partial<PresenceOptions>) =>
+  it("throws read errors in read-only mode", async () => {
+    const openReadOnly = (options: Partial<PresenceOptions>) =>
       open({ writes: false, ...options });
 
-    expect(kindOf(await looking({}))).toBe("absent");
+    expect(kindOf(await openReadOnly({}))).toBe("absent");
     await expect(
-      looking({ stateDir: path.join(dir, "keys.yaml") }),
+      openReadOnly({ stateDir: path.join(dir, "keys.yaml") }),
     ).rejects.toThrow("--signed-manifest-state-dir: ENOTDIR");
-    await expect(looking({ inboxDir: "/nowhere" })).rejects.toThrow(
+    await expect(openReadOnly({ inboxDir: "/nowhere" })).rejects.toThrow(
       "--signed-manifest-dir: ENOENT",
     );
   });
 
-  it("keeps the last good keys, and takes an empty list at its word later", async () => {
+  it("keeps the last valid keys, and accepts an empty list on reload but not at startup", async () => {
     writeFileSync(at("greeter"), signer.sign(greeter));
     const presence = await open();
 
@@ -397,7 +397,7 @@ describe("admission/signed-manifests/host", () => {
     await expect(open()).rejects.toThrow("expected at least one key");
   });
 
-  it("does not start where nothing can be recorded", async () => {
+  it("fails to start when the state directory is not writable", async () => {
     writeFileSync(path.join(dir, "file"), "");
 
     await expect(open({ stateDir: path.join(dir, "file") })).rejects.toThrow(
@@ -405,7 +405,7 @@ describe("admission/signed-manifests/host", () => {
     );
   });
 
-  it("reads nothing again that did not change", async () => {
+  it("does not reread unchanged files", async () => {
     writeFileSync(at("greeter"), signer.sign(greeter));
     writeFileSync(at("rubbish"), "x");
     const presence = await open();
@@ -421,7 +421,7 @@ describe("admission/signed-manifests/host", () => {
     await presence.reload();
 
     expect(opens).not.toHaveBeenCalled();
-    // The keys, of which there is one small file.
+    // Only the small keys file is reread.
     expect(reads).toHaveBeenCalledTimes(1);
   });
 });

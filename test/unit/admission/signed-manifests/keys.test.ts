@@ -17,7 +17,7 @@ describe("admission/signed-manifests/keys", () => {
   const readKeys = (value: unknown) =>
     readPinnedKeys(Buffer.from(JSON.stringify(value)));
 
-  it("reads a list, and an empty one", () => {
+  it("reads a key list, including an empty one", () => {
     expect([...readKeys([key]).keys()]).toEqual(["a"]);
     expect(readKeys([]).size).toBe(0);
   });
@@ -26,29 +26,29 @@ describe("admission/signed-manifests/keys", () => {
     ["an object", key, "the file: expected a list"],
     ["no id", [{ ...key, id: undefined }], "[0].id is required"],
     [
-      "blanks around the id",
+      "whitespace around the id",
       [{ ...key, id: " a" }],
       "[0].id: expected no blanks around it",
     ],
-    ["an id twice", [key, key], '[1].id: "a" is in [0].id already'],
+    ["a duplicate id", [key, key], '[1].id: "a" is in [0].id already'],
     [
       "no domain",
       [{ ...key, domains: [] }],
       "[0].domains: expected at least one domain",
     ],
     [
-      "a domain twice",
+      "a duplicate domain",
       [{ ...key, domains: ["a", "a"] }],
       '[0].domains[1]: "a" is in [0].domains[0] already',
     ],
     [
-      "another kind",
+      "an unknown kind",
       [{ ...key, kind: "robot" }],
       '[0].kind: expected release or person, got "robot"',
     ],
     ["an unknown field", [{ ...key, url: "x" }], "unknown field [0].url"],
     [
-      "two keys",
+      "two PEM blocks in one publicKey",
       [{ ...key, publicKey: key.publicKey.repeat(2) }],
       "[0].publicKey: expected one PEM block",
     ],

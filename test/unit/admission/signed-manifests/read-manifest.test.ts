@@ -26,7 +26,7 @@ const endpoint = {
   api: "wasm",
   address: "oci://ghcr.io/a/b",
 };
-const asks = (operations: unknown, more: Fields = {}) => ({
+const withOperations = (operations: unknown, more: Fields = {}) => ({
   authority: {
     principal: "wiki",
     bindings: [{ id: "db", audience: "db", operations, ...more }],
@@ -56,7 +56,7 @@ const payload = {
 };
 const group = { id: "knowledge", title: "Knowledge", order: 1 };
 
-/** What the seed's own document has beside the smallest one. */
+/** The specification's sample document. */
 const sample = {
   ...wiki,
   frontend: { ...frontend, payload },
@@ -148,12 +148,20 @@ const refused: [id: string, change: Fields, path: string][] = [
     "endpoints[0].address",
   ],
   ["R22", { endpoints: [endpoint, { ...endpoint, api: "x" }] }, "endpoints[1]"],
-  ["R23", asks({}), "authority.bindings[0].operations"],
-  ["R23", asks({ invoke: [] }), "authority.bindings[0].operations.invoke"],
-  ["R23", asks({ admin: ["a:b"] }), "authority.bindings[0].operations.admin"],
+  ["R23", withOperations({}), "authority.bindings[0].operations"],
   [
     "R23",
-    asks({ invoke: ["a:b"] }, { audience: undefined }),
+    withOperations({ invoke: [] }),
+    "authority.bindings[0].operations.invoke",
+  ],
+  [
+    "R23",
+    withOperations({ admin: ["a:b"] }),
+    "authority.bindings[0].operations.admin",
+  ],
+  [
+    "R23",
+    withOperations({ invoke: ["a:b"] }, { audience: undefined }),
     "authority.bindings[0].audience",
   ],
   [
@@ -170,13 +178,13 @@ const refused: [id: string, change: Fields, path: string][] = [
   ...["modelservice", ":x", "a:", "a:b:c", "a b:c"].map(
     (scope): [string, Fields, string] => [
       "R24",
-      asks({ invoke: [scope] }),
+      withOperations({ invoke: [scope] }),
       "authority.bindings[0].operations.invoke[0]",
     ],
   ),
   [
     "R24",
-    asks({ invoke: ["a:b", "a:b"] }),
+    withOperations({ invoke: ["a:b", "a:b"] }),
     "authority.bindings[0].operations.invoke[1]",
   ],
   ...["queues", "namespaces", "resource_kinds"].flatMap(
@@ -315,7 +323,7 @@ const accepted: [id: string, change: Fields][] = [
   ["R17", { alias: "codefly.admin" }],
   ["R18", { host: { coordinate: "obin/local/dev", domain: "obin/x" } }],
   ["R19", { release: { ...release, version: "1.0.0-rc.1+b5" } }],
-  ["R24", asks({ invoke: ["a:B"] })],
+  ["R24", withOperations({ invoke: ["a:B"] })],
   ["R25", authority({ queues: ["é", "\u0085"] })],
   ["R26", authority({ principal: "principal:operator" })],
   ["R28", authority({ installation_role: "weird role" })],
@@ -339,7 +347,7 @@ describe("admission/signed-manifests/read-manifest", () => {
     ).toBe(true);
   });
 
-  it.each(accepted)("[%s] takes what is next to it: %#", (...row) => {
+  it.each(accepted)("[%s] accepts a valid variant: %#", (...row) => {
     expect(() => read({ ...wiki, ...row[1] })).not.toThrow();
   });
 
@@ -347,7 +355,7 @@ describe("admission/signed-manifests/read-manifest", () => {
     "codefly/solution-host-binding/v1",
     "codefly/solution-authority/v9",
     "codefly/endpoint-delivery/v2",
-  ])("[R3] says what to do about the replaced %s", (schema) => {
+  ])("[R3] explains how to migrate from the replaced schema %s", (schema) => {
     expect(refusalOf({ schema, anything: 1 })).toEqual({
       code: "schema",
       message: `the schema is "${schema}", it was replaced: re-render it with a current Codefly CLI`,
@@ -355,7 +363,7 @@ describe("admission/signed-manifests/read-manifest", () => {
   });
 
   it.each(["codefly/module-manifest/v2", undefined, "x", 7])(
-    "[R4, R29] looks at the schema first: %s",
+    "[R4, R29] reports the schema %s before any other error",
     (schema) => {
       const { code, message } = refusalOf({ ...wiki, schema, unknown: null });
 
@@ -365,11 +373,11 @@ describe("admission/signed-manifests/read-manifest", () => {
   );
 
   it.each([
-    ["R6", text.replace("{", '{"alias":"x",'), 'the key "alias" comes twice'],
+    ["R6", text.replace("{", '{"alias":"x",'), 'duplicate key "alias"'],
     [
       "R6",
       text.replace('"alias"', '&k "alias"').replace(/\}$/u, ",*k : b}"),
-      'the key "alias" comes twice',
+      'duplicate key "alias"',
     ],
     ["R7", text.replace("{", "{<<: {alias: x},"), "merge key"],
     [
@@ -383,7 +391,7 @@ describe("admission/signed-manifests/read-manifest", () => {
     ["R12", `${text}\n---\n${text}`, "expected one document"],
     ["R12", `${text} x`, "line 1"],
     ["R13", text.replace("{", "{!!binary YWxpYXM=: a,"), "tag"],
-    ["R13", text.replace("{", "{7: a,"), "expected texts as keys"],
+    ["R13", text.replace("{", "{7: a,"), "expected strings as keys"],
     ["R33", `${text}${" ".repeat(1024 * 1024)}`, "1 MiB"],
     ["R34", "[]", "expected an object"],
     ["R34", "a: b: c", "line 1"],
@@ -394,7 +402,7 @@ describe("admission/signed-manifests/read-manifest", () => {
       "removed: expected true or false",
     ],
   ])(
-    "[%s] refuses a document that others repair: %#",
+    "[%s] refuses malformed YAML that a lenient parser might accept: %#",
     (_id, document, want) => {
       const { code, message } = refusalOf(document);
 
@@ -403,7 +411,7 @@ describe("admission/signed-manifests/read-manifest", () => {
     },
   );
 
-  it("knows a module's own manifest, which has a similar name", () => {
+  it("reports when a module manifest and a signed manifest are mixed up", () => {
     expect(refusalOf("abi: 1\nname: greeter")).toEqual({
       code: "schema",
       message: expect.stringContaining(
@@ -417,13 +425,13 @@ describe("admission/signed-manifests/read-manifest", () => {
     });
   });
 
-  it("[R35] refuses what is no UTF-8", () => {
+  it("[R35] refuses invalid UTF-8", () => {
     expect(() => readSignedManifest(Buffer.from([0x7b, 0xff]))).toThrow(
       "it is not UTF-8",
     );
   });
 
-  it("[R14] answers a bomb of aliases at once", () => {
+  it("[R14] refuses an alias bomb without expanding it", () => {
     const levels = Array.from({ length: 12 }, (_, level) => {
       const items = level === 0 ? "x" : `*a${level - 1}`;
       return `a${level}: &a${level} [${Array<string>(10).fill(items).join()}]`;
@@ -433,7 +441,9 @@ describe("admission/signed-manifests/read-manifest", () => {
       `schema: codefly/module-manifest/v1\n${levels.join("\n")}`,
     );
 
-    expect(message).toBe("its aliases repeat more than a document can hold");
+    expect(message).toBe(
+      "its aliases expand to more values than a document can hold",
+    );
   });
 
   it.each([
@@ -448,14 +458,14 @@ describe("admission/signed-manifests/read-manifest", () => {
     );
   });
 
-  it("[R27] takes a withdrawal with its identity only", () => {
+  it("[R27] accepts a withdrawal that has only identity fields", () => {
     expect(read(withdrawn)).toMatchObject({ removed: true, workloads: [] });
     expect(refusalOf({ ...withdrawn, alias: undefined }).message).toBe(
       "alias is required",
     );
   });
 
-  it("[R32] reads a frontend's file by the same rules, without payload", () => {
+  it("[R32] reads a frontend file by the same rules, but refuses a payload", () => {
     const readFile = (fields: Fields) => readFrontendFile(bytesOf(fields));
 
     expect(readFile(frontend)).toMatchObject({ title: "Wiki", order: 10n });
@@ -467,7 +477,7 @@ describe("admission/signed-manifests/read-manifest", () => {
     );
   });
 
-  it("reads or refuses whatever is written, and never breaks", () => {
+  it("throws only PresenceError for any mutated document", () => {
     const snippets = [
       "{",
       "}",

@@ -3,7 +3,7 @@ import { generateKeyPairSync } from "node:crypto";
 import { signManifest } from "../../../../src/admission/signed-manifests/carrier.js";
 import { type Fields, read, wiki } from "./documents.js";
 
-/** A pair of keys, and how to sign with it. */
+/** A key pair that signs manifests. */
 export interface Signer {
   readonly id: string;
   readonly privatePem: string;
@@ -21,7 +21,7 @@ export function createSigner(id = "release"): Signer {
   };
 }
 
-/** The file of keys, in which all may speak for `domains`. */
+/** Returns a keys file that authorizes every signer for `domains`. */
 export function keysFile(
   signers: readonly Signer[],
   domains: readonly string[] = ["obin"],

@@ -2,14 +2,14 @@ import path from "node:path";
 
 import type { ModuleSource, SourceParsers } from "../../common/ports.js";
 
-/** Where modules lie, as text that is equal for equal places; tags, digests and queries do not matter. */
+/** Normalizes module locations for comparison. Tags, digests and query strings are ignored. */
 export interface Places {
   ofSource(source: ModuleSource): string;
-  /** Null when an endpoint's address names none. */
+  /** Returns null if an endpoint's address is not a valid module location. */
   ofAddress(address: string): string | null;
 }
 
-/** @param moduleDir what --module-dir says; null = unset */
+/** @param moduleDir the value of --module-dir; null = unset */
 export function createPlaces(
   parsers: Pick<SourceParsers, "parseHttpUrl" | "parseReference">,
   moduleDir: string | null,
@@ -39,7 +39,7 @@ export function createPlaces(
           return ofPath(rest);
         case "oci://": {
           const parsed = parsers.parseReference(rest);
-          // A manifest pins no bytes, and must not look as if it did.
+          // A signed manifest does not pin content, so a tag or digest would be misleading.
           return parsed.kind === "ok" &&
             parsed.value.tag === null &&
             parsed.value.digest === null
@@ -55,13 +55,13 @@ export function createPlaces(
   };
 }
 
-/** The places that a manifest makes present. */
+/** Lists the module locations that a manifest's `wasm` endpoints declare. */
 export function declaredPlaces(
   addresses: readonly { readonly api: string; readonly address: string }[],
-  places: Places,
+  locations: Places,
 ): string[] {
   return addresses
     .filter(({ api }) => api === "wasm")
-    .map(({ address }) => places.ofAddress(address))
-    .filter((place) => place !== null);
+    .map(({ address }) => locations.ofAddress(address))
+    .filter((location) => location !== null);
 }
