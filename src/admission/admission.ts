@@ -29,69 +29,83 @@ import {
 import type { JsonObject } from "../util/json.js";
 import { createManifestCache } from "./manifest/manifest-cache.js";
 import type { ModuleManifest } from "./manifest/manifest.js";
-import { findMistakes } from "./mistakes.js";
+import { findValidationErrors } from "./validation-errors.js";
 import type { FromChoice } from "./module-choice.js";
 import { readModuleFrom } from "./module-from.js";
-import { judgesAnswers, type ResponseLayers } from "./policy/response-layer.js";
+import {
+  hasResponseRules,
+  type ResponseLayers,
+} from "./policy/response-layer.js";
 import {
   type AnswerFence,
   createAnswerFence,
 } from "./policy/response-policy.js";
 import { declaredRefusals } from "./policy/declared-refusals.js";
-import { fenceChosenSource, fenceRedirect } from "./policy/fence.js";
+import {
+  authorizeChosenSource,
+  authorizeRedirect,
+} from "./policy/source-policy.js";
 import { grantRequirements, type Grants } from "./policy/grant.js";
-import { spending } from "./policy/requirements.js";
-import { type Asker, createLayer, type Layer } from "./policy/layer.js";
-import { policyRemarks } from "./policy/remarks.js";
+import { spendCredentialRequest } from "./policy/requirements.js";
+import {
+  type EvaluationContext,
+  createLayer,
+  type Layer,
+} from "./policy/layer.js";
+import { policyWarnings } from "./policy/warnings.js";
 import { resourceKindOf } from "./policy/resource-kind.js";
 import {
-  demandSignature,
+  signatureRequirementFor,
   NO_SIGNATURE_FLAGS,
   type SignatureFlags,
 } from "./policy/signature.js";
 import type { Gate } from "./signed-manifests/gate.js";
 
-/** What admission works with. */
 export interface AdmissionOptions {
   readonly ceilings: InputCeilings;
   readonly parsers: SourceParsers;
   readonly engine: PolicyEngine;
-  /** The operator layer's policy as it is now; null = the runtime has none. */
+  /** Returns the current operator policy; null = the runtime has none. */
   readonly operatorPolicy: () => CompiledPolicy | null;
-  /** Neither by default. */
+  /** Default: neither flag is set. */
   readonly signatureFlags?: SignatureFlags;
-  /** Holds modules to signed module manifests; null = they need none. */
+  /** Checks modules against signed manifests; null = signed manifests are not required. */
   readonly gate: Gate | null;
 }
 
-/** What a step runs. */
+/** The module that a step runs, if any. */
 export type ChosenSource =
-  /** Nothing: the composite resource left the field unset, and the Input allows it. */
+  /** The composite resource left the field unset, and the Input sets `allowEmpty`. */
   | { readonly kind: "empty" }
   | {
       readonly kind: "module";
       readonly source: ModuleSource;
       /** The compositionPolicy; null when the Input has none and is not restricted. */
       readonly policy: CompiledPolicy | null;
-      /** Null when the Input's author chose the module: he is trusted with where its URL leads. */
+      /**
+       * Checks redirect targets. Null when the Input names the module, because its author is
+       * trusted.
+       */
       readonly redirectFence: RedirectFence | null;
-      /** Null = it may run unsigned. */
+      /** Null = no signature is required. */
       readonly signature: SignatureDemand | null;
     };
 
-/** A module that asks for something. */
+/** A request for the capabilities that a module manifest requires. */
 export interface GrantRequest {
   readonly source: ModuleSource;
   readonly manifest: ModuleManifest;
-  /** What messages call the module. */
+  /** The module's description in messages. */
   readonly module: string;
   readonly compositionPolicy: CompiledPolicy | null;
   readonly xr: CompositeResource;
-  /** The names of the step's credentials, for a manifest that takes any. By default there are none. */
+  /**
+   * Lists the step's credential names, for a manifest that accepts any credential. Default: none.
+   */
   readonly stepCredentials?: () => readonly string[];
 }
 
-/** A module that has answered. */
+/** Identifies the step and the module whose response is checked. */
 export interface ResponsePolicyRequest extends Omit<
   GrantRequest,
   "source" | "manifest"
@@ -99,21 +113,26 @@ export interface ResponsePolicyRequest extends Omit<
   readonly input: AdmittedInput;
 }
 
-/** Whether a step may run, and with what: the same for the server and for `validate`. */
+/**
+ * Decides whether a step may run, and with which capabilities. The server and `validate` share it.
+ */
 export interface Admission {
   /**
    * @param replacesFrom see {@link AdmittedInput.replacesFrom}
    * @throws AdmissionError
    */
   readInput(input: JsonObject, replacesFrom?: boolean): AdmittedInput;
-  /** All that is wrong with an Input that {@link readInput} refuses, its refusal first. */
+  /**
+   * Returns every validation error of an Input, starting with the one that {@link readInput}
+   * throws.
+   */
   mistakes(input: JsonObject): Promise<readonly AdmissionError[]>;
   /**
-   * Compiles the compositionPolicy, reads the source that the Input or the XR names, and holds an
-   * XR-chosen one to the policy. Refuses what the operator wants signed and no signature could be
-   * verified of, and what no signed module manifest declares.
+   * Compiles the compositionPolicy, reads the source from the Input or the XR, and checks an
+   * XR-chosen source against the policy. Refuses a module whose required signature cannot be
+   * verified, or that no signed manifest declares.
    * @throws AdmissionError policy-invalid, from-unset, from-invalid, source-refused, pull-refused,
-   *   spend-refused, signature-unverifiable, module-absent, module-ambiguous
+   * spend-refused, signature-unverifiable, module-absent, module-ambiguous
    */
   chooseSource(
     input: AdmittedInput,
@@ -122,7 +141,7 @@ export interface Admission {
     scope?: RequestScope,
   ): Promise<ChosenSource>;
   /**
-   * The operator's demand that a module be signed, of one that no request chose; null = there is none.
+   * Returns the signature requirement for a module that is loaded outside a request; null = none.
    * @throws AdmissionError signature-unverifiable
    */
   demandSignature(
@@ -130,18 +149,18 @@ export interface Admission {
     logger: Logger,
   ): Promise<SignatureDemand | null>;
   /**
-   * What the author of the compositionPolicy may not have meant, a line each.
+   * Returns warnings about the compositionPolicy, one line each.
    * @throws AdmissionError policy-invalid, policy-unavailable
    */
   remarks(input: AdmittedInput): Promise<readonly string[]>;
   /**
-   * What neither policy layer restricts for a module that the composite resource chooses; nothing for
-   * a step without `module.from` or with the restricted profile.
+   * Lists the effects of an XR-chosen module that neither policy layer restricts. Empty for a step
+   * without `module.from` or with the restricted profile.
    * @throws AdmissionError policy-invalid, policy-unavailable
    */
   unrestricted(input: AdmittedInput): Promise<readonly Exposure[]>;
   /**
-   * Reads a module's manifest, once for each digest.
+   * Parses a module manifest, cached by digest.
    * @throws AdmissionError manifest-invalid
    */
   readModuleManifest(
@@ -149,8 +168,8 @@ export interface Admission {
     module: string,
   ): ModuleManifest;
   /**
-   * Decides what a manifest requires by both policy layers.
-   * @throws AdmissionError as of {@link grantRequirements}
+   * Evaluates a manifest's requirements against both policy layers.
+   * @throws AdmissionError see {@link grantRequirements}
    */
   grant(
     request: GrantRequest,
@@ -158,15 +177,15 @@ export interface Admission {
     scope?: RequestScope,
   ): Promise<Grants>;
   /**
-   * The checks of the module's response; null for a step that has none: a static module without the
-   * restricted profile, where no policy has a rule about responses.
+   * Returns the checks for the module's response. Null for a static module without the restricted
+   * profile, if no policy has a rule about responses.
    */
   fenceAnswer(
     request: ResponsePolicyRequest,
     logger: Logger,
     scope?: RequestScope,
   ): AnswerFence | null;
-  /** What a layer would refuse of what the module's manifest declares, a line each. */
+  /** Lists the manifest declarations that a policy layer would refuse, one line each. */
   declaredRefusals(
     request: ResponsePolicyRequest & Pick<GrantRequest, "manifest">,
     logger: Logger,
@@ -177,7 +196,7 @@ export interface Admission {
 const DENY_ALL =
   '@id("restricted-profile") forbid (principal, action, resource);';
 
-/** Admission over one policy engine; it holds nothing that needs closing. */
+/** Creates the admission checks. The caller owns the policy engine; nothing else needs closing. */
 export function createAdmission(options: AdmissionOptions): Admission {
   const {
     ceilings,
@@ -189,41 +208,41 @@ export function createAdmission(options: AdmissionOptions): Admission {
   const readInput = (input: JsonObject, replacesFrom?: boolean) =>
     admitInput(input, ceilings, parsers, replacesFrom);
 
-  async function fence(
+  async function authorizeSource(
     { pathText }: FromChoice,
     source: ModuleSource,
     policy: CompiledPolicy | null,
     xr: CompositeResource,
-    asker: Asker,
+    context: EvaluationContext,
   ): Promise<RedirectFence | null> {
     if (source.type === "Path") return null;
-    // INVARIANT: admitInput refuses an Input that lets the XR choose such a source without one.
+    // INVARIANT: admitInput refuses an XR-chosen OCI or HTTP source without a compositionPolicy.
     if (policy === null)
       throw new AdmissionError("policy-missing", "no compositionPolicy");
-    const layer = layerFor("composition", policy, xr, asker);
-    await fenceChosenSource(source, pathText, layer);
+    const layer = layerFor("composition", policy, xr, context);
+    await authorizeChosenSource(source, pathText, layer);
     if (source.type === "OCI") return null;
-    // Fetches are shared and outlive requests.
-    const lasting = layerFor("composition", policy, xr, {
-      ...asker,
+    // Downloads are shared between requests and can outlive this one.
+    const unscopedLayer = layerFor("composition", policy, xr, {
+      ...context,
       scope: null,
     });
     return {
       key: JSON.stringify([policy.hash, principalOf(xr), pathText]),
-      admit: (url) => fenceRedirect(url, pathText, lasting),
+      admit: (url) => authorizeRedirect(url, pathText, unscopedLayer),
     };
   }
 
   /** Null when the step's responses are not checked. */
   function responseLayers(
     { compositionPolicy: composition, input, xr }: ResponsePolicyRequest,
-    asker: Asker,
+    context: EvaluationContext,
   ): ResponseLayers | null {
     const operator = options.operatorPolicy();
     const isDefaultDeny = input.profile !== undefined;
     const layer = (name: PolicyLayer, policy: CompiledPolicy | null) =>
-      policy && (isDefaultDeny || judgesAnswers(policy))
-        ? layerFor(name, policy, xr, asker)
+      policy && (isDefaultDeny || hasResponseRules(policy))
+        ? layerFor(name, policy, xr, context)
         : null;
     const layers = {
       composition: layer("composition", composition),
@@ -235,36 +254,44 @@ export function createAdmission(options: AdmissionOptions): Admission {
       : null;
   }
 
-  const demandOf = (source: ModuleSource, asker: Asker) =>
-    demandSignature(source, options.operatorPolicy(), signatureFlags, asker);
+  const signatureRequirementOf = (
+    source: ModuleSource,
+    context: EvaluationContext,
+  ) =>
+    signatureRequirementFor(
+      source,
+      options.operatorPolicy(),
+      signatureFlags,
+      context,
+    );
 
   return {
     readInput,
 
     async mistakes(input) {
-      const { mistakes, mended } = findMistakes(input, readInput);
-      const policy = mended?.compositionPolicy ?? null;
-      const isRefused = mistakes.some(
+      const { errors, repaired } = findValidationErrors(input, readInput);
+      const policy = repaired?.compositionPolicy ?? null;
+      const isRefused = errors.some(
         ({ field }) => field?.[0] === "compositionPolicy",
       );
-      if (policy === null || isRefused) return mistakes;
+      if (policy === null || isRefused) return errors;
       try {
         await compileComposition(policy, { engine, scope: null });
-        return mistakes;
+        return errors;
       } catch (thrown) {
         const isInvalid =
           thrown instanceof AdmissionError && thrown.code === "policy-invalid";
-        // Without Cedar the Input is refused all the same.
-        return isInvalid ? [...mistakes, thrown] : mistakes;
+        // If the policy engine is unavailable, the errors found so far still refuse the Input.
+        return isInvalid ? [...errors, thrown] : errors;
       }
     },
 
     async chooseSource(input, xr, logger, scope) {
-      const asker = { engine, logger, scope: scope ?? null };
+      const context = { engine, logger, scope: scope ?? null };
       const { compositionPolicy, module, profile } = input;
       const text = compositionPolicy ?? (profile ? DENY_ALL : null);
       const policy =
-        text === null ? null : await compileComposition(text, asker);
+        text === null ? null : await compileComposition(text, context);
       const chosen =
         module.kind === "static"
           ? { kind: "source" as const, source: module.source }
@@ -274,19 +301,19 @@ export function createAdmission(options: AdmissionOptions): Admission {
       scope?.witness?.chose(source);
       const redirectFence =
         module.kind === "from"
-          ? await fence(module, source, policy, xr, asker)
+          ? await authorizeSource(module, source, policy, xr, context)
           : null;
-      const signature = await demandOf(source, asker);
+      const signature = await signatureRequirementOf(source, context);
       options.gate?.admit(source, logger);
       return { kind: "module", source, policy, redirectFence, signature };
     },
 
     demandSignature: (source, logger) =>
-      demandOf(source, { engine, logger, scope: null }),
+      signatureRequirementOf(source, { engine, logger, scope: null }),
 
     async remarks({ compositionPolicy: text }) {
       if (text === null) return [];
-      return policyRemarks(
+      return policyWarnings(
         await compileComposition(text, { engine, scope: null }),
         "composition",
       );
@@ -314,12 +341,12 @@ export function createAdmission(options: AdmissionOptions): Admission {
     },
 
     async grant(request, logger, scope) {
-      const asker = { engine, logger, scope: scope ?? null };
+      const context = { engine, logger, scope: scope ?? null };
       const { compositionPolicy, manifest, module, source, xr } = request;
       const layerOf = (
         name: "composition" | "operator",
         policy: CompiledPolicy | null,
-      ) => (policy === null ? null : layerFor(name, policy, xr, asker));
+      ) => (policy === null ? null : layerFor(name, policy, xr, context));
       options.gate?.authorise(source, manifest.requires, module, logger);
       const pullCredential = source.type === "OCI" ? source.credentials : null;
       const layers = {
@@ -328,7 +355,8 @@ export function createAdmission(options: AdmissionOptions): Admission {
       };
       const offered = () =>
         (request.stepCredentials?.() ?? []).filter(
-          (name) => options.gate?.allows(source, spending(name)) ?? true,
+          (name) =>
+            options.gate?.allows(source, spendCredentialRequest(name)) ?? true,
         );
       return await grantRequirements(
         manifest,
@@ -340,8 +368,8 @@ export function createAdmission(options: AdmissionOptions): Admission {
     },
 
     fenceAnswer(request, logger, scope) {
-      const asker = { engine, logger, scope: scope ?? null };
-      const layers = responseLayers(request, asker);
+      const context = { engine, logger, scope: scope ?? null };
+      const layers = responseLayers(request, context);
       if (layers === null) return null;
       const { input, module, xr } = request;
       return createAnswerFence(module, layers, {
@@ -371,7 +399,7 @@ function kindOf(xr: CompositeResource): ResourceKind | null {
 
 async function compileComposition(
   text: string,
-  { engine, scope }: Pick<Asker, "engine" | "scope">,
+  { engine, scope }: Pick<EvaluationContext, "engine" | "scope">,
 ): Promise<CompiledPolicy> {
   const result = await engine.compile(text, "composition", scope);
   if (result.kind === "error") {
@@ -381,11 +409,11 @@ async function compileComposition(
       { field: ["compositionPolicy"] },
     );
   }
-  // Nobody writes a fence of comments on purpose, as with one that is empty.
+  // A policy with only comments is almost certainly an accident, like an empty one.
   if (result.policy.ruleCount === 0) {
     throw new AdmissionError(
       "policy-invalid",
-      "compositionPolicy is invalid: it has no rule, only comments: write its rules, or leave the field out",
+      "compositionPolicy is invalid: it has no rule, only comments: add rules or omit the field",
       { field: ["compositionPolicy"] },
     );
   }
@@ -396,9 +424,9 @@ function layerFor(
   name: "composition" | "operator",
   policy: CompiledPolicy,
   xr: CompositeResource,
-  asker: Asker,
+  context: EvaluationContext,
 ): Layer {
-  return createLayer(name, policy, principalOf(xr), asker);
+  return createLayer(name, policy, principalOf(xr), context);
 }
 
 function principalOf(xr: CompositeResource): Principal {

@@ -1,37 +1,37 @@
 import { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
 
-/** A step from an object to a field's value, or from a list to the element at an index. */
+/** An object key or a list index. */
 export type PathSegment = string | number;
 
-/** What is at a path. */
+/** The result of reading a field path. */
 export type FieldLookup =
   | { readonly kind: "found"; readonly value: JsonValue }
-  /** `at` is the index of the segment that leads nowhere. */
+  /** `at` is the index of the first missing segment. */
   | { readonly kind: "missing"; readonly at: number };
 
-/** The observed composite resource (XR), read field by field: it may be large. */
+/** The observed composite resource (XR). It is read field by field, because it may be large. */
 export interface CompositeResource {
-  /** Whether there is one: an Operation has none. */
+  /** False in an Operation, which has no XR. */
   readonly exists: boolean;
   /** `metadata.namespace`, "" when there is none. */
   readonly namespace: string;
   /** `kind`, "" when there is none. */
   readonly kind: string;
-  /** What a tenant wrote and Crossplane made it from; empty texts when there is no such thing. */
+  /** The claim that the XR was created from; its fields are empty when there is none. */
   readonly claim: Claim;
-  /** Own fields only. A field set to null is found. */
+  /** Ignores inherited properties. A field set to null is `found`. */
   field(path: readonly PathSegment[]): FieldLookup;
 }
 
-/** The claim of a composite resource, as `spec.claimRef` names it. */
+/** The claim that an XR's `spec.claimRef` refers to. */
 export interface Claim {
   readonly namespace: string;
   readonly kind: string;
 }
 
 /**
- * Reads the claim of a composite resource. One with a namespace has none: it was made by whoever may
- * write there, and a `claimRef` in it is that author's own text, which may name any tenant.
+ * Reads the claim of a composite resource. A namespaced XR has none: tenants write it directly, so
+ * its `claimRef` could be forged to name another tenant.
  */
 export function claimOf(
   xr: Pick<CompositeResource, "namespace" | "field">,
@@ -41,12 +41,12 @@ export function claimOf(
   return { namespace: read("namespace"), kind: read("kind") };
 }
 
-/** The namespace of a composite resource or else of its claim; "" when there is none. */
+/** Returns the XR's namespace, falling back to its claim's; "" when neither has one. */
 export function tenantNamespaceOf(xr: CompositeResource): string {
   return xr.namespace || xr.claim.namespace;
 }
 
-/** A composite resource that is in memory as a whole; undefined = there is none. */
+/** Wraps a fully decoded XR; undefined = there is no XR. */
 export function compositeFromJson(
   xr: JsonObject | undefined,
 ): CompositeResource {
@@ -61,7 +61,7 @@ export function compositeFromJson(
   };
 }
 
-/** The text that was found; "" for what is missing or no text. */
+/** Returns the field's value, or "" if it is missing or not a string. */
 export function textOf(lookup: FieldLookup): string {
   const value = lookup.kind === "found" ? lookup.value : "";
   return typeof value === "string" ? value : "";

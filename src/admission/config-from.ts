@@ -4,11 +4,11 @@ import { formatFieldPath, missingText, readFieldPath } from "./field-path.js";
 import { type Fields, invalid } from "./fields.js";
 import { isJsonObject, type JsonValue } from "../util/json.js";
 
-/** Where in the XR the module's configuration is. */
+/** The XR field that holds the module's configuration. */
 export interface ConfigFrom {
   /** Begins with `spec` or `status`. */
   readonly path: readonly PathSegment[];
-  /** `path` as messages show it, on one line. */
+  /** `path` formatted for messages, on one line. */
   readonly pathText: string;
 }
 
@@ -28,8 +28,8 @@ export function readConfigFrom(fields: Fields): ConfigFrom | null {
 }
 
 /**
- * Holds the XR to having an object where `configFrom` says.
- * @param found null = there is no XR. What is in an object or list does not matter
+ * Checks that the XR has an object at the `configFrom` path.
+ * @param found null = there is no XR. The contents of an object or list are not read.
  * @throws AdmissionError config-unset, config-invalid
  */
 export function requireConfig(
@@ -56,7 +56,7 @@ export function requireConfig(
   );
 }
 
-/** Never the value itself: a configuration may hold secrets. */
+/** Describes only the type, because a configuration may contain secrets. */
 function kindOf(value: JsonValue): string {
   return Array.isArray(value) ? "a list" : `a ${typeof value}`;
 }

@@ -1,14 +1,12 @@
 import { WasmFunctionError } from "../common/errors.js";
 
-/**
- * Why an Input was refused. `docs/errors.md` says what to do about each.
- */
+/** The reason for a refusal. `docs/errors.md` explains how to fix each one. */
 export type AdmissionErrorCode =
-  /** Not an Input of this function: another apiVersion or kind. */
+  /** The Input has the wrong apiVersion or kind. */
   | "input-version"
   /** A field is missing, of the wrong type, or its value does not parse. */
   | "input-invalid"
-  /** A field this function does not know. */
+  /** The Input has an unknown field. */
   | "field-unknown"
   /** A field that earlier versions had; the message names its replacement. */
   | "field-removed"
@@ -18,47 +16,51 @@ export type AdmissionErrorCode =
   | "source-refused"
   /** The XR has not set the field that `module.from` names. */
   | "from-unset"
-  /** What is in that field is no source of the Input's `module.type`. */
+  /** The `module.from` field does not hold a valid source of the Input's `module.type`. */
   | "from-invalid"
-  /** The XR chooses an OCI or HTTP source, and the Input has no compositionPolicy to fence it. */
+  /**
+   * The XR chooses an OCI or HTTP source, and the Input has no compositionPolicy to restrict it.
+   */
   | "policy-missing"
   /** The compositionPolicy does not compile. */
   | "policy-invalid"
   /** The operator policy cannot be read or does not compile; the program does not start. */
   | "operator-policy-invalid"
-  /** The policy engine cannot be started, came to no decision, or the request ended while it waited. */
+  /** The policy engine failed to start or to decide, or the request ended while waiting for it. */
   | "policy-unavailable"
   /** The compositionPolicy does not permit the location the XR chose. */
   | "pull-refused"
   /** The compositionPolicy does not permit the credential the XR chose to pull with. */
   | "spend-refused"
-  /** The operator demands a signature that the module cannot have, or that the runtime cannot verify. */
+  /** The operator requires a signature that the module cannot have or the runtime cannot verify. */
   | "signature-unverifiable"
-  /** No signed module manifest declares the module on this host. */
+  /** No signed manifest declares the module on this host. */
   | "module-absent"
-  /** More than one declares it. */
+  /** Several signed manifests declare the module. */
   | "module-ambiguous"
-  /** The module's signed manifest does not ask for what the module requires. */
+  /** The module requires a capability that its signed manifest does not list. */
   | "authority-refused"
   /** The module's manifest cannot be read. */
   | "manifest-invalid"
-  /** The manifest declares another ABI than the module has. */
+  /** The manifest's ABI version differs from the binary's. */
   | "abi-mismatch"
   /** The module needs a newer runtime. */
   | "runtime-too-old"
   /** The XR has not set the field that `configFrom` names. */
   | "config-unset"
-  /** What is in that field is no object, or a config does not match the manifest's schema. */
+  /**
+   * The `configFrom` field is not an object, or the config does not match the manifest's schema.
+   */
   | "config-invalid"
-  /** The module requires something, and the runtime has no --sandbox-policy-file. */
+  /** The module requires a capability, and the runtime has no --sandbox-policy-file. */
   | "operator-policy-missing"
-  /** The compositionPolicy does not permit what the module requires. */
+  /** The compositionPolicy does not permit a capability that the module requires. */
   | "composition-refused"
-  /** The operator policy does not permit what the module requires. */
+  /** The operator policy does not permit a capability that the module requires. */
   | "operator-refused"
-  /** A policy does not permit a change that the module's answer makes to the desired state. */
+  /** A policy does not permit a change that the module's response makes to the desired state. */
   | "compose-refused"
-  /** A policy does not permit what the module's answer asks Crossplane for. */
+  /** A policy does not permit a resource selector in the module's response. */
   | "require-refused"
   /** A policy does not permit a status condition that the module's response sets. */
   | "condition-refused"
@@ -66,23 +68,23 @@ export type AdmissionErrorCode =
   | "context-refused"
   /** The module's response breaks a fixed rule or a limit of the restricted profile. */
   | "profile-refused"
-  /** The module requires a credential that the step does not have, or a key that it does not have. */
+  /** The module requires a credential, or a credential key, that the step does not have. */
   | "credential-missing"
-  /** The module requires the credential it is pulled with. */
+  /** The module requires its own pull credential. */
   | "credential-refused"
-  /** A credential's key cannot be a variable: no text, or a NUL in it. */
+  /** A credential value is not a valid environment variable: it is not UTF-8 or contains NUL. */
   | "env-invalid";
 
 /** Thrown by everything in `src/admission/`. */
 export class AdmissionError extends WasmFunctionError<AdmissionErrorCode> {
   override readonly name = "AdmissionError";
   /**
-   * The names that lead from the Input to the field that is wrong or missing; the last one may be any
-   * text, and a secret. Null = it is about no field of the Input.
+   * The path of the invalid or missing Input field. The last segment is arbitrary user input and
+   * may be a secret. Null = the error does not concern an Input field.
    */
   readonly field: readonly string[] | null;
-  /** What a field with an unknown name is probably called; null = nobody knows. */
-  readonly meant: string | null;
+  /** The valid name closest to an unknown field's name; null = no close match. */
+  readonly suggestion: string | null;
 
   constructor(
     code: AdmissionErrorCode,
@@ -91,11 +93,11 @@ export class AdmissionError extends WasmFunctionError<AdmissionErrorCode> {
       cause?: unknown;
       detail?: string;
       field?: readonly string[];
-      meant?: string | undefined;
+      suggestion?: string | undefined;
     } = {},
   ) {
     super(code, message, options);
     this.field = options.field ?? null;
-    this.meant = options.meant ?? null;
+    this.suggestion = options.suggestion ?? null;
   }
 }

@@ -9,7 +9,7 @@ import type { FieldLookup, PathSegment } from "./composite.js";
 import { type Fields, invalidAt, textField } from "./fields.js";
 
 const MAX_CHARS = 1024;
-/** `spec` or `status` included. */
+/** Includes the leading `spec` or `status`. */
 const MAX_SEGMENTS = 32;
 const MAX_INDEX_DIGITS = 4;
 
@@ -17,20 +17,21 @@ const ROOT = /(?:spec|status)(?![A-Za-z0-9_-])/y;
 const IDENTIFIER = /[A-Za-z_][A-Za-z0-9_-]*/y;
 const INDEX = /(?:0|[1-9][0-9]*)(?=\])/y;
 /**
- * A name between brackets as Crossplane's own paths have it. What looks like an index, a wildcard or
- * other quotes is none: it would be looked up to the letter.
+ * An unquoted name in brackets, as in Crossplane field paths. Excludes anything that resembles an
+ * index, a wildcard or a quoted name, because it would be looked up literally.
  */
 const BARE =
-  // eslint-disable-next-line no-control-regex -- they are what it must not have
+  // eslint-disable-next-line no-control-regex -- the pattern excludes control characters
   /(?:[0-9]+[^\x00-\x20"'*0-9[\\\]\x7f]|[^\x00-\x20"'*0-9+[\\\]\x7f-])[^\x00-\x20"'*[\\\]\x7f]*(?=\])/y;
-/** As JSON has it. */
+/** A JSON string literal. */
 // eslint-disable-next-line no-control-regex -- JSON allows them in escapes only
 const STRING = /"(?:[^"\\\u0000-\u001f]|\\(?:["\\/bfnrt]|u[0-9A-Fa-f]{4}))*"/y;
 
 /**
- * Reads the path of a field under `spec` or `status`: names joined by dots, `["…"]` around a name
- * in JSON's notation that has other characters, or `[…]` as Crossplane writes it, `[0]` for an
- * element of a list. `spec["a.b"].c[0]` is `["spec", "a.b", "c", 0]`, and so is `spec[a.b].c[0]`. At most 1024 characters, 32 segments and indexes up to 9999.
+ * Parses a field path under `spec` or `status`. Dots separate names, and `[0]` selects a list
+ * element. A name with special characters is written as a JSON string, `["…"]`, or unquoted as in
+ * Crossplane, `[…]`. Both `spec["a.b"].c[0]` and `spec[a.b].c[0]` parse to `["spec", "a.b", "c",
+ * 0]`. Limits: 1024 characters, 32 segments, indexes up to 9999.
  */
 export function parseFieldPath(text: string): Parsed<readonly PathSegment[]> {
   if (text.length > MAX_CHARS) {
@@ -67,19 +68,19 @@ export function readFieldPath(
   name: string,
   at = "",
 ): readonly PathSegment[] {
-  const place = joinFieldPath(at, name);
-  const text = textField(fields.get(name), place);
+  const fieldPath = joinFieldPath(at, name);
+  const text = textField(fields.get(name), fieldPath);
   const result = parseFieldPath(text);
   if (result.kind === "ok") return result.value;
-  // A URL may have a password in it.
+  // Do not echo a URL: it may contain a password.
   const isUrl = text.includes("://");
   throw invalidAt(
-    place,
+    fieldPath,
     isUrl ? "expected spec.… or status.…, got a URL" : result.message,
   );
 }
 
-/** The path as {@link parseFieldPath} reads it, on one line and fit for messages. */
+/** Formats a path on one line for messages, in the syntax of {@link parseFieldPath}. */
 export function formatFieldPath(path: readonly PathSegment[]): string {
   return path.reduce<string>(
     (text, segment) => appendFieldPath(text, segment, quoteName),
@@ -87,7 +88,7 @@ export function formatFieldPath(path: readonly PathSegment[]): string {
   );
 }
 
-/** One segment as messages name it: `a`, `"a.b"` or `3`. */
+/** Formats one segment for messages: `a`, `"a.b"` or `3`. */
 function formatSegment(segment: PathSegment): string {
   return typeof segment === "number" || isIdentifier(segment)
     ? String(segment)
@@ -98,7 +99,9 @@ function quoteName(name: string): string {
   return quoted(name, MAX_CHARS);
 }
 
-/** Why there is nothing at `path`: what is missing on the way, or that the field itself is null. */
+/**
+ * Explains why `path` has no value: names the missing segment, or reports that the field is null.
+ */
 export function missingText(
   path: readonly PathSegment[],
   lookup: FieldLookup,
@@ -114,14 +117,14 @@ export function missingText(
 
 interface Segment {
   readonly name: PathSegment;
-  /** Where the next one begins. */
+  /** The offset of the next segment. */
   readonly end: number;
 }
 
 function readSegment(text: string, at: number): Parsed<Segment> {
   const start = at + 1;
   if (text[at] === ".") return readName(text, start);
-  if (text[at] !== "[") return expected('"." or "["', text, at);
+  if (text[at] !== "[") return syntaxError('"." or "["', text, at);
   if (text[start] === '"') return readQuoted(text, start);
   const bare = matchAt(BARE, text, start);
   return bare === undefined
@@ -132,7 +135,7 @@ function readSegment(text: string, at: number): Parsed<Segment> {
 function readName(text: string, start: number): Parsed<Segment> {
   const name = matchAt(IDENTIFIER, text, start);
   if (name === undefined) {
-    return expected(
+    return syntaxError(
       'a name of letters, digits, "_" and "-" (others are written ["…"])',
       text,
       start,
@@ -144,9 +147,13 @@ function readName(text: string, start: number): Parsed<Segment> {
 function readQuoted(text: string, start: number): Parsed<Segment> {
   const json = matchAt(STRING, text, start);
   if (json === undefined)
-    return expected("a name in double quotes, escaped as in JSON", text, start);
+    return syntaxError(
+      "a name in double quotes, escaped as in JSON",
+      text,
+      start,
+    );
   const close = start + json.length;
-  if (text[close] !== "]") return expected('"]"', text, close);
+  if (text[close] !== "]") return syntaxError('"]"', text, close);
   const name = JSON.parse(json) as string;
   return { kind: "ok", value: { name, end: close + 1 } };
 }
@@ -154,7 +161,7 @@ function readQuoted(text: string, start: number): Parsed<Segment> {
 function readIndex(text: string, start: number): Parsed<Segment> {
   const digits = matchAt(INDEX, text, start);
   if (digits === undefined || digits.length > MAX_INDEX_DIGITS) {
-    return expected(
+    return syntaxError(
       'a name in double quotes, or an index from 0 to 9999, and "]"',
       text,
       start,
@@ -173,7 +180,7 @@ function matchAt(
   return pattern.exec(text)?.[0];
 }
 
-function expected(
+function syntaxError(
   what: string,
   text: string,
   at: number,

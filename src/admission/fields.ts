@@ -5,26 +5,29 @@ import { parseGoDuration } from "../util/duration.js";
 import { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
 import { nearestName } from "./nearest.js";
 
-/** The names an object of the Input may have. */
+/** The fields that an object in the Input may have. */
 export interface FieldTable {
   readonly supported: readonly string[];
-  /** Fields of earlier versions, each with the words that name its replacement; unknown now. */
+  /** Fields removed since earlier versions, each with a hint that names its replacement. */
   readonly removed?: Readonly<Record<string, string>>;
 }
 
-/** The fields an object has, those set to null left out. */
+/** An object's fields, excluding those set to null. */
 export type Fields = ReadonlyMap<string, JsonValue>;
 
-/** Text of any one field but `config`; the longest real ones are references and URLs. */
+/**
+ * The length limit of a string field outside `config`. The longest real values are references and
+ * URLs.
+ */
 const MAX_TEXT_CHARS = 4096;
 const NAME = /^[A-Za-z_][\w-]{0,63}$/u;
 
 /**
- * Reads the object at the path `at` (empty = the object has no name of its own). An unknown or
- * removed name is refused whatever its value; a known one set to null counts as absent.
+ * Reads the object at path `at` (empty = the root). An unknown or removed field is refused
+ * regardless of its value. A known field set to null is treated as absent.
  *
- * Which of several wrong fields is named does not depend on their order, which is random in a Struct
- * on the wire: an error that changed with every reconcile would make the XR's status flap.
+ * The reported field does not depend on field order, which is random in a protobuf Struct. An error
+ * that changed on every reconcile would make the XR's status flap.
  * @throws AdmissionError field-unknown, field-removed
  */
 export function readFields(
@@ -43,8 +46,8 @@ export function readFields(
 }
 
 /**
- * The object in the field at `path`; undefined when absent.
- * @param show what a message says of another value
+ * Reads the optional object field at `path`.
+ * @param show formats a value of the wrong type for the error message
  * @throws AdmissionError input-invalid
  */
 export function objectField(
@@ -57,7 +60,7 @@ export function objectField(
 }
 
 /**
- * The text in the required field at `path`, 1 to 4096 characters. No message repeats it.
+ * Reads the required string field at `path`, 1 to 4096 characters. Errors never include the string.
  * @throws AdmissionError input-invalid
  */
 export function textField(value: JsonValue | undefined, path: string): string {
@@ -75,7 +78,7 @@ export function textField(value: JsonValue | undefined, path: string): string {
 }
 
 /**
- * The positive Go duration in the field at `path`. `ms` is rounded up.
+ * Reads the Go duration at `path`, which must be positive unless `allowsZero`. `ms` is rounded up.
  * @throws AdmissionError input-invalid
  */
 export function durationField(
@@ -100,42 +103,45 @@ export function durationField(
   return { text: value, nanos, ms: Math.ceil(Number(nanos) / 1e6) };
 }
 
-/** A value as a message shows it. */
+/** Formats a value for an error message. */
 export function describe(value: JsonValue): string {
   if (typeof value === "string") return quoted(value);
   if (value === null || typeof value !== "object") return String(value);
   return isJsonObject(value) ? "an object" : "a list";
 }
 
-/** The same where a text may be a URL with a password or a signature in it, as below `module`. */
+/**
+ * Like {@link describe}, but hides strings. Under `module` they may be URLs with a password or
+ * signature.
+ */
 export function describeWithoutText(value: JsonValue): string {
   return typeof value === "string" ? "a string" : describe(value);
 }
 
-/** Whether text looks like the name of something, so that messages may show it. */
+/** Whether a string looks like an identifier, and is therefore safe to show in messages. */
 export function isName(text: string): boolean {
   return NAME.test(text);
 }
 
 /**
- * An AdmissionError of the most common kind.
- * @param path the field that it is about
+ * Creates an `input-invalid` error.
+ * @param path the invalid field
  */
 export function invalid(message: string, path = ""): AdmissionError {
   return new AdmissionError("input-invalid", message, { field: namesIn(path) });
 }
 
-/** The same about what is at `path`, empty = what has no name of its own. */
+/** Like {@link invalid}, with `path` as the message prefix; empty = the root. */
 export function invalidAt(path: string, message: string): AdmissionError {
   return invalid(path === "" ? message : `${path}: ${message}`, path);
 }
 
-/** The names in a path that {@link joinFieldPath} made of names without dots. */
+/** Splits a path that {@link joinFieldPath} built from names without dots. */
 export function namesIn(path: string): readonly string[] {
   return path === "" ? [] : path.split(".");
 }
 
-/** A value that is the object's own, not inherited. */
+/** Reads an own property, ignoring inherited ones. */
 export function ownField(
   object: JsonObject,
   name: string,
@@ -143,7 +149,10 @@ export function ownField(
   return Object.hasOwn(object, name) ? object[name] : undefined;
 }
 
-/** The first unknown name in the alphabet, found in one pass: an XR may hold very many. */
+/**
+ * Reports the alphabetically first unknown field. Uses a single pass, because an XR may have very
+ * many.
+ */
 function refuseUnknown(
   object: JsonObject,
   at: string,
@@ -163,15 +172,15 @@ function refuseUnknown(
   throw new AdmissionError(
     "field-unknown",
     `unknown field ${unknownField(at, first)}, ${hint}`,
-    { field: [...namesIn(at), first], meant: nearest },
+    { field: [...namesIn(at), first], suggestion: nearest },
   );
 }
 
-/** What is no name is not shown: it may be a URL with a password, written where its field belongs. */
+/** Hides a key that is not an identifier: it may be a misplaced URL that contains a password. */
 function unknownField(at: string, name: string): string {
   if (isName(name)) return joinFieldPath(at, name);
-  const place = at === "" ? "" : `in ${at} `;
-  return `${place}(its name is not a valid field name)`;
+  const location = at === "" ? "" : `in ${at} `;
+  return `${location}(its name is not a valid field name)`;
 }
 
 function refuseRemoved(object: JsonObject, { removed = {} }: FieldTable): void {

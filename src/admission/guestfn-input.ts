@@ -10,7 +10,7 @@ import {
 const GROUP = "guestfn.crossplane.io/";
 const FIELD_PATH = /^(?:spec|status)[.[]/u;
 
-/** How to migrate an Input of guestfn's API group; null for any other. */
+/** Returns a migration hint for an Input of guestfn's API group; null for any other group. */
 export function guestfnHint(input: JsonObject): string | null {
   const apiVersion = member(input, "apiVersion");
   if (typeof apiVersion !== "string" || !apiVersion.startsWith(GROUP))
@@ -18,7 +18,7 @@ export function guestfnHint(input: JsonObject): string | null {
   return "to migrate guestfn's Input, write apiVersion: wasm.fn.crossplane.io/v1, and configFrom: <path> in place of config: {from: <path>}";
 }
 
-/** A warning if `config` has the shape with which guestfn reads it from the XR; else null. */
+/** Returns a warning if `config` uses guestfn's syntax for reading from the XR; otherwise null. */
 export function guestfnConfigWarning(
   config: JsonValue | undefined,
 ): string | null {

@@ -1,12 +1,11 @@
 /**
- * Whether a step may run at all, and with what: its Input, the module source it or the XR names, the
- * compositionPolicy, the operator policy, and what a module's manifest requires.
+ * Decides whether a step may run, and with which capabilities. Checks the Input, the module source,
+ * the compositionPolicy, the operator policy and the module manifest's requirements.
  *
- * Owns: what an Input, a policy and a manifest may say, and the words in which each is refused.
- * Never: looks at protobuf, finds a module's bytes (src/loader), or reads files other than the operator
- * policy and signed manifests.
- * Who decides instead: the operator sets the ceilings (src/config/config.ts), src/function turns a refusal
- * into what the caller sees.
+ * This package owns the validation rules for Inputs, policies and manifests, and their error
+ * messages. It does not decode protobuf or fetch modules (src/loader), and it reads no files except
+ * the operator policy and signed manifests. The operator sets the ceilings (src/config/config.ts),
+ * and src/function turns a refusal into a response.
  */
 export {
   createAdmission,
@@ -45,7 +44,7 @@ export type { ProfileName, RestrictedProfile } from "./profile.js";
 export { profileRefusal, type ResourceBodies } from "./policy/fixed-rules.js";
 export { compileConfigSchema } from "./manifest/config-schema.js";
 export { configSchemaOf } from "./manifest/config-schema-of.js";
-export { layerOfFile, type LayerOfFile } from "./manifest/layer-of-file.js";
+export { layerOfFile, type LayerOfFile } from "./manifest/manifest-layer.js";
 export type { EnvBinding, ModuleManifest } from "./manifest/manifest.js";
 export { readModuleManifest as readManifest } from "./manifest/read-manifest.js";
 export {
@@ -69,7 +68,7 @@ export {
 export type { SignatureFlags } from "./policy/signature.js";
 export { requirementsOf } from "./policy/requirements.js";
 export { resourceKindOf } from "./policy/resource-kind.js";
-export { checkAbi, checkSuitability } from "./policy/suitability.js";
+export { checkAbi, checkSuitability } from "./policy/compatibility-checks.js";
 export { parseQuantity, type QuantityResult } from "../util/quantity.js";
 export { guestfnConfigWarning, guestfnHint } from "./guestfn-input.js";
 export { ANY_CREDENTIAL } from "./manifest/manifest.js";

@@ -26,13 +26,13 @@ import {
 } from "./profile.js";
 import type { SourceCeilings } from "./source.js";
 
-/** What the operator set, as far as it bounds an Input. */
+/** The operator's settings that constrain an Input. */
 export interface InputCeilings extends LimitCeilings, SourceCeilings {
   /** The profile of every `module.from` step, whatever its Input specifies. */
   readonly moduleFromProfile?: ProfileName | null;
 }
 
-/** What a step asks for, all of it within the operator's bounds. */
+/** A validated Input, within the operator's ceilings. */
 export interface AdmittedInput {
   readonly apiVersion: string;
   /** The apiVersion still works, and the author should move to the current one. */
@@ -45,7 +45,7 @@ export interface AdmittedInput {
   readonly responseCache: { readonly maxAgeMs: number } | null;
   /** Replaces the response's TTL. Absent = the module or the runtime sets it. */
   readonly ttlNanos?: bigint;
-  /** Null = the configuration, if there is one, is the Input's own. */
+  /** Null = the configuration, if any, comes from the Input's `config`. */
   readonly configFrom: ConfigFrom | null;
   /** Absent unless the Input or `--module-from-profile` selects it. */
   readonly profile?: RestrictedProfile;
@@ -65,8 +65,9 @@ const CURRENT_API_VERSION = "wasm.fn.crossplane.io/v1";
 const DEPRECATED_API_VERSION = "wasm.fn.crossplane.io/v1beta1";
 
 /**
- * Reads a step's Input strictly: an unknown field is refused, because a misspelt fence must not
- * silently fall away. `config` may be left out of `input`; what is in it is the module's business.
+ * Validates a step's Input. Unknown fields are refused, so that a misspelled restriction is not
+ * silently dropped. The caller may omit `config` from `input`: only the module interprets its
+ * contents.
  * @param replacesFrom see {@link AdmittedInput.replacesFrom}
  * @throws AdmissionError
  */
@@ -184,9 +185,9 @@ function readPolicy(
     if (module.kind === "from" && module.type !== "Path")
       throw policyMissing(module.pathText, module.type);
     if (value === undefined) return null;
-    // Nobody writes an empty fence on purpose: what it held was lost on the way.
+    // An empty policy is almost certainly an accident, such as a template that rendered nothing.
     throw invalid(
-      "compositionPolicy is empty: write its rules, or leave the field out",
+      "compositionPolicy is empty: add rules or omit the field",
       "compositionPolicy",
     );
   }
@@ -197,7 +198,7 @@ function readPolicy(
       "compositionPolicy",
     );
   }
-  // The mark of the file that the text was taken from; Cedar knows none.
+  // Strip the byte order mark of the source file, which Cedar rejects.
   return text.replace(/^\uFEFF/u, "");
 }
 

@@ -13,7 +13,7 @@ import {
 import type { JsonValue } from "../util/json.js";
 import { parseQuantity } from "../util/quantity.js";
 
-/** What the operator allows. The texts are the flags' values in the operator's own notation. */
+/** The operator's ceilings. The `…Text` fields hold the flag values as written, for messages. */
 export interface LimitCeilings {
   readonly timeoutMs: number;
   readonly timeoutText: string;
@@ -83,7 +83,7 @@ export function readResponseLimits(limits: Fields): ResponseLimits {
   };
 }
 
-/** Whole milliseconds, rounded up: a timeout of 1us must not become none. */
+/** Rounds up to whole milliseconds, so that a timeout of 1us does not become 0. */
 function readTimeoutMs(
   value: JsonValue | undefined,
   ceilings: LimitCeilings,
@@ -91,7 +91,7 @@ function readTimeoutMs(
   if (value === undefined) return null;
   const duration = durationField(value, "limits.timeout", "5s");
   if (duration.nanos > ceilings.timeoutMs * 1e6) {
-    throw exceeded(
+    throw limitExceededError(
       "limits.timeout",
       duration.text,
       `--module-timeout of ${ceilings.timeoutText}`,
@@ -108,7 +108,7 @@ function readMemoryBytes(
   const bytes = readBytes(value, "limits.memory", "128Mi");
   if (bytes > ceilings.memoryBytes) {
     const limit = `--module-memory-limit of ${ceilings.memoryText}`;
-    throw exceeded(
+    throw limitExceededError(
       "limits.memory",
       typeof value === "string" ? value : describe(value),
       limit,
@@ -117,7 +117,7 @@ function readMemoryBytes(
   return Number(bytes);
 }
 
-/** A positive quantity. */
+/** Reads a positive quantity. */
 function readBytes(value: JsonValue, path: string, example: string): bigint {
   const bytes = readQuantity(value, path, example);
   if (bytes > 0n) return bytes;
@@ -130,7 +130,7 @@ function readQuantity(value: JsonValue, path: string, example: string): bigint {
   if (typeof value !== "string") {
     throw invalidAt(
       path,
-      `expected a Kubernetes quantity such as "${example}" or a whole number of bytes, got ${describe(value)}`,
+      `expected a Kubernetes quantity such as "${example}" or an integer number of bytes, got ${describe(value)}`,
     );
   }
   const quantity = parseQuantity(value);
@@ -143,18 +143,18 @@ function readCount(limits: Fields, name: string, min: number): number | null {
   if (value === undefined) return null;
   if (typeof value === "number" && Number.isSafeInteger(value) && value >= min)
     return value;
-  // A double does not hold every number up there: what it shows may not be what was written.
+  // A double above MAX_SAFE_INTEGER may differ from the number as written, so do not print it.
   const found =
     typeof value === "number" && value > Number.MAX_SAFE_INTEGER
       ? "more"
       : describe(value);
   throw invalidAt(
     `limits.${name}`,
-    `expected a whole number from ${min} to ${Number.MAX_SAFE_INTEGER}, got ${found}`,
+    `expected an integer from ${min} to ${Number.MAX_SAFE_INTEGER}, got ${found}`,
   );
 }
 
-function exceeded(
+function limitExceededError(
   field: string,
   found: string,
   ceiling: string,

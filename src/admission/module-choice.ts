@@ -18,28 +18,28 @@ import type { JsonValue } from "../util/json.js";
 import {
   httpSource,
   ociSource,
-  readHttpTexts,
-  readOciTexts,
+  readRawHttpSource,
+  readRawOciSource,
   type SourceCeilings,
-  writtenText,
+  nonBlankText,
 } from "./source.js";
 
 /** Who chooses the module. */
 export type ModuleChoice =
-  /** The Input names it. */
+  /** The Input names the module. */
   | { readonly kind: "static"; readonly source: ModuleSource }
-  /** The XR does; its kind is the Input's to say. */
+  /** The XR names the module; the Input still sets its type. */
   | FromChoice;
 
-/** Where in the XR a module is named. */
+/** The XR field that names the module. */
 export interface FromChoice {
   readonly kind: "from";
   readonly type: ModuleSource["type"];
   /** Begins with `spec` or `status`. */
   readonly path: readonly PathSegment[];
-  /** `path` as messages show it, on one line. */
+  /** `path` formatted for messages, on one line. */
   readonly pathText: string;
-  /** Whether the XR may leave the field unset, and nothing runs then. */
+  /** Whether the XR may leave the field unset, in which case no module runs. */
   readonly allowEmpty: boolean;
   readonly manifestPath: string | null;
 }
@@ -82,7 +82,7 @@ export function readModuleChoice(
       path,
       pathText: formatFieldPath(path),
       allowEmpty,
-      manifestPath: writtenText(fields, "module", "manifestPath"),
+      manifestPath: nonBlankText(fields, "module", "manifestPath"),
     };
   }
   const source = readSource(type, fields, ceilings, parsers);
@@ -97,11 +97,11 @@ function readSource(
 ): ModuleSource {
   switch (type) {
     case "OCI": {
-      const texts = readOciTexts(fields.get("oci"), "input");
+      const texts = readRawOciSource(fields.get("oci"), "input");
       return ociSource(texts, "input", ceilings, parsers);
     }
     case "HTTP": {
-      const texts = readHttpTexts(fields.get("http"), "input");
+      const texts = readRawHttpSource(fields.get("http"), "input");
       return httpSource(texts, "input", parsers);
     }
     case "Path": {
@@ -109,7 +109,7 @@ function readSource(
       return {
         type,
         path,
-        manifestPath: writtenText(fields, "module", "manifestPath"),
+        manifestPath: nonBlankText(fields, "module", "manifestPath"),
       };
     }
   }
@@ -137,8 +137,8 @@ function refuseOtherSources(fields: Fields, type: ModuleSource["type"]): void {
   for (const other of Object.values(FIELD_OF_TYPE)) {
     if (other !== own && fields.has(other)) {
       throw invalid(
-        `module.${other} does not go with module.type ${type}, expected module.${own} or module.from`,
-        // Where nothing goes with the type, that is what is wrong.
+        `module.${other} is not allowed with module.type ${type}, expected module.${own} or module.from`,
+        // If no source field matches the type, report the type as the invalid field.
         hasOwn ? `module.${other}` : "module.type",
       );
     }
@@ -155,7 +155,7 @@ function refuseOtherSources(fields: Fields, type: ModuleSource["type"]): void {
     );
 }
 
-/** Only `true` asks for something: `false` says what is so without it. */
+/** Only `true` requires `module.from`; `false` is the default and is always accepted. */
 function readAllowEmpty(fields: Fields): boolean {
   const allowEmpty = fields.get("allowEmpty") ?? false;
   if (typeof allowEmpty !== "boolean") {
@@ -172,7 +172,7 @@ function readAllowEmpty(fields: Fields): boolean {
   return allowEmpty;
 }
 
-/** Whatever the XR would say, the answer is the same. */
+/** Refuses a Path source before the XR is read, because no XR value could make it valid. */
 function refuseWithoutModuleDir(
   fields: Fields,
   type: ModuleSource["type"],
@@ -193,7 +193,7 @@ function refuseStrayManifestPath(
 ): void {
   if (type === "Path" || !fields.has("manifestPath")) return;
   throw invalid(
-    `module.manifestPath does not go with module.type ${type}, expected module.type Path`,
+    `module.manifestPath is not allowed with module.type ${type}, expected module.type Path`,
     "module.manifestPath",
   );
 }

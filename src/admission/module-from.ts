@@ -9,23 +9,24 @@ import type { FromChoice } from "./module-choice.js";
 import {
   httpSource,
   ociSource,
-  readHttpTexts,
-  readOciTexts,
+  readRawHttpSource,
+  readRawOciSource,
   type SourceCeilings,
 } from "./source.js";
 
-/** What an XR names. */
+/** The module source read from an XR. */
 export type ModuleFrom =
-  /** Nothing, and the Input allows that. */
+  /** The field is unset, and the Input sets `allowEmpty`. */
   | { readonly kind: "empty" }
-  /** Not held to the compositionPolicy yet. */
+  /** Not yet checked against the compositionPolicy. */
   | { readonly kind: "source"; readonly source: ModuleSource };
 
 /**
- * Reads the module that the XR names where `module.from` says, as strictly as one of the Input.
+ * Reads the module source from the XR field that `module.from` names, and validates it like a
+ * static source.
  *
- * A field is unset when it is null or absent, and also when there is no way to it: something on the
- * path is unset itself, or has no fields or elements. Where it may be unset, it may be empty, too.
+ * The field is unset if it is null or absent, or if one of its parents is unset or a scalar. With
+ * `allowEmpty`, an empty value is treated as unset too.
  * @throws AdmissionError from-unset, from-invalid, source-refused
  */
 export function readModuleFrom(
@@ -34,18 +35,20 @@ export function readModuleFrom(
   parsers: SourceParsers,
   ceilings: SourceCeilings,
 ): ModuleFrom {
-  if (!xr.exists) throw noComposite(choice);
+  if (!xr.exists) throw noCompositeError(choice);
   const found = xr.field(choice.path);
   if (found.kind === "missing" || found.value === null) {
     if (choice.allowEmpty) return { kind: "empty" };
-    throw unset(choice, found);
+    throw unsetError(choice, found);
   }
   if (choice.allowEmpty && isEmpty(found.value)) return { kind: "empty" };
   const source = readSource(choice, found.value, parsers, ceilings);
   return { kind: "source", source };
 }
 
-/** What "none" is where a schema has `default: {}`, or a template always writes the field. */
+/**
+ * An XRD's `default: {}`, or a template that always writes the field, produces such empty values.
+ */
 function isEmpty(value: JsonValue): boolean {
   if (value === "") return true;
   return (
@@ -54,14 +57,14 @@ function isEmpty(value: JsonValue): boolean {
   );
 }
 
-function noComposite({ pathText, type }: FromChoice): AdmissionError {
+function noCompositeError({ pathText, type }: FromChoice): AdmissionError {
   return new AdmissionError(
     "from-unset",
     `module.from: cannot read ${pathText} from the composite resource: there is none, as in every Operation: name the module with module.${FIELD_OF_TYPE[type]}`,
   );
 }
 
-function unset(
+function unsetError(
   { path, pathText }: FromChoice,
   lookup: FieldLookup,
 ): AdmissionError {
@@ -80,36 +83,39 @@ function readSource(
   const subject = `module.from: ${choice.pathText} of the composite resource`;
   switch (choice.type) {
     case "OCI": {
-      const texts = within(
+      const texts = withErrorPrefix(
         `${subject} is not a {ref, credentials} object`,
-        () => readOciTexts(value, "xr"),
+        () => readRawOciSource(value, "xr"),
       );
-      return within(subject, () => ociSource(texts, "xr", ceilings, parsers));
+      return withErrorPrefix(subject, () =>
+        ociSource(texts, "xr", ceilings, parsers),
+      );
     }
     case "HTTP": {
-      const texts = within(`${subject} is not a {url, digest} object`, () =>
-        readHttpTexts(value, "xr"),
+      const texts = withErrorPrefix(
+        `${subject} is not a {url, digest} object`,
+        () => readRawHttpSource(value, "xr"),
       );
-      return within(subject, () => httpSource(texts, "xr", parsers));
+      return withErrorPrefix(subject, () => httpSource(texts, "xr", parsers));
     }
     case "Path": {
       if (typeof value !== "string") {
         const message = `${subject} is not a string: got ${describe(value)}`;
         throw new AdmissionError("from-invalid", message);
       }
-      const path = within(subject, () => textField(value, "the path"));
+      const path = withErrorPrefix(subject, () => textField(value, "the path"));
       return { type: "Path", path, manifestPath: choice.manifestPath };
     }
   }
 }
 
-/** What is said of an Input's field, said of the XR's. */
-function within<T>(subject: string, read: () => T): T {
+/** Runs an Input field reader on an XR field, and prefixes its errors with `subject`. */
+function withErrorPrefix<T>(subject: string, read: () => T): T {
   try {
     return read();
   } catch (cause) {
     if (!(cause instanceof AdmissionError)) throw cause;
-    // The operator's flags are in the way, not the XR alone.
+    // Keep `source-refused`: the operator's flags cause it, not the XR alone.
     const code =
       cause.code === "source-refused" ? "source-refused" : "from-invalid";
     throw new AdmissionError(code, `${subject}: ${cause.message}`, { cause });

@@ -1,9 +1,9 @@
-/** Longer names are nobody's typing mistake, and comparing costs the product of the lengths. */
+/** Longer names are not typos, and edit distance costs the product of the two lengths. */
 const MAX_CHARS = 64;
 
 /**
- * The one of `candidates` that `name` was probably meant to be: at most a third of its letters
- * differ, case ignored. Undefined when none is that close.
+ * Returns the candidate closest to a misspelled `name`, ignoring case. Undefined if every candidate
+ * differs in more than a third of its letters.
  */
 export function nearestName(
   name: string,
@@ -22,7 +22,7 @@ export function nearestName(
   return nearest;
 }
 
-/** Levenshtein's: insertions, deletions and replacements, row by row. */
+/** Levenshtein distance, computed row by row. */
 function editDistance(from: string, to: string): number {
   let row = Array.from({ length: to.length + 1 }, (_, i) => i);
   for (const [i, letter] of Array.from(from).entries()) {

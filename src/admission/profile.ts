@@ -10,7 +10,7 @@ export type ProfileName = "restricted";
 
 /** The settings of a step with the restricted profile. See docs/restricted-profile.md. */
 export interface RestrictedProfile {
-  /** The start of the composition resource name of each resource that the module adds. */
+  /** The required prefix of the composition resource name of each resource that the module adds. */
   readonly namePrefix: string;
   readonly limits: ResponseLimits;
 }

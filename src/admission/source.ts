@@ -15,7 +15,7 @@ import {
 } from "./fields.js";
 import type { JsonValue } from "../util/json.js";
 
-/** What the operator set, as far as it bounds sources. */
+/** The operator's settings that constrain module sources. */
 export interface SourceCeilings {
   /** Whether --module-dir is set, without which Path sources are refused. */
   readonly moduleDirSet: boolean;
@@ -23,42 +23,48 @@ export interface SourceCeilings {
   readonly allowUnpinnedTags: boolean;
 }
 
-/** Who wrote a source; in an Input it lies in `module`, in the XR wherever `module.from` says. */
+/**
+ * Where a source is specified: in the Input's `module`, or in the XR field that `module.from`
+ * names.
+ */
 export type Author = "input" | "xr";
 
-/** An OCI source as it is written: its shape is checked, what the texts say is not. */
-export interface OciTexts {
+/** An OCI source whose shape is validated but whose strings are not yet parsed. */
+export interface RawOciSource {
   readonly ref: string;
   readonly expectedDigest: string | null;
   readonly credentials: string | null;
 }
 
-/** An HTTP source as it is written. */
-export interface HttpTexts {
+/** An HTTP source whose shape is validated but whose strings are not yet parsed. */
+export interface RawHttpSource {
   readonly url: string;
   readonly digest: string;
   readonly manifest: { readonly url: string; readonly digest: string } | null;
 }
 
 const EXPECTED_REF = "registry/repository[:tag]@sha256:<64 hex digits>";
-/** More than any reference that parses. */
+/** Longer than any valid reference. */
 const MAX_SHOWN_CHARS = 1024;
-/** What charts, and an XRD's `default: ""`, write where nobody sets a field. */
+/** Helm charts and an XRD's `default: ""` produce blank strings for unset fields. */
 const BLANK = /^[\t-\r ]*$/u;
-/** As Kubernetes names, and with capitals and underscores: Crossplane asks for no form at all. */
+/**
+ * A Kubernetes name, plus capitals and underscores, because Crossplane does not restrict the
+ * format.
+ */
 const CREDENTIAL_NAME = /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$/u;
 
 /**
  * Reads the shape of an OCI source.
  * @throws AdmissionError field-unknown, input-invalid
  */
-export function readOciTexts(
+export function readRawOciSource(
   value: JsonValue | undefined,
   author: Author,
-): OciTexts {
+): RawOciSource {
   const at = pathOf("oci", author);
   const object = objectField(value, at, describeWithoutText) ?? {};
-  // An XR author must not say what the Composition's author expects.
+  // Only the Composition author may set the expected digest.
   if (author === "xr" && ownField(object, "expectedDigest") !== undefined) {
     throw new AdmissionError(
       "field-unknown",
@@ -73,8 +79,8 @@ export function readOciTexts(
   });
   return {
     ref: textField(fields.get("ref"), joinFieldPath(at, "ref")),
-    expectedDigest: writtenText(fields, at, "expectedDigest"),
-    credentials: writtenText(fields, at, "credentials"),
+    expectedDigest: nonBlankText(fields, at, "expectedDigest"),
+    credentials: nonBlankText(fields, at, "credentials"),
   };
 }
 
@@ -82,10 +88,10 @@ export function readOciTexts(
  * Reads the shape of an HTTP source.
  * @throws AdmissionError field-unknown, input-invalid
  */
-export function readHttpTexts(
+export function readRawHttpSource(
   value: JsonValue | undefined,
   author: Author,
-): HttpTexts {
+): RawHttpSource {
   const at = pathOf("http", author);
   const object = objectField(value, at, describeWithoutText) ?? {};
   const fields = readFields(object, at, {
@@ -94,17 +100,17 @@ export function readHttpTexts(
   return {
     url: textField(fields.get("url"), joinFieldPath(at, "url")),
     digest: textField(fields.get("digest"), joinFieldPath(at, "digest")),
-    manifest: readManifestTexts(fields, at),
+    manifest: readRawManifest(fields, at),
   };
 }
 
 /**
- * Makes a source of the texts: a reference that is pinned, or whose tag is held to a digest, or
- * with the operator's leave a tag alone.
+ * Parses an OCI source. The reference needs a digest or an `expectedDigest`; a bare tag requires
+ * --allow-unpinned-tags.
  * @throws AdmissionError input-invalid, source-refused
  */
 export function ociSource(
-  texts: OciTexts,
+  raw: RawOciSource,
   author: Author,
   ceilings: SourceCeilings,
   parsers: SourceParsers,
@@ -112,11 +118,11 @@ export function ociSource(
   const at = pathOf("oci", author);
   const refPath = joinFieldPath(at, "ref");
   const expectedPath = joinFieldPath(at, "expectedDigest");
-  const ref = parsed(parsers.parseReference(texts.ref), refPath);
+  const ref = unwrap(parsers.parseReference(raw.ref), refPath);
   const expectedDigest =
-    texts.expectedDigest === null
+    raw.expectedDigest === null
       ? null
-      : parsed(parsers.parseDigest(texts.expectedDigest), expectedPath);
+      : unwrap(parsers.parseDigest(raw.expectedDigest), expectedPath);
 
   const shown = quoted(ref.text, MAX_SHOWN_CHARS);
   if (ref.digest === null && ref.tag === null) {
@@ -125,9 +131,9 @@ export function ociSource(
       `${shown} has neither tag nor digest, expected ${EXPECTED_REF}`,
     );
   }
-  const isLocked = ref.digest !== null || expectedDigest !== null;
-  // A tag is tomorrow what its owner makes of it.
-  if (!isLocked && !ceilings.allowUnpinnedTags) {
+  const isPinned = ref.digest !== null || expectedDigest !== null;
+  // Tags are mutable.
+  if (!isPinned && !ceilings.allowUnpinnedTags) {
     const remedy = author === "input" ? `set ${expectedPath}, or ` : "";
     throw new AdmissionError(
       "source-refused",
@@ -145,25 +151,25 @@ export function ociSource(
       `expected ${quoted(ref.digest)}, which ${refPath} is pinned to, got ${quoted(expectedDigest)}`,
     );
   }
-  const credentials = readCredentials(texts, joinFieldPath(at, "credentials"));
+  const credentials = readCredentials(raw, joinFieldPath(at, "credentials"));
   return { type: "OCI", ref, expectedDigest, credentials };
 }
 
 /**
- * Makes a source of the texts.
+ * Parses an HTTP source.
  * @throws AdmissionError input-invalid
  */
 export function httpSource(
-  texts: HttpTexts,
+  raw: RawHttpSource,
   author: Author,
   parsers: SourceParsers,
 ): ModuleSource {
   const at = pathOf("http", author);
   const readUrl = (text: string, name: string) =>
-    parsed(parsers.parseHttpUrl(text), joinFieldPath(at, name));
+    unwrap(parsers.parseHttpUrl(text), joinFieldPath(at, name));
   const readDigest = (text: string, name: string) =>
-    parsed(parsers.parseDigest(text), joinFieldPath(at, name));
-  const { url, digest, manifest } = texts;
+    unwrap(parsers.parseDigest(text), joinFieldPath(at, name));
+  const { url, digest, manifest } = raw;
   return {
     type: "HTTP",
     url: readUrl(url, "url"),
@@ -179,9 +185,12 @@ function pathOf(field: "oci" | "http", author: Author): string {
   return author === "input" ? `module.${field}` : "";
 }
 
-function readManifestTexts(fields: Fields, at: string): HttpTexts["manifest"] {
-  const url = writtenText(fields, at, "manifestURL");
-  const digest = writtenText(fields, at, "manifestDigest");
+function readRawManifest(
+  fields: Fields,
+  at: string,
+): RawHttpSource["manifest"] {
+  const url = nonBlankText(fields, at, "manifestURL");
+  const digest = nonBlankText(fields, at, "manifestDigest");
   if (url !== null && digest !== null) return { url, digest };
   if (url === null && digest === null) return null;
   const [set, unset] =
@@ -195,7 +204,7 @@ function readManifestTexts(fields: Fields, at: string): HttpTexts["manifest"] {
 }
 
 function readCredentials(
-  { credentials }: OciTexts,
+  { credentials }: RawOciSource,
   path: string,
 ): string | null {
   if (credentials === null || CREDENTIAL_NAME.test(credentials))
@@ -212,10 +221,11 @@ function optionalText(fields: Fields, at: string, name: string): string | null {
 }
 
 /**
- * The text of an optional field where a blank one is as good as none: nothing is wider open without it.
+ * Reads an optional string, treating a blank one as unset. Use it only for fields whose absence
+ * relaxes no restriction.
  * @throws AdmissionError input-invalid
  */
-export function writtenText(
+export function nonBlankText(
   fields: Fields,
   at: string,
   name: string,
@@ -226,7 +236,7 @@ export function writtenText(
     : optionalText(fields, at, name);
 }
 
-function parsed<T>(result: Parsed<T>, path: string): T {
+function unwrap<T>(result: Parsed<T>, path: string): T {
   if (result.kind === "ok") return result.value;
   throw invalidAt(path, result.message);
 }

@@ -9,7 +9,7 @@ import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import { sourceParsers } from "../../support/source-parsers.js";
 import { recordingLogger } from "../function/fixtures.js";
 
-/** One for all rows, so that they also show what it must not remember for another asker. */
+/** Shared by all rows, so that they also catch a decision that is cached across principals. */
 const engine = createTestPolicyEngine();
 afterAll(() => engine.close());
 
@@ -34,7 +34,7 @@ const claimRef = (namespace: string, kind = "Greeting") => ({
   name: "one",
   namespace,
 });
-const ofClaim = {
+const claimedXr = {
   metadata: { name: "one-x7k2p" },
   spec: { claimRef: claimRef("dev") },
 };
@@ -51,7 +51,7 @@ const isDev = 'principal.namespace == "dev"';
 const isProd = 'principal.namespace == "prod"';
 const isGreeting = 'principal.claimKind == "Greeting"';
 
-/** Whether the compositionPolicy lets the composite resource have the module that it names. */
+/** Whether the compositionPolicy permits the module that the XR names. */
 async function isAdmitted(policy: string, xr: JsonObject): Promise<boolean> {
   const input = admission.readInput({
     apiVersion: "wasm.fn.crossplane.io/v1",
@@ -76,8 +76,8 @@ async function isAdmitted(policy: string, xr: JsonObject): Promise<boolean> {
 describe("admission/admission principal", () => {
   it.each([
     {
-      name: "a claim's namespace",
-      xr: ofClaim,
+      name: "the claim's namespace for a cluster-scoped XR",
+      xr: claimedXr,
       rows: [
         [permitWhen(isDev), true],
         [forbidWhen(isDev), false],
@@ -86,7 +86,7 @@ describe("admission/admission principal", () => {
       ],
     },
     {
-      name: "its own namespace",
+      name: "the namespace of a namespaced XR",
       xr: namespaced,
       rows: [
         [permitWhen(isDev), true],
@@ -94,7 +94,7 @@ describe("admission/admission principal", () => {
       ],
     },
     {
-      name: "its own namespace, whatever claim its author names",
+      name: "the XR's own namespace, ignoring a forged claimRef",
       xr: forged,
       rows: [
         [permitWhen(isProd), false],
@@ -104,7 +104,7 @@ describe("admission/admission principal", () => {
       ],
     },
     {
-      name: "no namespace",
+      name: "an empty namespace for a cluster-scoped XR without a claim",
       xr: clusterWide,
       rows: [
         [permitWhen('principal.namespace == ""'), true],
@@ -113,8 +113,8 @@ describe("admission/admission principal", () => {
       ],
     },
     {
-      name: "a claim's kind, besides its own",
-      xr: ofClaim,
+      name: "the claim's kind and the XR's kind as separate attributes",
+      xr: claimedXr,
       rows: [
         [permitWhen(isGreeting), true],
         [permitWhen('principal.xrKind == "XGreeting"'), true],
@@ -122,12 +122,12 @@ describe("admission/admission principal", () => {
       ],
     },
     {
-      name: "the kind of another claim from the same namespace",
-      xr: { ...ofClaim, spec: { claimRef: claimRef("dev", "Farewell") } },
+      name: "a different claimKind for another kind of claim in the same namespace",
+      xr: { ...claimedXr, spec: { claimRef: claimRef("dev", "Farewell") } },
       rows: [[permitWhen(isGreeting), false]],
     },
   ] satisfies { name: string; xr: JsonObject; rows: [string, boolean][] }[])(
-    "asks for $name",
+    "the Cedar principal has $name",
     async ({ xr, rows }) => {
       for (const [policy, want] of rows)
         expect([policy, await isAdmitted(policy, xr)]).toEqual([policy, want]);

@@ -7,7 +7,7 @@ import {
 } from "../../../src/admission/field-path.js";
 
 describe("admission/field-path", () => {
-  describe("reads", () => {
+  describe("parses", () => {
     it.each([
       { text: "spec.module", want: ["spec", "module"] },
       { text: "status.module", want: ["status", "module"] },
@@ -124,7 +124,7 @@ describe("admission/field-path", () => {
     });
   });
 
-  it("reads what it writes", () => {
+  it("round-trips any path through formatFieldPath", () => {
     const segment = fc.oneof(
       fc.stringMatching(/^[A-Za-z_][A-Za-z0-9_-]{0,10}$/),
       fc.string({ unit: "binary", maxLength: 10 }),
@@ -147,7 +147,7 @@ describe("admission/field-path", () => {
     );
   });
 
-  it("reads a name between brackets with and without quotes alike", () => {
+  it("parses quoted and unquoted bracket names identically", () => {
     const name = fc.stringMatching(/^[a-z0-9./_-]*[a-z][a-z0-9./_-]*$/);
 
     fc.assert(
@@ -161,7 +161,7 @@ describe("admission/field-path", () => {
     );
   });
 
-  it("never throws and stays on one short line, whatever the text", () => {
+  it("never throws, and returns a short one-line error for any invalid input", () => {
     const text = fc
       .tuple(
         fc.constantFrom("", "spec", "spec.", "spec[", 'spec["', "status[1"),

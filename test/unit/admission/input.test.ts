@@ -27,7 +27,7 @@ const URL = "https://example.com/a.wasm";
 const POLICY = "permit (principal, action, resource);";
 
 describe("admission/input", () => {
-  it("admits the smallest Input with the operator's ceilings", () => {
+  it("admits a minimal Input, with the operator's ceilings as limits", () => {
     expect(admit(input({ module: PATH_MODULE }))).toEqual({
       apiVersion: "wasm.fn.crossplane.io/v1",
       deprecated: false,
@@ -42,7 +42,7 @@ describe("admission/input", () => {
     });
   });
 
-  it("admits every field but those of other sources", () => {
+  it("admits a Path Input with metadata, policy, limits and config", () => {
     const full = input({
       metadata: { name: "greeter", annotations: { a: "b" } },
       module: { ...PATH_MODULE, manifestPath: "wasmfn.yaml" },
@@ -64,7 +64,7 @@ describe("admission/input", () => {
     });
   });
 
-  it("admits v1beta1 and says that it is deprecated", () => {
+  it("admits v1beta1 and marks it as deprecated", () => {
     const old = input({
       apiVersion: "wasm.fn.crossplane.io/v1beta1",
       module: PATH_MODULE,
@@ -76,7 +76,7 @@ describe("admission/input", () => {
     });
   });
 
-  describe("admits as the module, without --module-dir,", () => {
+  describe("admits a static source without --module-dir:", () => {
     const GREETER = {
       registry: "ghcr.io",
       repository: "example/greeter",
@@ -95,7 +95,7 @@ describe("admission/input", () => {
         },
       },
       {
-        name: "a reference written in another way",
+        name: "a non-canonical reference",
         module: oci({ ref: `GHCR.io.:443/example/greeter@${DIGEST}` }),
         want: {
           type: "OCI",
@@ -110,7 +110,7 @@ describe("admission/input", () => {
         },
       },
       {
-        name: "a pinned reference that is expected to be itself",
+        name: "a pinned reference with the same expectedDigest",
         module: oci({ ref: PINNED, expectedDigest: DIGEST }),
         want: {
           type: "OCI",
@@ -120,7 +120,7 @@ describe("admission/input", () => {
         },
       },
       {
-        name: "a tag held to a digest, with credentials",
+        name: "a tag with expectedDigest and credentials",
         module: oci({
           ref: "ghcr.io/example/greeter:v1",
           expectedDigest: DIGEST,
@@ -149,7 +149,7 @@ describe("admission/input", () => {
         },
       },
       {
-        name: "a URL with a manifest beside it",
+        name: "a URL with a manifestURL",
         module: http({
           manifestURL: "https://example.com/wasmfn.yaml",
           manifestDigest: OTHER_DIGEST,
@@ -177,7 +177,7 @@ describe("admission/input", () => {
     });
   });
 
-  describe("admits as the XR's choice", () => {
+  describe("admits module.from for", () => {
     it.each([
       {
         name: "an OCI module",
@@ -238,7 +238,7 @@ describe("admission/input", () => {
     });
   });
 
-  it("admits an allowEmpty of false, which changes nothing", () => {
+  it("treats allowEmpty: false like an absent field", () => {
     const module = { ...PATH_MODULE, allowEmpty: false };
 
     expect(admit(input({ module }))).toEqual(
@@ -246,7 +246,7 @@ describe("admission/input", () => {
     );
   });
 
-  it("takes a compositionPolicy out of a file with a byte order mark", () => {
+  it("strips a byte order mark from the compositionPolicy", () => {
     const compositionPolicy = `\ufeff${POLICY}`;
 
     expect(
@@ -254,7 +254,7 @@ describe("admission/input", () => {
     ).toMatchObject({ compositionPolicy: POLICY });
   });
 
-  it("admits a compositionPolicy of a mebibyte", () => {
+  it("admits a 1 MiB compositionPolicy", () => {
     const compositionPolicy = "é".repeat(512 * 1024);
 
     expect(
@@ -262,7 +262,7 @@ describe("admission/input", () => {
     ).toMatchObject({ compositionPolicy });
   });
 
-  describe("takes null for absent", () => {
+  describe("treats null as absent for", () => {
     it.each([
       { name: "limits", fields: { limits: null } },
       {
@@ -276,7 +276,7 @@ describe("admission/input", () => {
         fields: { module: { ...PATH_MODULE, oci: null, http: null } },
       },
       {
-        name: "all that may be left out",
+        name: "every optional module field and the compositionPolicy",
         fields: {
           compositionPolicy: null,
           module: {
@@ -298,32 +298,32 @@ describe("admission/input", () => {
 
     it.each([
       {
-        name: "of oci",
+        name: "oci",
         module: oci({ expectedDigest: null, credentials: null }),
         same: oci({}),
       },
       {
-        name: "of http",
+        name: "http",
         module: http({ manifestURL: null, manifestDigest: null }),
         same: http({}),
       },
       {
-        name: "of oci, as charts write it",
+        name: "oci, also when blank",
         module: oci({ credentials: "" }),
         same: oci({}),
       },
       {
-        name: "of http, as charts write it",
+        name: "http, also when blank",
         module: http({ manifestURL: " ", manifestDigest: "" }),
         same: http({}),
       },
       {
-        name: "of a path, as charts write it",
+        name: "a Path source, also when blank",
         module: { ...PATH_MODULE, manifestPath: "" },
         same: PATH_MODULE,
       },
       {
-        name: "of an XR's choice",
+        name: "module.from",
         module: {
           type: "Path",
           from: "status.module",
@@ -332,12 +332,15 @@ describe("admission/input", () => {
         },
         same: { type: "Path", from: "status.module" },
       },
-    ])("what may be left out $name", ({ module, same }) => {
+    ])("the optional fields of $name", ({ module, same }) => {
       expect(admit(input({ module }))).toEqual(admit(input({ module: same })));
     });
   });
 
   describe("limits.memory", () => {
+    const WRONG_TYPE =
+      'limits.memory: expected a Kubernetes quantity such as "128Mi" or an integer number of bytes, got ';
+
     it.each([
       { memory: "128Mi", want: 134217728 },
       { memory: "0.5Gi", want: 536870912 },
@@ -355,36 +358,18 @@ describe("admission/input", () => {
     });
 
     it.each([
-      [
-        "1Gi",
-        "limits.memory 1Gi exceeds the runtime's --module-memory-limit of 512Mi",
-      ],
-      [
-        "+1Gi",
-        "limits.memory +1Gi exceeds the runtime's --module-memory-limit of 512Mi",
-      ],
-      [
-        "1E",
-        "limits.memory 1E exceeds the runtime's --module-memory-limit of 512Mi",
-      ],
-      [
-        "536870912.1",
-        "limits.memory 536870912.1 exceeds the runtime's --module-memory-limit of 512Mi",
-      ],
-      [
-        536870913,
-        "limits.memory 536870913 exceeds the runtime's --module-memory-limit of 512Mi",
-      ],
-      [
-        1e300,
-        "limits.memory 1e+300 exceeds the runtime's --module-memory-limit of 512Mi",
-      ],
-    ])("refuses %j as above the ceiling", (memory, want) => {
+      ["1Gi", "1Gi"],
+      ["+1Gi", "+1Gi"],
+      ["1E", "1E"],
+      ["536870912.1", "536870912.1"],
+      [536870913, "536870913"],
+      [1e300, "1e+300"],
+    ])("refuses %j as above the ceiling", (memory, shown) => {
       expect(
         refusal(input({ module: PATH_MODULE, limits: { memory } })),
       ).toEqual({
         code: "limit-exceeded",
-        message: want,
+        message: `limits.memory ${shown} exceeds the runtime's --module-memory-limit of 512Mi`,
       });
     });
 
@@ -413,30 +398,12 @@ describe("admission/input", () => {
       ["-1Mi", 'limits.memory: expected more than 0, got "-1Mi"'],
       [0, "limits.memory: expected more than 0, got 0"],
       [-1, "limits.memory: expected more than 0, got -1"],
-      [
-        1.5,
-        'limits.memory: expected a Kubernetes quantity such as "128Mi" or a whole number of bytes, got 1.5',
-      ],
-      [
-        true,
-        'limits.memory: expected a Kubernetes quantity such as "128Mi" or a whole number of bytes, got true',
-      ],
-      [
-        NaN,
-        'limits.memory: expected a Kubernetes quantity such as "128Mi" or a whole number of bytes, got NaN',
-      ],
-      [
-        Infinity,
-        'limits.memory: expected a Kubernetes quantity such as "128Mi" or a whole number of bytes, got Infinity',
-      ],
-      [
-        ["1Mi"],
-        'limits.memory: expected a Kubernetes quantity such as "128Mi" or a whole number of bytes, got a list',
-      ],
-      [
-        {},
-        'limits.memory: expected a Kubernetes quantity such as "128Mi" or a whole number of bytes, got an object',
-      ],
+      [1.5, `${WRONG_TYPE}1.5`],
+      [true, `${WRONG_TYPE}true`],
+      [NaN, `${WRONG_TYPE}NaN`],
+      [Infinity, `${WRONG_TYPE}Infinity`],
+      [["1Mi"], `${WRONG_TYPE}a list`],
+      [{}, `${WRONG_TYPE}an object`],
     ] satisfies [JsonValue, string][])("refuses %j", (memory, want) => {
       const { code, message } = refusal(
         input({ module: PATH_MODULE, limits: { memory } }),
@@ -453,7 +420,7 @@ describe("admission/input", () => {
       { timeout: "1.5s", want: 1500 },
       { timeout: "30s", want: 30_000, reason: "the ceiling itself" },
       { timeout: "1s1s", want: 2000 },
-      { timeout: "1us", want: 1, reason: "rounded up, never to none" },
+      { timeout: "1us", want: 1, reason: "rounded up, never to 0" },
       { timeout: "1\u00b5s", want: 1 },
       { timeout: "1\u03bcs", want: 1 },
       { timeout: "1000001ns", want: 2 },
@@ -471,27 +438,17 @@ describe("admission/input", () => {
       expect(admitted.limits.timeoutMs).toBe(5_400_000);
     });
 
-    it.each([
-      [
-        "1h30m",
-        "limits.timeout 1h30m exceeds the runtime's --module-timeout of 30s",
-      ],
-      [
-        "30s1ns",
-        "limits.timeout 30s1ns exceeds the runtime's --module-timeout of 30s",
-      ],
-      [
-        "9223372036s",
-        "limits.timeout 9223372036s exceeds the runtime's --module-timeout of 30s",
-      ],
-    ])("refuses %j as above the ceiling", (timeout, want) => {
-      expect(
-        refusal(input({ module: PATH_MODULE, limits: { timeout } })),
-      ).toEqual({
-        code: "limit-exceeded",
-        message: want,
-      });
-    });
+    it.each(["1h30m", "30s1ns", "9223372036s"])(
+      "refuses %j as above the ceiling",
+      (timeout) => {
+        expect(
+          refusal(input({ module: PATH_MODULE, limits: { timeout } })),
+        ).toEqual({
+          code: "limit-exceeded",
+          message: `limits.timeout ${timeout} exceeds the runtime's --module-timeout of 30s`,
+        });
+      },
+    );
 
     it.each([
       [
@@ -527,7 +484,7 @@ describe("admission/input", () => {
     { concurrency: NaN, got: "NaN" },
     { concurrency: Infinity, got: "more" },
     { concurrency: 2 ** 53, got: "more" },
-    // As a double it is another number, which is in nobody's Input.
+    // This value rounds to a different double, which the message must not print.
     { concurrency: JSON.parse("9007199254740993") as number, got: "more" },
     { concurrency: true, got: "true" },
     { concurrency: {}, got: "an object" },
@@ -539,12 +496,12 @@ describe("admission/input", () => {
         refusal(input({ module: PATH_MODULE, limits: { concurrency } })),
       ).toEqual({
         code: "input-invalid",
-        message: `limits.concurrency: expected a whole number from 1 to 9007199254740991, got ${got}`,
+        message: `limits.concurrency: expected an integer from 1 to 9007199254740991, got ${got}`,
       });
     },
   );
 
-  describe("repeats no URL, which may hold a password or a signature:", () => {
+  describe("does not echo a URL, which may contain a password or signature, given", () => {
     const SECRET = "https://u:hunter2@h/x?sig=hunter2";
 
     it.each([
@@ -579,7 +536,7 @@ describe("admission/input", () => {
       },
     );
 
-    it("but shows a text of the wrong type elsewhere", () => {
+    it("but does echo a string of the wrong type outside module", () => {
       expect(
         refusal(input({ module: PATH_MODULE, limits: SECRET })).message,
       ).toContain(SECRET);
@@ -619,7 +576,7 @@ describe("admission/input", () => {
         want: "module is required",
       },
       {
-        name: "a module that is text",
+        name: "a module that is a string",
         object: input({ module: "greeter.wasm" }),
         code: "input-invalid",
         want: "module: expected an object, got a string",
@@ -631,7 +588,7 @@ describe("admission/input", () => {
         want: "limits: expected an object, got a list",
       },
       {
-        name: "config that is text",
+        name: "config that is a string",
         object: input({ module: PATH_MODULE, config: "a: 1" }),
         code: "input-invalid",
         want: 'config: expected an object, got "a: 1"',
@@ -643,7 +600,7 @@ describe("admission/input", () => {
         want: "metadata: expected an object, got 7",
       },
       {
-        name: "a misspelt fence",
+        name: "a misspelled compositionPolicy",
         object: input({ module: PATH_MODULE, compositonPolicy: "permit(…)" }),
         code: "field-unknown",
         want: "unknown field compositonPolicy, did you mean compositionPolicy",
@@ -655,7 +612,7 @@ describe("admission/input", () => {
         want: "unknown field compositonPolicy, did you mean compositionPolicy",
       },
       {
-        name: "a misspelt limit",
+        name: "a misspelled limit",
         object: input({ module: PATH_MODULE, limits: { timout: "5s" } }),
         code: "field-unknown",
         want: "unknown field limits.timout, did you mean limits.timeout",
@@ -667,7 +624,7 @@ describe("admission/input", () => {
         want: "unknown field module.Path, did you mean module.path",
       },
       {
-        name: "an unknown field with no near one",
+        name: "an unknown field with no close match",
         object: input({
           module: { type: "OCI", oci: { ref: "a", insecure: true } },
         }),
@@ -683,7 +640,7 @@ describe("admission/input", () => {
         want: "unknown field module.http.URL, did you mean module.http.url",
       },
       {
-        name: "an inherited-looking name",
+        name: "a field named __proto__",
         object: JSON.parse(
           '{"apiVersion":"wasm.fn.crossplane.io/v1","kind":"Input","__proto__":{"module":{}}}',
         ) as JsonObject,
@@ -697,22 +654,22 @@ describe("admission/input", () => {
         want: "unknown field in module (its name is not a valid field name), expected one of type, oci, http, path, from, allowEmpty, manifestPath",
       },
       {
-        name: "an unknown field of the Input with a blank in its name",
+        name: "an unknown field with a space in its name",
         object: input({ module: PATH_MODULE, "limits ": {} }),
         code: "field-unknown",
         want: "unknown field (its name is not a valid field name), did you mean limits",
       },
       {
-        name: "an unknown field whose name is too long for one",
+        name: "an unknown field whose name is too long to show",
         object: input({ module: PATH_MODULE, ["a".repeat(65)]: {} }),
         code: "field-unknown",
-        want: "unknown field (its name is not a valid field name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, ttl, config, configFrom, profile, namePrefix",
+        want: /^unknown field \(its name is not a valid field name\), expected one of /,
       },
       {
-        name: "an unknown field with the longest name",
+        name: "an unknown field with the longest name that is shown",
         object: input({ module: PATH_MODULE, ["a".repeat(64)]: {} }),
         code: "field-unknown",
-        want: `unknown field ${"a".repeat(64)}, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, ttl, config, configFrom, profile, namePrefix`,
+        want: /^unknown field a{64}, /,
       },
       {
         name: "the removed policy, set to null",
@@ -763,7 +720,7 @@ describe("admission/input", () => {
         want: "module.type: expected OCI, HTTP or Path, got 1",
       },
       {
-        name: "a type that every object inherits",
+        name: "a type named like an Object.prototype property",
         object: input({ module: { type: "constructor", path: "a.wasm" } }),
         code: "input-invalid",
         want: 'module.type: expected OCI, HTTP or Path, got "constructor"',
@@ -778,13 +735,13 @@ describe("admission/input", () => {
         name: "a source of another type",
         object: input({ module: { type: "OCI", path: "a.wasm" } }),
         code: "input-invalid",
-        want: "module.path does not go with module.type OCI, expected module.oci or module.from",
+        want: "module.path is not allowed with module.type OCI, expected module.oci or module.from",
       },
       {
         name: "two sources",
         object: input({ module: { ...PATH_MODULE, http: {} } }),
         code: "input-invalid",
-        want: "module.http does not go with module.type Path, expected module.path or module.from",
+        want: /^module\.http .* module\.type Path/,
       },
       {
         name: "a path that is an object",
@@ -799,7 +756,7 @@ describe("admission/input", () => {
         want: "module.path is empty",
       },
       {
-        name: "an endless path",
+        name: "a path longer than 4096 characters",
         object: input({ module: { type: "Path", path: "a".repeat(4097) } }),
         code: "input-invalid",
         want: "module.path is 4097 characters long, expected at most 4096",
@@ -811,7 +768,7 @@ describe("admission/input", () => {
         want: "module.oci.ref is required",
       },
       {
-        name: "oci that is text",
+        name: "oci that is a string",
         object: input({ module: { type: "OCI", oci: "ghcr.io/a/b" } }),
         code: "input-invalid",
         want: "module.oci: expected an object, got a string",
@@ -837,7 +794,7 @@ describe("admission/input", () => {
         want: 'module.http.digest: expected sha256: and 64 lower-case hex digits, got "sha256:AB"',
       },
       {
-        name: "a digest with a line after it",
+        name: "a digest with a trailing newline",
         object: input({ module: http({ digest: `${DIGEST}\n` }) }),
         code: "input-invalid",
         want: `module.http.digest: expected sha256: and 64 lower-case hex digits, got "${DIGEST}\\u000a"`,
@@ -855,13 +812,13 @@ describe("admission/input", () => {
         want: 'module.http.url: expected a URL with https, got "ftp"',
       },
       {
-        name: "a manifestURL alone",
+        name: "a manifestURL without manifestDigest",
         object: input({ module: http({ manifestURL: URL }) }),
         code: "input-invalid",
         want: "module.http.manifestURL is set but module.http.manifestDigest is not",
       },
       {
-        name: "a manifestDigest alone",
+        name: "a manifestDigest without manifestURL",
         object: input({ module: http({ manifestDigest: DIGEST }) }),
         code: "input-invalid",
         want: "module.http.manifestDigest is set but module.http.manifestURL is not",
@@ -897,7 +854,7 @@ describe("admission/input", () => {
         want: `apiVersion: expected wasm.fn.crossplane.io/v1 or wasm.fn.crossplane.io/v1beta1, got "guestfn.crossplane.io/v1"; to migrate guestfn's Input, write apiVersion: wasm.fn.crossplane.io/v1, and configFrom: <path> in place of config: {from: <path>}`,
       },
       {
-        name: "a manifestURL in the clear",
+        name: "a manifestURL over plain HTTP",
         object: input({
           module: http({
             manifestURL: "http://example.com/wasmfn.yaml",
@@ -934,7 +891,7 @@ describe("admission/input", () => {
         want: 'module.oci.ref is refused: "ghcr.io/example/greeter:v1" has a tag and no digest, which needs the runtime\'s --allow-unpinned-tags: set module.oci.expectedDigest, or pin it as registry/repository[:tag]@sha256:<64 hex digits>',
       },
       {
-        name: "an expectedDigest that is not the pin",
+        name: "an expectedDigest that differs from the reference's digest",
         object: input({ module: oci({ expectedDigest: OTHER_DIGEST }) }),
         code: "input-invalid",
         want: `module.oci.expectedDigest: expected "${DIGEST}", which module.oci.ref is pinned to, got "${OTHER_DIGEST}"`,
@@ -964,7 +921,7 @@ describe("admission/input", () => {
         want: "module.oci.credentials: expected a string, got an object",
       },
       {
-        name: "credentials that are no name",
+        name: "credentials that are not a valid name",
         object: input({ module: oci({ credentials: "my registry" }) }),
         code: "input-invalid",
         want: 'module.oci.credentials: expected the name of a step credential (letters and digits, with "-", "_" or "." between them, at most 253), got an invalid name',
@@ -979,7 +936,7 @@ describe("admission/input", () => {
         name: "from beside a source of another type",
         object: input({ module: { ...oci({}), type: "HTTP", from: "spec.a" } }),
         code: "input-invalid",
-        want: "module.oci does not go with module.type HTTP, expected module.http or module.from",
+        want: /^module\.oci .* module\.type HTTP/,
       },
       {
         name: "from that is an object",
@@ -1011,7 +968,7 @@ describe("admission/input", () => {
         want: "module.from: expected spec.… or status.…, got a URL",
       },
       {
-        name: "allowEmpty that is text",
+        name: "allowEmpty that is a string",
         object: input({
           module: { type: "Path", from: "spec.a", allowEmpty: "true" },
         }),
@@ -1022,7 +979,7 @@ describe("admission/input", () => {
         name: "manifestPath with OCI",
         object: input({ module: { ...oci({}), manifestPath: "wasmfn.yaml" } }),
         code: "input-invalid",
-        want: "module.manifestPath does not go with module.type OCI, expected module.type Path",
+        want: "module.manifestPath is not allowed with module.type OCI, expected module.type Path",
       },
       {
         name: "manifestPath with HTTP from the XR",
@@ -1031,10 +988,10 @@ describe("admission/input", () => {
           compositionPolicy: POLICY,
         }),
         code: "input-invalid",
-        want: "module.manifestPath does not go with module.type HTTP, expected module.type Path",
+        want: /^module\.manifestPath .* module\.type HTTP/,
       },
       {
-        name: "a manifestPath of the XR's Path that is a list",
+        name: "a manifestPath that is a list, with module.from",
         object: input({
           module: { type: "Path", from: "spec.a", manifestPath: ["a"] },
         }),
@@ -1051,7 +1008,7 @@ describe("admission/input", () => {
         name: "an empty compositionPolicy",
         object: input({ module: PATH_MODULE, compositionPolicy: "" }),
         code: "input-invalid",
-        want: "compositionPolicy is empty: write its rules, or leave the field out",
+        want: "compositionPolicy is empty: add rules or omit the field",
       },
       {
         name: "a blank compositionPolicy beside a Path from the XR",
@@ -1060,10 +1017,10 @@ describe("admission/input", () => {
           compositionPolicy: " \n\t",
         }),
         code: "input-invalid",
-        want: "compositionPolicy is empty: write its rules, or leave the field out",
+        want: /^compositionPolicy is empty/,
       },
       {
-        name: "a compositionPolicy above a mebibyte",
+        name: "a compositionPolicy over 1 MiB",
         object: input({
           module: PATH_MODULE,
           compositionPolicy: `${"é".repeat(512 * 1024)}x`,
@@ -1075,16 +1032,22 @@ describe("admission/input", () => {
       name: string;
       object: JsonObject;
       code: AdmissionErrorCode;
-      want: string;
+      want: string | RegExp;
     }[])("$name", ({ object, code, want }) => {
-      expect(refusal(object)).toEqual({ code, message: want });
+      expect(refusal(object)).toEqual({
+        code,
+        message:
+          typeof want === "string"
+            ? want
+            : (expect.stringMatching(want) as unknown),
+      });
     });
   });
 
-  describe("refuses a module the XR chooses without a fence:", () => {
+  describe("refuses an XR-chosen remote module if the compositionPolicy is", () => {
     it.each([
-      { name: "none", type: "OCI", from: "status.module", more: {} },
-      { name: "none", type: "HTTP", from: "spec.module", more: {} },
+      { name: "absent", type: "OCI", from: "status.module", more: {} },
+      { name: "absent", type: "HTTP", from: "spec.module", more: {} },
       {
         name: "null",
         type: "OCI",
@@ -1092,13 +1055,13 @@ describe("admission/input", () => {
         more: { compositionPolicy: null },
       },
       {
-        name: "a blank one",
+        name: "blank",
         type: "HTTP",
         from: "status.module",
         more: { compositionPolicy: " \n" },
       },
       {
-        name: "none, though the field may be unset",
+        name: "absent, even with allowEmpty",
         type: "OCI",
         from: "status.module",
         more: { module: { allowEmpty: true } },
@@ -1137,7 +1100,7 @@ describe("admission/input", () => {
     });
   });
 
-  it("reads own properties only", () => {
+  it("ignores inherited properties", () => {
     const inheriting = Object.create(
       input({ module: PATH_MODULE }),
     ) as JsonObject;
@@ -1145,14 +1108,14 @@ describe("admission/input", () => {
     expect(refusal(inheriting).code).toBe("input-version");
   });
 
-  it("names the same field whatever the order of the fields", () => {
+  it("reports the same unknown field regardless of field order", () => {
     const forwards = input({ module: PATH_MODULE, aaa: 1, zzz: 2 });
     const backwards = Object.fromEntries(Object.entries(forwards).reverse());
 
     expect(refusal(backwards)).toEqual(refusal(forwards));
   });
 
-  it("quotes no more of a long value than a message bears", () => {
+  it("keeps the error message short for a very long value", () => {
     const { message } = refusal(
       input({ module: { type: "\0".repeat(100_000), path: "a" } }),
     );
@@ -1182,7 +1145,10 @@ function limitsOf(limits: JsonObject) {
   return admit(input({ module: PATH_MODULE, limits })).limits;
 }
 
-/** What admission says no with; fails when it says yes or breaks. */
+/**
+ * Returns the AdmissionError's code and message. Throws if the Input is admitted or another error
+ * occurs.
+ */
 function refusal(
   object: JsonObject,
   ceilings = CEILINGS,

@@ -39,7 +39,7 @@ describe("admission/module-from", () => {
         },
       },
       {
-        name: "a reference in another spelling, with credentials",
+        name: "a non-canonical reference with credentials",
         type: "OCI",
         module: { ref: `docker.io/x@${DIGEST}`, credentials: "registry" },
         want: {
@@ -49,13 +49,13 @@ describe("admission/module-from", () => {
         },
       },
       {
-        name: "a reference with its credentials left out by null",
+        name: "a reference with null credentials",
         type: "OCI",
         module: { ref: PINNED, credentials: null },
         want: { type: "OCI", credentials: null },
       },
       {
-        name: "a reference with credentials by an XRD's default",
+        name: "a reference with the empty credentials of an XRD default",
         type: "OCI",
         module: { ref: PINNED, credentials: "" },
         want: { type: "OCI", credentials: null },
@@ -72,7 +72,7 @@ describe("admission/module-from", () => {
         },
       },
       {
-        name: "a URL with a manifest beside it",
+        name: "a URL with a manifestURL",
         type: "HTTP",
         module: {
           url: URL,
@@ -141,9 +141,9 @@ describe("admission/module-from", () => {
         xr: { status: { module: null } },
         want: "module.from: cannot read status.module from the composite resource: module: is null",
       },
-      { name: "without the object above it", xr: {}, want: NO_ROOT },
+      { name: "below an absent parent", xr: {}, want: NO_ROOT },
       { name: "below null", xr: { status: null }, want: NO_FIELD },
-      { name: "below text", xr: { status: "ready" }, want: NO_FIELD },
+      { name: "below a string", xr: { status: "ready" }, want: NO_FIELD },
       { name: "below a list", xr: { status: ["module"] }, want: NO_FIELD },
       {
         name: "absent in the middle of a long path",
@@ -152,7 +152,7 @@ describe("admission/module-from", () => {
         want: "module.from: cannot read spec.tenant.module from the composite resource: tenant: no such field",
       },
       {
-        name: "behind a name with dots",
+        name: "below an absent key with dots",
         from: 'spec["a.b"].c',
         xr: { spec: { a: { b: {} } } },
         want: 'module.from: cannot read spec["a.b"].c from the composite resource: "a.b": no such field',
@@ -176,19 +176,19 @@ describe("admission/module-from", () => {
         want: "module.from: cannot read spec.list[0] from the composite resource: [0]: no such element",
       },
       {
-        name: "inherited by every object",
+        name: "named like an inherited property",
         from: "spec.constructor.name",
         xr: { spec: {} },
         want: "module.from: cannot read spec.constructor.name from the composite resource: constructor: no such field",
       },
       {
-        name: "a prototype",
+        name: "named __proto__",
         from: "spec.__proto__",
         xr: { spec: {} },
         want: "module.from: cannot read spec.__proto__ from the composite resource: __proto__: no such field",
       },
       {
-        name: "a list's own length",
+        name: 'named "length" on a list',
         from: "spec.list.length",
         xr: { spec: { list: [] } },
         want: "module.from: cannot read spec.list.length from the composite resource: length: no such field",
@@ -199,7 +199,7 @@ describe("admission/module-from", () => {
       xr: JsonObject;
       want: string;
     }[])(
-      "$name: is refused, or runs nothing with allowEmpty",
+      "($name) is refused, or runs no module with allowEmpty",
       ({ xr, want, ...rest }) => {
         const from = "from" in rest ? rest.from : "status.module";
 
@@ -237,7 +237,7 @@ describe("admission/module-from", () => {
       { type: "Path", module: "", want: ": the path is empty" },
       { type: "Path", module: {}, want: " is not a string: got an object" },
     ])(
-      "$module for $type: is refused, or runs nothing with allowEmpty",
+      "(the empty value $module for $type) is refused, or runs no module with allowEmpty",
       ({ type, module, want }) => {
         const xr = { status: { module } };
 
@@ -252,24 +252,30 @@ describe("admission/module-from", () => {
     );
 
     it.each([
-      { name: "a list", module: [] },
-      { name: "blank text", module: " " },
+      { name: "an empty list", module: [] },
+      { name: "a blank string", module: " " },
       { name: "false", module: false },
-      { name: "half an object", module: { ref: "", credentials: "registry" } },
-    ])("$name is refused with allowEmpty, too", ({ module }) => {
-      const choice = choose("OCI", { allowEmpty: true });
+      {
+        name: "a partly filled object",
+        module: { ref: "", credentials: "registry" },
+      },
+    ])(
+      "does not include $name, which is refused even with allowEmpty",
+      ({ module }) => {
+        const choice = choose("OCI", { allowEmpty: true });
 
-      expect(refusal(choice, { status: { module } })).toMatchObject({
-        code: "from-invalid",
-      });
-    });
+        expect(refusal(choice, { status: { module } })).toMatchObject({
+          code: "from-invalid",
+        });
+      },
+    );
 
     it.each([
       { type: "OCI", field: "module.oci" },
       { type: "HTTP", field: "module.http" },
       { type: "Path", field: "module.path" },
     ])(
-      "of an Operation, which has no composite resource, is refused for $type, with allowEmpty too",
+      "is refused for $type in an Operation, which has no XR, even with allowEmpty",
       ({ type, field }) => {
         const choice = choose(type, { allowEmpty: true });
 
@@ -334,7 +340,7 @@ describe("admission/module-from", () => {
       {
         type: "OCI",
         module: { ref: `user:hunter2@ghcr.io/x@${DIGEST}` },
-        want: `${FIELD}: ref: a reference has no user name or password, and one "@" at most, expected registry/repository[:tag]@sha256:<64 hex digits>`,
+        want: `${FIELD}: ref: a reference must not contain a user name, a password or more than one "@", expected registry/repository[:tag]@sha256:<64 hex digits>`,
       },
       {
         type: "OCI",
@@ -402,7 +408,7 @@ describe("admission/module-from", () => {
         want: `${FIELD}: the path is 4097 characters long, expected at most 4096`,
       },
     ] satisfies { type: string; module: JsonValue; want: string }[])(
-      "$type $module, allowEmpty or not",
+      "the $type source $module, with or without allowEmpty",
       ({ type, module, want }) => {
         const xr = { status: { module } };
         const refused = { code: "from-invalid", message: want };
@@ -414,7 +420,7 @@ describe("admission/module-from", () => {
       },
     );
 
-    it("a bare tag, and does not tell the XR's author of expectedDigest", () => {
+    it("a bare tag, without suggesting expectedDigest to the XR's author", () => {
       const xr = { status: { module: { ref: "ghcr.io/example/greeter:v1" } } };
 
       expect(refusal(choose("OCI"), xr)).toEqual({
@@ -423,7 +429,7 @@ describe("admission/module-from", () => {
       });
     });
 
-    it("whatever breaks while the field is read", () => {
+    it("to wrap an unexpected parser error, and rethrows it", () => {
       const broken = new TypeError("broken");
       const parsers = {
         ...sourceParsers,
@@ -439,7 +445,7 @@ describe("admission/module-from", () => {
     });
   });
 
-  it("names the same field whatever the order of the fields", () => {
+  it("reports the same unknown field regardless of field order", () => {
     const module = { ref: PINNED, zzz: 1, aaa: 1 };
     const backwards = Object.fromEntries(Object.entries(module).reverse());
 
@@ -453,7 +459,7 @@ describe("admission/module-from", () => {
   });
 });
 
-/** The choice of an Input, as admission makes it. */
+/** Admits an Input with `module.from` and returns its module choice. */
 function choose(type: string, more: JsonObject = {}): FromChoice {
   const input = {
     apiVersion: "wasm.fn.crossplane.io/v1",
@@ -463,7 +469,7 @@ function choose(type: string, more: JsonObject = {}): FromChoice {
   };
   const { module } = admitInput(input, CEILINGS, sourceParsers);
   if (module.kind === "from") return module;
-  throw new Error("not the XR's choice");
+  throw new Error("expected a module.from choice");
 }
 
 function read(choice: FromChoice, xr: JsonObject) {
@@ -474,7 +480,10 @@ function refusal(choice: FromChoice, xr: JsonObject) {
   return refusalOf(choice, compositeFromJson(xr));
 }
 
-/** What is said no with; fails when the answer is yes, or something breaks. */
+/**
+ * Returns the AdmissionError's code and message. Throws if the source is valid or another error
+ * occurs.
+ */
 function refusalOf(
   choice: FromChoice,
   xr: CompositeResource,

@@ -5,25 +5,25 @@ const NAMES = ["timeout", "memory", "concurrency", "url"];
 
 describe("admission/nearest", () => {
   it.each([
-    { name: "timout", want: "timeout", reason: "a letter left out" },
-    { name: "timeoutt", want: "timeout", reason: "a letter too many" },
+    { name: "timout", want: "timeout", reason: "a missing letter" },
+    { name: "timeoutt", want: "timeout", reason: "an extra letter" },
     { name: "nemory", want: "memory", reason: "a letter replaced" },
     { name: "meomry", want: "memory", reason: "two letters swapped" },
-    { name: "Concurrency", want: "concurrency", reason: "another case" },
-    { name: "uri", want: "url", reason: "one letter of three" },
+    { name: "Concurrency", want: "concurrency", reason: "different case" },
+    { name: "uri", want: "url", reason: "one of three letters differs" },
     { name: "xyz", want: undefined, reason: "nothing in common" },
     { name: "mem", want: undefined, reason: "half the letters" },
-    { name: "", want: undefined, reason: "nothing at all" },
+    { name: "", want: undefined, reason: "an empty name" },
     {
       name: `timeout${"t".repeat(60)}`,
       want: undefined,
       reason: "too long to compare",
     },
-  ])("$name: $reason", ({ name, want }) => {
+  ])("suggests $want for $name ($reason)", ({ name, want }) => {
     expect(nearestName(name, NAMES)).toBe(want);
   });
 
-  it("prefers the nearer of two", () => {
+  it("prefers the closer of two candidates", () => {
     expect(
       nearestName("manifestURI", [
         "manifestDigest",

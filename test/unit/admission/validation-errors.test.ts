@@ -6,7 +6,7 @@ import {
   type InputCeilings,
 } from "../../../src/admission/input.js";
 import type { JsonObject, JsonValue } from "../../../src/util/json.js";
-import { findMistakes } from "../../../src/admission/mistakes.js";
+import { findValidationErrors } from "../../../src/admission/validation-errors.js";
 import { sourceParsers } from "../../support/source-parsers.js";
 
 const CEILINGS: InputCeilings = {
@@ -20,28 +20,28 @@ const CEILINGS: InputCeilings = {
 const DIGEST = `sha256:${"a".repeat(64)}`;
 const POLICY = "permit (principal, action, resource);";
 
-describe("admission/mistakes", () => {
-  it("finds none in an Input that is admitted", () => {
+describe("admission/validation-errors", () => {
+  it("finds no errors in a valid Input", () => {
     const input = inputOf({ module: { type: "Path", path: "a.wasm" } });
 
-    const { mistakes, mended } = find(input);
+    const { errors, repaired } = find(input);
 
-    expect(mistakes).toEqual([]);
-    expect(mended).toEqual(admit(input));
+    expect(errors).toEqual([]);
+    expect(repaired).toEqual(admit(input));
   });
 
   it.each([
     {
-      name: "what is wrong in a misspelt field, by the names that the file has",
+      name: "errors inside a misspelled field, using the file's spelling",
       fields: { modul: { type: "OCI", ocii: { ref: "a b" } } },
       want: [
         "modul: unknown field modul, did you mean module",
         "modul.ocii: unknown field module.ocii, did you mean module.oci",
-        'modul.ocii.ref: module.oci.ref: a reference has no " " in it, expected registry/repository[:tag]@sha256:<64 hex digits>',
+        'modul.ocii.ref: module.oci.ref: a reference must not contain " ", expected registry/repository[:tag]@sha256:<64 hex digits>',
       ],
     },
     {
-      name: "a source below a type that there is not",
+      name: "errors in the source of an invalid module.type",
       fields: { module: { type: "http", http: { url: "x", digest: "y" } } },
       want: [
         'module.type: module.type: expected OCI, HTTP or Path, got "http"',
@@ -50,15 +50,15 @@ describe("admission/mistakes", () => {
       ],
     },
     {
-      name: "a source of another type than its own",
+      name: "errors in a source that does not match module.type",
       fields: { module: { type: "HTTP", oci: { ref: "ghcr.io/a/b" } } },
       want: [
-        "module.type: module.oci does not go with module.type HTTP, expected module.http or module.from",
+        "module.type: module.oci is not allowed with module.type HTTP, expected module.http or module.from",
         'module.oci.ref: module.oci.ref: "ghcr.io/a/b" has neither tag nor digest, expected registry/repository[:tag]@sha256:<64 hex digits>',
       ],
     },
     {
-      name: "nothing that a refused field is to blame for",
+      name: "no follow-up errors caused by an invalid field",
       fields: {
         module: { type: "OCI", from: "a", allowEmpty: true },
         limits: [],
@@ -69,7 +69,7 @@ describe("admission/mistakes", () => {
       ],
     },
     {
-      name: "fields that are called like what every object has",
+      name: "unknown fields named like Object.prototype properties",
       fields: {
         module: { type: "Path", path: "a" },
         constructor: 1,
@@ -81,7 +81,7 @@ describe("admission/mistakes", () => {
       ),
     },
     {
-      name: "a field whose name is a path, and what is missing",
+      name: "a dotted key as unknown, and the missing module",
       fields: { "module.oci.ref": "ghcr.io/a/b" },
       want: [
         "module.oci.ref: unknown field (its name is not a valid field name), expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, ttl, config, configFrom, profile, namePrefix",
@@ -89,28 +89,28 @@ describe("admission/mistakes", () => {
       ],
     },
     {
-      name: "the first alone in the Input of another function",
+      name: "only the first error for another function's Input",
       fields: { apiVersion: "pt.fn.crossplane.io/v1beta1", kind: "Resources" },
       want: [
         'apiVersion: apiVersion: expected wasm.fn.crossplane.io/v1 or wasm.fn.crossplane.io/v1beta1, got "pt.fn.crossplane.io/v1beta1"',
       ],
     },
-  ])("tells $name", ({ fields, want }) => {
+  ])("reports $name", ({ fields, want }) => {
     expect(textsOf(inputOf(fields))).toEqual(want);
   });
 
-  it("ends with a hostile Input", () => {
+  it("stops after 50 errors for a hostile Input", () => {
     const fields = Object.fromEntries(
       Array.from({ length: 4000 }, (_, i) => [`module${i}`, i]),
     );
 
-    const { mistakes, mended } = find(inputOf(fields));
+    const { errors, repaired } = find(inputOf(fields));
 
-    expect(mistakes).toHaveLength(50);
-    expect(mended).toBeNull();
+    expect(errors).toHaveLength(50);
+    expect(repaired).toBeNull();
   });
 
-  it("finds just what is wrong, the server's refusal first", () => {
+  it("reports exactly the invalid fields, with the server's error first", () => {
     const damaged = fc
       .constantFrom(...CASES)
       .chain(({ good, bad }) =>
@@ -121,19 +121,19 @@ describe("admission/mistakes", () => {
         const input = structuredClone(good);
         for (const [path, value] of bad) put(input, path, value);
 
-        const { mistakes, mended } = find(input);
+        const { errors, repaired } = find(input);
 
-        const fields = mistakes.map(({ field }) => field?.join("."));
+        const fields = errors.map(({ field }) => field?.join("."));
         expect(fields.sort()).toEqual(bad.map(([path]) => path).sort());
-        expect(() => admit(input)).toThrow(mistakes[0]?.message ?? "");
-        expect(mistakes.join()).not.toMatch(/example\.org|sha256:0{64}/u);
-        expect(mended).not.toBeNull();
+        expect(() => admit(input)).toThrow(errors[0]?.message ?? "");
+        expect(errors.join()).not.toMatch(/example\.org|sha256:0{64}/u);
+        expect(repaired).not.toBeNull();
       }),
     );
   });
 });
 
-/** Inputs that are admitted, and values that are refused in them whatever else is. */
+/** Valid Inputs, each with values that are invalid regardless of the other fields. */
 const CASES = [
   {
     type: "OCI",
@@ -222,11 +222,11 @@ function admit(input: JsonObject) {
 }
 
 function find(input: JsonObject) {
-  return findMistakes(input, admit);
+  return findValidationErrors(input, admit);
 }
 
 function textsOf(input: JsonObject): string[] {
-  return find(input).mistakes.map(
+  return find(input).errors.map(
     ({ field, message }) => `${field?.join(".") ?? ""}: ${message}`,
   );
 }

@@ -13,7 +13,7 @@ import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import { sourceParsers } from "../../support/source-parsers.js";
 import { recordingLogger } from "../function/fixtures.js";
 
-/** Its threads take a moment to start, so the tests share it. */
+/** Shared by the tests, because its worker threads are slow to start. */
 const engine = createTestPolicyEngine();
 afterAll(() => engine.close());
 
@@ -44,7 +44,7 @@ const permit = (...hosts: readonly string[]) =>
     .join("");
 const policy = permit("https://files.example.com", "https://cdn.example.com");
 
-/** What a step may choose, with the defaults of a step whose XR chooses a URL. */
+/** Overrides for a step. By default, the XR chooses an HTTP URL. */
 interface Step {
   readonly module?: JsonObject;
   readonly compositionPolicy?: string;
@@ -80,13 +80,13 @@ async function choose(
     recordingLogger().logger,
     scope,
   );
-  if (choice.kind === "empty") throw new Error("nothing was chosen");
+  if (choice.kind === "empty") throw new Error("no module was chosen");
   return choice;
 }
 
-async function fenceOf(step: Step = {}): Promise<RedirectFence> {
+async function redirectCheckOf(step: Step = {}): Promise<RedirectFence> {
   const { redirectFence } = await choose(step);
-  if (redirectFence === null) throw new Error("there is no fence");
+  if (redirectFence === null) throw new Error("there is no redirect check");
   return redirectFence;
 }
 
@@ -96,14 +96,14 @@ function url(text: string): HttpUrl {
   return parsed.value;
 }
 
-describe("admission/admission redirectFence", () => {
+describe("admission/admission redirect policy", () => {
   it.each([
     {
-      name: "a Path that the XR chose",
+      name: "an XR-chosen Path source",
       step: { module: { type: "Path", from: "spec.module" }, chosen: "m.wasm" },
     },
     {
-      name: "a reference that the XR chose",
+      name: "an XR-chosen OCI reference",
       step: {
         module: { type: "OCI", from: "spec.module" },
         compositionPolicy: permit("ghcr.io"),
@@ -111,15 +111,15 @@ describe("admission/admission redirectFence", () => {
       },
     },
     {
-      name: "the Input's reference",
+      name: "a static OCI reference",
       step: { module: { type: "OCI", oci: { ref } } },
     },
     {
-      name: "the Input's URL",
+      name: "a static URL",
       step: { module: { type: "HTTP", http } },
     },
   ] satisfies { name: string; step: Step }[])(
-    "is not there for $name",
+    "does not check redirects for $name",
     async ({ step }) => {
       const { redirectFence, source } = await choose(step);
 
@@ -128,11 +128,11 @@ describe("admission/admission redirectFence", () => {
     },
   );
 
-  it("admits what the compositionPolicy permits, on any path and with any query", async () => {
-    const fence = await fenceOf();
+  it("allows a redirect to a permitted host, with any path and query", async () => {
+    const check = await redirectCheckOf();
 
-    await fence.admit(url("https://files.example.com/other.wasm"));
-    await fence.admit(url("https://cdn.example.com/x?token=hunter2"));
+    await check.admit(url("https://files.example.com/other.wasm"));
+    await check.admit(url("https://cdn.example.com/x?token=hunter2"));
   });
 
   it.each([
@@ -147,14 +147,14 @@ describe("admission/admission redirectFence", () => {
       shown: "https://files.example.com:8443/m.wasm",
     },
     {
-      name: "a secret query, which is not told",
+      name: "a URL with a secret query, without revealing it",
       to: "https://evil.example.com/m.wasm?sig=hunter2",
       shown: "https://evil.example.com/m.wasm",
     },
-  ])("refuses $name", async ({ to, shown }) => {
-    const fence = await fenceOf();
+  ])("refuses a redirect to $name", async ({ to, shown }) => {
+    const check = await redirectCheckOf();
 
-    const refused = fence.admit(url(to));
+    const refused = check.admit(url(to));
 
     await expect(refused).rejects.toBeInstanceOf(AdmissionError);
     await expect(refused).rejects.toMatchObject({
@@ -165,21 +165,24 @@ describe("admission/admission redirectFence", () => {
     });
   });
 
-  it("refuses what a rule forbids, whatever another one permits", async () => {
+  it("refuses a redirect that a forbid matches, even if a permit matches too", async () => {
     const forbid = `forbid(principal, action == Action::"pullModule", resource in Repository::"https://cdn.example.com/private");\n`;
-    const fence = await fenceOf({ compositionPolicy: policy + forbid });
+    const check = await redirectCheckOf({ compositionPolicy: policy + forbid });
 
-    await fence.admit(url("https://cdn.example.com/public/m"));
+    await check.admit(url("https://cdn.example.com/public/m"));
     await expect(
-      fence.admit(url("https://cdn.example.com/private/m")),
+      check.admit(url("https://cdn.example.com/private/m")),
     ).rejects.toMatchObject({ code: "pull-refused" });
   });
 
-  it("asks on behalf of the XR that chose the URL", async () => {
+  it("evaluates a redirect with the principal of the XR that chose the URL", async () => {
     const teams = `${permit("https://files.example.com")}permit(principal, action == Action::"pullModule", resource in Repository::"https://cdn.example.com") when { principal.namespace == "team-a" && principal.xrKind == "XApp" };\n`;
     const admit = async (step: Step) => {
-      const fence = await fenceOf({ compositionPolicy: teams, ...step });
-      await fence.admit(url("https://cdn.example.com/m"));
+      const check = await redirectCheckOf({
+        compositionPolicy: teams,
+        ...step,
+      });
+      await check.admit(url("https://cdn.example.com/m"));
     };
 
     await admit({});
@@ -187,23 +190,23 @@ describe("admission/admission redirectFence", () => {
     await expect(admit({ kind: "XOther" })).rejects.toThrow("redirects");
   });
 
-  it("goes on judging when the request that made it has gone", async () => {
+  it("still evaluates redirects after the original request is cancelled", async () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     const { redirectFence } = await choose({}, scope);
     scope.cancel();
 
-    // Places that nobody asked about before: what is remembered needs no engine.
+    // Use new locations: a cached decision would not reach the engine.
     await redirectFence?.admit(url("https://cdn.example.com/after-the-end"));
     await expect(
       redirectFence?.admit(url("https://evil.example.com/after-the-end")),
     ).rejects.toMatchObject({ code: "pull-refused" });
   });
 
-  describe("key", () => {
-    it("is the same for fences that judge alike", async () => {
+  describe("cache key", () => {
+    it("is the same for different URLs with the same policy, principal and field", async () => {
       const keys = [
-        await fenceOf(),
-        await fenceOf({ chosen: { ...http, url: `${http.url}2` } }),
+        await redirectCheckOf(),
+        await redirectCheckOf({ chosen: { ...http, url: `${http.url}2` } }),
       ].map(({ key }) => key);
 
       expect(keys[0]).toBe(keys[1]);
@@ -211,26 +214,28 @@ describe("admission/admission redirectFence", () => {
 
     it.each([
       {
-        name: "policies",
+        name: "policy",
         step: { compositionPolicy: `${policy}${permit("https://x.test")}` },
       },
-      { name: "namespaces", step: { namespace: "team-b" } },
-      { name: "kinds", step: { kind: "XOther" } },
+      { name: "namespace", step: { namespace: "team-b" } },
+      { name: "XR kind", step: { kind: "XOther" } },
       {
-        name: "the field, which the refusal names",
+        name: "the module.from field, which the refusal names",
         step: { module: { type: "HTTP", from: "spec.other" } },
       },
-      { name: "an XR without namespace", step: { namespace: "" } },
+      { name: "the presence of a namespace", step: { namespace: "" } },
       {
-        name: "which of the two is the namespace",
+        name: "swapping namespace and kind",
         step: { namespace: "XApp", kind: "team-a" },
       },
       {
-        name: "whose claim it is",
+        name: "the claim",
         step: { namespace: "", claimRef: { namespace: "team-a", kind: "App" } },
       },
     ])("differs by $name", async ({ step }) => {
-      expect((await fenceOf(step)).key).not.toBe((await fenceOf()).key);
+      expect((await redirectCheckOf(step)).key).not.toBe(
+        (await redirectCheckOf()).key,
+      );
     });
   });
 });
