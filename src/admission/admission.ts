@@ -299,13 +299,19 @@ export function createAdmission(options: AdmissionOptions): Admission {
       if (chosen.kind === "empty") return chosen;
       const { source } = chosen;
       scope?.witness?.chose(source);
-      const redirectFence =
+      const redirectPolicy =
         module.kind === "from"
           ? await authorizeSource(module, source, policy, xr, context)
           : null;
       const signature = await signatureRequirementOf(source, context);
       options.gate?.admit(source, logger);
-      return { kind: "module", source, policy, redirectFence, signature };
+      return {
+        kind: "module",
+        source,
+        policy,
+        redirectFence: redirectPolicy,
+        signature,
+      };
     },
 
     demandSignature: (source, logger) =>
