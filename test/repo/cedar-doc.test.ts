@@ -11,18 +11,18 @@ import { textOf } from "./committed-files.js";
 
 const DOC = textOf("docs/cedar-policy.md");
 
-/** An example of the page: a policy, and what it is said to answer. */
+/** An example from the page: a policy and its documented decisions. */
 interface Example {
   readonly action: string;
   readonly policy: string;
-  readonly rows: readonly (readonly [asked: string, answer: string])[];
+  readonly rows: readonly (readonly [request: string, decision: string])[];
 }
 
 const EXAMPLES = examples();
-const ASKED = EXAMPLES.flatMap(({ action, policy, rows }) =>
+const DECISIONS = EXAMPLES.flatMap(({ action, policy, rows }) =>
   action === "dialAddress"
     ? []
-    : rows.map(([asked, answer]) => ({ policy, asked, answer })),
+    : rows.map(([request, decision]) => ({ policy, request, decision })),
 );
 
 describe("docs/cedar-policy.md", () => {
@@ -52,41 +52,41 @@ describe("docs/cedar-policy.md", () => {
     }
   });
 
-  it("has rows for every action that is asked", () => {
-    expect(ASKED.length).toBeGreaterThanOrEqual(25);
-    expect(new Set(ASKED.map(({ answer }) => answer))).toEqual(
+  it("has at least 25 example requests, with both permits and denials", () => {
+    expect(DECISIONS.length).toBeGreaterThanOrEqual(25);
+    expect(new Set(DECISIONS.map(({ decision }) => decision))).toEqual(
       new Set(["permit", "deny"]),
     );
   });
 
-  it.each(ASKED)("decides $asked as $answer", async (row) => {
-    const [principal, question] = readAsked(row.asked);
+  it.each(DECISIONS)("decides $request as $decision", async (row) => {
+    const [principal, request] = parseRequest(row.request);
 
     const { allowed } = await engine.decide(
       await compiled(row.policy),
       principal,
-      question,
+      request,
     );
 
-    expect(allowed ? "permit" : "deny").toBe(row.answer);
+    expect(allowed ? "permit" : "deny").toBe(row.decision);
   });
 
-  it("lists the prefixes of dialAddress", async () => {
+  it("lists the prefixes that the dialAddress example compiles to", async () => {
     const example = EXAMPLES.find(({ action }) => action === "dialAddress");
     const { dialAddress } = await compiled(example?.policy ?? "");
 
     const cidrs = (text: string) =>
       [...text.matchAll(/`([^`]+)`/g)].map((match) => match[1]);
-    expect(example?.rows.map(([list, prefixes]) => [list, cidrs(prefixes)]))
-      // As the page lists them.
-      .toEqual([
-        ["forbid", dialAddress.forbid.map(({ cidr }) => cidr)],
-        ["permit", dialAddress.permit.map(({ cidr }) => cidr)],
-      ]);
+    expect(
+      example?.rows.map(([list, prefixes]) => [list, cidrs(prefixes)]),
+    ).toEqual([
+      ["forbid", dialAddress.forbid.map(({ cidr }) => cidr)],
+      ["permit", dialAddress.permit.map(({ cidr }) => cidr)],
+    ]);
   });
 });
 
-/** The sections under "Examples by action". */
+/** Parses the sections under "Examples by action". */
 function examples(): Example[] {
   const part = DOC.slice(
     DOC.indexOf("## Examples by action"),
@@ -107,8 +107,8 @@ function examples(): Example[] {
     });
 }
 
-/** For example `` `spendCredential registry` from `ghcr.io/x` for `team-a` ``. */
-function readAsked(text: string): [Principal, Question] {
+/** Parses a table cell such as `` `spendCredential registry` from `ghcr.io/x` for `team-a` ``. */
+function parseRequest(text: string): [Principal, Question] {
   const match =
     /^`(?<action>\w+)(?<rest>[^`]*)`(?: from `(?<from>[^`]+)`)?(?: for `(?<namespace>[^`]+)`)?$/.exec(
       text,

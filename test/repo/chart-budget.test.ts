@@ -1,4 +1,4 @@
-/** The chart's defaults against the memory budget in docs/operating.md. */
+/** Checks the chart's defaults against the memory budget in docs/operating.md. */
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
@@ -60,7 +60,7 @@ describe("chart defaults", () => {
     );
   });
 
-  it("compile a real Go function with its snapshot, and any module up to --max-module-size", () => {
+  it("allow compiling a real Go function with its snapshot, and any module up to --max-module-size", () => {
     const maxBytes = flag("max-total-compile-memory") * MIB;
 
     expect(compileMemoryBytes(GO.moduleMb * MIB, true)).toBeLessThanOrEqual(
@@ -71,7 +71,7 @@ describe("chart defaults", () => {
     ).toBeLessThanOrEqual(maxBytes);
   });
 
-  it("hold six real Go functions in memory, and on disk beside the next version of one", () => {
+  it("fit six real Go functions in memory, and on disk together with a new version of one", () => {
     const cacheMb = flag("max-cache-size");
 
     expect(GO.count * (GO.cacheMb - GO.moduleMb)).toBeLessThanOrEqual(

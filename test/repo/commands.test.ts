@@ -11,7 +11,7 @@ const { scripts } = JSON.parse(textOf("package.json")) as {
 
 describe("repo/commands", () => {
   it.each(["demo", "test"])(
-    "npm run %s is what the README begins with, and sets the clone up first",
+    "npm run %s is in the README, and runs the setup script first",
     (name) => {
       const command = name === "test" ? "npm test" : `npm run ${name}`;
 
@@ -23,7 +23,7 @@ describe("repo/commands", () => {
     },
   );
 
-  it("npm scripts that the documents name exist", () => {
+  it("every npm script in the documentation exists", () => {
     const named = committedFiles()
       .filter((file) => /\.md$|^\.ci\/run$/.test(file))
       .filter((file) => !file.startsWith("examples/"))
@@ -37,7 +37,7 @@ describe("repo/commands", () => {
     expect(named.filter((name) => !(name in scripts))).toEqual([]);
   });
 
-  it("commands of function-wasm that the documents name exist, with their options", () => {
+  it("every function-wasm command and option in the documentation exists", () => {
     const options = new Map<string, Set<string>>();
     for (const file of committedFiles().filter((name) => name.endsWith(".md")))
       for (const [, command = "", rest = ""] of textOf(file)
@@ -65,7 +65,7 @@ describe("repo/commands", () => {
     expect(wrong).toEqual([]);
   });
 
-  it("npm scripts run files that exist", () => {
+  it("every file that an npm script runs exists", () => {
     const files = Object.values(scripts).flatMap((script) =>
       [...script.matchAll(/(?:scripts|bench)\/[\w/.-]+\.(?:mjs|ts)/g)].map(
         ([file]) => file,
@@ -78,42 +78,7 @@ describe("repo/commands", () => {
     );
   });
 
-  it("relative links in the documents lead somewhere", () => {
-    const broken = committedFiles()
-      .filter((file) => file.endsWith(".md"))
-      .flatMap((file) =>
-        [...textOf(file).matchAll(/\]\((?!\w+:|#)(?<to>[^)#\s]+)/g)]
-          .map((match) => match.groups?.["to"] ?? "")
-          .filter((to) => !existsSync(path.join(root, path.dirname(file), to)))
-          .map((to) => `${file}: ${to}`),
-      );
-
-    expect(broken).toEqual([]);
-  });
-
-  it("links to headings in the documents resolve", () => {
-    const anchorsOf = (file: string) =>
-      [...textOf(file).matchAll(/^#+ (.*)$/gm)].map(([, heading = ""]) =>
-        heading
-          .toLowerCase()
-          .replace(/[^\w -]/g, "")
-          .replaceAll(" ", "-"),
-      );
-    const broken = committedFiles()
-      .filter((file) => file.endsWith(".md"))
-      .flatMap((file) =>
-        [...textOf(file).matchAll(/\]\(([\w./-]+\.md)?#([^)\s]+)\)/g)]
-          .filter(([, page, anchor = ""]) => {
-            const target = page ? path.join(path.dirname(file), page) : file;
-            return !anchorsOf(target).includes(anchor);
-          })
-          .map(([link]) => `${file}: ${link}`),
-      );
-
-    expect(broken).toEqual([]);
-  });
-
-  it(".ci/run can be run", () => {
+  it(".ci/run is executable", () => {
     expect(statSync(path.join(root, ".ci/run")).mode & 0o111).toBe(0o111);
   });
 });

@@ -6,28 +6,29 @@ interface Rule {
   name: string;
   reason: string;
   pattern: RegExp;
-  /** Must match, so that the rule is known to work. */
+  /** A line that must match the pattern, which proves that the rule works. */
   example: string;
   in?: RegExp;
 }
 
 const rules: Rule[] = [
   {
-    name: "a path of one machine",
-    reason: "it exists nowhere else",
+    name: "a machine-specific path",
+    reason: "it does not exist on other machines",
     pattern: /(?<![\w.])\/(?:work|root|Users|home\/\w+)\//,
     example: ["", "home", "me", "src"].join("/"),
   },
   {
     name: "a package registry's host",
-    reason: "the user's own configuration names the registry",
+    reason: "the user's own configuration selects the registry",
     pattern:
       /registry\.(?:npmjs\.org|yarnpkg\.com)|(?:index|static)\.crates\.io|proxy\.golang\.org|deb\.debian\.org/,
     example: ["https://registry", "npmjs", "org/x"].join("."),
   },
   {
     name: "a crash-signal handler",
-    reason: "libuv would replace wasmtime's, and the first trap would hang",
+    reason:
+      "it would replace wasmtime's handler, and the first trap would hang",
     pattern:
       /\.(?:on|once|(?:prepend)?\w*[lL]istener)\(\s*["'`]SIG(?:SEGV|ILL|FPE|BUS)/,
     example: ["process.on('SIG", "SEGV', f)"].join(""),
@@ -35,14 +36,14 @@ const rules: Rule[] = [
   },
   {
     name: "a suppression without a reason",
-    reason: "the next reader cannot tell whether it still holds",
+    reason: "readers cannot tell whether it is still needed",
     pattern: /(?:eslint-disable(?!.* -- )|@ts-(?:ignore|nocheck))/,
     example: ["// eslint", "disable-next-line no-console"].join("-"),
     in: /^(?:src\/(?!gen\/)|bench\/|scripts\/|test\/).*\.[cm]?[jt]s$/,
   },
   {
     name: "a registry address in an npm lock file",
-    reason: "installing would go around the user's registry",
+    reason: "installing would bypass the user's registry",
     pattern: /"resolved": "(?!file:)/,
     example: ["", "resolved", ": ", "https://example.test/x.tgz"].join(`"`),
     in: /(?:^|\/)package-lock\.json$/,
@@ -50,7 +51,7 @@ const rules: Rule[] = [
 ];
 
 describe("repo/committed-files", () => {
-  it.each(rules)("hold nowhere $name: $reason", (rule) => {
+  it.each(rules)("no file contains $name, because $reason", (rule) => {
     const found = committedFiles()
       .filter((file) => rule.in?.test(file) ?? isText(file))
       .flatMap((file) =>
@@ -64,7 +65,7 @@ describe("repo/committed-files", () => {
     expect(found).toEqual([]);
   });
 
-  it.each(rules)("would be noticed if they held $name", (rule) => {
+  it.each(rules)("the pattern detects $name", (rule) => {
     expect(rule.example).toMatch(rule.pattern);
   });
 });

@@ -2,28 +2,28 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import path from "node:path";
 
-/** The clone these tests look at. */
+/** The repository's root directory. */
 export const root = path.resolve(import.meta.dirname, "../..");
 
-/** Paths of all files that are committed or could be, relative to the root. */
+/** Lists all tracked and untracked, non-ignored files, relative to the root. */
 export function committedFiles(): string[] {
   const args = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"];
   const deleted = ["ls-files", "-z", "--deleted"];
-  const gone = new Set(listed(deleted));
-  return listed(args).filter((file) => !gone.has(file));
+  const gone = new Set(gitFiles(deleted));
+  return gitFiles(args).filter((file) => !gone.has(file));
 }
 
-/** The text of a committed file. */
+/** Reads a file, given its path relative to the root. */
 export function textOf(file: string): string {
   return readFileSync(path.join(root, file), "utf8");
 }
 
-function listed(args: string[]): string[] {
+function gitFiles(args: string[]): string[] {
   const output = execFileSync("git", args, { cwd: root, encoding: "utf8" });
   return output.split("\0").filter((file) => file !== "");
 }
 
-/** What a page shows of an output, where `…` stands for anything. */
+/** Converts documented output to a pattern, in which `…` matches anything. */
 export function patternOf(text: string): RegExp {
   const escaped = text.trimEnd().replace(/[\\^$.*+?()[\]{}|]/gu, "\\$&");
   return new RegExp(escaped.replaceAll("…", ".*"), "u");

@@ -25,7 +25,7 @@ function optionsOf(name: string): string[] {
 }
 
 describe("docs/compiled-code.md", () => {
-  it("names the precompilation options, and leaves the others to the CLI reference", () => {
+  it("documents the precompilation options, and the CLI reference documents the others", () => {
     const ofPush = optionsOf("push");
     const own = optionsOf("compile").filter((name) => !ofPush.includes(name));
 
@@ -43,8 +43,8 @@ describe("docs/compiled-code.md", () => {
     }
   });
 
-  it("quotes reasons that the program has", () => {
-    const said = committedFiles()
+  it("quotes only fallback reasons that exist in the source", () => {
+    const source = committedFiles()
       .filter((file) =>
         /^(?:src\/loader\/precompiled|native\/\S+\/src)\//.test(file),
       )
@@ -57,6 +57,6 @@ describe("docs/compiled-code.md", () => {
     ).filter((reason) => reason !== "reason");
 
     expect(reasons.length).toBeGreaterThan(3);
-    expect(reasons.filter((reason) => !said.includes(reason))).toEqual([]);
+    expect(reasons.filter((reason) => !source.includes(reason))).toEqual([]);
   });
 });

@@ -1,7 +1,6 @@
 /**
- * What the API server asks of a DeploymentRuntimeConfig, as far as the example goes: which fields
- * there are, and which must be. Written from Crossplane's CRD, whose `deploymentTemplate.spec` is
- * that of an apps/v1 Deployment.
+ * A JSON Schema for the parts of a DeploymentRuntimeConfig that the chart uses. It is derived from
+ * Crossplane's CRD, whose `deploymentTemplate.spec` is that of an apps/v1 Deployment.
  */
 export const deploymentRuntimeConfigSchema = object(
   {

@@ -1,21 +1,21 @@
-/** One instruction of a Dockerfile, its continued lines joined. */
+/** One Dockerfile instruction, with its continuation lines joined. */
 export interface Instruction {
-  /** In capitals. */
+  /** In upper case. */
   readonly name: string;
-  /** `--from=build` and the like. */
+  /** For example, `--from=build`. */
   readonly flags: readonly string[];
   readonly rest: string;
 }
 
-/** A FROM and what follows it. */
+/** A build stage: a FROM and the instructions after it. */
 export interface Stage {
-  /** Of the base image, with the defaults of global ARGs filled in. */
+  /** The base image, with the defaults of global ARGs substituted. */
   readonly base: string;
   readonly alias: string | null;
   readonly instructions: readonly Instruction[];
 }
 
-/** Reads a Dockerfile without parser directives and here-documents. */
+/** Parses a Dockerfile. Parser directives and here-documents are not supported. */
 export function readDockerfile(text: string): Stage[] {
   const args = new Map<string, string>();
   const stages: { base: string; alias: string | null; own: Instruction[] }[] =
@@ -26,7 +26,7 @@ export function readDockerfile(text: string): Stage[] {
       const [image = "", as, alias = null] = instruction.rest.split(" ");
       if (as !== undefined && as.toUpperCase() !== "AS")
         throw new Error(`FROM ${instruction.rest}`);
-      stages.push({ base: filledIn(image, args), alias, own: [] });
+      stages.push({ base: substituteArgs(image, args), alias, own: [] });
     } else if (stage !== undefined) {
       stage.own.push(instruction);
     } else {
@@ -60,14 +60,17 @@ function instructionsIn(text: string): Instruction[] {
   });
 }
 
-function filledIn(image: string, args: ReadonlyMap<string, string>): string {
+function substituteArgs(
+  image: string,
+  args: ReadonlyMap<string, string>,
+): string {
   return [...args].reduce(
     (text, [name, value]) => text.replace(`\${${name}}`, value),
     image,
   );
 }
 
-/** At the first separator. */
+/** Splits at the first separator only. */
 function split(text: string, separator: string): string[] {
   const at = text.indexOf(separator);
   return at === -1 ? [text] : [text.slice(0, at), text.slice(at + 1)];

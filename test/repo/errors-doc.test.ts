@@ -20,15 +20,15 @@ import { root, textOf } from "./committed-files.js";
 interface Row {
   readonly section: string;
   readonly code: string;
-  readonly meaning: string;
-  readonly whatToDo: string;
+  readonly cause: string;
+  readonly fix: string;
   readonly transient: string;
 }
 
 const DOC = textOf("docs/errors.md");
 const ROWS = documentedRows(DOC);
 
-/** Every class of error that ends requests, by its name. */
+/** Constructors of the error classes that can fail a request, by class name. */
 const CONSTRUCT: Readonly<
   Record<string, (code: string) => WasmFunctionError<string>>
 > = {
@@ -58,7 +58,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   "Signed manifest documents": ["PresenceError"],
 };
 
-/** The codes of every class of error in the source. */
+/** The codes of each error class in the source. */
 const DECLARED: ReadonlyMap<string, readonly string[]> = new Map(
   readdirSync(path.join(root, "src"), { recursive: true, encoding: "utf8" })
     .filter((file) => file.endsWith(".ts"))
@@ -84,18 +84,25 @@ describe("docs/errors.md", () => {
     expect(documented.sort()).toEqual(declared.sort());
   });
 
-  it("has the statuses of calls that never get to a step", () => {
-    for (const sentence of [expectedTimeout, expectedEncoding])
-      expect(DOC).toContain(`\n- \`INVALID_ARGUMENT\`, \`${sentence}\`: `);
+  it("lists the gRPC errors for invalid request headers", () => {
+    for (const [header, message] of [
+      ["grpc-timeout", expectedTimeout],
+      ["grpc-encoding", expectedEncoding],
+    ]) {
+      expect(message).toContain(header);
+      expect(DOC).toMatch(
+        new RegExp(`^- \`INVALID_ARGUMENT\`: .*\`${header}\``, "m"),
+      );
+    }
   });
 
-  it.each(ROWS)("$section $code says what it means and what to do", (row) => {
-    expect(row.meaning).not.toBe("");
-    expect(row.whatToDo).not.toBe("");
+  it.each(ROWS)("$section $code has a cause and a fix", (row) => {
+    expect(row.cause).not.toBe("");
+    expect(row.fix).not.toBe("");
   });
 
   it.each(REQUEST_ROWS)(
-    "$section $code says truly whether it is transient",
+    "$section $code is marked transient exactly if the runtime treats it so",
     (row) => {
       const error = CONSTRUCT[classOf(row)]?.(row.code);
 
@@ -108,13 +115,13 @@ describe("docs/errors.md", () => {
   );
 
   it.each(ROWS.filter(({ section }) => !(section in PHASES)))(
-    "$section $code is not said to be transient, for nothing replays it",
+    "$section $code has no Transient column, because it never becomes a result",
     ({ transient }) => {
       expect(transient).toBe("");
     },
   );
 
-  it("says what the code is of everything that has none, and that it is transient", () => {
+  it("documents the code of unexpected errors as transient", () => {
     const { code, permanence } = fatalFrom(new Error("broken"));
 
     expect(permanence).toBe("transient");
@@ -132,7 +139,7 @@ function classOf({ section, code }: Row): string {
   );
 }
 
-/** The classes of errors in a file, each with the members of its union of codes. */
+/** Finds the error classes in a file, each with its codes. */
 function declaredCodes(source: string): [string, string[]][] {
   const classes = source.matchAll(
     /class (?<name>\w+) extends WasmFunctionError<(?<codes>\w+|"[a-z-]+")>/g,
@@ -163,7 +170,7 @@ function documentedRows(markdown: string): Row[] {
     const code = /^`([^`]+)`$/.exec(cells[1] ?? "")?.[1];
     if (code === undefined) continue;
     const [, , meaning = "", whatToDo = "", transient = ""] = cells;
-    rows.push({ section, code, meaning, whatToDo, transient });
+    rows.push({ section, code, cause: meaning, fix: whatToDo, transient });
   }
   return rows;
 }

@@ -4,12 +4,13 @@ import { file_run_function as contract } from "../../src/gen/run_function_pb.js"
 import { textOf } from "./committed-files.js";
 
 /**
- * The Rust example includes its messages, so that nobody needs protoc. When the test fails, generate
- * them from proto/run_function.proto again, and keep the first lines of the file:
- * prost_build::Config::new().btree_map(["."]).compile_protos(…), and rustfmt
+ * The Rust template includes its generated messages, so that users need no protoc. If this test
+ * fails, regenerate them from proto/run_function.proto with
+ * `prost_build::Config::new().btree_map(["."]).compile_protos(…)` and rustfmt, and keep the file's
+ * header.
  */
 describe("repo/example-bindings", () => {
-  it("Rust has every message, field and number", () => {
+  it("the Rust bindings have every field and enum value of the protocol, with its number", () => {
     const numbers = [
       ...contract.messages.flatMap(({ name, fields }) =>
         fields.map((field) => `${name}.${field.name} = ${field.number}`),
@@ -21,13 +22,13 @@ describe("repo/example-bindings", () => {
 
     const bindings = rustNumbers(textOf("examples/rust/src/fnv1.rs"));
 
-    expect(bindings.sort()).toEqual(numbers.map(plain).sort());
+    expect(bindings.sort()).toEqual(numbers.map(normalize).sort());
   });
 });
 
-/** Every field and every value of an enum in bindings of prost, as `message.field = 1`. */
+/** Lists every field and enum value in prost bindings, as `message.field = 1`. */
 function rustNumbers(bindings: string): string[] {
-  // A oneof of a message is an enum in a module of that message's name.
+  // prost generates a oneof as an enum, in a module named after its message.
   const items = bindings.split(/^(?=pub (?:struct|mod|enum) )/m);
   return items.flatMap((item) => {
     const name = /^pub \w+ (?<name>\w+)/.exec(item)?.groups?.["name"] ?? "";
@@ -36,12 +37,12 @@ function rustNumbers(bindings: string): string[] {
     );
     const values = item.matchAll(/^ {4}(?<field>\w+) = (?<number>\d+),$/gm);
     return [...fields, ...values].map(({ groups }) =>
-      plain(`${name}.${groups?.["field"]} = ${groups?.["number"]}`),
+      normalize(`${name}.${groups?.["field"]} = ${groups?.["number"]}`),
     );
   });
 }
 
-/** Languages write the same name in different ways. */
-function plain(name: string): string {
+/** Removes case and underscores, which differ between languages. */
+function normalize(name: string): string {
   return name.replaceAll("_", "").toLowerCase();
 }

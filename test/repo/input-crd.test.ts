@@ -24,11 +24,11 @@ import { runtimeOnlyRows } from "./input-rows/differences.js";
 import { refusedShapes } from "./input-rows/refused-shapes.js";
 import { refusedValues } from "./input-rows/refused-values.js";
 import {
-  chosenModule,
+  fromModule,
   DIGEST,
   httpModule,
   type InputRow,
-  limited,
+  withLimits,
   ociModule,
 } from "./input-rows/row.js";
 
@@ -41,23 +41,26 @@ const CONSTRAINTS = constraintsOf(
 );
 const REFUSAL = expect.stringMatching(/^refused: ./) as unknown;
 
-/** So high that no row is refused by them. */
+/** Operator limits that no row exceeds. */
 const CEILINGS: InputCeilings = {
   timeoutMs: Infinity,
-  timeoutText: "for ever",
+  timeoutText: "unlimited",
   memoryBytes: Infinity,
   memoryText: "everything",
   moduleDirSet: true,
   allowUnpinnedTags: false,
 };
 
-/** What something else refuses as well: these are for editors, and bound what CEL rules may cost. */
+/**
+ * Constraints that duplicate another check. They help editors, and bound the estimated cost of CEL
+ * rules.
+ */
 const REDUNDANT = new Set([
-  // The version is looked up by both before its schema is.
+  // The API server and the runtime both look up the version before its schema.
   ...[" required apiVersion", "apiVersion type", "apiVersion enum"],
   ...[" required kind", "kind type", "kind enum"],
   ...["module.type type", "profile type"],
-  // A CEL rule cannot be evaluated without.
+  // A CEL rule already fails without these.
   ...[" required module", "module required type"],
   ...["module.http.manifestURL type", "module.http.manifestDigest type"],
   // The pattern bounds the length.
@@ -67,10 +70,10 @@ const REDUNDANT = new Set([
   "module.http.manifestDigest maxLength",
 ]);
 
-const judge = createCrdJudge(CRD);
+const validate = createCrdJudge(CRD);
 
 describe(FILE, () => {
-  it("is the definition of Input, whose two versions are served", () => {
+  it("defines the Input kind, and serves both of its versions", () => {
     const definition = structuredClone(CRD) as unknown as {
       spec: { versions: { schema?: unknown }[] };
     };
@@ -97,7 +100,7 @@ describe(FILE, () => {
             served: true,
             storage: false,
             deprecated: true,
-            // Kubernetes wants one line of at most 256 characters.
+            // Kubernetes requires one line of at most 256 characters.
             deprecationWarning: expect.stringMatching(
               /^\S.{1,254}\S$/,
             ) as unknown,
@@ -113,7 +116,7 @@ describe(FILE, () => {
     expect(v1beta1).toEqual(v1);
   });
 
-  it("has no YAML anchors and aliases, which not every tool keeps", () => {
+  it("has no YAML anchors or aliases, which some tools drop", () => {
     const found: unknown[] = [];
     visit(parseDocument(textOf(FILE)), (_key, node) => {
       if (isAlias(node) || (isNode(node) && "anchor" in node && node.anchor))
@@ -128,47 +131,44 @@ describe(FILE, () => {
   });
 
   it.each(CONSTRAINTS.filter(({ name }) => !REDUNDANT.has(name)))(
-    "refuses something by nothing but its $name",
+    "needs the constraint $name to refuse at least one row",
     (constraint) => {
       expect(admittedWithout(constraint)).not.toEqual([]);
     },
   );
 
   it.each(CONSTRAINTS.filter(({ name }) => REDUNDANT.has(name)))(
-    "refuses nothing by its $name alone",
+    "refuses the same rows without the redundant constraint $name",
     (constraint) => {
       expect(admittedWithout(constraint)).toEqual([]);
     },
   );
 
-  describe.each(VERSIONS)("and the runtime, about %s", (version) => {
-    it.each(admittedRows)("admit $name", (row) => {
+  describe.each(VERSIONS)("compared with the runtime, for %s", (version) => {
+    it.each(admittedRows)("both admit $name", (row) => {
       expect(byCrd(version, row)).toBe("admitted");
       expect(byRuntime(version, row)).toBe("admitted");
     });
 
-    it.each(REFUSED)("refuse $name", (row) => {
+    it.each(REFUSED)("both refuse $name", (row) => {
       expect(byCrd(version, row)).toEqual(REFUSAL);
       expect(byRuntime(version, row)).toEqual(REFUSAL);
-      expect(byRuntime(version, row)).toContain(row.says);
+      expect(byRuntime(version, row)).toContain(row.wantMessage);
     });
 
-    it.each(runtimeOnlyRows)(
-      "differ: only the runtime refuses $name",
-      (row) => {
-        expect(byCrd(version, row)).toBe("admitted");
-        expect(byRuntime(version, row, row.ceilings)).toContain(row.says);
-      },
-    );
+    it.each(runtimeOnlyRows)("only the runtime refuses $name", (row) => {
+      expect(byCrd(version, row)).toBe("admitted");
+      expect(byRuntime(version, row, row.ceilings)).toContain(row.wantMessage);
+    });
   });
 
   it.each([{ name: "apiVersion" }, { name: "kind" }])(
-    "and the runtime refuse an Input without $name",
+    "refuses an Input without $name, as the runtime does",
     ({ name }) => {
       const input = { ...inputOf("v1", ociModule()) };
       Reflect.deleteProperty(input, name);
 
-      expect(judge(input).kind).toBe("refused");
+      expect(validate(input).kind).toBe("refused");
       expect(runtimeVerdict(input, CEILINGS)).toContain(name);
     },
   );
@@ -178,7 +178,7 @@ describe(FILE, () => {
       field: "module.from",
       first: ["spec", "status.a", "x"],
       parts: ['["a.b"]', '["\\n"]', ...'.a [0] [ ] " . é 0'.split(" ")],
-      fieldsWith: (from: string) => chosenModule("OCI", { from }),
+      fieldsWith: (from: string) => fromModule("OCI", { from }),
     },
     {
       field: "module.oci.credentials",
@@ -190,9 +190,9 @@ describe(FILE, () => {
       field: "limits.memory",
       first: ["1", "0", "+.5", "-1"],
       parts: "0 1 25 . e E - + Mi k m i".split(" "),
-      fieldsWith: (memory: string) => limited({ memory }),
+      fieldsWith: (memory: string) => withLimits({ memory }),
     },
-  ])("and the runtime say the same of any $field", (property) => {
+  ])("agrees with the runtime on generated values of $field", (property) => {
     const seen = new Set<string>();
 
     fc.assert(
@@ -225,7 +225,7 @@ describe(FILE, () => {
       field: "limits.timeout",
       first: ["1s", "0", ".5h", "+1m", "-1s"],
       parts: "0 1 25 . s m ns \u00b5s h - + d".split(" "),
-      fieldsWith: (timeout: string) => limited({ timeout }),
+      fieldsWith: (timeout: string) => withLimits({ timeout }),
     },
   ])("admits any $field that the runtime admits", (property) => {
     const seen = new Set<string>();
@@ -244,7 +244,7 @@ describe(FILE, () => {
     expect([...seen].sort()).toEqual(["admitted", "refused"]);
   });
 
-  it("has enough rows", () => {
+  it("is tested with at least the expected number of rows and constraints", () => {
     expect(admittedRows.length).toBeGreaterThan(100);
     expect(REFUSED.length).toBeGreaterThan(250);
     expect(CONSTRAINTS.length).toBeGreaterThan(60);
@@ -262,7 +262,7 @@ function inputOf(version: string, fields: JsonObject): JsonObject {
 }
 
 function byCrd(version: string, { fields }: InputRow): string {
-  const verdict = judge(inputOf(version, fields));
+  const verdict = validate(inputOf(version, fields));
   return verdict.kind === "refused" ? `refused: ${verdict.reason}` : "admitted";
 }
 
@@ -292,7 +292,7 @@ function kindOf(verdict: string): string {
   return verdict.split(":")[0] ?? "";
 }
 
-/** One of `first`, then any of `parts`. */
+/** Generates one of `first`, followed by up to five of `parts`. */
 function textOfParts(from: {
   readonly first: readonly string[];
   readonly parts: readonly string[];
@@ -305,12 +305,12 @@ function textOfParts(from: {
     .map(([first, parts]) => first + parts.join(""));
 }
 
-/** The refused rows that a CRD without the constraint admits. */
+/** Lists the refused rows that the CRD would admit without the constraint. */
 function admittedWithout({ remove }: Constraint): string[] {
   const crd = structuredClone(CRD);
   for (const { schema } of crd.spec.versions) remove(schema.openAPIV3Schema);
-  const judgeWithout = createCrdJudge(crd);
+  const validateWithout = createCrdJudge(crd);
   return REFUSED.filter(
-    ({ fields }) => judgeWithout(inputOf("v1", fields)).kind === "admitted",
+    ({ fields }) => validateWithout(inputOf("v1", fields)).kind === "admitted",
   ).map(({ name }) => name);
 }

@@ -59,7 +59,7 @@ describe("docs/input.md", () => {
     ).toEqual({ path: ["spec", "addOnConfig"], pathText: "spec.addOnConfig" });
   });
 
-  it("lists every field there is", () => {
+  it("lists exactly the fields that the runtime accepts", () => {
     for (const object of [
       "",
       "module.",
@@ -78,12 +78,15 @@ function admit(input: JsonObject) {
   return admitInput(input, CEILINGS, sourceParsers);
 }
 
-/** The limits are listed, the object they are in is not. */
+/** Whether `field` is a direct child of `object`. */
 function isDirectlyIn(field: string, object: string): boolean {
   return field.startsWith(object) && !field.slice(object.length).includes(".");
 }
 
-/** What admission says it expected when it finds a field with a name like no other. */
+/**
+ * Reads an object's known fields from the error for an unknown field. Omits `limits`, which has no
+ * row of its own.
+ */
 function knownFields(object: string): string[] {
   const unknown = { qqqqqqqqqqqq: 1 };
   const base = { apiVersion: "wasm.fn.crossplane.io/v1", kind: "Input" };

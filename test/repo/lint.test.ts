@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, it } from "vitest";
 
 import { root } from "./committed-files.js";
 
-/** One of each group of files that has rules of its own. */
+/** One file from each group that has its own ESLint rules. */
 const files = [
   "src/main.ts",
   "src/cli/serve.ts",
@@ -42,30 +42,36 @@ describe.each(files)("repo/lint of %s", (file) => {
     "prependListener",
     "prependOnceListener",
   ];
-  it.each(signals)("refuses every way to listen for %s", (signal) => {
-    for (const method of methods) {
-      expect(messagesFor(`process.${method}("${signal}", f);`)).toEqual([
-        refusal,
-      ]);
-    }
-  });
+  it.each(signals)(
+    "refuses every method that adds a listener for %s",
+    (signal) => {
+      for (const method of methods) {
+        expect(messagesFor(`process.${method}("${signal}", f);`)).toEqual([
+          refusal,
+        ]);
+      }
+    },
+  );
 
   it.each([
     {
       name: "a quoted method",
       code: (s: string) => `process["on"]("${s}", f)`,
     },
-    { name: "a template", code: (s: string) => `process.on(\`${s}\`, f)` },
+    {
+      name: "a template literal",
+      code: (s: string) => `process.on(\`${s}\`, f)`,
+    },
     { name: "an optional call", code: (s: string) => `process?.on("${s}", f)` },
     {
       name: "an alias",
       code: (s: string) => `const p = process; p.on("${s}")`,
     },
     {
-      name: "a chain",
+      name: "a chained call",
       code: (s: string) => `process.on("SIGTERM", f).once("${s}", f)`,
     },
-  ])("refuses it by $name", ({ code }) => {
+  ])("refuses a crash-signal listener added through $name", ({ code }) => {
     expect(messagesFor(code("SIGSEGV"))).toEqual([refusal]);
   });
 

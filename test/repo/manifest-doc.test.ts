@@ -12,7 +12,7 @@ function read(yaml: string) {
 }
 
 describe("docs/module-manifests.md", () => {
-  it("has an example that is read", () => {
+  it("has an example that parses", () => {
     expect(read(EXAMPLE)).toMatchObject({
       kind: "ok",
       value: {
@@ -26,7 +26,7 @@ describe("docs/module-manifests.md", () => {
     });
   });
 
-  it("has a schema in its example that says what the page says it does", () => {
+  it("has an example schema that gives the documented error", () => {
     const result = read(EXAMPLE);
     const schema = result.kind === "ok" ? result.value.configSchema : null;
 
@@ -49,24 +49,26 @@ describe("docs/module-manifests.md", () => {
         .filter((name) => name.startsWith(start))
         .flatMap((name) => name.split(".")[depth] ?? []);
 
-    expect(known("{abi: 1, qqqqqqqqqqqq: 1}")).toEqual(new Set(partsAt(0, "")));
-    expect(known("{abi: 1, requires: {qqqqqqqqqqqq: 1}}")).toEqual(
+    expect(knownFields("{abi: 1, qqqqqqqqqqqq: 1}")).toEqual(
+      new Set(partsAt(0, "")),
+    );
+    expect(knownFields("{abi: 1, requires: {qqqqqqqqqqqq: 1}}")).toEqual(
       new Set(partsAt(1, "requires.")),
     );
     expect(
-      known("{abi: 1, requires: {egress: {http: [{qqqqqqqqqqqq: 1}]}}}"),
+      knownFields("{abi: 1, requires: {egress: {http: [{qqqqqqqqqqqq: 1}]}}}"),
     ).toEqual(new Set(rule));
   });
 
-  it("names the version this runtime is compatible with", () => {
+  it("states the runtime's compatibility level", () => {
     expect(DOC).toContain(
       `The runtime's level is \`v${runtimeCompatibility}\``,
     );
   });
 });
 
-/** The fields that a refusal of an unknown one lists. */
-function known(yaml: string): Set<string> {
+/** Reads the known fields from the error for an unknown field. */
+function knownFields(yaml: string): Set<string> {
   const result = read(yaml);
   const message = result.kind === "error" ? result.message : "";
   const names = /expected one of (?<names>.*)$/.exec(message)?.groups?.[

@@ -6,7 +6,7 @@ const OLDEST_SAFE_WASMTIME = "48.0.11";
 
 describe("repo/native", () => {
   it.each(["wasmtime", "wasmtime-wasi", "wasmtime-wasi-http"])(
-    "locks %s at 48.0.11 or a newer 48: older ones let a component escape, or a module abort the server, or give a run pages that another one wrote",
+    "locks %s at 48.0.11 or a later 48.x, which fixes a sandbox escape, a crash and a memory leak between runs",
     (crate) => {
       const versions = lockedVersions(crate);
 
@@ -23,33 +23,39 @@ describe("repo/native", () => {
     { name: "48.0.11", want: 0 },
     { name: "48.0.12", want: 1 },
     { name: "9.99.99", want: -1 },
-  ])("knows where $name stands", ({ name, want }) => {
+  ])("compares version $name with the minimum", ({ name, want }) => {
     expect(compareVersions(name, OLDEST_SAFE_WASMTIME)).toBe(want);
   });
 
   it.each([
-    { name: "gc", reason: "no guest needs it, and it is the youngest code" },
+    {
+      name: "gc",
+      reason: "no module needs it, and its code is the least mature",
+    },
     { name: "threads", reason: "shared memory outlives a run" },
-    { name: "cache", reason: "it trusts a directory nobody authenticates" },
-    { name: "profiling", reason: "it writes files where guests run" },
+    { name: "cache", reason: "it trusts an unauthenticated directory" },
+    {
+      name: "profiling",
+      reason: "it writes files from the process that runs modules",
+    },
     {
       name: "default-send-request",
-      reason: "a guest could reach the network without being judged",
+      reason: "a module could reach the network without a policy check",
     },
-  ])("asks for no cargo feature $name: $reason", ({ name }) => {
+  ])("does not enable the cargo feature $name, because $reason", ({ name }) => {
     const manifests = committedFiles().filter((file) =>
       /^native\/.*Cargo\.toml$/.test(file),
     );
 
-    const asking = manifests.filter((file) =>
+    const enabling = manifests.filter((file) =>
       features(textOf(file)).includes(name),
     );
 
     expect(manifests.length).toBeGreaterThan(1);
-    expect(asking).toEqual([]);
+    expect(enabling).toEqual([]);
   });
 
-  it("takes no default features of wasmtime's crates, where those would be", () => {
+  it("disables the default features of wasmtime's crates", () => {
     const lines = textOf("native/Cargo.toml")
       .split("\n")
       .filter((line) => /^wasmtime[\w-]* = /.test(line));
@@ -60,7 +66,7 @@ describe("repo/native", () => {
     }
   });
 
-  it("locks crates of the one public registry only", () => {
+  it("locks only crates from crates.io", () => {
     const sources = [
       ...textOf("native/Cargo.lock").matchAll(/^source = "(?<source>.*)"$/gm),
     ].map((match) => match.groups?.["source"]);
@@ -82,7 +88,7 @@ function lockedVersions(crate: string): string[] {
   );
 }
 
-/** Everything named in a `features = […]` list of a Cargo manifest. */
+/** Lists the entries of every `features = […]` in a Cargo manifest. */
 function features(manifest: string): string[] {
   const withoutComments = manifest.replace(/#.*$/gm, "");
   return [...withoutComments.matchAll(/features\s*=\s*\[(?<list>[^\]]*)\]/g)]

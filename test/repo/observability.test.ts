@@ -66,7 +66,7 @@ const alerts = rules.groups.flatMap((group) => group.rules);
 /** Labels that a scraper adds. */
 const targetLabels = ["job", "instance", "pod", "namespace"];
 
-/** What a server has before its first request. */
+/** The metrics of a server before its first request. */
 let families: readonly MetricFamily[];
 beforeAll(async () => {
   const { grpc, exposition } = createMetrics({
@@ -76,10 +76,10 @@ beforeAll(async () => {
   families = readMetricsPage((await exposition(undefined)).body);
 });
 
-/** What is wrong with a query, in words. */
-function faultsOf(expression: string): readonly string[] {
+/** Lists the problems of a PromQL query. */
+function problemsOf(expression: string): readonly string[] {
   const { selectors, labels } = readPromql(expression);
-  if (selectors.length === 0) return ["it asks for nothing"];
+  if (selectors.length === 0) return ["no selector"];
   const found = selectors.map((selector) => ({
     selector,
     ...samplesOf(selector),
@@ -92,14 +92,14 @@ function faultsOf(expression: string): readonly string[] {
   ]);
   return [
     ...found.flatMap(({ selector, type, samples }) => [
-      ...(samples.length === 0 ? [`no series is ${selector.name}`] : []),
+      ...(samples.length === 0 ? [`unknown series ${selector.name}`] : []),
       ...(selector.isRate === (type === "gauge")
-        ? [`${selector.name} is a ${type ?? "stranger"}`]
+        ? [`${selector.name} has type ${type ?? "unknown"}`]
         : []),
     ]),
     ...labels
       .filter((label) => !known.has(label))
-      .map((label) => `no series has ${label}`),
+      .map((label) => `unknown label ${label}`),
   ];
 }
 
@@ -120,43 +120,43 @@ function samplesOf({ name, matchers }: Selector) {
 
 describe("docs/observability queries", () => {
   it.each([
-    { query: "up", want: ["no series is up", "up is a stranger"] },
+    { query: "up", want: ["unknown series up", "up has type unknown"] },
     {
       query: "rate(function_wasm_module_runs_total[5m])",
-      want: ["no series is function_wasm_module_runs_total"],
+      want: ["unknown series function_wasm_module_runs_total"],
     },
     {
       query: 'rate(function_wasm_module_requests_total{outcome="failed"}[5m])',
-      want: ["no series is function_wasm_module_requests_total"],
+      want: ["unknown series function_wasm_module_requests_total"],
     },
     {
       query: "rate(function_wasm_module_run_duration_seconds[5m])",
-      want: ["no series is function_wasm_module_run_duration_seconds"],
+      want: ["unknown series function_wasm_module_run_duration_seconds"],
     },
     {
       query: "sum(function_wasm_module_requests_total)",
-      want: ["function_wasm_module_requests_total is a counter"],
+      want: ["function_wasm_module_requests_total has type counter"],
     },
     {
       query: "rate(function_wasm_module_runs_in_flight[5m])",
-      want: ["function_wasm_module_runs_in_flight is a gauge"],
+      want: ["function_wasm_module_runs_in_flight has type gauge"],
     },
     {
       query: "sum by (digest) (function_wasm_module_runs_in_flight)",
-      want: ["no series has digest"],
+      want: ["unknown label digest"],
     },
     {
       query: "function_wasm_module_runs_in_flight > 1 and on (job) other",
-      want: ["no series is other", "other is a stranger"],
+      want: ["unknown series other", "other has type unknown"],
     },
-    { query: "vector(1)", want: ["it asks for nothing"] },
-  ])("would be found out: $query", ({ query, want }) => {
-    expect(faultsOf(query)).toEqual(want);
+    { query: "vector(1)", want: ["no selector"] },
+  ])("the query checker rejects $query", ({ query, want }) => {
+    expect(problemsOf(query)).toEqual(want);
   });
 });
 
 describe("docs/observability/grafana-dashboard.json", () => {
-  it("is a dashboard with a data source and a job to choose", () => {
+  it("has variables for the data source and the job, and unique panel IDs", () => {
     expect(dashboard).toMatchObject({
       uid: "function-wasm",
       title: "function-wasm",
@@ -170,7 +170,7 @@ describe("docs/observability/grafana-dashboard.json", () => {
     expect(new Set(ids).size).toBe(ids.length);
   });
 
-  it.each(charts)("says what $title is, in a unit", (panel) => {
+  it.each(charts)("panel $title has a description and a unit", (panel) => {
     expect(panel.title).not.toBe("");
     expect(panel.description).toMatch(/^[A-Z].*\.$/);
     expect(panel.datasource.uid).toBe("${datasource}");
@@ -180,25 +180,28 @@ describe("docs/observability/grafana-dashboard.json", () => {
     expect(panel.gridPos.x + panel.gridPos.w).toBeLessThanOrEqual(24);
   });
 
-  it.each(charts)("asks for what there is: $title", ({ targets }) => {
-    expect(targets.length).toBeGreaterThan(0);
-    const refIds = targets.map(({ refId }) => refId);
-    expect(new Set(refIds).size).toBe(refIds.length);
-    for (const { expr, legendFormat } of targets) {
-      expect(faultsOf(expr)).toEqual([]);
-      const { selectors, labels } = readPromql(expr);
-      for (const { matchers } of selectors)
-        expect(matchers.map(({ label }) => label)).toContain("job");
-      // What an aggregation leaves, or what the scraper adds.
-      const legend = [...legendFormat.matchAll(/\{\{(\w+)\}\}/g)];
-      const named = legend.map(([, label]) => label);
-      const left = /\bsum\b/.test(expr) ? labels : targetLabels;
-      expect(left).toEqual(expect.arrayContaining(named));
-      expect(legendFormat).not.toBe("");
-    }
-  });
+  it.each(charts)(
+    "panel $title queries only existing metrics and labels",
+    ({ targets }) => {
+      expect(targets.length).toBeGreaterThan(0);
+      const refIds = targets.map(({ refId }) => refId);
+      expect(new Set(refIds).size).toBe(refIds.length);
+      for (const { expr, legendFormat } of targets) {
+        expect(problemsOf(expr)).toEqual([]);
+        const { selectors, labels } = readPromql(expr);
+        for (const { matchers } of selectors)
+          expect(matchers.map(({ label }) => label)).toContain("job");
+        // A legend can use only labels that the aggregation keeps, or that the scraper adds.
+        const legend = [...legendFormat.matchAll(/\{\{(\w+)\}\}/g)];
+        const named = legend.map(([, label]) => label);
+        const available = /\bsum\b/.test(expr) ? labels : targetLabels;
+        expect(available).toEqual(expect.arrayContaining(named));
+        expect(legendFormat).not.toBe("");
+      }
+    },
+  );
 
-  it("shows every metric of ours", () => {
+  it("shows every function_wasm metric", () => {
     const shown = charts
       .flatMap(({ targets }) => targets)
       .flatMap(({ expr }) => readPromql(expr).selectors)
@@ -215,42 +218,48 @@ describe("docs/observability/grafana-dashboard.json", () => {
 });
 
 describe("charts/function-wasm/files/prometheus-alerts.yaml", () => {
-  it("has alerts, each of its own name", () => {
+  it("has alerts with unique names", () => {
     const names = alerts.map(({ alert }) => alert);
 
     expect(names.length).toBeGreaterThan(0);
     expect(new Set(names).size).toBe(names.length);
   });
 
-  it.each(alerts)("asks for what there is: $alert", ({ expr }) => {
-    expect(faultsOf(expr)).toEqual([]);
-  });
+  it.each(alerts)(
+    "$alert queries only existing metrics and labels",
+    ({ expr }) => {
+      expect(problemsOf(expr)).toEqual([]);
+    },
+  );
 
-  it.each(alerts)("says what $alert is and what to do", (rule) => {
-    const { alert, labels, annotations } = rule;
-    expect(Object.keys(rule).sort()).toEqual(
-      ["alert", "annotations", "expr", "for", "labels"].sort(),
-    );
-    expect(rule.for).toMatch(/^\d+[mh]$/);
-    expect(Object.keys(labels)).toEqual(["severity"]);
-    expect(["critical", "warning", "info"]).toContain(labels["severity"]);
-    expect(annotations).toEqual({
-      summary: expect.stringMatching(/\S/) as string,
-      description: expect.stringMatching(/\.$/) as string,
-      runbook: `docs/metrics.md#${alert.toLowerCase()}`,
-    });
-    expect(metricsDoc).toContain(`\n### ${alert}\n`);
-  });
+  it.each(alerts)(
+    "$alert has a severity, a description and a runbook",
+    (rule) => {
+      const { alert, labels, annotations } = rule;
+      expect(Object.keys(rule).sort()).toEqual(
+        ["alert", "annotations", "expr", "for", "labels"].sort(),
+      );
+      expect(rule.for).toMatch(/^\d+[mh]$/);
+      expect(Object.keys(labels)).toEqual(["severity"]);
+      expect(["critical", "warning", "info"]).toContain(labels["severity"]);
+      expect(annotations).toEqual({
+        summary: expect.stringMatching(/\S/) as string,
+        description: expect.stringMatching(/\.$/) as string,
+        runbook: `docs/metrics.md#${alert.toLowerCase()}`,
+      });
+      expect(metricsDoc).toContain(`\n### ${alert}\n`);
+    },
+  );
 
-  it("uses only labels that its query leaves", () => {
+  it("uses only labels in annotations that the alert's query keeps", () => {
     for (const { alert, expr, annotations } of alerts) {
-      const left = /\bsum\b/.test(expr)
+      const available = /\bsum\b/.test(expr)
         ? readPromql(expr).labels
         : targetLabels;
       const used = Object.values(annotations)
         .flatMap((text) => [...text.matchAll(/\$labels\.(\w+)/g)])
         .map(([, label]) => label);
-      expect({ alert, left }).toEqual({
+      expect({ alert, left: available }).toEqual({
         alert,
         left: expect.arrayContaining(used) as string[],
       });
@@ -259,7 +268,7 @@ describe("charts/function-wasm/files/prometheus-alerts.yaml", () => {
 });
 
 describe("docs/metrics.md", () => {
-  it("has every metric with its type and labels, and no other", () => {
+  it("lists exactly the exported metrics, with their types and labels", () => {
     const rows = metricsDoc
       .split("\n")
       .filter((line) => line.startsWith("| `"))
@@ -276,10 +285,10 @@ describe("docs/metrics.md", () => {
         };
       });
 
-    expect(rows.sort(byName)).toEqual(families.map(documented).sort(byName));
+    expect(rows.sort(byName)).toEqual(families.map(expectedRow).sort(byName));
   });
 
-  it("has something to do about every alert, and about no other", () => {
+  it("has a runbook section for exactly the chart's alerts", () => {
     const [, section = ""] = metricsDoc.split("\n## Alerts\n");
 
     const headings = [...section.matchAll(/^### (\w+)\n\n\S/gm)];
@@ -289,8 +298,11 @@ describe("docs/metrics.md", () => {
   });
 });
 
-/** A metric as a row of the document; gRPC's methods and codes, and modules, are not told one by one. */
-function documented({ name, type, samples }: MetricFamily) {
+/**
+ * Converts a metric to its expected table row. The values of gRPC and `module` labels are not
+ * listed.
+ */
+function expectedRow({ name, type, samples }: MetricFamily) {
   const labels = new Set(
     samples.flatMap((sample) =>
       Object.keys(sample.labels).filter((label) => label !== "le"),

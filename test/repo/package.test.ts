@@ -20,7 +20,7 @@ const MANIFEST = JSON.parse(textOf("package.json")) as {
 };
 
 describe("package/", () => {
-  it("is one Function for Compositions and Operations that Crossplane would accept, and the Input's CRD", () => {
+  it("contains one valid Function for Compositions and Operations, and the Input's CRD", () => {
     const stream = packageStream(path.join(root, "package"));
 
     const [meta, ...others] = readDocuments(stream, "package.yaml");
@@ -42,7 +42,7 @@ describe("package/", () => {
   });
 });
 
-/** Docker is not available to these tests: they read the file, and do not build it. */
+/** These tests parse the Dockerfile without building it, because Docker may be unavailable. */
 describe("Dockerfile", () => {
   const stages = readDockerfile(textOf("Dockerfile"));
   const [native, build, runtime] = stages;
@@ -55,20 +55,20 @@ describe("Dockerfile", () => {
     ]);
   });
 
-  it("builds the native parts from the lock file, under the names that the program looks for", () => {
-    const text = of(native, "RUN").join(" && ");
+  it("builds the native code from the lock file, under the file names that the program loads", () => {
+    const text = argumentsOf(native, "RUN").join(" && ");
 
-    expect(of(native, "COPY")).toEqual(["native native"]);
+    expect(argumentsOf(native, "COPY")).toEqual(["native native"]);
     expect(text).toContain(
       "cargo auditable build --release --locked --workspace",
     );
-    expect(of(build, "COPY")).toContain("/out build/native");
+    expect(argumentsOf(build, "COPY")).toContain("/out build/native");
     for (const name of NATIVE_FILES)
       expect(text.split(" ")).toContain(path.basename(name));
   });
 
-  it("installs from the lock file, without running what packages bring, and leaves development out", () => {
-    const commands = of(build, "RUN")
+  it("installs from the lock file without install scripts, and omits development dependencies", () => {
+    const commands = argumentsOf(build, "RUN")
       .flatMap((text) => text.split("&&"))
       .map((text) => text.trim());
     const installs = commands.filter((text) => text.startsWith("npm "));
@@ -79,11 +79,11 @@ describe("Dockerfile", () => {
     ]);
   });
 
-  it("has in it what package.json says belongs to the program", () => {
+  it("copies every file that package.json lists", () => {
     const copied = instructions(build, "COPY")
       .filter(({ flags: given }) => given.length === 0)
       .flatMap(sources);
-    const moved = of(build, "RUN").join(" ");
+    const moved = argumentsOf(build, "RUN").join(" ");
 
     const built = ["dist", ...NATIVE_FILES];
     for (const name of MANIFEST.files.filter((each) => !built.includes(each)))
@@ -92,8 +92,8 @@ describe("Dockerfile", () => {
     expect(moved).toContain("mv /src/dist /src/node_modules .");
   });
 
-  it("makes everything readable for all before the last stage takes it", () => {
-    const last = of(build, "RUN").at(-1)?.split(" && ");
+  it("makes all files world-readable before the final stage copies them", () => {
+    const last = argumentsOf(build, "RUN").at(-1)?.split(" && ");
 
     expect(build?.instructions.at(-1)?.name).toBe("RUN");
     expect(last).toContain("chmod -R u=rwX,go=rX .");
@@ -102,7 +102,7 @@ describe("Dockerfile", () => {
     ]);
   });
 
-  it("runs nothing in the last stage, so that it needs no shell", () => {
+  it("has no RUN in the final stage, so that it needs no shell", () => {
     const names = runtime?.instructions.map(({ name }) => name);
 
     expect(names).toEqual([
@@ -110,9 +110,9 @@ describe("Dockerfile", () => {
     ]);
   });
 
-  it("starts the program by ENTRYPOINT in exec form, as a numeric user that is not root", () => {
-    const [entrypoint = ""] = of(runtime, "ENTRYPOINT");
-    const [user = ""] = of(runtime, "USER");
+  it("uses an exec-form ENTRYPOINT and a numeric non-root user", () => {
+    const [entrypoint = ""] = argumentsOf(runtime, "ENTRYPOINT");
+    const [user = ""] = argumentsOf(runtime, "USER");
 
     expect(JSON.parse(entrypoint)).toEqual([
       "/nodejs/bin/node",
@@ -121,22 +121,22 @@ describe("Dockerfile", () => {
     const ids = user.split(":").map(Number);
     expect(ids).toHaveLength(2);
     expect(ids.every((id) => Number.isInteger(id) && id > 0)).toBe(true);
-    expect(of(runtime, "WORKDIR")).toEqual(["/app"]);
-    expect(of(runtime, "ENV")).toEqual([
+    expect(argumentsOf(runtime, "WORKDIR")).toEqual(["/app"]);
+    expect(argumentsOf(runtime, "ENV")).toEqual([
       "NODE_ENV=production",
       "UV_THREADPOOL_SIZE=8",
     ]);
   });
 
-  it("exposes the ports that the program has by default", () => {
+  it("exposes the program's default ports", () => {
     const defaults = ["address", "metrics-address", "health-address"].map(
       (name) => flags.find((flag) => flag.name === name)?.default?.slice(1),
     );
 
-    expect(of(runtime, "EXPOSE")[0]?.split(" ")).toEqual(defaults);
+    expect(argumentsOf(runtime, "EXPOSE")[0]?.split(" ")).toEqual(defaults);
   });
 
-  it("gets no secrets, neither as variables nor as files", () => {
+  it("takes no secrets through ARG, ENV or mounts", () => {
     const all = stages.flatMap((stage) => stage.instructions);
     const variables = all
       .filter(({ name }) => name === "ARG" || name === "ENV")
@@ -153,7 +153,7 @@ describe("Dockerfile", () => {
     ]);
   });
 
-  it("is given the files that it copies, and no others", () => {
+  it("has a .dockerignore that allows exactly the files that it copies", () => {
     const lines = textOf(".dockerignore")
       .split("\n")
       .filter((line) => line !== "" && !line.startsWith("#"));
@@ -168,7 +168,7 @@ describe("Dockerfile", () => {
     expect(new Set(admitted.map((line) => line.slice(1)))).toEqual(
       new Set(copied),
     );
-    // What people's own builds leave in the folders above.
+    // Local build output inside the allowed folders is excluded again.
     expect(lines.slice(1 + admitted.length)).toEqual([
       ...["**/.venv", "**/node_modules", "**/target"],
     ]);
@@ -190,7 +190,7 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
     deploymentRuntimeConfigSchema,
   );
 
-  it("has the fields that the API server asks for, and none that it does not know", () => {
+  it("has every required field and no unknown field", () => {
     validate(config);
 
     expect(validate.errors).toBeNull();
@@ -212,7 +212,7 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
       want: "must have required property 'template'",
     },
     {
-      name: "a misspelt field",
+      name: "a misspelled field",
       edit: (copy: RuntimeConfig) => {
         const [first] =
           copy.spec.deploymentTemplate.spec.template.spec.containers;
@@ -220,7 +220,7 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
       },
       want: "must NOT have additional properties",
     },
-  ])("would be refused with $name", ({ edit, want }) => {
+  ])("fails schema validation with $name", ({ edit, want }) => {
     const copy = structuredClone(config);
     edit(copy);
 
@@ -228,12 +228,12 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
     expect(validate.errors?.[0]?.message).toBe(want);
   });
 
-  it("is of the container that Crossplane runs, and of no other", () => {
+  it("configures only Crossplane's package-runtime container", () => {
     expect(pod.containers.map(({ name }) => name)).toEqual(["package-runtime"]);
     expect(deployment.selector).toEqual({});
   });
 
-  it("gives flags that there are, and no variable that Crossplane sets", () => {
+  it("passes only existing flags, and sets no environment variables", () => {
     const names = container?.args.map((arg) => arg.split("=")[0]?.slice(2));
     const known: string[] = flags.map(({ name }) => name);
 
@@ -264,7 +264,7 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
     expect(Number(valueOf("max-cache-size"))).toBeGreaterThan(0);
   });
 
-  it("mounts the policy where the flag looks for it", () => {
+  it("mounts the policy at the path in --sandbox-policy-file", () => {
     const dir = path.dirname(valueOf("sandbox-policy-file"));
     const mount = container?.volumeMounts.find(
       ({ mountPath }) => mountPath === dir,
@@ -278,7 +278,7 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
     );
   });
 
-  it("is probed where the program answers, and bounded", () => {
+  it("probes the default health port, and has memory limits", () => {
     const port = Number(
       flags.find(({ name }) => name === "health-address")?.default?.slice(1),
     );
@@ -292,7 +292,7 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
     expect(Number(valueOf("max-total-run-memory"))).toBeLessThan(2048);
   });
 
-  it("is what the example's Function names", () => {
+  it("is referenced by the example Function", () => {
     expect(parse(textOf("examples/package/function.yaml"))).toMatchObject({
       apiVersion: "pkg.crossplane.io/v1",
       kind: "Function",
@@ -313,21 +313,24 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
   }
 });
 
-describe("docs/install.md and docs/releasing.md", () => {
-  it.each(["install", "releasing"])("%s names files that there are", (name) => {
-    const text = textOf(`docs/${name}.md`);
-    const named = [
-      ...text.matchAll(/\b(?:examples\/package|scripts)\/[\w.-]+\w/g),
-    ].map(([file]) => file);
+describe("docs/install.md and docs/contributing/releasing.md", () => {
+  it.each(["install", "contributing/releasing"])(
+    "%s mentions only files that exist",
+    (name) => {
+      const text = textOf(`docs/${name}.md`);
+      const named = [
+        ...text.matchAll(/\b(?:examples\/package|scripts)\/[\w.-]+\w/g),
+      ].map(([file]) => file);
 
-    expect(named.length).toBeGreaterThan(2);
-    const files = committedFiles();
-    expect(named.filter((file) => !files.includes(file))).toEqual([]);
-  });
+      expect(named.length).toBeGreaterThan(2);
+      const files = committedFiles();
+      expect(named.filter((file) => !files.includes(file))).toEqual([]);
+    },
+  );
 });
 
 describe("docs/install.md", () => {
-  it("gives kubectl files by their places in the clone", () => {
+  it("passes kubectl only paths that exist in a clone", () => {
     const named = [
       ...textOf("docs/install.md").matchAll(/ (?:--from-file|-f) (\S+)/g),
     ].map(([, file]) => file);
@@ -380,11 +383,11 @@ function instructions(stage: Stage | undefined, name: string): Instruction[] {
   return (stage?.instructions ?? []).filter((each) => each.name === name);
 }
 
-function of(stage: Stage | undefined, name: string): string[] {
+function argumentsOf(stage: Stage | undefined, name: string): string[] {
   return instructions(stage, name).map(({ rest }) => rest);
 }
 
-/** What a COPY takes. */
+/** The source paths of a COPY instruction. */
 function sources({ rest }: Instruction): string[] {
   return rest.split(" ").slice(0, -1);
 }

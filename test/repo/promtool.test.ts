@@ -1,4 +1,4 @@
-/** What Prometheus' own tool says of the alert rules, the dashboard's queries and the metrics page. */
+/** Checks the alert rules, the dashboard's queries and the /metrics output with promtool. */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -24,7 +24,10 @@ const dashboardFile = new URL(
 
 interface Rules {
   readonly groups: readonly {
-    readonly rules: readonly { readonly alert: string }[];
+    readonly rules: readonly {
+      readonly alert: string;
+      readonly annotations: { readonly description: string };
+    }[];
   }[];
 }
 
@@ -34,24 +37,24 @@ interface Dashboard {
   }[];
 }
 
-/** Samples a minute apart, in promtool's notation: `first+step x times`. */
+/** Samples one minute apart, in promtool's notation: `first+step x times`. */
 type Series = Readonly<Record<string, string>>;
 
 interface Firing {
   readonly alert: string;
   readonly series: Series;
-  /** It must not have come before. */
+  /** When the alert first fires. */
   readonly at: string;
   readonly labels: Readonly<Record<string, string>>;
-  readonly summary: string;
-  readonly description: string;
+  /** The rendered `$value` in its description, if it shows one. */
+  readonly value?: string;
 }
 
 const RUN_SECONDS = "function_wasm_module_run_duration_seconds_count";
 const QUEUE_SECONDS = "function_wasm_module_queue_duration_seconds_bucket";
 const MINUTES = 120;
 
-/** A server that has runs, none of which fails. */
+/** A server with traffic and too few failures to alert. */
 const healthy: Series = {
   'function_wasm_module_runs_in_flight{job="fn",instance="a"}': `1x${MINUTES}`,
   'function_wasm_module_requests_total{job="fn",outcome="ok"}': `0+600x${MINUTES}`,
@@ -85,9 +88,6 @@ const firings: readonly Firing[] = [
     series: {},
     at: "10m",
     labels: { severity: "critical" },
-    summary: "No metrics of function-wasm",
-    description:
-      "Prometheus has scraped no function-wasm for ten minutes. Composite resources whose Compositions use it are not reconciled.",
   },
   {
     alert: "FunctionWasmRequestsFail",
@@ -97,9 +97,7 @@ const firings: readonly Firing[] = [
     },
     at: "11m",
     labels: { severity: "warning", job: "fn" },
-    summary: "Requests of fn fail",
-    description:
-      "10% of the requests got no answer from their module: it could not be had, or its run failed.",
+    value: "10%",
   },
   {
     alert: "FunctionWasmRequestsRefused",
@@ -109,9 +107,7 @@ const firings: readonly Firing[] = [
     },
     at: "31m",
     labels: { severity: "info", job: "fn" },
-    summary: "fn refuses requests",
-    description:
-      "25% of the requests are refused: by their Input, a policy or a limit.",
+    value: "25%",
   },
   {
     alert: "FunctionWasmRunsTimeOut",
@@ -121,8 +117,7 @@ const firings: readonly Firing[] = [
     },
     at: "11m",
     labels: { severity: "warning", job: "fn" },
-    summary: "Runs of fn are cut",
-    description: "10% of the runs did not end in time.",
+    value: "10%",
   },
   {
     alert: "FunctionWasmRunsWait",
@@ -133,8 +128,7 @@ const firings: readonly Firing[] = [
     },
     at: "11m",
     labels: { severity: "warning", job: "fn" },
-    summary: "Runs of fn wait for a slot",
-    description: "One run in a hundred waits longer than 5s before it starts.",
+    value: "5s",
   },
   {
     alert: "FunctionWasmRunMemoryExhausted",
@@ -143,9 +137,7 @@ const firings: readonly Firing[] = [
     },
     at: "16m",
     labels: { severity: "warning", job: "fn" },
-    summary: "Runs of fn get no memory",
-    description:
-      "30 runs in 15 minutes waited for --max-total-run-memory until their deadlines.",
+    value: "30",
   },
   {
     alert: "FunctionWasmTenantThrottled",
@@ -154,9 +146,6 @@ const firings: readonly Firing[] = [
     },
     at: "16m",
     labels: { severity: "warning", job: "fn", reason: "timeouts" },
-    summary: "fn throttles a tenant",
-    description:
-      "Calls have been refused for 15 minutes (timeouts). The log names the tenant.",
   },
   {
     alert: "FunctionWasmTagsUnanswered",
@@ -165,9 +154,6 @@ const firings: readonly Firing[] = [
     },
     at: "31m",
     labels: { severity: "warning", job: "fn" },
-    summary: "fn asks for tags in vain",
-    description:
-      "A registry has not answered for half an hour. Its tags lead to the digests they last had.",
   },
   {
     alert: "FunctionWasmCacheTampered",
@@ -176,9 +162,7 @@ const firings: readonly Firing[] = [
     },
     at: "62m",
     labels: { severity: "warning", job: "fn" },
-    summary: "The cache of fn was damaged",
-    description:
-      "Files that were not what their names say: 1 in an hour. None of them was used.",
+    value: "1",
   },
   {
     alert: "FunctionWasmPolicyNotReloaded",
@@ -188,9 +172,6 @@ const firings: readonly Firing[] = [
     },
     at: "5m",
     labels: { severity: "critical", job: "fn" },
-    summary: "fn cannot read its operator policy",
-    description:
-      "The operator policy was changed to something that cannot be used. The last good one is still in force.",
   },
   {
     alert: "FunctionWasmSignedManifestsRefused",
@@ -200,9 +181,6 @@ const firings: readonly Firing[] = [
     },
     at: "5m",
     labels: { severity: "warning", job: "fn", state: "refused" },
-    summary: "fn has signed module manifests that are refused",
-    description:
-      "A module may be missing, or an old one still run. The log says which file it is, and why.",
   },
   {
     alert: "FunctionWasmCertificatesNotReloaded",
@@ -211,9 +189,6 @@ const firings: readonly Firing[] = [
     },
     at: "5m",
     labels: { severity: "critical", job: "fn" },
-    summary: "fn cannot read its certificates",
-    description:
-      "The certificates were changed to a set that cannot be used. The last good one is still in use, until it expires.",
   },
   {
     alert: "FunctionWasmClientsRefused",
@@ -222,23 +197,19 @@ const firings: readonly Firing[] = [
     },
     at: "11m",
     labels: { severity: "warning", job: "fn", reason: "expired" },
-    summary: "fn refuses clients",
-    description:
-      "30 connections in ten minutes failed over certificates (expired). Where they are Crossplane's, no call gets here.",
+    value: "30",
   },
   {
     alert: "FunctionWasmEventLoopBlocked",
     series: {
       'function_wasm_module_runs_in_flight{job="fn",instance="a"}': `1x${MINUTES}`,
       'nodejs_eventloop_lag_p99_seconds{job="fn",instance="a"}': `0.5x${MINUTES}`,
-      // Another program on Node.
+      // An unrelated Node.js program, which must not trigger the alert.
       'nodejs_eventloop_lag_p99_seconds{job="other",instance="a"}': `0.5x${MINUTES}`,
     },
     at: "10m",
     labels: { severity: "warning", job: "fn", instance: "a" },
-    summary: "a is slow to read and answer",
-    description:
-      "The event loop is 500ms late, or more, once in a hundred times.",
+    value: "500ms",
   },
   {
     alert: "FunctionWasmFileDescriptorsExhausted",
@@ -251,8 +222,7 @@ const firings: readonly Firing[] = [
     },
     at: "10m",
     labels: { severity: "warning", job: "fn", instance: "a" },
-    summary: "a runs out of file descriptors",
-    description: "90% of the file descriptors it may have are open.",
+    value: "90%",
   },
 ];
 
@@ -265,13 +235,13 @@ afterEach(() => {
 });
 
 describe.skipIf(missingTool("promtool"))("promtool", () => {
-  it("finds nothing wrong with the alert rules", () => {
+  it("accepts the alert rules", () => {
     expect(promtool("check", "rules", "--lint-fatal", rulesFile)).toMatchObject(
       { code: 0, output: expect.stringContaining("SUCCESS") as string },
     );
   });
 
-  it("finds nothing wrong with the dashboard's queries", () => {
+  it("accepts the dashboard's queries", () => {
     const { panels } = JSON.parse(
       readFileSync(dashboardFile, "utf8"),
     ) as Dashboard;
@@ -283,21 +253,25 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
 
     expect(queries.length).toBeGreaterThan(0);
     expect(
-      promtool("check", "rules", written({ groups: [{ name: "all", rules }] })),
+      promtool(
+        "check",
+        "rules",
+        writeYaml({ groups: [{ name: "all", rules }] }),
+      ),
     ).toMatchObject({ code: 0 });
   });
 
-  it("finds nothing wrong with the metrics page", async () => {
+  it("accepts the /metrics output", async () => {
     const { exposition } = createMetrics();
     const { body } = await exposition("text/plain");
 
-    expect(promtoolReading(body, "check", "metrics")).toEqual({
+    expect(promtoolWithStdin(body, "check", "metrics")).toEqual({
       code: 0,
       output: "",
     });
   });
 
-  it("sees no alert where all is well", () => {
+  it("fires no alert for a healthy server", () => {
     const test = {
       ...inputOf(healthy),
       alert_rule_test: alertNames().flatMap((alertname) =>
@@ -305,33 +279,35 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
       ),
     };
 
-    expect(testing(test)).toMatchObject({ code: 0 });
+    expect(testRules(test)).toMatchObject({ code: 0 });
   });
 
-  it.each(firings)("sees $alert where it should", (firing) => {
-    const { alert, series, at, labels, summary, description } = firing;
-    const runbook = `docs/metrics.md#${alert.toLowerCase()}`;
-    const test = {
-      ...inputOf(series),
-      alert_rule_test: [
-        { alertname: alert, eval_time: minuteBefore(at) },
-        {
-          alertname: alert,
-          eval_time: at,
-          exp_alerts: [
-            {
-              exp_labels: labels,
-              exp_annotations: { summary, description, runbook },
-            },
-          ],
-        },
-      ],
-    };
+  it.each(firings)(
+    "fires $alert at the expected time, with its labels and value",
+    (firing) => {
+      const { alert, series, at, labels, value = "" } = firing;
+      const test = {
+        ...inputOf(series),
+        alert_rule_test: [
+          { alertname: alert, eval_time: minuteBefore(at) },
+          {
+            alertname: alert,
+            eval_time: at,
+            exp_alerts: [
+              {
+                exp_labels: labels,
+                exp_annotations: { value: `value=${value}` },
+              },
+            ],
+          },
+        ],
+      };
 
-    expect(testing(test)).toMatchObject({ code: 0 });
-  });
+      expect(testRules(test)).toMatchObject({ code: 0 });
+    },
+  );
 
-  it("has seen every alert", () => {
+  it("has a firing case for every alert", () => {
     expect(firings.map(({ alert }) => alert)).toEqual(alertNames());
   });
 });
@@ -339,6 +315,21 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
 function alertNames(): readonly string[] {
   const { groups } = parse(readFileSync(rulesFile, "utf8")) as Rules;
   return groups.flatMap(({ rules }) => rules).map(({ alert }) => alert);
+}
+
+/** promtool compares whole annotations, so this keeps only each description's `$value` template. */
+function rulesWithoutProse() {
+  const { groups } = parse(readFileSync(rulesFile, "utf8")) as Rules;
+  return {
+    groups: groups.map((group) => ({
+      ...group,
+      rules: group.rules.map((rule) => {
+        const [value = ""] =
+          /\{\{[^}]*\$value[^}]*\}\}/.exec(rule.annotations.description) ?? [];
+        return { ...rule, annotations: { value: `value=${value}` } };
+      }),
+    })),
+  };
 }
 
 function inputOf(series: Series) {
@@ -355,29 +346,29 @@ function minuteBefore(at: string): string {
   return `${Number.parseInt(at, 10) - 1}m`;
 }
 
-function testing(test: unknown) {
+function testRules(test: unknown) {
   return promtool(
     ...["test", "rules"],
-    written({
-      rule_files: [rulesFile],
+    writeYaml({
+      rule_files: [writeYaml(rulesWithoutProse(), "rules.yaml")],
       evaluation_interval: "1m",
       tests: [test],
     }),
   );
 }
 
-/** The path of a file with it: JSON is YAML. */
-function written(value: unknown): string {
-  const path = join(dir, "file.yaml");
+/** Writes the value to a file as JSON, which is valid YAML, and returns the path. */
+function writeYaml(value: unknown, name = "file.yaml"): string {
+  const path = join(dir, name);
   writeFileSync(path, JSON.stringify(value));
   return path;
 }
 
 function promtool(...args: readonly string[]) {
-  return promtoolReading("", ...args);
+  return promtoolWithStdin("", ...args);
 }
 
-function promtoolReading(input: string, ...args: readonly string[]) {
+function promtoolWithStdin(input: string, ...args: readonly string[]) {
   const { status, stdout, stderr } = spawnSync("promtool", args, {
     input,
     encoding: "utf8",

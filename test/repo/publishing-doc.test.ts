@@ -10,7 +10,7 @@ const CLI = textOf("docs/cli.md");
 
 describe("the CLI reference that docs/publishing.md links to", () => {
   it.each(["push", "pull", "inspect", "step"])(
-    "names every flag of %s",
+    "lists every flag of module %s",
     (name) => {
       const program = new Command();
       addModuleCommand(program, {
@@ -30,7 +30,7 @@ describe("the CLI reference that docs/publishing.md links to", () => {
     },
   );
 
-  it("names every flag of pin", () => {
+  it("lists every flag of pin", () => {
     const program = new Command();
     const clock = { nowMs: () => 0, monotonicMs: () => 0 };
     addPinCommand(program, { env: {}, clock });

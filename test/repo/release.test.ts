@@ -14,7 +14,7 @@ const steps = jobs.flatMap((job) => job.steps);
 const scripts = steps.flatMap(({ run }) => run ?? []);
 
 describe("repo/release", () => {
-  it("gives every job of the workflow its own rights, and only the last one those to publish", () => {
+  it("grants permissions per job, and write access only to the last job", () => {
     expect(workflow.permissions).toEqual({});
     expect(jobs.map(({ permissions }) => permissions)).toEqual([
       { contents: "read" },
@@ -52,7 +52,7 @@ describe("repo/release", () => {
     expect({ status, stdout }).toEqual({ status: 0, stdout: "" });
   });
 
-  it("has Dependabot watch directories that exist", () => {
+  it("points Dependabot only at directories that exist", () => {
     const { updates } = parse(textOf(".github/dependabot.yml"));
     const manifests: Record<string, string> = {
       npm: "package.json",
@@ -73,15 +73,15 @@ describe("repo/release", () => {
       }
   });
 
-  it("runs the commands that docs/releasing.md has for people", () => {
-    const forPeople = commandsIn(textOf("docs/releasing.md"));
+  it("runs only commands that docs/contributing/releasing.md documents", () => {
+    const documented = commandsIn(textOf("docs/contributing/releasing.md"));
     const own = scripts.flatMap(commandsIn);
 
     expect(own.length).toBeGreaterThan(5);
-    for (const command of own) expect(forPeople).toContain(command);
+    for (const command of own) expect(documented).toContain(command);
   });
 
-  it("holds the packages to the systems that docs/install.md names", () => {
+  it("builds for the oldest systems that docs/install.md lists", () => {
     const wanted = workflow.jobs["build"]?.strategy?.matrix.include.map(
       (each) => each["oldest-system"],
     );
@@ -105,7 +105,7 @@ interface Job {
   readonly steps: { readonly uses?: string; readonly run?: string }[];
 }
 
-/** Our scripts and skopeo's commands, each with the names of its flags. */
+/** Extracts calls of the release scripts and of skopeo, each with its flag names. */
 function commandsIn(text: string): string[] {
   return [
     ...text

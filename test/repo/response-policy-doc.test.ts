@@ -33,7 +33,7 @@ const [BUDGETS, NO_SECRETS, OWN_NAMESPACE] = [
   "Forbid Secrets and RBAC objects",
   "Limit reads to the tenant's namespace",
 ].map((title) => blocks(section(title), "cedar")[0]);
-// The first is the tenant hook, which the tests of the restricted profile read.
+// Skips the first policy, the tenant hook, which the restricted profile's tests cover.
 const [, GATE, TEAMS] = blocks(textOf("docs/cookbook.md"), "yaml")
   .filter((text) => text.includes("compositionPolicy"))
   .map(
@@ -41,12 +41,12 @@ const [, GATE, TEAMS] = blocks(textOf("docs/cookbook.md"), "yaml")
       parseAllDocuments(text)[0].toJS().spec.pipeline.at(-1).input
         .compositionPolicy,
   );
-// The changelog prints a condition and a rule.
+// The changelog has a condition to append to a permit, followed by a rule.
 const UPGRADED = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
   when { context.change == "add" } ${blocks(textOf("CHANGELOG.md"), "cedar")[0]}`;
 
 describe("the response fields of docs/cedar-policy.md", () => {
-  /** Fields of these are listed one by one. A selector is evaluated as a whole. */
+  /** Messages whose fields are not listed separately. A selector is evaluated as a whole. */
   const opaque = /^google\.protobuf\.|Selector$/u;
   const pathsOf = (message: DescMessage, prefix = ""): string[] =>
     message.fields.flatMap(({ name, message: inner }) =>
@@ -59,20 +59,20 @@ describe("the response fields of docs/cedar-policy.md", () => {
     .filter((line) => line.startsWith("| `"))
     .map((line) => line.split("|").slice(1, -1));
 
-  it("classify every field of RunFunctionResponse", () => {
+  it("cover every field of RunFunctionResponse", () => {
     const listed = rows.flatMap(([fields]) => fields.match(/[\w.]+/gu));
 
     expect(listed.sort()).toEqual(pathsOf(RunFunctionResponseSchema).sort());
   });
 
-  it("name a rule, a flag or a reason for each", () => {
+  it("each name the rule or flag that controls them, or explain why none does", () => {
     for (const [, , control] of rows)
       expect(control).toMatch(
         /^ (?:`(?:composeResource|requireResource|setCondition|setContext|--min-module-ttl)`|no rule: \w)/u,
       );
   });
 
-  it("are based on the selector fields that the runtime evaluates", () => {
+  it("have only the selector fields that the runtime evaluates", () => {
     const { resources, schemas } =
       RunFunctionResponseSchema.field.requirements.message.field;
 
@@ -87,7 +87,7 @@ describe("the response fields of docs/cedar-policy.md", () => {
   });
 });
 
-describe("the printed policies", () => {
+describe("the documented policies", () => {
   const refusalOf = useRefusals();
   const engine = createTestPolicyEngine();
   afterAll(() => engine.close());
@@ -145,7 +145,7 @@ describe("the printed policies", () => {
   ];
   const own = { namespace: "team-a" };
 
-  /** What a policy must do that permits adding one kind and nothing else. */
+  /** The expected decisions of a policy that permits only adding one kind. */
   function addOnly(apiVersion: string, kind: string) {
     const of = (metadata = {}) => object(apiVersion, kind, metadata);
     const platform = of({ name: "shop-platform" });
@@ -215,7 +215,7 @@ describe("the printed policies", () => {
       ],
     },
     {
-      name: "modules of each team",
+      name: "per-team modules",
       policy: TEAMS,
       isComplete: true,
       permitted: [
@@ -232,7 +232,7 @@ describe("the printed policies", () => {
       ],
     },
     {
-      name: "never Secrets or RBAC",
+      name: "forbid Secrets and RBAC objects",
       policy: NO_SECRETS,
       isComplete: false,
       permitted: [
@@ -251,7 +251,7 @@ describe("the printed policies", () => {
       ],
     },
     {
-      name: "reads stay in the tenant's namespace",
+      name: "limit reads to the tenant's namespace",
       policy: OWN_NAMESPACE,
       isComplete: false,
       permitted: [
@@ -261,17 +261,17 @@ describe("the printed policies", () => {
       refused: ownReadsOnly,
     },
   ])("$name", ({ policy, isComplete, permitted, refused }) => {
-    it.each(permitted)("permits use %#", async (use) => {
+    it.each(permitted)("permits allowed response %#", async (use) => {
       expect(await refusalOf({ composition: policy, ...use })).toBe("");
     });
 
-    it.each(refused)("refuses use %#", async (use) => {
+    it.each(refused)("refuses forbidden response %#", async (use) => {
       expect(await refusalOf({ composition: policy, ...use })).toContain(
         "which the compositionPolicy does not permit",
       );
     });
 
-    it("has no warning", async () => {
+    it("compiles without warnings, and restricts the expected actions", async () => {
       const { policy: compiled } = await engine.compile(policy);
 
       expect(compiled.warnings).toEqual([]);
@@ -284,12 +284,12 @@ describe("the printed policies", () => {
       textOf("examples/package/policy.cedar"),
       "operator",
     );
-    const allows = async (namespace: string, question: object) =>
+    const allows = async (namespace: string, request: object) =>
       (
         await engine.decide(
           policy,
           { namespace, xrKind: "App", claimKind: "" },
-          question,
+          request,
         )
       ).allowed;
     const spend = (credential: string) => ({

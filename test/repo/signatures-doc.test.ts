@@ -4,7 +4,7 @@ import { createTestPolicyEngine } from "../support/policy-engine.js";
 import { committedFiles, textOf } from "./committed-files.js";
 
 const DOC = textOf("docs/signatures.md");
-const nobody = { namespace: "", xrKind: "", claimKind: "" };
+const emptyPrincipal = { namespace: "", xrKind: "", claimKind: "" };
 
 function blocksOf(language: string): string[] {
   const blocks = DOC.matchAll(
@@ -24,7 +24,7 @@ describe("docs/signatures.md", () => {
     return result.policy;
   }
 
-  it("has rules that demand signatures and trust the workflow of releases", async () => {
+  it("has rules that require signatures and trust only the release workflow on tags", async () => {
     const policy = await compiled(blocksOf("cedar").join("\n"));
     const location = "ghcr.io/acme/modules/greeter";
     const issuer = "https://token.actions.githubusercontent.com";
@@ -32,17 +32,19 @@ describe("docs/signatures.md", () => {
       "https://github.com/acme/modules/.github/workflows/release.yml";
     const trusts = async (identity: string) => {
       const action = "trustSigner";
-      const question = { action, location, issuer, identity } as const;
-      return (await engine.decide(policy, nobody, question)).allowed;
+      const request = { action, location, issuer, identity } as const;
+      return (await engine.decide(policy, emptyPrincipal, request)).allowed;
     };
 
-    const demand = { action: "requireSignature", location } as const;
-    expect((await engine.decide(policy, nobody, demand)).allowed).toBe(true);
+    const signatureRequest = { action: "requireSignature", location } as const;
+    expect(
+      (await engine.decide(policy, emptyPrincipal, signatureRequest)).allowed,
+    ).toBe(true);
     expect(await trusts(`${workflow}@refs/tags/v1`)).toBe(true);
     expect(await trusts(`${workflow}@refs/heads/main`)).toBe(false);
   });
 
-  it("switches on the rule that the example policy has as a comment", async () => {
+  it("shows the rule that is commented out in the example policy", async () => {
     const example = textOf("examples/package/policy.cedar");
     const [rule = ""] = blocksOf("cedar");
 
@@ -53,8 +55,8 @@ describe("docs/signatures.md", () => {
     expect(scopedActions).toContain("requireSignature");
   });
 
-  it("quotes reasons that the program has", () => {
-    const said = committedFiles()
+  it("quotes only reasons that exist in the source", () => {
+    const source = committedFiles()
       .filter((file) => file.startsWith("src/loader/signatures/"))
       .map(textOf)
       .join("\n");
@@ -65,6 +67,6 @@ describe("docs/signatures.md", () => {
     );
 
     expect(reasons.length).toBeGreaterThan(3);
-    expect(reasons.filter((reason) => !said.includes(reason))).toEqual([]);
+    expect(reasons.filter((reason) => !source.includes(reason))).toEqual([]);
   });
 });

@@ -22,7 +22,7 @@ function documented(section: string): string[] {
 }
 
 describe("docs/validate.md", () => {
-  it("lists every field of the JSON report, in its order", () => {
+  it("lists every field of the JSON report", () => {
     const subject = { file: "f", document: 0, step: null, name: "", input: {} };
     const line = jsonReport.verdict(
       {

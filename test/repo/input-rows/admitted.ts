@@ -1,9 +1,9 @@
 import {
-  chosenModule,
+  fromModule,
   DIGEST,
   httpModule,
   type InputRow,
-  limited,
+  withLimits,
   ociModule,
   OTHER_DIGEST,
   pathModule,
@@ -16,7 +16,7 @@ import {
 } from "./row.js";
 
 const WHOLE_INPUTS: readonly InputRow[] = [
-  { name: "a Path", fields: pathModule() },
+  { name: "a Path module", fields: pathModule() },
   { name: "an OCI module", fields: ociModule() },
   { name: "an HTTP module", fields: httpModule() },
   {
@@ -47,42 +47,42 @@ const WHOLE_INPUTS: readonly InputRow[] = [
   },
   ...TYPES.map((type) => ({
     name: `${type} chosen by the XR`,
-    fields: chosenModule(type),
+    fields: fromModule(type),
   })),
   {
-    name: "Path chosen by the XR, which needs no fence",
-    fields: { ...chosenModule("Path"), compositionPolicy: null },
+    name: "Path chosen by the XR, which needs no compositionPolicy",
+    fields: { ...fromModule("Path"), compositionPolicy: null },
   },
   {
     name: "Path chosen by the XR, with the Input's manifest",
-    fields: chosenModule("Path", { manifestPath: "wasmfn.yaml" }),
+    fields: fromModule("Path", { manifestPath: "wasmfn.yaml" }),
   },
   ...[true, false].map((allowEmpty) => ({
     name: `allowEmpty ${String(allowEmpty)} with from`,
-    fields: chosenModule("OCI", { allowEmpty }),
+    fields: fromModule("OCI", { allowEmpty }),
   })),
   {
     name: "allowEmpty false without from",
     fields: pathModule({ allowEmpty: false }),
   },
   {
-    name: "a tag held to a digest",
+    name: "a tag with an expectedDigest",
     fields: taggedModule({ expectedDigest: DIGEST }),
   },
   {
-    name: "a tag alone, with the operator's leave",
+    name: "a bare tag, with --allow-unpinned-tags",
     fields: taggedModule(),
     allowUnpinnedTags: true,
   },
   {
-    name: "a compositionPolicy that is no Cedar, which is for the compiler",
+    name: "a compositionPolicy that is not valid Cedar, which is checked later",
     fields: { ...ociModule(), compositionPolicy: "no Cedar" },
   },
   {
     name: "a compositionPolicy of 1 MiB",
     fields: { ...ociModule(), compositionPolicy: "/".repeat(1024 * 1024) },
   },
-  { name: "limits without any", fields: limited({}) },
+  { name: "empty limits", fields: withLimits({}) },
   { name: "an empty config", fields: { ...pathModule(), config: {} } },
 ];
 
@@ -99,7 +99,7 @@ const NULLS: readonly InputRow[] = [
     },
   },
   {
-    name: "null for config beside configFrom",
+    name: "a null config together with configFrom",
     fields: { ...pathModule(), config: null, configFrom: "spec.config" },
   },
   {
@@ -126,11 +126,11 @@ const NULLS: readonly InputRow[] = [
   },
   {
     name: "null for every limit",
-    fields: limited({ timeout: null, memory: null, concurrency: null }),
+    fields: withLimits({ timeout: null, memory: null, concurrency: null }),
   },
 ];
 
-/** As charts and an XRD's default leave them. */
+/** Blank values, as Helm templates and XRD defaults produce them. */
 const BLANKS: readonly InputRow[] = ["", " ", "\t\r\n"].flatMap((blank) => [
   {
     name: `credentials ${JSON.stringify(blank)}`,
@@ -192,9 +192,7 @@ const VALUES: readonly InputRow[] = [
     ["a", "dir/a.wasm", "/modules/a.wasm", " ", "a".repeat(4096)],
     (path) => pathModule({ path }),
   ),
-  ...rowsOf("module.from", FIELD_PATHS, (from) =>
-    chosenModule("OCI", { from }),
-  ),
+  ...rowsOf("module.from", FIELD_PATHS, (from) => fromModule("OCI", { from })),
   ...rowsOf("configFrom", FIELD_PATHS, (configFrom) => ({
     ...pathModule(),
     configFrom,
@@ -206,7 +204,7 @@ const VALUES: readonly InputRow[] = [
       ...["1ns", "1us", "1\u00b5s", "1\u03bcs", "1ms", "0.000001ms"],
       `${"0".repeat(126)}5s`,
     ],
-    (timeout) => limited({ timeout }),
+    (timeout) => withLimits({ timeout }),
   ),
   ...rowsOf(
     "limits.memory",
@@ -217,7 +215,7 @@ const VALUES: readonly InputRow[] = [
       `${"0".repeat(125)}1Mi`,
       ...[1, 134217728],
     ],
-    (memory) => limited({ memory }),
+    (memory) => withLimits({ memory }),
   ),
   ...rowsOf("ttl", ["0", "0s", "1ns", "1h30m"], (ttl) => ({
     ...pathModule(),
@@ -230,7 +228,7 @@ const VALUES: readonly InputRow[] = [
   ...rowsOf(
     "limits.concurrency",
     [1, 64, Number.MAX_SAFE_INTEGER],
-    (concurrency) => limited({ concurrency }),
+    (concurrency) => withLimits({ concurrency }),
   ),
   ...rowsOf("profile", ["restricted", null], (profile) =>
     restricted({ profile }),
@@ -250,5 +248,5 @@ const VALUES: readonly InputRow[] = [
   ),
 ];
 
-/** Inputs that nothing is wrong with. */
+/** Valid Inputs. */
 export const admittedRows = [...WHOLE_INPUTS, ...NULLS, ...BLANKS, ...VALUES];

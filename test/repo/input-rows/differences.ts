@@ -1,9 +1,9 @@
 import type { InputCeilings } from "../../../src/admission/index.js";
 import {
-  chosenModule,
+  fromModule,
   DIGEST,
   httpModule,
-  limited,
+  withLimits,
   ociModule,
   pathModule,
   type RefusedRow,
@@ -12,48 +12,48 @@ import {
 } from "./row.js";
 
 export interface RuntimeRow extends RefusedRow {
-  /** What the operator set, where that is why. */
+  /** The operator's limits that cause the refusal, if any. */
   readonly ceilings?: Partial<InputCeilings>;
 }
 
-/** What only whoever knows the operator's flags can refuse. */
+/** Refusals that depend on the operator's flags. */
 const BY_FLAGS: readonly RuntimeRow[] = [
   {
     name: "a timeout above --module-timeout",
-    fields: limited({ timeout: "31s" }),
+    fields: withLimits({ timeout: "31s" }),
     ceilings: { timeoutMs: 30_000, timeoutText: "30s" },
-    says: "limits.timeout 31s exceeds",
+    wantMessage: "limits.timeout 31s exceeds",
   },
   ...["2Gi", 2 ** 31, "1e1000"].map((memory) => ({
     name: `memory of ${String(memory)}, above --module-memory-limit`,
-    fields: limited({ memory }),
+    fields: withLimits({ memory }),
     ceilings: { memoryBytes: 2 ** 30, memoryText: "1Gi" },
-    says: `limits.memory ${String(memory)} exceeds`,
+    wantMessage: `limits.memory ${String(memory)} exceeds`,
   })),
-  ...[pathModule(), chosenModule("Path")].map((fields) => ({
+  ...[pathModule(), fromModule("Path")].map((fields) => ({
     name: `${JSON.stringify(fields)} without --module-dir`,
     fields,
     ceilings: { moduleDirSet: false },
-    says: "the runtime has no --module-dir",
+    wantMessage: "the runtime has no --module-dir",
   })),
   {
     name: "a tag alone without --allow-unpinned-tags",
     fields: taggedModule(),
-    says: "--allow-unpinned-tags",
+    wantMessage: "--allow-unpinned-tags",
   },
 ];
 
-/** What arithmetic and real parsers see, and patterns do not. */
+/** Refusals that need arithmetic or a real parser, which patterns cannot express. */
 const BY_VALUE: readonly RuntimeRow[] = [
   {
     name: "a timeout beyond the 64 bits of a Go duration",
-    fields: limited({ timeout: "9223372037s" }),
-    says: "longer than the 292 years",
+    fields: withLimits({ timeout: "9223372037s" }),
+    wantMessage: "longer than the 292 years",
   },
   {
     name: "a timeout that rounds to 0 nanoseconds",
-    fields: limited({ timeout: "0.1ns" }),
-    says: "limits.timeout: expected more than 0",
+    fields: withLimits({ timeout: "0.1ns" }),
+    wantMessage: "limits.timeout: expected more than 0",
   },
   ...rowsOf(
     "module.oci.ref",
@@ -76,21 +76,24 @@ const BY_VALUE: readonly RuntimeRow[] = [
       ...["https://example.com/a%00", "https://example.com/%ff"],
       ...["https://example.com/\u00a0", "https://example.com/\u200b"],
       ...["https://%/a", "https://a..b/c", "https://[::1/a"],
-      // Longer once it is escaped.
+      // Too long only after percent-encoding.
       `https://example.com/${"é".repeat(1000)}`,
     ],
     (url) => httpModule({ url }),
   ),
 ];
 
-/** The runtime counts UTF-16 units or bytes, Kubernetes characters; and blanks are more than ASCII's. */
+/**
+ * The runtime counts UTF-16 units or bytes, whereas Kubernetes counts characters. The runtime also
+ * treats non-ASCII whitespace as blank.
+ */
 const BY_CHARACTER: readonly RuntimeRow[] = [
   ...rowsOf("module.path", ["😀".repeat(4096)], (path) => pathModule({ path })),
   ...rowsOf("module.manifestPath", ["😀".repeat(4096)], (manifestPath) =>
     pathModule({ manifestPath }),
   ),
   ...rowsOf("module.from", [`spec["${"😀".repeat(1000)}"]`], (from) =>
-    chosenModule("Path", { from }),
+    fromModule("Path", { from }),
   ),
   ...rowsOf(
     "compositionPolicy",
@@ -99,5 +102,5 @@ const BY_CHARACTER: readonly RuntimeRow[] = [
   ),
 ];
 
-/** What the CRD cannot judge: it admits, the runtime refuses. */
+/** Inputs that the CRD admits and the runtime refuses. */
 export const runtimeOnlyRows = [...BY_FLAGS, ...BY_VALUE, ...BY_CHARACTER];

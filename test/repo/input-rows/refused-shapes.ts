@@ -1,9 +1,9 @@
 import type { JsonObject, JsonValue } from "../../../src/admission/index.js";
 import {
-  chosenModule,
+  fromModule,
   DIGEST,
   httpModule,
-  limited,
+  withLimits,
   objectOf,
   ociModule,
   OTHER_DIGEST,
@@ -18,51 +18,51 @@ import {
 const NOT_OBJECTS: readonly JsonValue[] = [5, true, "text", []];
 
 const MISSING: readonly RefusedRow[] = [
-  { name: "no module", fields: {}, says: "module is required" },
+  { name: "no module", fields: {}, wantMessage: "module is required" },
   {
     name: "module null",
     fields: { module: null },
-    says: "module is required",
+    wantMessage: "module is required",
   },
   {
     name: "an empty module",
     fields: { module: {} },
-    says: "module.type is required",
+    wantMessage: "module.type is required",
   },
   {
     name: "no module.type",
     fields: { module: objectOf("Path") },
-    says: "module.type is required",
+    wantMessage: "module.type is required",
   },
   {
     name: "module.type null",
     fields: pathModule({ type: null }),
-    says: "module.type is required",
+    wantMessage: "module.type is required",
   },
   {
-    name: "nothing but a module.type that does not exist",
+    name: "only an unknown module.type",
     fields: { module: { type: "Git" } },
-    says: "module.type: expected",
+    wantMessage: "module.type: expected",
   },
   {
     name: "an OCI module without ref",
     fields: { module: { type: "OCI", oci: {} } },
-    says: "module.oci.ref is required",
+    wantMessage: "module.oci.ref is required",
   },
   {
     name: "an OCI module with ref null",
     fields: ociModule({ ref: null }),
-    says: "module.oci.ref is required",
+    wantMessage: "module.oci.ref is required",
   },
   {
     name: "an HTTP module without url",
     fields: { module: { type: "HTTP", http: { digest: DIGEST } } },
-    says: "module.http.url is required",
+    wantMessage: "module.http.url is required",
   },
   {
     name: "an HTTP module without digest",
     fields: { module: { type: "HTTP", http: { url: MODULE_URL } } },
-    says: "module.http.digest is required",
+    wantMessage: "module.http.digest is required",
   },
 ];
 
@@ -78,108 +78,108 @@ const WRONG_OBJECTS: readonly RefusedRow[] = [
   ...rowsOf("module.http", NOT_OBJECTS, (http) => ({
     module: { type: "HTTP", http },
   })),
-  ...rowsOf("limits", NOT_OBJECTS, (limits) => limited(limits)),
+  ...rowsOf("limits", NOT_OBJECTS, (limits) => withLimits(limits)),
   ...rowsOf("config", NOT_OBJECTS, (config) => ({ ...pathModule(), config })),
 ];
 
-/** Exactly one object, the one of the type, or from. */
+/** A module needs exactly one source: `from`, or the field that matches its type. */
 const WRONG_SOURCES: readonly RefusedRow[] = TYPES.flatMap((type) => [
   {
-    name: `no object with type ${type}`,
+    name: `no source field with type ${type}`,
     fields: { module: { type }, compositionPolicy: POLICY },
-    says: "is required with module.type",
+    wantMessage: "is required with module.type",
   },
   {
-    name: `from beside the object of type ${type}`,
-    fields: chosenModule(type, objectOf(type)),
-    says: "are both set",
+    name: `from together with the source field of type ${type}`,
+    fields: fromModule(type, objectOf(type)),
+    wantMessage: "are both set",
   },
   ...TYPES.filter((other) => other !== type).flatMap((other) => [
     {
-      name: `the object of ${other} with type ${type}`,
+      name: `the source field of ${other} with type ${type}`,
       fields: { module: { type, ...objectOf(other) } },
-      says: "does not go with module.type",
+      wantMessage: "is not allowed with module.type",
     },
     {
-      name: `the objects of ${type} and ${other} with type ${type}`,
+      name: `the source fields of ${type} and ${other} with type ${type}`,
       fields: { module: { type, ...objectOf(type), ...objectOf(other) } },
-      says: "does not go with module.type",
+      wantMessage: "is not allowed with module.type",
     },
     {
-      name: `from and the object of ${other} with type ${type}`,
-      fields: chosenModule(type, objectOf(other)),
-      says: "does not go with module.type",
+      name: `from and the source field of ${other} with type ${type}`,
+      fields: fromModule(type, objectOf(other)),
+      wantMessage: "is not allowed with module.type",
     },
   ]),
 ]);
 
-const WRONG_TOGETHER: readonly RefusedRow[] = [
+const CONFLICTS: readonly RefusedRow[] = [
   ...(["OCI", "HTTP"] as const).flatMap((type) => [
     {
       name: `${type} chosen by the XR without a compositionPolicy`,
       fields: { module: { type, from: "status.module" } },
-      says: "has no compositionPolicy",
+      wantMessage: "has no compositionPolicy",
     },
     ...rowsOf(
       "compositionPolicy",
       [null, "", " \n"],
       (compositionPolicy): JsonObject => ({
-        ...chosenModule(type, { from: `spec.${type}` }),
+        ...fromModule(type, { from: `spec.${type}` }),
         compositionPolicy,
       }),
     ),
     {
       name: `manifestPath with ${type} chosen by the XR`,
-      fields: chosenModule(type, { manifestPath: "wasmfn.yaml" }),
-      says: "module.manifestPath does not go with module.type",
+      fields: fromModule(type, { manifestPath: "wasmfn.yaml" }),
+      wantMessage: "module.manifestPath is not allowed with module.type",
     },
     {
       name: `manifestPath with type ${type}`,
       fields: {
         module: { type, ...objectOf(type), manifestPath: "wasmfn.yaml" },
       },
-      says: "module.manifestPath does not go with module.type",
+      wantMessage: "module.manifestPath is not allowed with module.type",
     },
   ]),
   ...[{}, { from: null }].map((extra) => ({
     name: `allowEmpty with ${JSON.stringify(extra)}`,
     fields: pathModule({ allowEmpty: true, ...extra }),
-    says: "module.allowEmpty is set but module.from is not",
+    wantMessage: "module.allowEmpty is set but module.from is not",
   })),
   {
-    name: "configFrom beside config",
+    name: "configFrom together with config",
     fields: { ...pathModule(), config: {}, configFrom: "spec.config" },
-    says: "config and configFrom are both set",
+    wantMessage: "config and configFrom are both set",
   },
   {
-    name: "expectedDigest that is not the pin",
+    name: "an expectedDigest that differs from the digest in ref",
     fields: ociModule({ expectedDigest: OTHER_DIGEST }),
-    says: "is pinned to",
+    wantMessage: "is pinned to",
   },
   {
     name: "manifestURL without manifestDigest",
     fields: httpModule({ manifestURL: MODULE_URL }),
-    says: "module.http.manifestDigest is not",
+    wantMessage: "module.http.manifestDigest is not",
   },
   {
     name: "manifestDigest without manifestURL",
     fields: httpModule({ manifestURL: null, manifestDigest: DIGEST }),
-    says: "module.http.manifestURL is not",
+    wantMessage: "module.http.manifestURL is not",
   },
 ];
 
-/** Whatever their value: a misspelt fence must not fall away. */
+/** Unknown fields are refused with any value, so that a misspelled restriction is not ignored. */
 const UNKNOWN: readonly RefusedRow[] = [null, "text", {}].flatMap((unknown) => [
   ...[
     { name: "the Input", fields: { ...pathModule(), unknown } },
     { name: "module", fields: pathModule({ unknown }) },
     { name: "module.oci", fields: ociModule({ unknown }) },
     { name: "module.http", fields: httpModule({ unknown }) },
-    { name: "limits", fields: limited({ unknown }) },
+    { name: "limits", fields: withLimits({ unknown }) },
   ].map(({ name, fields }) => ({
     name: `${JSON.stringify(unknown)} in an unknown field of ${name}`,
     fields,
-    says: "unknown field",
+    wantMessage: "unknown field",
   })),
 ]);
 
@@ -188,34 +188,34 @@ const MISSPELT: readonly RefusedRow[] = [
     (field) => ({
       name: `${field} in the Input`,
       fields: { ...ociModule(), [field]: POLICY },
-      says: "unknown field",
+      wantMessage: "unknown field",
     }),
   ),
   ...["ref", "url", "digest", "credentials", "From", "OCI"].map((field) => ({
     name: `${field} in module`,
     fields: pathModule({ [field]: "text" }),
-    says: "unknown field",
+    wantMessage: "unknown field",
   })),
   {
     name: "__proto__ in module",
     fields: pathModule(JSON.parse('{"__proto__": {}}') as JsonObject),
-    says: "unknown field",
+    wantMessage: "unknown field",
   },
   ...["policy", "sandbox"].flatMap((field) =>
     [null, {}, POLICY].map((value) => ({
       name: `${field}, which was removed, set to ${JSON.stringify(value)}`,
       fields: { ...pathModule(), [field]: value },
-      says: "was removed",
+      wantMessage: "was removed",
     })),
   ),
 ];
 
-/** Inputs with fields that are missing, unknown, no objects, or not to be set together. */
+/** Inputs with fields that are missing, unknown, not objects, or mutually exclusive. */
 export const refusedShapes = [
   ...MISSING,
   ...WRONG_OBJECTS,
   ...WRONG_SOURCES,
-  ...WRONG_TOGETHER,
+  ...CONFLICTS,
   ...UNKNOWN,
   ...MISSPELT,
 ];

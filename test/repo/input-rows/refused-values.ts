@@ -1,10 +1,10 @@
 import type { JsonValue } from "../../../src/admission/index.js";
 import {
-  chosenModule,
+  fromModule,
   DIGEST,
   HEX,
   httpModule,
-  limited,
+  withLimits,
   ociModule,
   pathModule,
   type RefusedRow,
@@ -14,11 +14,11 @@ import {
   MODULE_URL,
 } from "./row.js";
 
-const NOT_TEXTS: readonly JsonValue[] = [5, true, {}, ["a"]];
+const NOT_STRINGS: readonly JsonValue[] = [5, true, {}, ["a"]];
 const NOT_DIGESTS: readonly JsonValue[] = [
   ...["", HEX, `sha256:${HEX.slice(1)}`, `${DIGEST}0`, ` ${DIGEST}`],
   ...[`sha256:${HEX.toUpperCase()}`, `SHA256:${HEX}`, `sha512:${HEX}${HEX}`],
-  ...[`${DIGEST}\n`, ...NOT_TEXTS],
+  ...[`${DIGEST}\n`, ...NOT_STRINGS],
 ];
 const NOT_URLS: readonly JsonValue[] = [
   ...["", "example.com/a", "//example.com/a", "https:/example.com/a"],
@@ -30,26 +30,26 @@ const NOT_URLS: readonly JsonValue[] = [
     "https://example.com/a b",
   ],
   ...[`${MODULE_URL}#`, `${MODULE_URL}#a`, String.raw`https://example.com\a`],
-  ...[`https://example.com/${"a".repeat(4077)}`, ...NOT_TEXTS],
+  ...[`https://example.com/${"a".repeat(4077)}`, ...NOT_STRINGS],
 ];
-const NOT_PATHS: readonly JsonValue[] = ["a".repeat(4097), ...NOT_TEXTS];
+const NOT_PATHS: readonly JsonValue[] = ["a".repeat(4097), ...NOT_STRINGS];
 
 const WHOLE_INPUT: readonly RefusedRow[] = [
   ...rowsOf(
     "apiVersion",
     [
       ...["wasm.fn.crossplane.io/v2", "wasm.fn.crossplane.io/V1", "v1", ""],
-      ...["wasm.fn.crossplane.io", "example.com/v1", null, ...NOT_TEXTS],
+      ...["wasm.fn.crossplane.io", "example.com/v1", null, ...NOT_STRINGS],
     ],
     (apiVersion) => ({ ...pathModule(), apiVersion }),
   ),
-  ...rowsOf("kind", ["input", "Inputs", "", null, ...NOT_TEXTS], (kind) => ({
+  ...rowsOf("kind", ["input", "Inputs", "", null, ...NOT_STRINGS], (kind) => ({
     ...pathModule(),
     kind,
   })),
   ...rowsOf(
     "compositionPolicy",
-    ["", " ", "\t\r\n", "/".repeat(1024 * 1024 + 1), ...NOT_TEXTS],
+    ["", " ", "\t\r\n", "/".repeat(1024 * 1024 + 1), ...NOT_STRINGS],
     (compositionPolicy) => ({ ...ociModule(), compositionPolicy }),
   ),
 ];
@@ -70,13 +70,13 @@ const NOT_FIELD_PATHS = [
   ...["spec[", "spec[]", "spec[-1]", "spec[01]", "spec[10000]", "spec[0"],
   ...['spec["\n"]', String.raw`spec["\x"]`, String.raw`spec["\u12"]`],
   ...[" spec.a", "spec.a ", "spec.a\n", `spec${".a".repeat(32)}`],
-  ...[`spec.${"a".repeat(1020)}`, ...NOT_TEXTS],
+  ...[`spec.${"a".repeat(1020)}`, ...NOT_STRINGS],
 ];
 
 const MODULE: readonly RefusedRow[] = [
   ...rowsOf(
     "module.type",
-    ["", "oci", "http", "path", "PATH", "Git", "Path ", ...NOT_TEXTS],
+    ["", "oci", "http", "path", "PATH", "Git", "Path ", ...NOT_STRINGS],
     (type) => pathModule({ type }),
   ),
   ...rowsOf("module.path", ["", ...NOT_PATHS], (path) => pathModule({ path })),
@@ -84,14 +84,14 @@ const MODULE: readonly RefusedRow[] = [
     pathModule({ manifestPath }),
   ),
   ...rowsOf("module.from", NOT_FIELD_PATHS, (from) =>
-    chosenModule("OCI", { from }),
+    fromModule("OCI", { from }),
   ),
   ...rowsOf("configFrom", NOT_FIELD_PATHS, (configFrom) => ({
     ...pathModule(),
     configFrom,
   })),
   ...rowsOf("module.allowEmpty", ["true", "", 0, 1, {}, [true]], (allowEmpty) =>
-    chosenModule("OCI", { allowEmpty }),
+    fromModule("OCI", { allowEmpty }),
   ),
 ];
 
@@ -117,10 +117,10 @@ const OCI: readonly RefusedRow[] = [
       ...[`a.b/c@sha256:${HEX.toUpperCase()}`, `a.b/c@sha512:${HEX}${HEX}`],
       ...[`a.b/c@${DIGEST}\n`, `a.b/c@${DIGEST} `, "a.b/c:v1\n"],
     ],
-    // With it a tag alone would do.
+    // With expectedDigest, a bare tag is valid, so only the reference's syntax is tested.
     (ref) => ociModule({ ref, expectedDigest: DIGEST }),
   ),
-  ...rowsOf("module.oci.ref", NOT_TEXTS, (ref) => ociModule({ ref })),
+  ...rowsOf("module.oci.ref", NOT_STRINGS, (ref) => ociModule({ ref })),
   ...rowsOf(
     "module.oci.expectedDigest",
     NOT_DIGESTS.filter((text) => text !== ""),
@@ -130,7 +130,7 @@ const OCI: readonly RefusedRow[] = [
     "module.oci.credentials",
     [
       ...["-a", "a-", ".a", "a b", "a/b", "é", "a\n", " a", "a".repeat(254)],
-      ...NOT_TEXTS,
+      ...NOT_STRINGS,
     ],
     (credentials) => ociModule({ credentials }),
   ),
@@ -155,9 +155,9 @@ const LIMITS: readonly RefusedRow[] = [
     [
       ...["", "0", "0s", "0h0m", "-5s", "-0s", "5", "1d", "s", ".s", "5 s"],
       ...[" 5s", "5s ", "5s\n", "5S", "1h-5m", "++5s", "1e3s", "0x5s", "5,5s"],
-      ...["Infinity", "1.5.5s", `${"0".repeat(127)}5s`, ...NOT_TEXTS],
+      ...["Infinity", "1.5.5s", `${"0".repeat(127)}5s`, ...NOT_STRINGS],
     ],
-    (timeout) => limited({ timeout }),
+    (timeout) => withLimits({ timeout }),
   ),
   ...rowsOf(
     "responseCache.maxAge",
@@ -171,13 +171,13 @@ const LIMITS: readonly RefusedRow[] = [
       "1 h",
       `${"0".repeat(127)}5s`,
       null,
-      ...NOT_TEXTS,
+      ...NOT_STRINGS,
     ],
     (maxAge) => ({ ...pathModule(), responseCache: { maxAge } }),
   ),
   ...rowsOf(
     "ttl",
-    ["", "-1h", "60", "1d", "1 h", `${"0".repeat(127)}5s`, ...NOT_TEXTS],
+    ["", "-1h", "60", "1d", "1 h", `${"0".repeat(127)}5s`, ...NOT_STRINGS],
     (ttl) => ({
       ...pathModule(),
       ttl,
@@ -196,12 +196,12 @@ const LIMITS: readonly RefusedRow[] = [
       ...["1_000", "Infinity", `${"0".repeat(126)}1Mi`, 0, -1, 1.5, true],
       ...[{}, ["1Mi"]],
     ],
-    (memory) => limited({ memory }),
+    (memory) => withLimits({ memory }),
   ),
   ...rowsOf(
     "limits.concurrency",
     [0, -1, 1.5, Number.MAX_SAFE_INTEGER + 1, "1", true, {}, [1]],
-    (concurrency) => limited({ concurrency }),
+    (concurrency) => withLimits({ concurrency }),
   ),
   ...rowsOf("profile", ["", "Restricted", "baseline", true, {}], (profile) =>
     restricted({ profile }),
@@ -225,7 +225,7 @@ const LIMITS: readonly RefusedRow[] = [
   ),
 ];
 
-/** Inputs with one field whose value is wrong. */
+/** Inputs with one invalid field value. */
 export const refusedValues = [
   ...WHOLE_INPUT,
   ...MODULE,

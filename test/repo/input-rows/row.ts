@@ -4,18 +4,21 @@ import {
   type JsonValue,
 } from "../../../src/util/json.js";
 
-/** An Input to judge. */
+/** A test Input. */
 export interface InputRow {
   readonly name: string;
-  /** Without apiVersion and kind, unless the row is about these. */
+  /** Omits apiVersion and kind, unless the row tests them. */
   readonly fields: JsonObject;
-  /** The operator runs with --allow-unpinned-tags; default false. */
+  /** Whether the runtime has --allow-unpinned-tags; default false. */
   readonly allowUnpinnedTags?: boolean;
 }
 
 export interface RefusedRow extends InputRow {
-  /** Part of the runtime's message, so that the row is refused for what it is about. */
-  readonly says: string;
+  /**
+   * Part of the expected error message, which proves that the row is refused for the intended
+   * reason.
+   */
+  readonly wantMessage: string;
 }
 
 export const HEX = "0123456789abcdef".repeat(4);
@@ -31,7 +34,7 @@ const OBJECT_OF_TYPE: Readonly<Record<(typeof TYPES)[number], JsonObject>> = {
   Path: { path: "greeter.wasm" },
 };
 
-/** What goes into `module` for a type, beside the type. */
+/** The source field of `module` for a type. */
 export function objectOf(type: (typeof TYPES)[number]): JsonObject {
   return OBJECT_OF_TYPE[type];
 }
@@ -44,7 +47,7 @@ export function ociModule(extra: JsonObject = {}): JsonObject {
   return within("oci", { module: { type: "OCI", ...objectOf("OCI") } }, extra);
 }
 
-/** With a reference that has no digest. */
+/** An OCI module whose reference has no digest. */
 export function taggedModule(extra: JsonObject = {}): JsonObject {
   return ociModule({ ref: "ghcr.io/example/greeter:v1", ...extra });
 }
@@ -54,8 +57,8 @@ export function httpModule(extra: JsonObject = {}): JsonObject {
   return within("http", { module }, extra);
 }
 
-/** A module that the XR chooses, with the fence that one needs. */
-export function chosenModule(
+/** A `module.from` step, with the compositionPolicy that it requires. */
+export function fromModule(
   type: (typeof TYPES)[number],
   extra: JsonObject = {},
 ): JsonObject {
@@ -63,7 +66,7 @@ export function chosenModule(
   return { module, compositionPolicy: POLICY };
 }
 
-export function limited(limits: JsonValue): JsonObject {
+export function withLimits(limits: JsonValue): JsonObject {
   return { ...pathModule(), limits };
 }
 
@@ -72,20 +75,20 @@ export function restricted(fields: JsonObject = {}): JsonObject {
   return { ...pathModule(), profile: "restricted", ...fields };
 }
 
-/** A row for each value of one field, which is also what the message names. */
+/** Creates a row for each value of one field. The error message must name that field. */
 export function rowsOf<V extends JsonValue>(
   field: string,
   values: readonly V[],
   fieldsWith: (value: V) => JsonObject,
 ): RefusedRow[] {
   return values.map((value) => ({
-    name: `${field} ${shown(value)}`,
+    name: `${field} ${abbreviate(value)}`,
     fields: fieldsWith(value),
-    says: field,
+    wantMessage: field,
   }));
 }
 
-function shown(value: JsonValue): string {
+function abbreviate(value: JsonValue): string {
   const text = JSON.stringify(value);
   if (text.length <= 80) return text;
   return `${text.slice(0, 40)}… of ${String(text.length)} characters`;
