@@ -6,35 +6,35 @@ import type { LoadClient } from "./load-client.js";
 import { runFunctionRequest, type RequestParts } from "./request.js";
 import type { Row } from "./table.js";
 
-/** What a case gets. */
+/** The context that every benchmark case receives. */
 export interface Bench {
   readonly client: LoadClient;
   readonly guests: Guests;
   readonly moduleDir: string;
   /** Holds requests and caches; removed after the run. */
   readonly workDir: string;
-  /** Fewer calls: figures for a first look, not for the record. */
+  /** Makes fewer calls, which gives less precise figures. */
   readonly quick: boolean;
-  /** Tells the person who waits what goes on. */
-  say(line: string): void;
+  /** Prints a progress message. */
+  progress(line: string): void;
 }
 
-/** One benchmark: measures, and says what it found. */
+/** One benchmark, which returns its rows of the report. */
 export interface Case {
   readonly name: string;
   run(bench: Bench): Promise<readonly Row[]>;
 }
 
-/** Limits of every request that should succeed; only the Go guests need more. */
+/** The default `limits.timeout` of a request. */
 export const TINY_TIMEOUT = "100ms";
 
-/** For guests that take milliseconds to start. */
+/** The `limits.timeout` for modules that take milliseconds to start. */
 export const BIG_TIMEOUT = "10s";
 
-/** How long a call may take that waits for a compile: as long as the engine's own load budget. */
+/** The deadline of a call that waits for a compile. */
 export const FIRST_CALL_MS = 600_000;
 
-/** Config that the example modules answer with a ConfigMap. */
+/** A config for which the templates compose a ConfigMap. */
 export const EXAMPLE_CONFIG = { greeting: "hello" };
 
 /** Writes a request for `guest` and returns its path. */

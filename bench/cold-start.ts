@@ -18,13 +18,12 @@ import { startFunction } from "./server-process.js";
 const PROGRAM = fileURLToPath(new URL("../dist/main.js", import.meta.url));
 
 /**
- * Pushes a module of the module directory to a local registry, and measures from the start of a process with
- * an empty cache to its first response. With precompiled code, it is the median of three.
+ * Pushes a module with precompiled code to a local registry, and measures the time from the start
+ * of a process with an empty cache to its first response. Returns the median of three starts.
  */
 export async function coldStartUs(
   bench: Bench,
   modulePath: string,
-  code: "compiled" | "precompiled",
 ): Promise<number> {
   const dir = await mkdtemp(join(bench.workDir, "cold-start-"));
   const { privateKey, publicKey } = generateKeyPairSync("ed25519");
@@ -39,10 +38,10 @@ export async function coldStartUs(
     const request = await pushModule(
       join(bench.moduleDir, modulePath),
       `${registry.authority}/module:v1`,
-      code === "precompiled" ? ["--compiled-code-key", keyFile] : [],
+      ["--compiled-code-key", keyFile],
     );
     const samplesUs: number[] = [];
-    for (let run = 0; run < (code === "precompiled" ? 3 : 1); run++) {
+    for (let run = 0; run < 3; run++) {
       const startedAtMs = performance.now();
       const server = await startFunction({
         moduleDir: bench.moduleDir,

@@ -8,7 +8,7 @@ import { realisticStates } from "./realistic-state.js";
 import { type RequestParts, runFunctionRequest } from "./request.js";
 import { shuffleMaps } from "./shuffle-maps.js";
 
-/** A server and the step that it is called for. */
+/** One side of a comparison: a server and the step to call it with. */
 export interface Side {
   readonly pid: number;
   readonly client: FunctionClient;

@@ -3,31 +3,26 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
-/** What `direct.ts` is started with. */
+/** The options of `direct.ts`. */
 export interface DirectOptions {
   readonly modulePath: string;
   readonly requestFile: string;
   readonly cacheDir: string;
-  /** `null`: trust the cache directory instead. */
-  readonly artifactKeyFile: string | null;
-  /** Whether its runs begin with the module's snapshot, which must be there. */
-  readonly snapshots: boolean;
-  /** Runs that wait for a server meanwhile, of this module. */
+
+  /** Background runs of another module, which stay blocked on an HTTP request. */
   readonly waiting?: { readonly modulePath: string; readonly count: number };
 }
 
 /** A process that runs one module through the engine alone. */
 export interface DirectProcess {
-  /** How long the engine took to load the module, in a fresh process. */
-  readonly loadUs: number;
-  /** Runs it `count` times, one after the other; microseconds of each. */
+  /** Runs the module `count` times sequentially, and returns each latency in microseconds. */
   run(count: number): Promise<readonly number[]>;
   stop(): Promise<void>;
 }
 
 /**
- * Starts it and loads the module.
- * @throws Error when the process ends before it answers
+ * Starts the process, and waits until it has loaded the module.
+ * @throws Error if the process exits first
  */
 export async function startDirect(
   options: DirectOptions,
@@ -45,20 +40,19 @@ export async function startDirect(
     Symbol.asyncIterator
   ]();
 
-  async function answer<T>(): Promise<T> {
+  async function readLine<T>(): Promise<T> {
     const line: IteratorResult<string, undefined> = await lines.next();
     if (line.value === undefined) {
-      throw new Error("the direct process ended without an answer");
+      throw new Error("the direct process exited without a response");
     }
     return JSON.parse(line.value) as T;
   }
 
-  const { loadUs } = await answer<{ loadUs: number }>();
+  await readLine();
   return {
-    loadUs,
     async run(count) {
       child.stdin.write(`${count}\n`);
-      return (await answer<{ samplesUs: number[] }>()).samplesUs;
+      return (await readLine<{ samplesUs: number[] }>()).samplesUs;
     },
     async stop() {
       child.stdin.end();

@@ -1,6 +1,6 @@
 /**
- * Runs a module through the engine alone, without server, gRPC or Input: what a served run is
- * compared with. Reads one number of runs per line of stdin; answers each with one line of JSON.
+ * Runs a module through the engine alone, without gRPC or an Input. Prints one line when it is
+ * ready. Each line of stdin is then a number of runs, and gets one line of JSON in response.
  */
 import { createHash, randomBytes } from "node:crypto";
 import { readFile } from "node:fs/promises";
@@ -16,14 +16,8 @@ import type { DirectOptions } from "./direct-process.js";
 const MB = 1024 * 1024;
 const options = JSON.parse(process.argv[2] ?? "") as DirectOptions;
 
-let useSnapshot = (): void => undefined;
-const hasSnapshot = new Promise<void>((resolve) => {
-  useSnapshot = resolve;
-});
 const quiet: Logger = {
-  debug(_, message) {
-    if (message === "runs begin with a snapshot") useSnapshot();
-  },
+  debug: () => undefined,
   info: () => undefined,
   warn: () => undefined,
   error: (fields, message) => {
@@ -32,18 +26,15 @@ const quiet: Logger = {
   child: () => quiet,
 };
 const clock = { nowMs: () => Date.now(), monotonicMs: () => performance.now() };
-const unhurried = createRequestScope({ deadlineAtMs: Infinity });
+const noDeadline = createRequestScope({ deadlineAtMs: Infinity });
 
 const request = await readFile(options.requestFile);
 
 const engine = createEngine(
   {
     cacheDir: options.cacheDir,
-    artifactKey:
-      options.artifactKeyFile === null
-        ? randomBytes(32)
-        : await readFile(options.artifactKeyFile),
-    trustCacheDir: options.artifactKeyFile === null,
+    artifactKey: randomBytes(32),
+    trustCacheDir: true,
     engineWorkers: Math.max(1, availableParallelism() - 1),
     memoryLimitBytes: 512 * MB,
     stackLimitBytes: 512 * 1024,
@@ -54,7 +45,7 @@ const engine = createEngine(
     maxCachedModules: 0,
     maxConcurrentCompiles: 1,
     timeoutLimitMs: 30_000,
-    snapshots: options.snapshots,
+    snapshots: false,
     fastFirstCompile: false,
   },
   clock,
@@ -62,14 +53,13 @@ const engine = createEngine(
   noMetrics,
 );
 
-const startedMs = performance.now();
 const lease = await load(options.modulePath);
-const loadUs = elapsedUs(startedMs);
-if (options.snapshots) await hasSnapshot;
 const { waiting } = options;
-const asking =
-  waiting === undefined ? [] : await ask(waiting.modulePath, waiting.count);
-console.log(JSON.stringify({ loadUs }));
+const blockedRuns =
+  waiting === undefined
+    ? []
+    : await startBlockedRuns(waiting.modulePath, waiting.count);
+console.log(JSON.stringify({ ready: true }));
 
 for await (const line of createInterface({ input: process.stdin })) {
   const samplesUs: number[] = [];
@@ -81,7 +71,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   console.log(JSON.stringify({ samplesUs }));
 }
 await engine.close();
-await Promise.allSettled(asking);
+await Promise.allSettled(blockedRuns);
 
 async function load(modulePath: string): Promise<ModuleLease> {
   const bytes = await readFile(modulePath);
@@ -92,27 +82,27 @@ async function load(modulePath: string): Promise<ModuleLease> {
     description: "bench",
   };
   const found = { ...file, locate: () => Promise.resolve(file) };
-  return await engine.load(found, unhurried);
+  return await engine.load(found, noDeadline);
 }
 
-/** Starts runs that wait for a server until the engine is closed. */
-async function ask(
+/** Starts runs that stay blocked on an HTTP request until the engine is closed. */
+async function startBlockedRuns(
   modulePath: string,
   count: number,
 ): Promise<readonly Promise<unknown>[]> {
-  const asks = await load(modulePath);
-  let asked = 0;
+  const module = await load(modulePath);
+  let requestCount = 0;
   return await new Promise((resolve) => {
     const egress: RunEgress = {
       ask: () => {
-        asked += 1;
-        if (asked === count) resolve(runs);
+        requestCount += 1;
+        if (requestCount === count) resolve(runs);
         return new Promise(() => undefined);
       },
     };
-    // They end as cancelled.
+    // Closing the engine cancels these runs.
     const runs = Array.from({ length: count }, () =>
-      runOnce(asks, egress).catch(() => undefined),
+      runOnce(module, egress).catch(() => undefined),
     );
   });
 }
@@ -139,7 +129,7 @@ async function runOnce(
       stepKey: "bench",
       logger: quiet,
     },
-    unhurried,
+    noDeadline,
   );
 }
 

@@ -1,6 +1,6 @@
 /**
- * A bare grpc-js server with raw bytes and no logic: the least that a gRPC server in Node costs.
- * Runs as a process of its own and says where it listens as the function does.
+ * A bare grpc-js server with raw bytes and no logic, as the baseline cost of gRPC in Node. It runs
+ * in its own process, and logs its address as the function does.
  */
 import {
   Server,
@@ -12,7 +12,7 @@ import {
 import { ECHO_SMALL, ECHO_WHOLE } from "./echo-methods.js";
 
 const MAX_REQUEST_BYTES = 64 * 1024 * 1024;
-const smallAnswer = Buffer.from("0a080a06633066666565", "hex");
+const smallResponse = Buffer.from("0a080a06633066666565", "hex");
 
 const bytes = (value: Buffer): Buffer => value;
 
@@ -32,7 +32,7 @@ const whole: handleUnaryCall<Buffer, Buffer> = (call, callback) => {
   callback(null, call.request);
 };
 const small: handleUnaryCall<Buffer, Buffer> = (_call, callback) => {
-  callback(null, smallAnswer);
+  callback(null, smallResponse);
 };
 
 const server = new Server({

@@ -2,7 +2,7 @@ import { Client, credentials } from "@grpc/grpc-js";
 
 const METHOD = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 
-/** One connection to a function without TLS. Messages stay bytes. */
+/** One connection to a function, without TLS. Messages are raw bytes. */
 export interface FunctionClient {
   call(request: Uint8Array): Promise<Uint8Array>;
   close(): void;

@@ -10,9 +10,10 @@ import type {
   LoadPlan,
   LoadTarget,
   TargetResult,
+  TargetStats,
 } from "./load-client.js";
 
-/** What `call` prints. */
+/** The output of the client's `call` command. */
 export interface CallResult {
   /** gRPC code by name, such as `OK` or `DeadlineExceeded`. */
   readonly code: string;
@@ -22,11 +23,9 @@ export interface CallResult {
   readonly responseHex: string;
 }
 
-/** What `load` prints. */
+/** The output of the client's `load` command. */
 interface LoadOutput {
-  readonly targets: readonly (Omit<TargetResult, "firstAnswer"> & {
-    readonly name: string;
-  })[];
+  readonly targets: readonly TargetStats[];
 }
 
 const SOURCE_DIR = fileURLToPath(
@@ -50,7 +49,8 @@ export async function hasGo(): Promise<boolean> {
 }
 
 /**
- * Builds the grpc-go client into `build/` and returns its path. Quick when nothing changed.
+ * Builds the grpc-go client into `build/` and returns its path. This is fast if nothing has
+ * changed.
  * @throws Error with the compiler's output
  */
 export async function buildGrpcGoClient(): Promise<string> {
@@ -71,37 +71,37 @@ export async function runGrpcGo(
   return JSON.parse(stdout);
 }
 
-/** A load client in a process of its own. */
+/** Creates a load client that runs in its own process. */
 export function createGrpcGoClient(binary: string): LoadClient {
   return {
     name: "grpc-go",
     async load(plan) {
-      const answersDir = await mkdtemp(join(tmpdir(), "grpc-go-answers-"));
+      const responsesDir = await mkdtemp(join(tmpdir(), "grpc-go-answers-"));
       try {
         const { targets } = (await runGrpcGo(
           binary,
-          loadArgs(plan, answersDir),
+          loadArgs(plan, responsesDir),
         )) as LoadOutput;
         return await Promise.all(
-          targets.map(async (target) => ({
+          targets.map(async (target): Promise<TargetResult> => ({
             ...target,
-            firstAnswer: await readIfThere(
-              join(answersDir, `${target.name}.bin`),
+            firstAnswer: await readIfExists(
+              join(responsesDir, `${target.name}.bin`),
             ),
           })),
         );
       } finally {
-        await rm(answersDir, { recursive: true, force: true });
+        await rm(responsesDir, { recursive: true, force: true });
       }
     },
   };
 }
 
-function loadArgs(plan: LoadPlan, answersDir: string): string[] {
+function loadArgs(plan: LoadPlan, responsesDir: string): string[] {
   return [
     "load",
     "--samples",
-    ...["--answers", answersDir],
+    ...["--answers", responsesDir],
     ...["--rounds", plan.rounds.toString()],
     ...["--round-calls", plan.roundCalls.toString()],
     ...["--warmup-calls", plan.warmupCalls.toString()],
@@ -116,7 +116,7 @@ function targetArg({ name, address, method, requestFile }: LoadTarget): string {
   return [name, address, method, requestFile].join(",");
 }
 
-async function readIfThere(path: string): Promise<Uint8Array | null> {
+async function readIfExists(path: string): Promise<Uint8Array | null> {
   try {
     return await readFile(path);
   } catch {

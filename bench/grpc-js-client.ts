@@ -16,8 +16,8 @@ const PATHS: Readonly<Record<string, string>> = {
 };
 
 /**
- * The load client for machines without Go. Its own ceiling, some thousands of calls a second,
- * limits every number it measures.
+ * The load client for machines without Go. It saturates at a few thousand calls per second, which
+ * limits every figure.
  */
 export function createGrpcJsClient(): LoadClient {
   return {
@@ -37,8 +37,8 @@ export function createGrpcJsClient(): LoadClient {
 
 interface Driver {
   round(calls: number, concurrency: number, stopAtMs: number): Promise<void>;
-  /** Drops what a warm-up measured. */
-  forget(): void;
+  /** Discards the warm-up's measurements. */
+  reset(): void;
   result(): TargetResult;
   close(): void;
 }
@@ -50,7 +50,7 @@ async function drive(
   const stopAtMs = performance.now() + plan.maxDurationMs;
   for (const driver of drivers) {
     await driver.round(plan.warmupCalls, plan.concurrency, stopAtMs);
-    driver.forget();
+    driver.reset();
   }
   for (let round = 0; round < plan.rounds; round++) {
     for (const driver of drivers)
@@ -76,17 +76,17 @@ async function createDriver(
 
   function record(
     error: ServiceError | null,
-    answer: Buffer,
+    response: Buffer,
     startedMs: number,
   ): void {
     samplesUs.push(Math.round((performance.now() - startedMs) * 1000));
     const code = error === null ? "OK" : status[error.code];
     codes[code] = (codes[code] ?? 0) + 1;
     if (error !== null) firstError ||= error.details;
-    else if (firstAnswer === null) firstAnswer = answer;
-    else if (!firstAnswer.equals(answer)) {
+    else if (firstAnswer === null) firstAnswer = response;
+    else if (!firstAnswer.equals(response)) {
       differentAnswers++;
-      if (firstAnswer.length !== answer.length) differentSizes++;
+      if (firstAnswer.length !== response.length) differentSizes++;
     }
   }
 
@@ -96,12 +96,12 @@ async function createDriver(
       const options = { deadline: Date.now() + deadlineMs };
       client.makeUnaryRequest<Buffer, Buffer>(
         path,
-        same,
-        same,
+        identity,
+        identity,
         request,
         options,
-        (error, answer) => {
-          record(error, answer ?? Buffer.alloc(0), startedMs);
+        (error, response) => {
+          record(error, response ?? Buffer.alloc(0), startedMs);
           resolve();
         },
       );
@@ -120,7 +120,7 @@ async function createDriver(
       );
       wallMs += performance.now() - startedMs;
     },
-    forget() {
+    reset() {
       [codes, samplesUs, firstError] = [{}, [], ""];
       [differentAnswers, differentSizes, wallMs] = [0, 0, 0];
     },
@@ -140,6 +140,6 @@ async function createDriver(
   };
 }
 
-function same(bytes: Buffer): Buffer {
+function identity(bytes: Buffer): Buffer {
   return bytes;
 }

@@ -6,16 +6,16 @@ import {
   parse,
 } from "@bytecodealliance/jco-transpile/wasm-tools";
 
-/** The size of the body that `post` sends and `read` expects: the largest that is allowed. */
+/** The size of the body that `post` sends and `read` expects, which is the maximum allowed. */
 export const BODY_BYTES = 4 * 1024 * 1024;
 
 const FILLER_BYTES = 8_000_000;
 
-/** What a component can do, as WebAssembly text. */
+/** Operations for a component's body, as WebAssembly text. */
 export const steps = {
   /** Keeps a `fields` with a value of 120 KB. */
   holdFields: "(drop (call $large-fields))",
-  /** Creates the same and drops it. */
+  /** Creates such a `fields` and drops it. */
   dropFields: "(call $drop-fields (call $large-fields))",
   /** Keeps a request with a method of 8 MB. */
   holdMethod: `(drop (call $set-method (call $request) (i32.const 9) (global.get $filler) (i32.const ${FILLER_BYTES})))`,
@@ -26,22 +26,22 @@ export const steps = {
   holdUnsentBody: "(call $hold-unsent-body)",
   /** Sends a POST, writes its body and never finishes it. */
   startPost: "(call $start-post)",
-  /** Sends a POST and keeps the response. A refusal becomes the error of the run. */
+  /** Sends a POST and keeps the response. If it is refused, the run returns that error. */
   post: "(call $post)",
-  /** The same for a GET. */
+  /** Like `post`, but sends a GET. */
   get: "(call $get)",
   /** Reads the body of the last response. */
   read: `(call $read (i32.const ${BODY_BYTES}))`,
   /** Grows its memory to the limit. */
   fillMemory:
     "(loop $grow (br_if $grow (i32.ne (memory.grow (i32.const 1)) (i32.const -1))))",
-  /** Makes its response one unknown field of 4 MB. */
+  /** Sets the response to one unknown field of 4 MB. */
   respondLarge: `(i64.store (i32.sub (global.get $filler) (i32.const 8)) (i64.const 0x01f49280_06a2_0000))
     (i32.store (i32.const 36) (i32.sub (global.get $filler) (i32.const 6)))
     (i32.store (i32.const 40) (i32.const 4000006))`,
 } as const;
 
-/** Repeats steps without a loop, and so without an epoch check of its own. */
+/** Unrolls the steps, so that no loop adds an epoch check. */
 export function repeat(count: number, ...body: readonly string[]): string {
   return body.join("\n").repeat(count);
 }

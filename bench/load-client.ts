@@ -2,7 +2,7 @@ import { fatalIn } from "./response.js";
 
 /** One server and request under load. */
 export interface LoadTarget {
-  /** Small letters, digits and `-`; unique in its plan. */
+  /** Lowercase letters, digits and `-`; unique within its plan. */
   readonly name: string;
   readonly address: string;
   /** `v1`, `v1beta1`, or a full path that starts with `/`. */
@@ -10,34 +10,40 @@ export interface LoadTarget {
   readonly requestFile: string;
 }
 
-/** Which calls are made: in every round each target has its turn. */
+/** The calls to make. Each round calls every target in turn. */
 export interface LoadPlan {
   readonly targets: readonly LoadTarget[];
   readonly rounds: number;
   readonly roundCalls: number;
   readonly warmupCalls: number;
-  /** Calls at once; with 1 and `roundCalls` 1 the targets alternate call by call. */
+  /** Concurrent calls. If this and `roundCalls` are 1, the targets alternate call by call. */
   readonly concurrency: number;
   readonly deadlineMs: number;
   /** No call starts later than this. */
   readonly maxDurationMs: number;
 }
 
-/** What was seen of one target. */
-export interface TargetResult {
+/** The statistics for one target. */
+export interface TargetStats {
   readonly name: string;
   /** Calls by gRPC code, such as `{ OK: 100 }`. */
   readonly codes: Readonly<Record<string, number>>;
   readonly firstError: string;
-  /** Answers that were not byte for byte the first one. */
+  /** The number of responses whose bytes differ from the first. */
   readonly differentAnswers: number;
-  /** Those of them that also have another size: a map in another order does not. */
+  /**
+   * The number of responses whose size differs from the first. Map order does not affect the size.
+   */
   readonly differentSizes: number;
-  /** `null` when no call was answered. */
-  readonly firstAnswer: Uint8Array | null;
   readonly requestsPerSecond: number;
-  /** Ascending. */
+  /** Latencies in ascending order. */
   readonly samplesUs: readonly number[];
+}
+
+/** The statistics and the first response of one target. */
+export interface TargetResult extends TargetStats {
+  /** `null` if no call got a response. */
+  readonly firstAnswer: Uint8Array | null;
 }
 
 /** Makes calls from a process that is not under test. */
@@ -48,11 +54,11 @@ export interface LoadClient {
 }
 
 /**
- * Hands `results` back when every call was answered, all with one size, and without a fatal result: a
- * refusal is quick, and must never count as speed.
- * @throws Error naming the target and what it said
+ * Returns `results` if every call succeeded, with the same response size and no fatal result. A
+ * refusal is fast, and must not be measured as a success.
+ * @throws Error with the target's name and its failure
  */
-export function allGood(
+export function requireAllOk(
   results: readonly TargetResult[],
 ): readonly TargetResult[] {
   for (const {
@@ -65,12 +71,13 @@ export function allGood(
     const others = Object.entries(codes).filter(([code]) => code !== "OK");
     if (others.length > 0)
       throw new Error(`${name}: ${JSON.stringify(codes)}: ${firstError}`);
-    if (firstAnswer === null) throw new Error(`${name}: no call was answered`);
+    if (firstAnswer === null)
+      throw new Error(`${name}: no call got a response`);
     const fatal = fatalIn(firstAnswer);
     if (fatal !== null) throw new Error(`${name}: ${fatal}`);
     if (differentSizes > 0)
       throw new Error(
-        `${name}: ${differentSizes} answers are not like the first`,
+        `${name}: ${differentSizes} responses differ from the first`,
       );
   }
   return results;

@@ -1,6 +1,6 @@
 import { arch, availableParallelism, cpus, platform, totalmem } from "node:os";
 
-/** The machine in one line: processor, cores, memory, system, Node. */
+/** Describes the machine in one line: processor, cores, memory, system and Node version. */
 export function machineText(): string {
   const model = cpus()[0]?.model.trim() ?? "unknown processor";
   const memoryGb = (totalmem() / 2 ** 30).toFixed(0);

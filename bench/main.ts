@@ -1,6 +1,6 @@
 /**
- * `npm run bench`: measures the built function beside a bare echo server and prints one table.
- * `--quick` makes fewer calls; names of cases after it run only those.
+ * `npm run bench`: measures the built function and prints one table. `--quick` makes fewer calls,
+ * and positional arguments select cases by name.
  */
 import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -9,7 +9,7 @@ import { parseArgs } from "node:util";
 
 import { errorText } from "../src/common/errors.js";
 import type { Bench, Case } from "./bench.js";
-import { casesFor } from "./cases/index.js";
+import { cases } from "./cases/index.js";
 import {
   buildGrpcGoClient,
   createGrpcGoClient,
@@ -24,11 +24,11 @@ import { renderTable, type Row } from "./table.js";
 try {
   process.exitCode = await main();
 } catch (thrown) {
-  say(`bench: ${errorText(thrown)}`);
+  progress(`bench: ${errorText(thrown)}`);
   process.exitCode = 2;
 }
 
-/** 0, or 1 when a case could not be measured. */
+/** Returns the exit code: 1 if a case could not be measured, otherwise 0. */
 async function main(): Promise<number> {
   const { values, positionals } = parseArgs({
     options: { quick: { type: "boolean", default: false } },
@@ -37,7 +37,7 @@ async function main(): Promise<number> {
   const workDir = await mkdtemp(join(tmpdir(), "function-wasm-bench-"));
   try {
     const bench = await prepare(workDir, values.quick);
-    const chosen = chooseCases(casesFor(bench.guests), positionals);
+    const chosen = chooseCases(positionals);
     const { rows, failures } = await measure(bench, chosen);
     report(bench, rows, failures);
     return failures.length > 0 ? 1 : 0;
@@ -54,17 +54,13 @@ function report(
   const how = `load from ${bench.client.name}${bench.quick ? ", quick" : ""}`;
   console.log(`\n${machineText()}, ${how}\n`);
   console.log(renderTable(rows));
-  for (const { name, build } of bench.guests.missing) {
-    console.log(`not measured: ${name}; build it with ${build}`);
-  }
   for (const failure of failures) console.log(`failed: ${failure}`);
 }
 
-/** A name stands for its case, or for every case of its kind: `load` for `load:echo` and others. */
-function chooseCases(
-  cases: readonly Case[],
-  names: readonly string[],
-): readonly Case[] {
+/**
+ * A name selects one case, or a group: `languages` selects `languages:go` and the other languages.
+ */
+function chooseCases(names: readonly string[]): readonly Case[] {
   const isNamed = (one: Case, name: string): boolean =>
     one.name === name || one.name.startsWith(`${name}:`);
   const unknown = names.find(
@@ -85,18 +81,18 @@ async function prepare(workDir: string, quick: boolean): Promise<Bench> {
     await chooseClient(),
     await prepareGuests(moduleDir),
   ];
-  return { client, guests, moduleDir, workDir, quick, say };
+  return { client, guests, moduleDir, workDir, quick, progress };
 }
 
 async function chooseClient(): Promise<LoadClient> {
   if (await hasGo()) return createGrpcGoClient(await buildGrpcGoClient());
-  say(
-    "go is not installed: a grpc-js client makes the calls, and its ceiling limits every figure",
+  progress(
+    "go is not installed: using the grpc-js client, whose maximum rate limits every figure",
   );
   return createGrpcJsClient();
 }
 
-/** A case that fails is named at the end; the others are still worth their figures. */
+/** Runs the cases. A failure does not stop the others, and is reported at the end. */
 async function measure(
   bench: Bench,
   chosen: readonly Case[],
@@ -104,7 +100,7 @@ async function measure(
   const rows: Row[] = [];
   const failures: string[] = [];
   for (const one of chosen) {
-    say(one.name);
+    progress(one.name);
     try {
       rows.push(...(await one.run(bench)));
     } catch (error) {
@@ -114,6 +110,6 @@ async function measure(
   return { rows, failures };
 }
 
-function say(line: string): void {
+function progress(line: string): void {
   console.error(line);
 }

@@ -3,12 +3,12 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 
-/** A registry of one image, for whoever has its one credential. */
+/** A registry that serves one image and accepts one credential. */
 export interface BenchRegistry {
   /** `127.0.0.1:port` */
   readonly authority: string;
   readonly repository: string;
-  /** Of the image manifest. */
+  /** The digest of the OCI manifest. */
   readonly digest: string;
   readonly username: string;
   readonly password: string;
@@ -20,8 +20,8 @@ const LOGIN = { username: "bench", password: "bench-password" };
 export const MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json";
 
 /**
- * Serves a module with a manifest of its own.
- * @param isPrivate whether it asks for the credential
+ * Serves a module and its module manifest.
+ * @param isPrivate whether the registry requires the credential
  */
 export async function startRegistry(
   module: Uint8Array,

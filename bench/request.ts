@@ -1,6 +1,6 @@
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 
-/** A JSON value as `google.protobuf.Struct` can hold it. */
+/** A JSON value that `google.protobuf.Struct` can represent. */
 export type Json =
   | string
   | number
@@ -9,31 +9,31 @@ export type Json =
   | readonly Json[]
   | { readonly [key: string]: Json };
 
-/** What a RunFunctionRequest is built from; `observed` and `desired` are State bytes. */
+/** The parts of a RunFunctionRequest. `observed` and `desired` are serialized States. */
 export interface RequestParts {
   readonly modulePath: string;
-  /** Go duration, as the Input's `limits.timeout`. */
+  /** The Input's `limits.timeout`. */
   readonly timeout: string;
-  /** Quantity, as the Input's `limits.memory`. */
+  /** The Input's `limits.memory`. */
   readonly memory?: string;
-  /** More fields of the Input's `module`; they go before `modulePath`. */
+  /** Fields of the Input's `module`. They take precedence over `modulePath`. */
   readonly module?: Readonly<Record<string, Json>>;
   readonly compositionPolicy?: string;
   readonly profile?: "restricted";
   readonly config?: Json;
-  /** As the Input's `responseCache.maxAge`. */
+  /** The Input's `responseCache.maxAge`. */
   readonly cacheMaxAge?: string;
   /** For a native function, whose Input is the config itself. */
   readonly isNative?: boolean;
-  /** Step credentials: the texts of each by their keys. */
+  /** The data of each step credential, by name. */
   readonly credentials?: Readonly<Record<string, Record<string, string>>>;
   readonly observed?: Uint8Array;
   readonly desired?: Uint8Array;
 }
 
 /**
- * RunFunctionRequest bytes with an Input that names a Path module. Encoded here and not with the
- * server's own code, so that what is sent does not depend on what is measured.
+ * Encodes a RunFunctionRequest, by default for a Path module. It does not use the server's encoder,
+ * so that the requests are independent of the code under test.
  */
 export function runFunctionRequest(parts: RequestParts): Uint8Array {
   const input: Json = {
@@ -65,7 +65,7 @@ export function runFunctionRequest(parts: RequestParts): Uint8Array {
   ]);
 }
 
-/** A State that holds nothing but a small composite resource. */
+/** Encodes a State with only a small composite resource. */
 export function smallState(
   spec: Readonly<Record<string, Json>> = {},
   metadata: Readonly<Record<string, Json>> = {},
@@ -81,9 +81,9 @@ export function smallState(
 }
 
 /**
- * A State of at least `minBytes` (less than 2 KiB more): a composite and many composed resources,
- * each a tree of small fields, as clusters have them.
- * @param isReversed whether the fields of each object are written from the last to the first
+ * Encodes a State of at least `minBytes`, and less than 2 KiB more. It has a composite resource and
+ * many composed resources, each a tree of small fields.
+ * @param isReversed whether to write each object's fields in reverse order
  */
 export function treeState(minBytes: number, isReversed = false): Uint8Array {
   const parts = [smallState()];
@@ -104,7 +104,7 @@ export function treeState(minBytes: number, isReversed = false): Uint8Array {
 export interface SettledStates {
   /** Resources of 4 KB as the API server returns them, with `managedFields`. */
   readonly observed: Uint8Array;
-  /** What a module returns for them: no names and no status. */
+  /** A module's output for those resources, without names or status. */
   readonly desired: Uint8Array;
 }
 
@@ -143,7 +143,7 @@ export function settledStates(
   return { observed: concat(observed), desired: concat(desired) };
 }
 
-/** One composed resource of a State. */
+/** Encodes one composed resource of a State. */
 export function stateEntry(
   name: string,
   json: Json,

@@ -1,26 +1,23 @@
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 
-/** What is read of a RunFunctionResponse. */
+/** The fields of a RunFunctionResponse that tests and benchmarks use. */
 export interface ResponseSummary {
-  /** `meta.tag`; empty without one. */
+  /** `meta.tag`, or empty. */
   readonly tag: string;
-  /** Bytes of the `desired` State; `null` without one. */
+  /** The serialized `desired` State, or `null`. */
   readonly desired: Uint8Array | null;
-  /** Message of the first fatal result; `null` without one. */
+  /** The message of the first fatal result, or `null`. */
   readonly fatal: string | null;
 }
 
 const SEVERITY_FATAL = 1;
 
-/** Message of the first fatal result of a RunFunctionResponse; `null` without one. */
+/** Returns the message of a RunFunctionResponse's first fatal result, or `null`. */
 export function fatalIn(bytes: Uint8Array): string | null {
   return readResponse(bytes).fatal;
 }
 
-/**
- * Reads the few fields that tests and benchmarks look at.
- * @throws RangeError or Error on bytes that are no protobuf
- */
+/** @throws RangeError or Error if the bytes are not valid protobuf */
 export function readResponse(bytes: Uint8Array): ResponseSummary {
   const results = submessages(bytes, 3).map(readResult);
   const meta = submessages(bytes, 1).at(-1);

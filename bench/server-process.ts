@@ -3,32 +3,31 @@ import { EventEmitter, once } from "node:events";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
-/** A server in a process of its own. */
+/** A server in its own process. */
 export interface ServerProcess {
   readonly pid: number;
-  /** `host:port` it listens on. */
+  /** The listen address, as `host:port`. */
   readonly address: string;
-  /** Resolves to the exit code, however it comes to its end; `null` when a signal ended it. */
+  /** Resolves to the exit code, or `null` if a signal ended the process. */
   readonly ended: Promise<number | null>;
   /**
-   * The fields of the first line that it logs, or has logged, with this message.
+   * Waits for the first log line with this message, and returns its fields.
    * @throws Error if the process exits first
    */
   logged(message: string): Promise<LoggedFields>;
-  /** How often it has logged this message. */
+  /** Returns how often the server has logged this message. */
   count(message: string): number;
-  /** SIGTERM, and SIGKILL after 30 s. Resolves as `ended` does. */
+  /** Sends SIGTERM, and SIGKILL after 30 s. Resolves like `ended`. */
   stop(): Promise<number | null>;
 }
 
-/** A line of JSON. */
+/** The fields of one JSON log line. */
 export type LoggedFields = Readonly<Record<string, unknown>>;
 
-/** How the function is started. */
 export interface FunctionOptions {
   readonly moduleDir: string;
   readonly cacheDir: string;
-  /** More flags of `serve`. `--insecure` is left out when they name a `--tls-certs-dir`. */
+  /** Additional flags for `serve`. `--insecure` is added unless they include `--tls-certs-dir`. */
   readonly flags?: readonly string[];
 }
 
@@ -44,7 +43,7 @@ export function startFunction(
     fileURLToPath(new URL("../dist/main.js", import.meta.url)),
     "serve",
     ...(flags.includes("--tls-certs-dir") ? [] : ["--insecure"]),
-    // Whatever DEBUG says: lines for people say nothing to listeningAddress.
+    // Overrides DEBUG, because the address is read from JSON log lines.
     "--no-debug",
     ...["--address", "127.0.0.1:0", "--metrics-address", "127.0.0.1:0"],
     ...["--health-address", "127.0.0.1:0"],
@@ -54,13 +53,13 @@ export function startFunction(
   ]);
 }
 
-/** Starts the bare grpc-js server that everything is compared with. */
+/** Starts the bare grpc-js server that serves as the baseline. */
 export function startEcho(): Promise<ServerProcess> {
   const program = fileURLToPath(new URL("./echo-server.ts", import.meta.url));
   return startServer(["--import", "tsx", program]);
 }
 
-/** Runs `use` with servers that are stopped afterwards, whatever happened. */
+/** Runs `use` with the servers, and always stops them afterwards. */
 export async function withServers<T>(
   starting: readonly Promise<ServerProcess>[],
   use: (servers: readonly ServerProcess[]) => Promise<T>,
@@ -80,15 +79,15 @@ export async function withServers<T>(
 
 /**
  * Waits for the server's first snapshot, and returns its log line.
- * @throws Error with the server's reason if there will be none
+ * @throws Error with the server's reason if no snapshot will be taken
  */
 export async function snapshotTaken(
   server: ServerProcess,
 ): Promise<LoggedFields> {
   const outcomes = [
     "snapshot taken",
-    "no snapshot: each run starts the module anew",
-    "a module goes on with the code that was made quickly",
+    "no snapshot: every run initializes the module",
+    "optimized compile failed; keeping baseline code",
     "compile failed",
   ];
   const line = await Promise.race(outcomes.map((one) => server.logged(one)));
@@ -170,7 +169,7 @@ async function startServer(args: readonly string[]): Promise<ServerProcess> {
   };
 }
 
-/** None for a line that is no JSON object. */
+/** Returns no fields for a line that is not JSON. */
 function fieldsOf(line: string): LoggedFields {
   try {
     return (JSON.parse(line) ?? {}) as LoggedFields;

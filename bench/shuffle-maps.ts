@@ -18,13 +18,13 @@ export function shuffleMaps(
 
 interface Field {
   readonly number: number;
-  /** With its tag. */
+  /** The whole field, including its tag. */
   readonly whole: Uint8Array;
-  /** Of a length-delimited field. */
+  /** The payload of a length-delimited field; otherwise null. */
   readonly content: Uint8Array | null;
 }
 
-/** In place: no length changes. */
+/** Shuffles in place, which is possible because no length changes. */
 function shuffleMessage(
   bytes: Uint8Array,
   type: DescMessage,

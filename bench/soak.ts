@@ -1,7 +1,8 @@
 /**
- * `npm run soak`: many calls over many digests through TLS while certificates and operator policy
- * change, then health checks beside 100 calls at once. Prints one table; exits with 1 when a target
- * is missed, 2 when nothing could be measured. Flags: bench/soak/options.ts.
+ * `npm run soak`: makes many calls over many digests through TLS while the certificates and the
+ * operator policy change, and then probes gRPC health during 100 concurrent calls. Prints one
+ * table. Exits with 1 if a target is missed, and 2 if nothing could be measured. See
+ * bench/soak/options.ts for the flags.
  */
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -21,13 +22,13 @@ import {
 } from "./server-process.js";
 import { probeHealth, type ProbeFigures } from "./soak/health-probe.js";
 import { createIdentities, type Identity } from "./soak/identities.js";
-import { load, NOTHING, sum, type LoadOutcome } from "./soak/load.js";
+import { load, NO_CALLS, sum, type LoadOutcome } from "./soak/load.js";
 import { createMount, type Mount } from "./soak/mount.js";
 import { parseSoakOptions, type SoakOptions } from "./soak/options.js";
 import { readReloads, reloadsBetween } from "./soak/reloads.js";
 import { repeat } from "./soak/repeat.js";
 import { sampleResident } from "./soak/resident.js";
-import { isMet, judgeSoak, type SoakFigures } from "./soak/verdict.js";
+import { isMet, soakReport, type SoakFigures } from "./soak/verdict.js";
 import {
   createWorkload,
   DIGESTS,
@@ -38,9 +39,12 @@ import { renderTable } from "./table.js";
 
 const SWAP_EVERY_MS = 3_000;
 const REPORT_EVERY_MS = 3_000;
-/** The client connects anew for each slice, and so meets the certificates of that time. */
-const SLICES = 20;
-const MAX_SLICE_CALLS = 5_000;
+/**
+ * The calls are split into batches. The client reconnects for each, and so uses the current
+ * certificates.
+ */
+const BATCHES = 20;
+const MAX_BATCH_CALLS = 5_000;
 const WARM_UP_SHARE = 0.2;
 const HEALTH_MS = 10_000;
 const POLICY_FILE = "policy.cedar";
@@ -48,7 +52,7 @@ const POLICY_FILE = "policy.cedar";
 try {
   process.exitCode = await main();
 } catch (thrown) {
-  say(`soak: ${errorText(thrown)}`);
+  progress(`soak: ${errorText(thrown)}`);
   process.exitCode = 2;
 }
 
@@ -56,7 +60,7 @@ async function main(): Promise<number> {
   const options = parseSoakOptions(process.argv.slice(2));
   if (!(await hasGo())) {
     throw new Error(
-      "go is not installed, and no other client here judges Crossplane's certificates",
+      "go is not installed, and only the grpc-go client can verify Crossplane's certificates",
     );
   }
   const binary = await buildGrpcGoClient();
@@ -65,7 +69,7 @@ async function main(): Promise<number> {
     const workload = await createWorkload(workDir);
     try {
       const figures = await soak(options, binary, workDir, workload);
-      const rows = judgeSoak(figures, options);
+      const rows = soakReport(figures, options);
       console.log(`\n${machineText()}\n`);
       console.log(renderTable(rows));
       const { firstError } = sum(figures.spread, figures.concurrent);
@@ -79,14 +83,14 @@ async function main(): Promise<number> {
   }
 }
 
-/** What both parts of a soak need. */
+/** State shared by both phases of the soak test. */
 interface Soak {
   readonly options: SoakOptions;
   readonly binary: string;
   readonly identities: readonly [Identity, Identity];
   readonly workload: Workload;
-  readonly ours: ServerProcess;
-  /** On the monotonic clock. */
+  readonly server: ServerProcess;
+  /** The deadline, on the monotonic clock. */
   readonly endAtMs: number;
 }
 
@@ -115,30 +119,30 @@ async function soak(
     }),
     startEcho(),
   ];
-  return await withServers(starting, async ([ours, echo]) => {
-    if (ours === undefined || echo === undefined) {
+  return await withServers(starting, async ([server, echo]) => {
+    if (server === undefined || echo === undefined) {
       throw new Error("expected two servers");
     }
     const endAtMs = performance.now() + options.maxDurationMs;
-    const running = { options, binary, identities, workload, ours, endAtMs };
+    const running = { options, binary, identities, workload, server, endAtMs };
     const before = await readReloads(metricsAddress);
     const swapping = repeat(SWAP_EVERY_MS, (turn) =>
       swap(turn, identities, secret, configMap),
     );
     const spread = await spreadCalls(running, () => swapping.count());
-    const beside = await askBeside(running, echo.address);
+    const underLoad = await probeUnderLoad(running, echo.address);
     await swapping.stop();
-    // The last swap may have been a moment ago.
+    // Waits for the server to reload the last swap.
     await delay(SWAP_EVERY_MS);
     const after = await readReloads(metricsAddress);
     return {
       ...spread,
-      ...beside,
+      ...underLoad,
       wantedCalls: options.calls,
       swaps: swapping.count(),
       certificates: reloadsBetween(before.certificates, after.certificates),
       policy: reloadsBetween(before.policy, after.policy),
-      exitCode: await ours.stop(),
+      exitCode: await server.stop(),
     };
   });
 }
@@ -153,45 +157,45 @@ async function swap(
   await configMap.swap(policyFiles(turn));
 }
 
-/** All calls over all digests, and the resident set meanwhile. */
+/** Calls every module, and samples the resident set meanwhile. */
 async function spreadCalls(
   running: Soak,
   swaps: () => number,
 ): Promise<Pick<SoakFigures, "spread" | "residentMb">> {
-  const { options, workload, ours, endAtMs } = running;
-  const sliceCalls = Math.min(
-    MAX_SLICE_CALLS,
-    Math.ceil(options.calls / SLICES),
+  const { options, workload, server, endAtMs } = running;
+  const batchCalls = Math.min(
+    MAX_BATCH_CALLS,
+    Math.ceil(options.calls / BATCHES),
   );
-  const resident = sampleResident(ours.pid);
+  const resident = sampleResident(server.pid);
   const startedMs = performance.now();
   let reportedMs = startedMs;
   let isWarm = false;
-  let spread: LoadOutcome = NOTHING;
+  let spread: LoadOutcome = NO_CALLS;
   try {
-    for (let slice = 0; spread.calls < options.calls; slice++) {
+    for (let batch = 0; spread.calls < options.calls; batch++) {
       const nowMs = performance.now();
       if (spread.errors > 0 || nowMs >= endAtMs) break;
       if (nowMs - reportedMs >= REPORT_EVERY_MS) {
         reportedMs = nowMs;
         const perSecond = (spread.calls * 1000) / (nowMs - startedMs);
-        say(
+        progress(
           `${spread.calls} of ${options.calls} calls, ${perSecond.toFixed(0)} /s, ${swaps()} swaps, ${resident.latestMb().toFixed(0)} MB`,
         );
       }
       const outcome = await load({
         ...running,
-        address: ours.address,
-        identity: alternate(running.identities, slice),
+        address: server.address,
+        identity: alternate(running.identities, batch),
         requestFiles: workload.requestFiles,
-        calls: Math.ceil(sliceCalls / DIGESTS),
+        calls: Math.ceil(batchCalls / DIGESTS),
         concurrency: 10,
         maxDurationMs: endAtMs - nowMs,
       });
       spread = sum(spread, outcome);
       if (!isWarm && spread.calls >= options.calls * WARM_UP_SHARE) {
         isWarm = true;
-        resident.forget();
+        resident.reset();
       }
     }
   } finally {
@@ -200,19 +204,19 @@ async function spreadCalls(
   return { spread, residentMb: resident.samplesMb() };
 }
 
-/** Health checks while one connection carries 100 calls at once. */
-async function askBeside(
+/** Probes health while one connection carries 100 concurrent calls. */
+async function probeUnderLoad(
   running: Soak,
   echoAddress: string,
 ): Promise<Pick<SoakFigures, "concurrent" | "probe">> {
-  const { workload, ours, identities } = running;
-  say("health checks beside 100 calls at once on one connection");
+  const { workload, server, identities } = running;
+  progress("health checks during 100 concurrent calls on one connection");
   const loading = load({
     ...running,
-    address: ours.address,
+    address: server.address,
     identity: identities[0],
     requestFiles: workload.requestFiles.slice(0, 1),
-    // More than any server answers in that time.
+    // More than a server can handle, so `maxDurationMs` ends the load.
     calls: 10_000_000,
     concurrency: 100,
     maxDurationMs: HEALTH_MS + 2_000,
@@ -220,14 +224,14 @@ async function askBeside(
   const loadEndedAtMs = loading.then(() => performance.now());
   await delay(1_000);
   const probe: ProbeFigures = await probeHealth({
-    address: ours.address,
+    address: server.address,
     identity: identities[0],
     echoAddress,
     durationMs: HEALTH_MS,
   });
-  const askedUntilMs = performance.now();
+  const probeEndedAtMs = performance.now();
   const concurrent = await loading;
-  if (concurrent.errors === 0 && (await loadEndedAtMs) < askedUntilMs) {
+  if (concurrent.errors === 0 && (await loadEndedAtMs) < probeEndedAtMs) {
     throw new Error("the calls ended before the last health check");
   }
   return { concurrent, probe };
@@ -241,7 +245,7 @@ function alternate<T>([even, odd]: readonly [T, T], turn: number): T {
   return turn % 2 === 0 ? even : odd;
 }
 
-/** Free a moment ago; the function does not tell this process where its metrics are. */
+/** Finds a free port in advance, because this process must know the server's metrics address. */
 async function freePort(): Promise<number> {
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -251,6 +255,6 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-function say(line: string): void {
+function progress(line: string): void {
   console.error(line);
 }

@@ -1,17 +1,17 @@
 /** One line of the report. Columns that do not apply are empty. */
 export interface Row {
-  readonly what: string;
-  /** The function's own figure. */
-  readonly ours: string;
-  /** What it is compared with, and that figure. */
-  readonly beside: string;
-  /** `ours` against `beside`. */
-  readonly ratio: string;
+  readonly measurement: string;
+  /** The measured figure. */
+  readonly result: string;
+  /** The baseline's name and figure. */
+  readonly baseline: string;
+  /** The ratio or difference between the result and the baseline. */
+  readonly comparison: string;
   /** The target, with `met` or `missed`. */
   readonly target: string;
 }
 
-/** A limit that a figure must keep. */
+/** A limit that a figure must meet. */
 export interface Target {
   readonly kind: "at-most" | "at-least";
   readonly limit: number;
@@ -19,23 +19,29 @@ export interface Target {
   readonly unit: string;
 }
 
-const COLUMNS = ["what", "ours", "beside", "ratio", "target"] as const;
+const COLUMNS = [
+  "measurement",
+  "result",
+  "baseline",
+  "comparison",
+  "target",
+] as const;
 
-/** `target` in words, and whether `figure` keeps it; a figure that is no number has missed. */
-export function judge(figure: number, target: Target): string {
+/** Formats the target with `met` or `missed`. NaN misses every target. */
+export function checkTarget(figure: number, target: Target): string {
   const met =
     target.kind === "at-most" ? figure <= target.limit : figure >= target.limit;
   const sign = target.kind === "at-most" ? "≤" : "≥";
   return `${sign} ${target.limit} ${target.unit}: ${met ? "met" : "missed"}`;
 }
 
-/** A Markdown table, padded so that it also reads well in a terminal. */
+/** Renders a Markdown table, padded so that it is also readable in a terminal. */
 export function renderTable(rows: readonly Row[]): string {
   const heading: Row = {
-    what: "what",
-    ours: "ours",
-    beside: "beside",
-    ratio: "ratio",
+    measurement: "measurement",
+    result: "result",
+    baseline: "baseline",
+    comparison: "comparison",
     target: "target",
   };
   const widths = COLUMNS.map((column) =>
@@ -47,7 +53,7 @@ export function renderTable(rows: readonly Row[]): string {
   return [line(heading), rule, ...rows.map(line)].join("\n");
 }
 
-/** Microseconds in a unit that keeps three digits: `87 µs`, `4.21 ms`, `43.0 s`. */
+/** Formats microseconds with up to three significant digits: `87 µs`, `4.21 ms`, `43.0 s`. */
 export function formatUs(us: number): string {
   if (Number.isNaN(us)) return "–";
   if (us < 0) return `-${formatUs(-us)}`;
@@ -56,7 +62,6 @@ export function formatUs(us: number): string {
   return `${significant(us / 1_000_000)} s`;
 }
 
-/** `2.37 ×`. */
 export function formatRatio(ratio: number): string {
   return `${ratio.toFixed(2)} ×`;
 }

@@ -1,16 +1,23 @@
 import { requestFile, type Bench } from "./bench.js";
 import { ECHO_WHOLE } from "./echo-methods.js";
-import { allGood, type LoadPlan, type TargetResult } from "./load-client.js";
+import {
+  requireAllOk,
+  type LoadPlan,
+  type TargetResult,
+} from "./load-client.js";
 import type { RequestParts } from "./request.js";
 import { startEcho, startFunction, withServers } from "./server-process.js";
 
-/** How calls follow each other. */
+/** The number and concurrency of the calls. */
 export type Pace = Pick<
   LoadPlan,
   "rounds" | "roundCalls" | "warmupCalls" | "concurrency"
 >;
 
-/** Calls the echo server and the tiny guest of each ABI in turn; the echo server comes first. */
+/**
+ * Calls the echo server and the tiny module of each ABI in turn, and returns their results in that
+ * order.
+ */
 export async function loadTinyGuests(
   bench: Bench,
   cacheName: string,
@@ -29,8 +36,8 @@ export async function loadTinyGuests(
     startEcho(),
     startFunction({ moduleDir: bench.moduleDir, cacheDir }),
   ];
-  const results = await withServers(starting, ([echo, ours]) => {
-    const guest = { address: ours?.address ?? "", method: "v1" } as const;
+  const results = await withServers(starting, ([echo, runtime]) => {
+    const guest = { address: runtime?.address ?? "", method: "v1" } as const;
     return bench.client.load({
       targets: [
         {
@@ -47,5 +54,5 @@ export async function loadTinyGuests(
       maxDurationMs: 120_000,
     });
   });
-  return allGood(results);
+  return requireAllOk(results);
 }

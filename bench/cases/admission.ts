@@ -2,13 +2,13 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { requestFile, type Bench, type Case } from "../bench.js";
-import { allGood } from "../load-client.js";
+import { requireAllOk } from "../load-client.js";
 import { percentile } from "../percentile.js";
 import { smallState, type RequestParts } from "../request.js";
 import { startFunction, withServers } from "../server-process.js";
-import { formatRatio, formatUs, judge, type Row } from "../table.js";
+import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 
-/** What a Composition may say of a module that the composite resource chooses. */
+/** A typical policy for a `module.from` step. */
 const COMPOSITION_POLICY = `
 permit (principal, action == Action::"pullModule",
         resource in Repository::"ghcr.io/example");
@@ -51,7 +51,7 @@ const CREDENTIALS = {
 
 const MIB = 1024 * 1024;
 
-/** What admission adds to a request, and that a policy of a megabyte is compiled once. */
+/** Measures the cost of admission, and checks that a 1 MiB policy is compiled only once. */
 export const admission: Case = {
   name: "admission",
   async run(bench) {
@@ -71,7 +71,7 @@ export const admission: Case = {
         config: CONFIG,
         credentials: CREDENTIALS,
       }),
-      // Texts of one size: to receive a megabyte takes time, too.
+      // The baseline has the same size, because receiving 1 MiB also takes time.
       config: await write("config", { config: { text: "x".repeat(MIB) } }),
       policy: await write("policy", {
         compositionPolicy: `${COMPOSITION_POLICY}${manyRules(MIB - COMPOSITION_POLICY.length)}`,
@@ -81,22 +81,22 @@ export const admission: Case = {
       await measure(bench, files, policyFile);
     return [
       {
-        what: "admission of a typical Input, p50",
-        ours: formatUs(typical),
-        beside: `bare Input ${formatUs(bare)}`,
-        ratio: `+${formatUs(typical - bare)}`,
-        target: judge(typical - bare, {
+        measurement: "admission of a typical Input, p50",
+        result: formatUs(typical),
+        baseline: `bare Input ${formatUs(bare)}`,
+        comparison: `+${formatUs(typical - bare)}`,
+        target: checkTarget(typical - bare, {
           kind: "at-most",
           limit: 150,
           unit: "µs more",
         }),
       },
       {
-        what: "compositionPolicy of 1 MiB, p50",
-        ours: formatUs(policy),
-        beside: `config of 1 MiB ${formatUs(config)}`,
-        ratio: formatRatio(policy / config),
-        target: judge(policy / config, {
+        measurement: "compositionPolicy of 1 MiB, p50",
+        result: formatUs(policy),
+        baseline: `config of 1 MiB ${formatUs(config)}`,
+        comparison: formatRatio(policy / config),
+        target: checkTarget(policy / config, {
           kind: "at-most",
           limit: 1.1,
           unit: "× config",
@@ -119,11 +119,11 @@ export async function measure(
       flags: ["--sandbox-policy-file", policyFile],
     }),
   ];
-  const results = await withServers(starting, ([ours]) =>
+  const results = await withServers(starting, ([server]) =>
     bench.client.load({
       targets: Object.entries(files).map(([name, file]) => ({
         name,
-        address: ours?.address ?? "",
+        address: server?.address ?? "",
         method: "v1",
         requestFile: file,
       })),
@@ -135,10 +135,12 @@ export async function measure(
       maxDurationMs: 180_000,
     }),
   );
-  return allGood(results).map(({ samplesUs }) => percentile(samplesUs, 50));
+  return requireAllOk(results).map(({ samplesUs }) =>
+    percentile(samplesUs, 50),
+  );
 }
 
-/** Rules that name other namespaces, at most `maxChars` of them. */
+/** Generates up to `maxChars` characters of rules for other namespaces. */
 function manyRules(maxChars: number): string {
   let text = "";
   for (let n = 0; ; n++) {

@@ -1,16 +1,16 @@
 import { requestFile, type Bench, type Case } from "../bench.js";
-import { allGood } from "../load-client.js";
+import { requireAllOk } from "../load-client.js";
 import { ascending, percentile } from "../percentile.js";
 import {
   startFunction,
   withServers,
   type ServerProcess,
 } from "../server-process.js";
-import { formatRatio, formatUs, judge, type Row } from "../table.js";
+import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 
 const SPINNERS = 4;
 
-/** A tiny guest, one call at a time, alone and beside four guests that never return. */
+/** The latency of sequential calls to a tiny module, alone and while four modules loop forever. */
 export const besideSpinners: Case = {
   name: "beside-spinners",
   async run(bench) {
@@ -20,7 +20,7 @@ export const besideSpinners: Case = {
 
     const { alone, beside } = await withServers(
       [startFunction({ moduleDir: bench.moduleDir, cacheDir })],
-      ([ours]) => alternate(bench, ours, tiny, spin),
+      ([server]) => alternate(bench, server, tiny, spin),
     );
 
     return [50, 99].map((percent): Row => {
@@ -29,13 +29,13 @@ export const besideSpinners: Case = {
         percentile(alone, percent),
       ];
       return {
-        what: `tiny-v1 beside ${SPINNERS} spinners, p${percent}`,
-        ours: formatUs(oursUs),
-        beside: `alone ${formatUs(aloneUs)}`,
-        ratio: formatRatio(oursUs / aloneUs),
+        measurement: `tiny-v1 with ${SPINNERS} looping modules, p${percent}`,
+        result: formatUs(oursUs),
+        baseline: `alone ${formatUs(aloneUs)}`,
+        comparison: formatRatio(oursUs / aloneUs),
         target:
           percent === 99
-            ? judge(oursUs / aloneUs, {
+            ? checkTarget(oursUs / aloneUs, {
                 kind: "at-most",
                 limit: 3,
                 unit: "× alone",
@@ -48,11 +48,11 @@ export const besideSpinners: Case = {
 
 async function alternate(
   bench: Bench,
-  ours: ServerProcess | undefined,
+  server: ServerProcess | undefined,
   tiny: string,
   spin: string,
 ): Promise<{ alone: number[]; beside: number[] }> {
-  const address = ours?.address ?? "";
+  const address = server?.address ?? "";
   const alone: number[] = [];
   const beside: number[] = [];
   await tinyCalls(bench, address, tiny, 500);
@@ -82,12 +82,12 @@ async function tinyCalls(
     deadlineMs: 10_000,
     maxDurationMs: SPIN_FOR_MS,
   });
-  return allGood(results)[0]?.samplesUs ?? [];
+  return requireAllOk(results)[0]?.samplesUs ?? [];
 }
 
 const SPIN_FOR_MS = 4000;
 
-/** Keeps four runs spinning, for at least as long as the quick calls beside them may take. */
+/** Keeps four modules looping for at least as long as the measured calls can take. */
 async function spinners(
   bench: Bench,
   address: string,

@@ -8,14 +8,14 @@ import {
   withServers,
   type ServerProcess,
 } from "../server-process.js";
-import { formatUs, judge, type Row } from "../table.js";
+import { formatUs, checkTarget, type Row } from "../table.js";
 
 const TIMEOUT_MS = 100;
 
 /**
- * Guests that never return, each cut at `limits.timeout`: how late the caller hears of it. That
- * limit counts a guest's own compute, so four guests that share fewer workers need longer by the
- * clock; the column beside says how much of the lateness that share alone explains.
+ * Measures how long after `limits.timeout` the caller of a looping module gets its response. The
+ * limit counts only the module's own compute time, so modules that share a worker take longer in
+ * wall-clock time. The baseline column shows that wait.
  */
 export const deadline: Case = {
   name: "deadline",
@@ -24,26 +24,26 @@ export const deadline: Case = {
       timeout: `${TIMEOUT_MS}ms`,
     });
     const workers = Math.max(1, availableParallelism() - 1);
-    const server = startFunction({
+    const starting = startFunction({
       moduleDir: bench.moduleDir,
       cacheDir: `${bench.workDir}/deadline`,
       flags: ["--engine-workers", workers.toString()],
     });
-    return withServers([server], async ([ours]) => [
-      ...rows(1, workers, await spin(bench, ours, file, 1)),
-      ...rows(4, workers, await spin(bench, ours, file, 4)),
+    return withServers([starting], async ([server]) => [
+      ...rows(1, workers, await spin(bench, server, file, 1)),
+      ...rows(4, workers, await spin(bench, server, file, 4)),
     ]);
   },
 };
 
-/** Latencies of calls that all ended in the fatal result they must end in. */
+/** Calls the looping module, checks that it returns a fatal result, and returns the latencies. */
 async function spin(
   bench: Bench,
-  ours: ServerProcess | undefined,
+  server: ServerProcess | undefined,
   file: string,
   spinners: number,
 ): Promise<readonly number[]> {
-  const address = ours?.address ?? "";
+  const address = server?.address ?? "";
   const [result] = await bench.client.load({
     targets: [{ name: "spin", address, method: "v1", requestFile: file }],
     rounds: 1,
@@ -53,8 +53,8 @@ async function spin(
     deadlineMs: 10_000,
     maxDurationMs: 60_000,
   });
-  const answer = result?.firstAnswer ?? null;
-  if (answer === null || fatalIn(answer) === null) {
+  const response = result?.firstAnswer ?? null;
+  if (response === null || fatalIn(response) === null) {
     const { codes, firstError } = result ?? {};
     throw new Error(
       `spin: expected a fatal result, got ${JSON.stringify(codes)} ${firstError}`,
@@ -74,14 +74,18 @@ function rows(
     const beyondUs = lateUs - shareUs;
     const rank = percent === 100 ? "max" : `p${percent}`;
     return {
-      what: `lateness past limits.timeout ${TIMEOUT_MS}ms, spinners: ${spinners}, ${rank}`,
-      ours: formatUs(lateUs),
-      beside: `share of ${workers} worker(s) ${formatUs(shareUs)}`,
-      ratio: `${beyondUs < 0 ? "-" : "+"}${formatUs(Math.abs(beyondUs))}`,
+      measurement: `overrun of a ${TIMEOUT_MS} ms timeout, looping modules: ${spinners}, ${rank}`,
+      result: formatUs(lateUs),
+      baseline: `waiting for ${workers} worker(s) ${formatUs(shareUs)}`,
+      comparison: `${beyondUs < 0 ? "-" : "+"}${formatUs(Math.abs(beyondUs))}`,
       target:
         percent === 50
           ? ""
-          : judge(lateUs / 1000, { kind: "at-most", limit: 20, unit: "ms" }),
+          : checkTarget(lateUs / 1000, {
+              kind: "at-most",
+              limit: 20,
+              unit: "ms",
+            }),
     };
   });
 }

@@ -10,7 +10,7 @@ import { createEgress } from "../../src/egress/index.js";
 import { requestFile, type Bench, type Case } from "../bench.js";
 import { startDirect } from "../direct-process.js";
 import { ascending, percentile } from "../percentile.js";
-import { formatRatio, formatUs, judge, type Row } from "../table.js";
+import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 
 const HOST = "localhost";
 const WAITING = 64;
@@ -20,7 +20,7 @@ const DIAL = {
   forbid: [],
 };
 
-/** What a module's HTTP request costs beside one that Node makes itself. */
+/** Compares a module's HTTP request with one that Node sends directly. */
 export const egress: Case = {
   name: "egress",
   async run(bench) {
@@ -67,51 +67,51 @@ async function measure(bench: Bench, port: number): Promise<Row> {
     const { body } = await request(url);
     await body.arrayBuffer();
   };
-  const ours = async (): Promise<void> => {
-    const answer = await client
+  const throughEgress = async (): Promise<void> => {
+    const response = await client
       .open(run)
       .ask(
         { method: "GET", url, headers: [], body: new Uint8Array() },
         new AbortController().signal,
         () => true,
       );
-    if (answer.kind === "refused") throw new Error(answer.error);
-    answer.release?.();
+    if (response.kind === "refused") throw new Error(response.error);
+    response.release?.();
   };
 
-  const samplesUs: { direct: number[]; ours: number[] } = {
+  const samplesUs: { direct: number[]; egress: number[] } = {
     direct: [],
-    ours: [],
+    egress: [],
   };
-  // In turns, so that what else the machine does meets both.
+  // Alternates, so that other load on the machine affects both equally.
   for (let turn = 0; turn < (bench.quick ? 500 : 3000); turn += 1) {
     samplesUs.direct.push(await timeUs(direct));
-    samplesUs.ours.push(await timeUs(ours));
+    samplesUs.egress.push(await timeUs(throughEgress));
   }
   await client.close();
 
-  const oursUs = percentile(ascending(samplesUs.ours), 50);
+  const egressUs = percentile(ascending(samplesUs.egress), 50);
   const directUs = percentile(ascending(samplesUs.direct), 50);
-  const moreMs = (oursUs - directUs) / 1000;
+  const moreMs = (egressUs - directUs) / 1000;
   return {
-    what: "HTTP request of a module, p50",
-    ours: formatUs(oursUs),
-    beside: `undici ${formatUs(directUs)}`,
-    ratio: `+${formatUs(oursUs - directUs)}`,
-    target: judge(moreMs, { kind: "at-most", limit: 1, unit: "ms more" }),
+    measurement: "HTTP request from a module, p50",
+    result: formatUs(egressUs),
+    baseline: `undici ${formatUs(directUs)}`,
+    comparison: `+${formatUs(egressUs - directUs)}`,
+    target: checkTarget(moreMs, { kind: "at-most", limit: 1, unit: "ms more" }),
   };
 }
 
-/** A run that waits for a server holds no thread: others hardly notice. */
+/**
+ * Checks that runs that wait for an HTTP response hold no thread, and so do not slow other runs.
+ */
 async function besideWaiting(bench: Bench): Promise<Row> {
-  const { asks, echo } = bench.guests;
+  const { httpRequest, echo } = bench.guests;
   const common = {
     modulePath: join(bench.moduleDir, echo.path),
     requestFile: await requestFile(bench, "egress", echo),
-    artifactKeyFile: null,
-    snapshots: false,
   };
-  const modulePath = join(bench.moduleDir, asks.path);
+  const modulePath = join(bench.moduleDir, httpRequest.path);
   const processes = [
     await startDirect({ ...common, cacheDir: `${bench.workDir}/alone` }),
     await startDirect({
@@ -130,11 +130,11 @@ async function besideWaiting(bench: Bench): Promise<Row> {
     );
     const ratio = besideUs / aloneUs;
     return {
-      what: `tiny module while ${WAITING} wait for a server, p50`,
-      ours: formatUs(besideUs),
-      beside: `alone ${formatUs(aloneUs)}`,
-      ratio: formatRatio(ratio),
-      target: judge(ratio, { kind: "at-most", limit: 1.5, unit: "×" }),
+      measurement: `tiny module while ${WAITING} wait for HTTP responses, p50`,
+      result: formatUs(besideUs),
+      baseline: `alone ${formatUs(aloneUs)}`,
+      comparison: formatRatio(ratio),
+      target: checkTarget(ratio, { kind: "at-most", limit: 1.5, unit: "×" }),
     };
   } finally {
     for (const direct of processes) await direct.stop();

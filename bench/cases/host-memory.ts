@@ -7,11 +7,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { BIG_TIMEOUT, requestFile, type Bench, type Case } from "../bench.js";
 import { BODY_BYTES, httpComponent, repeat, steps } from "../http-guests.js";
-import { allGood, type TargetResult } from "../load-client.js";
+import { requireAllOk, type TargetResult } from "../load-client.js";
 import { treeState } from "../request.js";
 import { fatalIn } from "../response.js";
 import { startFunction, type ServerProcess } from "../server-process.js";
-import { judge, type Row } from "../table.js";
+import { checkTarget, type Row } from "../table.js";
 import { memoryOf } from "../process-usage.js";
 
 const LIMIT_MB = 16;
@@ -70,7 +70,10 @@ const scenarios: readonly Scenario[] = [
   },
 ];
 
-/** How far modules can grow the server through host calls, and what stays resident afterwards. */
+/**
+ * Measures how much memory modules can make the server use through host calls, and how much stays
+ * resident.
+ */
 export const hostMemory: Case = {
   name: "memory:host",
   async run(bench) {
@@ -92,7 +95,7 @@ export const hostMemory: Case = {
   },
 };
 
-/** What stays resident after many large requests at once. */
+/** Measures the resident set after bursts of large concurrent requests. */
 export const burstMemory: Case = {
   name: "memory:burst",
   async run(bench) {
@@ -106,16 +109,16 @@ export const burstMemory: Case = {
     });
     try {
       for (let burst = 0; burst < BURSTS; burst++)
-        allGood(await call(bench, server, file, BURST_CALLS));
+        requireAllOk(await call(bench, server, file, BURST_CALLS));
       await sleep(10_000);
       const { peakMb, residentMb } = memoryOf(server.pid);
       return [
         {
-          what: `resident set 10 s after ${BURSTS} bursts of ${BURST_CALLS} concurrent requests of 3 MB`,
-          ours: `${residentMb.toFixed(0)} MB`,
-          beside: `peak ${peakMb.toFixed(0)} MB`,
-          ratio: "",
-          target: judge(residentMb, {
+          measurement: `resident set 10 s after ${BURSTS} bursts of ${BURST_CALLS} concurrent requests of 3 MB`,
+          result: `${residentMb.toFixed(0)} MB`,
+          baseline: `peak ${peakMb.toFixed(0)} MB`,
+          comparison: "",
+          target: checkTarget(residentMb, {
             kind: "at-most",
             limit: 400,
             unit: "MB",
@@ -172,11 +175,11 @@ async function measure(
     const growthMb =
       after.peakMb - Math.min(before.residentMb, after.residentMb);
     return {
-      what: `peak growth: ${scenario.what}`,
-      ours: `${growthMb.toFixed(0)} MB`,
-      beside: `${before.residentMb.toFixed(0)} MB before, ${after.residentMb.toFixed(0)} MB 3 s after`,
-      ratio: "",
-      target: judge(growthMb, {
+      measurement: `peak growth: ${scenario.what}`,
+      result: `${growthMb.toFixed(0)} MB`,
+      baseline: `${before.residentMb.toFixed(0)} MB before, ${after.residentMb.toFixed(0)} MB 3 s after`,
+      comparison: "",
+      target: checkTarget(growthMb, {
         kind: "at-most",
         limit: limitsMb + MARGIN_MB,
         unit: "MB",

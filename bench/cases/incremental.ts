@@ -8,11 +8,13 @@ import {
   BIG_TIMEOUT,
   type Case,
   EXAMPLE_CONFIG,
+  FIRST_CALL_MS,
   requestFile,
 } from "../bench.js";
 import type { Guest } from "../guests.js";
-import { formatRatio, formatUs, judge, type Row } from "../table.js";
-import { firstAnswerUs } from "./load.js";
+import { requireAllOk } from "../load-client.js";
+import { startFunction, withServers } from "../server-process.js";
+import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 
 const PROGRAM = join(import.meta.dirname, "../../dist/main.js");
 /** `USER_HZ` is 100 on Linux. */
@@ -53,7 +55,7 @@ export const incremental: readonly Case[] = EDITS.map((edit) => ({
 async function measure(bench: Bench, edit: Edit): Promise<Row[]> {
   const dir = join(bench.workDir, `incremental-${edit.language}`);
   const project = join(dir, "greeter");
-  bench.say(`  building two versions in ${edit.language}`);
+  bench.progress(`  building two versions in ${edit.language}`);
   await run(process.execPath, [
     PROGRAM,
     "module",
@@ -74,7 +76,7 @@ async function measure(bench: Bench, edit: Edit): Promise<Row[]> {
       config: EXAMPLE_CONFIG,
     });
     const flags = ["--artifact-key-file", keyFile];
-    return await firstAnswerUs(bench, join(dir, "cache"), request, flags);
+    return await firstCallUs(bench, join(dir, "cache"), request, flags);
   };
   const moduleRun = async (guest: Guest): Promise<number> => {
     const startedMs = performance.now();
@@ -104,6 +106,31 @@ async function measure(bench: Bench, edit: Edit): Promise<Row[]> {
     );
   }
   return rows;
+}
+
+/** Starts a server, and returns the latency of its first call. */
+function firstCallUs(
+  bench: Bench,
+  cacheDir: string,
+  requestFile: string,
+  flags: readonly string[],
+): Promise<number> {
+  return withServers(
+    [startFunction({ moduleDir: bench.moduleDir, cacheDir, flags })],
+    async ([server]) => {
+      const address = server?.address ?? "";
+      const results = await bench.client.load({
+        targets: [{ name: "first", address, method: "v1", requestFile }],
+        rounds: 1,
+        roundCalls: 1,
+        warmupCalls: 0,
+        concurrency: 1,
+        deadlineMs: FIRST_CALL_MS,
+        maxDurationMs: FIRST_CALL_MS,
+      });
+      return requireAllOk(results)[0]?.samplesUs[0] ?? NaN;
+    },
+  );
 }
 
 async function build(
@@ -140,12 +167,12 @@ function row(
 ): Row {
   const ratio = secondUs / firstUs;
   return {
-    what,
-    ours: formatUs(secondUs),
-    beside: `first version ${formatUs(firstUs)}`,
-    ratio: formatRatio(ratio),
+    measurement: what,
+    result: formatUs(secondUs),
+    baseline: `first version ${formatUs(firstUs)}`,
+    comparison: formatRatio(ratio),
     target: hasTarget
-      ? judge(ratio, { kind: "at-most", limit: 0.33, unit: "× first" })
+      ? checkTarget(ratio, { kind: "at-most", limit: 0.33, unit: "× first" })
       : "",
   };
 }

@@ -8,13 +8,13 @@ import { connectFunction } from "../function-client.js";
 import { memoryOf } from "../process-usage.js";
 import { type RequestParts, runFunctionRequest } from "../request.js";
 import { snapshotTaken, startFunction } from "../server-process.js";
-import { formatRatio, formatUs, judge, type Row } from "../table.js";
+import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 import { buildTemplate, startNative, templateDir } from "../templates.js";
 
 interface Template {
   readonly name: string;
   readonly language: string;
-  /** As in {@link buildTemplate}. */
+  /** See {@link buildTemplate}. */
   readonly overlay?: string;
   /** The language of the native server. Rust has no official SDK. */
   readonly native: string;
@@ -56,7 +56,10 @@ const TEMPLATES: readonly Template[] = [
 /** Ascending, because peak memory is never reset. */
 const COUNTS = [1, 10, 50, 500];
 
-/** CPU per call and peak memory of each template on realistic state, beside the same source served natively. */
+/**
+ * CPU per call and peak memory of each template on realistic state, compared with the same source
+ * served natively.
+ */
 export const languages: readonly Case[] = TEMPLATES.map((template) => ({
   name: `languages:${template.name}`,
   run: (bench) => measure(bench, template),
@@ -70,7 +73,7 @@ interface Server {
 
 async function measure(bench: Bench, template: Template): Promise<Row[]> {
   const { language, name, native: nativeLanguage, overlay } = template;
-  bench.say(`  building ${name}`);
+  bench.progress(`  building ${name}`);
   const dir = await buildTemplate(language, overlay);
   const modulePath = `template-${name}.wasm`;
   await copyFile(
@@ -96,14 +99,14 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
       nativeStep,
     );
     const cacheDir = join(bench.workDir, `languages-${name}`);
-    bench.say(`  compiling ${name}`);
+    bench.progress(`  compiling ${name}`);
     const startedAtMs = performance.now();
     const server = await startFunction({
       moduleDir: bench.moduleDir,
       cacheDir,
     });
-    const ours = sideOf(server, step);
-    await ours.client.call(runFunctionRequest(step));
+    const wasm = sideOf(server, step);
+    await wasm.client.call(runFunctionRequest(step));
     const compiledUs = (performance.now() - startedAtMs) * 1000;
     if (language === "go") await snapshotTaken(server);
 
@@ -111,12 +114,12 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
     const perResourceUs = new Map<number, number>();
     for (const count of COUNTS) {
       const [moduleUs = NaN, nativeUs = NaN] = await cpuPerCall(
-        [ours, native],
+        [wasm, native],
         count,
         bench.quick,
       );
       perResourceUs.set(count, moduleUs / count);
-      rows.push(row(template, count, [moduleUs, nativeUs], [ours, native]));
+      rows.push(row(template, count, [moduleUs, nativeUs], [wasm, native]));
     }
     rows.push(growthRow(name, perResourceUs));
     if (overlay !== undefined) return rows;
@@ -124,13 +127,13 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
       nativeLanguage === "go"
         ? native
         : sideOf(await startNative("go", templateDir("go")), nativeStep);
-    rows.push(await cacheHitRow(bench, name, ours, nativeGo));
-    const precompiledUs = await coldStartUs(bench, modulePath, "precompiled");
+    rows.push(await cacheHitRow(bench, name, wasm, nativeGo));
+    const precompiledUs = await coldStartUs(bench, modulePath);
     rows.push({
-      what: `${name}: cold start with precompiled code`,
-      ours: formatUs(precompiledUs),
-      beside: `by default ${formatUs(compiledUs)}`,
-      ratio: formatRatio(precompiledUs / compiledUs),
+      measurement: `${name}: cold start with precompiled code`,
+      result: formatUs(precompiledUs),
+      baseline: `by default ${formatUs(compiledUs)}`,
+      comparison: formatRatio(precompiledUs / compiledUs),
       target: "",
     });
     return rows;
@@ -142,10 +145,10 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
 async function cacheHitRow(
   bench: Bench,
   name: string,
-  ours: Side,
+  wasm: Side,
   nativeGo: Side,
 ): Promise<Row> {
-  const cached = { ...ours, step: { ...ours.step, cacheMaxAge: "1h" } };
+  const cached = { ...wasm, step: { ...wasm.step, cacheMaxAge: "1h" } };
   const [hitUs = NaN, nativeUs = NaN] = await cpuPerCall(
     [cached, nativeGo],
     50,
@@ -153,11 +156,15 @@ async function cacheHitRow(
   );
   const ratio = hitUs / nativeUs;
   return {
-    what: `${name}, 50 resources: CPU per response cache hit`,
-    ours: formatUs(hitUs),
-    beside: `native go ${formatUs(nativeUs)}`,
-    ratio: formatRatio(ratio),
-    target: judge(ratio, { kind: "at-most", limit: 0.35, unit: "× native" }),
+    measurement: `${name}, 50 resources: CPU per response cache hit`,
+    result: formatUs(hitUs),
+    baseline: `native go ${formatUs(nativeUs)}`,
+    comparison: formatRatio(ratio),
+    target: checkTarget(ratio, {
+      kind: "at-most",
+      limit: 0.35,
+      unit: "× native",
+    }),
   };
 }
 
@@ -165,19 +172,19 @@ function row(
   { limits, name, native }: Template,
   count: number,
   [moduleUs, nativeUs]: readonly [number, number],
-  [ours, theirs]: readonly [Side, Side],
+  [wasm, baseline]: readonly [Side, Side],
 ): Row {
   const peak = ({ pid }: Side) => `${memoryOf(pid).peakMb.toFixed(0)} MB`;
   const ratio = moduleUs / nativeUs;
   const limit = limits[count];
   return {
-    what: `${name}, ${count} resource${count === 1 ? "" : "s"}: CPU per call, peak memory`,
-    ours: `${formatUs(moduleUs)}, ${peak(ours)}`,
-    beside: `native ${native} ${formatUs(nativeUs)}, ${peak(theirs)}`,
-    ratio: formatRatio(ratio),
+    measurement: `${name}, ${count} resource${count === 1 ? "" : "s"}: CPU per call, peak memory`,
+    result: `${formatUs(moduleUs)}, ${peak(wasm)}`,
+    baseline: `native ${native} ${formatUs(nativeUs)}, ${peak(baseline)}`,
+    comparison: formatRatio(ratio),
     target:
       limit !== undefined
-        ? judge(ratio, { kind: "at-most", limit, unit: "× native" })
+        ? checkTarget(ratio, { kind: "at-most", limit, unit: "× native" })
         : "",
   };
 }
@@ -190,11 +197,11 @@ function growthRow(
     perResourceUs.get(count),
   );
   return {
-    what: `${name}: CPU per resource at 500`,
-    ours: formatUs(at500),
-    beside: `at 50 ${formatUs(at50)}`,
-    ratio: formatRatio(at500 / at50),
-    target: judge(at500 / at50, {
+    measurement: `${name}: CPU per resource at 500`,
+    result: formatUs(at500),
+    baseline: `at 50 ${formatUs(at50)}`,
+    comparison: formatRatio(at500 / at50),
+    target: checkTarget(at500 / at50, {
       kind: "at-most",
       limit: 1.25,
       unit: "× (linear)",

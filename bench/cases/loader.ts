@@ -7,16 +7,16 @@ import type { PullContext } from "../../src/loader/index.js";
 import type { ModuleSource } from "../../src/common/ports.js";
 import { createRequestScope } from "../../src/common/request-scope.js";
 import { requestFile, type Bench, type Case } from "../bench.js";
-import { allGood } from "../load-client.js";
+import { requireAllOk } from "../load-client.js";
 import { ascending, percentile } from "../percentile.js";
 import { startRegistry, type BenchRegistry } from "../registry.js";
 import { startFunction, withServers } from "../server-process.js";
-import { formatUs, judge, type Row } from "../table.js";
+import { formatUs, checkTarget, type Row } from "../table.js";
 
-/** Calls that are timed as one: a single one is shorter than what clocks are good for. */
+/** Calls per sample, because a single call is too short to time accurately. */
 const BATCH_CALLS = 100;
 
-/** What finding a pinned module costs that is in the cache: in the loader alone, and in a request. */
+/** The cost of resolving a pinned, cached module: in the loader alone, and in a request. */
 export const loader: Case = {
   name: "loader",
   async run(bench) {
@@ -42,21 +42,21 @@ export const loader: Case = {
 
 function loaderRow(which: string, us: number): Row {
   return {
-    what: `loader, pinned and cached, ${which}, p50`,
-    ours: formatUs(us),
-    beside: "",
-    ratio: "",
-    target: judge(us, { kind: "at-most", limit: 30, unit: "µs" }),
+    measurement: `loader, pinned and cached, ${which}, p50`,
+    result: formatUs(us),
+    baseline: "",
+    comparison: "",
+    target: checkTarget(us, { kind: "at-most", limit: 30, unit: "µs" }),
   };
 }
 
-/** Resolving and reading the manifest, as every request does, without the rest of the request. */
+/** Times only the loader's part of a request: resolving the module and reading its manifest. */
 async function resolveUs(
   bench: Bench,
   registry: BenchRegistry,
   credentials: string | null,
 ): Promise<number> {
-  // As it is built: what tsx makes of the sources takes half as long again.
+  // Uses the bundle, because the sources run 50% slower under tsx.
   const built = new URL("../../dist/loader.js", import.meta.url);
   const { createLoader, createSourceParsers } = (await import(
     built.href
@@ -109,7 +109,7 @@ async function resolveUs(
       for (let call = 0; call < BATCH_CALLS; call++) await once();
       samplesUs.push(((performance.now() - startedMs) * 1000) / BATCH_CALLS);
     }
-    // The first ones fetch, and are not compiled yet.
+    // Skips the warm-up batches, which download the module and run before the JIT compiles them.
     return percentile(ascending(samplesUs.slice(20)), 50);
   } finally {
     await loader.close();
@@ -127,11 +127,11 @@ async function requestRow(bench: Bench, registry: BenchRegistry): Promise<Row> {
   };
   const cacheDir = join(bench.workDir, "loader-server");
   const starting = [startFunction({ moduleDir: bench.moduleDir, cacheDir })];
-  const results = await withServers(starting, ([ours]) =>
+  const results = await withServers(starting, ([server]) =>
     bench.client.load({
       targets: Object.entries(files).map(([name, file]) => ({
         name,
-        address: ours?.address ?? "",
+        address: server?.address ?? "",
         method: "v1",
         requestFile: file,
       })),
@@ -143,14 +143,14 @@ async function requestRow(bench: Bench, registry: BenchRegistry): Promise<Row> {
       maxDurationMs: 180_000,
     }),
   );
-  const [path = NaN, oci = NaN] = allGood(results).map(({ samplesUs }) =>
+  const [path = NaN, oci = NaN] = requireAllOk(results).map(({ samplesUs }) =>
     percentile(samplesUs, 50),
   );
   return {
-    what: "request for a pinned OCI module with a manifest, p50",
-    ours: formatUs(oci),
-    beside: `Path module ${formatUs(path)}`,
-    ratio: `${oci < path ? "" : "+"}${formatUs(oci - path)}`,
+    measurement: "request for a pinned OCI module with a manifest, p50",
+    result: formatUs(oci),
+    baseline: `Path module ${formatUs(path)}`,
+    comparison: `${oci < path ? "" : "+"}${formatUs(oci - path)}`,
     target: "",
   };
 }

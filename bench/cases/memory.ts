@@ -3,13 +3,13 @@ import { promisify } from "node:util";
 
 import { requestFile, type Bench, type Case } from "../bench.js";
 import { variants } from "../guests.js";
-import { allGood } from "../load-client.js";
+import { requireAllOk } from "../load-client.js";
 import { startFunction, withServers } from "../server-process.js";
-import { judge, type Row } from "../table.js";
+import { checkTarget, type Row } from "../table.js";
 
 const DIGESTS = 50;
 
-/** Many calls over many digests: how far the resident set grows after the first tenth of them. */
+/** Measures how much the resident set grows after the first 10% of many calls over many digests. */
 export const memory: Case = {
   name: "memory",
   async run(bench) {
@@ -18,25 +18,25 @@ export const memory: Case = {
       guests.map((guest) => requestFile(bench, guest.name, guest)),
     );
     const cacheDir = `${bench.workDir}/memory`;
-    const callsInAll = bench.quick ? 10_000 : 100_000;
+    const totalCalls = bench.quick ? 10_000 : 100_000;
 
     return withServers(
       [startFunction({ moduleDir: bench.moduleDir, cacheDir })],
-      async ([ours]) => {
-        const address = ours?.address ?? "";
-        const pid = ours?.pid ?? 0;
-        await spread(bench, address, files, callsInAll / 10);
+      async ([server]) => {
+        const address = server?.address ?? "";
+        const pid = server?.pid ?? 0;
+        await callEach(bench, address, files, totalCalls / 10);
         const beforeMb = await residentMb(pid);
-        await spread(bench, address, files, (callsInAll / 10) * 9);
+        await callEach(bench, address, files, (totalCalls / 10) * 9);
         const afterMb = await residentMb(pid);
 
         const growth = (afterMb / beforeMb - 1) * 100;
         const row: Row = {
-          what: `resident set after ${callsInAll} calls over ${DIGESTS} digests`,
-          ours: `${afterMb.toFixed(0)} MB`,
-          beside: `after a tenth ${beforeMb.toFixed(0)} MB`,
-          ratio: `${growth.toFixed(1)} %`,
-          target: judge(growth, {
+          measurement: `resident set after ${totalCalls} calls over ${DIGESTS} digests`,
+          result: `${afterMb.toFixed(0)} MB`,
+          baseline: `after 10% of the calls ${beforeMb.toFixed(0)} MB`,
+          comparison: `${growth.toFixed(1)} %`,
+          target: checkTarget(growth, {
             kind: "at-most",
             limit: 10,
             unit: "% growth",
@@ -48,7 +48,7 @@ export const memory: Case = {
   },
 };
 
-async function spread(
+async function callEach(
   bench: Bench,
   address: string,
   files: readonly string[],
@@ -69,7 +69,7 @@ async function spread(
     deadlineMs: 30_000,
     maxDurationMs: 300_000,
   });
-  allGood(results);
+  requireAllOk(results);
 }
 
 async function residentMb(pid: number): Promise<number> {

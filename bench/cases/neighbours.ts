@@ -1,4 +1,7 @@
-/** A victim's latency beside hostile tenants, with the chart's default limits. See docs/tenants.md. */
+/**
+ * A victim's latency under attack by hostile tenants, with the chart's default limits. See
+ * docs/tenants.md.
+ */
 import { execFile } from "node:child_process";
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -26,7 +29,7 @@ import {
   startFunction,
   withServers,
 } from "../server-process.js";
-import { formatRatio, formatUs, judge, type Row } from "../table.js";
+import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 
 const MIB = 1024 * 1024;
 /** Smaller than the chart's, so that it overflows within seconds. */
@@ -35,7 +38,7 @@ const CACHE_MIB = 1024;
 const THROTTLE_MS = 5_000;
 const VICTIM_INTERVAL_MS = 50;
 
-/** What each hostile tenant has. */
+/** The workload of each hostile tenant. */
 interface Attack {
   readonly name: string;
   readonly xrs: number;
@@ -162,25 +165,25 @@ async function measure(
   const what = `${attack.name}, ${tenants} hostile`;
   const rows: Row[] = [
     {
-      what: `${what}: victim p95`,
-      ours: formatUs(besideUs),
-      beside: `alone ${formatUs(aloneUs)}`,
-      ratio: formatRatio(besideUs / aloneUs),
-      target: judge((besideUs - 3 * aloneUs) / 1000, {
+      measurement: `${what}: victim p95`,
+      result: formatUs(besideUs),
+      baseline: `alone ${formatUs(aloneUs)}`,
+      comparison: formatRatio(besideUs / aloneUs),
+      target: checkTarget((besideUs - 3 * aloneUs) / 1000, {
         kind: "at-most",
         limit: 250,
         unit: "ms over 3 × alone",
       }),
     },
     {
-      what: `${what}: victim's new module`,
-      ours: formatUs(coldUs),
-      beside: `after ${waitedFor} other compiles`,
-      ratio: "",
+      measurement: `${what}: victim's new module`,
+      result: formatUs(coldUs),
+      baseline: `after ${waitedFor} other compiles`,
+      comparison: "",
       // Quick compiles finish while the victim's module is still being downloaded.
       target:
         attack.name === "compile"
-          ? judge(waitedFor, {
+          ? checkTarget(waitedFor, {
               kind: "at-most",
               limit: tenants,
               unit: "compiles",
@@ -190,19 +193,19 @@ async function measure(
   ];
   if (peakMiB === null) return rows;
   const peak = await peakMiB();
-  const target = judge(peak, {
+  const target = checkTarget(peak, {
     kind: "at-most",
     limit: CACHE_MIB,
     unit: "MiB",
   });
-  const beside = `${server.count("compiled")} modules`;
+  const baseline = `${server.count("compiled")} modules`;
   return [
     ...rows,
     {
-      what: `${what}: peak cache size`,
-      ours: `${peak} MiB`,
-      beside,
-      ratio: "",
+      measurement: `${what}: peak cache size`,
+      result: `${peak} MiB`,
+      baseline,
+      comparison: "",
       target,
     },
   ];
@@ -226,7 +229,10 @@ async function startAttack(
   }
 }
 
-/** The worse of the victims' p95. Calls start at a fixed rate, so a stall counts for each call that it delays. */
+/**
+ * Returns the highest p95 among the victims. Calls start at a fixed rate, so a stall affects every
+ * call that it delays.
+ */
 async function victimP95Us(
   controller: Controller,
   victims: readonly Xr[],
@@ -257,7 +263,7 @@ async function succeed(controller: Controller, xr: Xr): Promise<number> {
 function watchSize(dir: string): () => Promise<number> {
   const samples: Promise<number>[] = [];
   const timer = setInterval(() => {
-    // du fails when a file is evicted under it.
+    // du fails if a file is evicted during the scan.
     samples.push(
       promisify(execFile)("du", ["-sm", dir]).then(
         ({ stdout }) => parseInt(stdout),

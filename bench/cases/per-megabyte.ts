@@ -1,17 +1,17 @@
 import { requestFile, type Bench, type Case } from "../bench.js";
 import { ECHO_SMALL, ECHO_WHOLE } from "../echo-methods.js";
-import { allGood } from "../load-client.js";
+import { requireAllOk } from "../load-client.js";
 import { percentile } from "../percentile.js";
 import { smallState, treeState } from "../request.js";
 import { startEcho, startFunction, withServers } from "../server-process.js";
-import { formatUs, judge, type Row } from "../table.js";
+import { formatUs, checkTarget, type Row } from "../table.js";
 
 const MB = 1_000_000;
 const SIZES = [0, 1, 4] as const;
 
 /**
- * What state costs by size, as a tree of many small fields. Once in `observed`, where both servers
- * answer with a few bytes; once in `desired`, which both send back whole.
+ * The cost per megabyte of state, as a tree of many small fields. With the state in `observed`,
+ * both servers return a few bytes. With it in `desired`, both return all of it.
  */
 export const perMegabyte: Case = {
   name: "per-megabyte",
@@ -43,7 +43,7 @@ async function measure(
     startFunction({ moduleDir: bench.moduleDir, cacheDir, flags }),
   ];
 
-  const results = await withServers(starting, ([echo, ours]) =>
+  const results = await withServers(starting, ([echo, runtime]) =>
     bench.client.load({
       targets: files.flatMap((file, index) => {
         const size = `${SIZES[index] ?? 0}mb`;
@@ -55,8 +55,8 @@ async function measure(
             requestFile: file,
           },
           {
-            name: `ours-${size}`,
-            address: ours?.address ?? "",
+            name: `runtime-${size}`,
+            address: runtime?.address ?? "",
             method: "v1",
             requestFile: file,
           },
@@ -71,7 +71,7 @@ async function measure(
     }),
   );
 
-  const p50 = allGood(results).map(({ samplesUs }) =>
+  const p50 = requireAllOk(results).map(({ samplesUs }) =>
     percentile(samplesUs, 50),
   );
   const [echoBase = NaN, oursBase = NaN] = p50;
@@ -80,11 +80,11 @@ async function measure(
     const oursPerMb = ((p50[2 * index + 3] ?? NaN) - oursBase) / megabytes;
     const moreUs = oursPerMb - echoPerMb;
     return {
-      what: `per MB of ${where}, ${megabytes} MB tree, p50`,
-      ours: formatUs(oursPerMb),
-      beside: `echo ${formatUs(echoPerMb)}`,
-      ratio: `${moreUs < 0 ? "-" : "+"}${formatUs(Math.abs(moreUs))}`,
-      target: judge(moreUs / 1000, {
+      measurement: `per MB of ${where}, ${megabytes} MB tree, p50`,
+      result: formatUs(oursPerMb),
+      baseline: `echo ${formatUs(echoPerMb)}`,
+      comparison: `${moreUs < 0 ? "-" : "+"}${formatUs(Math.abs(moreUs))}`,
+      target: checkTarget(moreUs / 1000, {
         kind: "at-most",
         limit: where === "observed" ? 2 : 3,
         unit: "ms more than echo",

@@ -14,13 +14,13 @@ import { silentLogger } from "../../src/runtime/noop.js";
 import { createSourceParsers } from "../../src/loader/reference/index.js";
 import type { ModuleSource } from "../../src/common/ports.js";
 import type { Bench, Case } from "../bench.js";
-import { formatRatio, formatUs, judge, type Row } from "../table.js";
+import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 
 const MANIFESTS = 1_000;
 const FILES = 150;
 const program = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
 
-/** Signed module manifests: what they cost a start, a request and a pipeline. */
+/** The cost of signed module manifests at startup, per request and in a CI pipeline. */
 export const presence: Case = {
   name: "presence",
   async run(bench) {
@@ -32,7 +32,7 @@ export const presence: Case = {
         ...{ stateDir: join(dir, "state"), writes: true, moduleDir: null },
         ...{ parsers, logger: silentLogger, onStates: () => undefined },
       });
-    // The first one records them.
+    // The first open writes the state records.
     (await open()).close();
     const startedAtMs = performance.now();
     const host = await open();
@@ -42,11 +42,11 @@ export const presence: Case = {
     const files = paths.slice(0, FILES);
     return [
       row(
-        `${String(MANIFESTS)} signed manifests, until the gate is there`,
+        `${String(MANIFESTS)} signed manifests, load time`,
         startUs,
         1_000_000,
       ),
-      row("signed manifests, the gate of a request", gateUs, 10),
+      row("signed manifest check per request", gateUs, 10),
       row(
         `manifest validate of ${String(FILES)} files`,
         timeProgram(["validate", ...files]),
@@ -64,25 +64,35 @@ const parsers = createSourceParsers({
 });
 
 function row(what: string, us: number, limit: number): Row {
-  const target = judge(us, { kind: "at-most", limit, unit: "µs" });
-  return { what, ours: formatUs(us), beside: "", ratio: "", target };
+  const target = checkTarget(us, { kind: "at-most", limit, unit: "µs" });
+  return {
+    measurement: what,
+    result: formatUs(us),
+    baseline: "",
+    comparison: "",
+    target,
+  };
 }
 
-/** A pipeline calls the command often: the middle of some runs. */
+/** The median duration of `manifest digest`, which a CI pipeline runs often. */
 function startRow({ quick }: Bench, [file = ""]: readonly string[]): Row {
   const runs = quick ? 3 : 10;
   const medianUs = (argv: readonly string[]) => {
     const times = Array.from({ length: runs }, () => timeNode(argv));
     return times.sort((a, b) => a - b)[Math.floor(runs / 2)] ?? 0;
   };
-  const ours = medianUs([program, "manifest", "digest", file]);
-  const beside = medianUs(["--eval", "0"]);
+  const resultUs = medianUs([program, "manifest", "digest", file]);
+  const baselineUs = medianUs(["--eval", "0"]);
   return {
-    what: "manifest digest, the whole command",
-    ours: formatUs(ours),
-    beside: `node --eval 0 ${formatUs(beside)}`,
-    ratio: formatRatio(ours / beside),
-    target: judge(ours / beside, { kind: "at-most", limit: 3, unit: "×" }),
+    measurement: "manifest digest, whole command",
+    result: formatUs(resultUs),
+    baseline: `node --eval 0 ${formatUs(baselineUs)}`,
+    comparison: formatRatio(resultUs / baselineUs),
+    target: checkTarget(resultUs / baselineUs, {
+      kind: "at-most",
+      limit: 3,
+      unit: "×",
+    }),
   };
 }
 

@@ -6,21 +6,24 @@ import pLimit from "p-limit";
 
 import { type Bench, BIG_TIMEOUT, type Case, requestFile } from "../bench.js";
 import { connectFunction } from "../function-client.js";
-import { allGood, type TargetResult } from "../load-client.js";
+import { requireAllOk, type TargetResult } from "../load-client.js";
 import { ascending, percentile } from "../percentile.js";
 import { realisticStates } from "../realistic-state.js";
 import { runFunctionRequest, smallState } from "../request.js";
 import { startFunction, withServers } from "../server-process.js";
-import { judge, type Row } from "../table.js";
+import { checkTarget, type Row } from "../table.js";
 
-/** Who comes later has an advantage of some percent. */
+/** A symmetric order, because the server that is measured later is a few percent faster. */
 const ORDER = ["without", "with", "with", "without"] as const;
 const XRS = 500;
 /** Crossplane's default `--max-concurrent-reconciles`. */
-const RECONCILES_AT_ONCE = 100;
+const CONCURRENT_RECONCILES = 100;
 const GIVE_UP_MS = 120_000;
 
-/** How soon a recording is complete, and what `--record-dir` costs a saturated server. */
+/**
+ * Measures how soon a recording is complete, and how much throughput `--record-dir` costs a
+ * saturated server.
+ */
 export const recording: Case = {
   name: "recording",
   async run(bench) {
@@ -49,7 +52,7 @@ function start(
   return startFunction({ moduleDir, cacheDir: join(workDir, name), flags });
 }
 
-/** From the first of 500 calls until all are on disk. */
+/** Measures the time from the first of 500 calls until all are on disk. */
 async function completion(bench: Bench, resources: number): Promise<Row> {
   const name = `completion-${resources}`;
   const { observed } = realisticStates(resources);
@@ -72,7 +75,7 @@ async function completion(bench: Bench, resources: number): Promise<Row> {
     const client = connectFunction(server?.address ?? "");
     const startedMs = performance.now();
     const elapsedMs = () => performance.now() - startedMs;
-    await pLimit(RECONCILES_AT_ONCE).map(requests, async (request) => {
+    await pLimit(CONCURRENT_RECONCILES).map(requests, async (request) => {
       await client.call(request);
     });
     client.close();
@@ -80,16 +83,19 @@ async function completion(bench: Bench, resources: number): Promise<Row> {
     while (count() < XRS && elapsedMs() < GIVE_UP_MS) await setTimeout(100);
     const seconds = elapsedMs() / 1_000;
     return {
-      what: `${XRS} XRs with ${resources} resources on disk after one call each`,
-      ours: `${count()} in ${seconds.toFixed(1)} s`,
-      beside: `the calls ${(callsMs / 1_000).toFixed(1)} s`,
-      ratio: `${(elapsedMs() / callsMs).toFixed(1)} ×`,
-      target: judge(seconds, { kind: "at-most", limit: 30, unit: "s" }),
+      measurement: `${XRS} XRs with ${resources} resources on disk after one call each`,
+      result: `${count()} in ${seconds.toFixed(1)} s`,
+      baseline: `the calls ${(callsMs / 1_000).toFixed(1)} s`,
+      comparison: `${(elapsedMs() / callsMs).toFixed(1)} ×`,
+      target: checkTarget(seconds, { kind: "at-most", limit: 30, unit: "s" }),
     };
   });
 }
 
-/** The median of many short turns, because other load on the machine varies more than the effect. */
+/**
+ * Reports the median of many short rounds, because other load on the machine varies more than the
+ * effect.
+ */
 async function throughput(
   bench: Bench,
   what: string,
@@ -99,7 +105,7 @@ async function throughput(
   const request = await requestFile(bench, "recording", bench.guests.echo, {
     observed,
   });
-  const turns = await withServers(
+  const rounds = await withServers(
     [
       start(bench, "without-recording", false),
       start(bench, "with-recording", true),
@@ -109,8 +115,8 @@ async function throughput(
         without: without?.address ?? "",
         with: recording?.address ?? "",
       };
-      const turns: Turn[] = [];
-      while (turns.length < (bench.quick ? 5 : 40)) {
+      const rounds: Round[] = [];
+      while (rounds.length < (bench.quick ? 5 : 40)) {
         const results = await bench.client.load({
           targets: ORDER.map((name, at) => ({
             name: `${name}-${at}`,
@@ -120,28 +126,28 @@ async function throughput(
           ...{ rounds: 1, roundCalls, warmupCalls: 200 },
           ...{ concurrency: 64, deadlineMs: 10_000, maxDurationMs: 60_000 },
         });
-        turns.push(turnOf(allGood(results)));
+        rounds.push(roundOf(requireAllOk(results)));
       }
-      return turns;
+      return rounds;
     },
   );
-  const middle = (figure: (turn: Turn) => number) =>
-    percentile(ascending(turns.map(figure)), 50);
-  const lost = middle((turn) => (1 - turn.with / turn.without) * 100);
+  const median = (figure: (round: Round) => number) =>
+    percentile(ascending(rounds.map(figure)), 50);
+  const lost = median((round) => (1 - round.with / round.without) * 100);
   return {
-    what: `throughput ${what} with --record-dir, 64 at once`,
-    ours: `${middle((turn) => turn.with).toFixed(0)} /s`,
-    beside: `without ${middle((turn) => turn.without).toFixed(0)} /s`,
-    ratio: `${(-lost).toFixed(1)} %`,
-    target: judge(lost, { kind: "at-most", limit: 2, unit: "% less" }),
+    measurement: `throughput ${what} with --record-dir, 64 concurrent`,
+    result: `${median((round) => round.with).toFixed(0)} /s`,
+    baseline: `without ${median((round) => round.without).toFixed(0)} /s`,
+    comparison: `${(-lost).toFixed(1)} %`,
+    target: checkTarget(lost, { kind: "at-most", limit: 2, unit: "% less" }),
   };
 }
 
-/** Calls a second. */
-type Turn = Readonly<Record<(typeof ORDER)[number], number>>;
+/** Calls per second in one round. */
+type Round = Readonly<Record<(typeof ORDER)[number], number>>;
 
-function turnOf(results: readonly TargetResult[]): Turn {
-  const rateOf = (name: keyof Turn) => {
+function roundOf(results: readonly TargetResult[]): Round {
+  const rateOf = (name: keyof Round) => {
     const own = results.filter((_, at) => ORDER[at] === name);
     const seconds = own.map((one) => 1 / one.requestsPerSecond);
     return own.length / seconds.reduce((sum, one) => sum + one, 0);

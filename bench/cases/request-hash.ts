@@ -6,7 +6,7 @@ import { ascending, percentile } from "../percentile.js";
 import { realisticStates } from "../realistic-state.js";
 import { runFunctionRequest } from "../request.js";
 import { shuffleMaps } from "../shuffle-maps.js";
-import { formatUs, judge, type Row } from "../table.js";
+import { formatUs, checkTarget, type Row } from "../table.js";
 
 const MB = 1024 * 1024;
 
@@ -44,11 +44,11 @@ export const requestHash: Case = {
       percentile(ascending(samples), 50) / (request.length / MB);
     return [
       {
-        what: "response cache key per MB of request, p50",
-        ours: formatUs(perMb(totalMs) * 1000),
-        beside: `on the event loop ${formatUs(perMb(blockedMs) * 1000)}`,
-        ratio: "",
-        target: judge(perMb(totalMs), {
+        measurement: "response cache key per MB of request, p50",
+        result: formatUs(perMb(totalMs) * 1000),
+        baseline: `on the event loop ${formatUs(perMb(blockedMs) * 1000)}`,
+        comparison: "",
+        target: checkTarget(perMb(totalMs), {
           kind: "at-most",
           limit: 4,
           unit: "ms",

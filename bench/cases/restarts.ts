@@ -12,19 +12,19 @@ import {
   snapshotTaken,
   startFunction,
 } from "../server-process.js";
-import { formatRatio, formatUs, judge, type Row } from "../table.js";
+import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 import { buildTemplate } from "../templates.js";
 
 interface Template {
   readonly language: string;
-  /** As in {@link buildTemplate}. */
+  /** See {@link buildTemplate}. */
   readonly overlay?: string;
 }
 
 interface Module {
   readonly name: string;
   readonly request: Uint8Array;
-  /** The first call to the first replica, which compiles it. */
+  /** The latency of the first replica's first call, which compiles the module. */
   readonly compiledUs: number;
 }
 
@@ -43,10 +43,10 @@ export const restarts: readonly Case[] = [
     async run(bench) {
       const template = { language: "go", overlay: "go-large" };
       const rows = await measure(bench, [template]);
-      const us = await coldStartUs(bench, fileOf(template), "precompiled");
+      const us = await coldStartUs(bench, fileOf(template));
       const what = "go-large: cold start with precompiled code";
-      const blank = { beside: "", ratio: "", target: "" };
-      return [...rows, { what, ours: formatUs(us), ...blank }];
+      const blank = { baseline: "", comparison: "", target: "" };
+      return [...rows, { measurement: what, result: formatUs(us), ...blank }];
     },
   },
 ];
@@ -117,7 +117,7 @@ async function compile(
 ): Promise<Module> {
   const { language, overlay } = template;
   const name = overlay ?? language;
-  bench.say(`  building and compiling ${name}`);
+  bench.progress(`  building and compiling ${name}`);
   const file = join(bench.moduleDir, fileOf(template));
   const built = await buildTemplate(language, overlay);
   await copyFile(join(built, "out/greeter.wasm"), file);
@@ -144,10 +144,10 @@ async function callUs(
 
 function row(what: string, us: number, coldUs: number, limit: number): Row {
   return {
-    what,
-    ours: formatUs(us),
-    beside: `compiling ${formatUs(coldUs)}`,
-    ratio: formatRatio(us / coldUs),
-    target: judge(us / 1e6, { kind: "at-most", limit, unit: "s" }),
+    measurement: what,
+    result: formatUs(us),
+    baseline: `compiling ${formatUs(coldUs)}`,
+    comparison: formatRatio(us / coldUs),
+    target: checkTarget(us / 1e6, { kind: "at-most", limit, unit: "s" }),
   };
 }

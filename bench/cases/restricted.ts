@@ -8,7 +8,7 @@ import { requestFile, type Case } from "../bench.js";
 import { realisticStates } from "../realistic-state.js";
 import { smallState, stateEntry } from "../request.js";
 import { shuffleMaps } from "../shuffle-maps.js";
-import { formatUs, judge } from "../table.js";
+import { formatUs, checkTarget } from "../table.js";
 import { measure } from "./admission.js";
 
 const POLICY = `
@@ -22,7 +22,7 @@ const SECRET = {
   data: { password: "x".repeat(40) },
 };
 
-/** What the restricted profile adds to a call, compared with a step that has no checks at all. */
+/** The cost of the restricted profile, compared with a step that has no checks. */
 export const restricted: Case = {
   name: "restricted",
   async run(bench) {
@@ -38,9 +38,9 @@ export const restricted: Case = {
       metadata: { labels: { "app.kubernetes.io/name": "orders" } },
       data: { DATABASE: "orders-0.eu-central-1.db.example.org" },
     });
-    // As an SDK returns it: with every map in another order.
+    // Reorders every map, as an SDK does.
     const state = shuffleMaps(bytesField(3, Buffer.concat([desired, added])));
-    const wasm = await returning(
+    const wasm = await moduleWithResponse(
       Buffer.concat([Uint8Array.of(0x12), state.subarray(1)]),
     );
     const hook = { name: "hook", path: "hook.wasm", sizeBytes: wasm.length };
@@ -70,11 +70,11 @@ export const restricted: Case = {
     );
     return [
       {
-        what: "restricted profile, 50 realistic resources, p50",
-        ours: formatUs(withProfile),
-        beside: `no checks ${formatUs(plain)}`,
-        ratio: `+${formatUs(withProfile - plain)}`,
-        target: judge((withProfile - plain) / 1_000, {
+        measurement: "restricted profile, 50 realistic resources, p50",
+        result: formatUs(withProfile),
+        baseline: `no checks ${formatUs(plain)}`,
+        comparison: `+${formatUs(withProfile - plain)}`,
+        target: checkTarget((withProfile - plain) / 1_000, {
           kind: "at-most",
           limit: 2,
           unit: "ms more",
@@ -84,8 +84,8 @@ export const restricted: Case = {
   },
 };
 
-/** An ABI v1 module with a fixed response. */
-function returning(response: Buffer): Promise<Uint8Array> {
+/** Builds an ABI v1 module with a fixed response. */
+function moduleWithResponse(response: Buffer): Promise<Uint8Array> {
   const data = response.toString("hex").replace(/../gu, "\\$&");
   return parse(`(module
     (memory (export "memory") 8)

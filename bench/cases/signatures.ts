@@ -7,12 +7,12 @@ import {
   signedRepositories,
 } from "../../test/support/signed-repository.js";
 import { type Case, requestFile } from "../bench.js";
-import { allGood } from "../load-client.js";
+import { requireAllOk } from "../load-client.js";
 import { percentile } from "../percentile.js";
 import { startFunction, withServers } from "../server-process.js";
-import { formatRatio, formatUs, judge } from "../table.js";
+import { formatRatio, formatUs, checkTarget } from "../table.js";
 
-/** What it costs a warm request that its module must be signed. */
+/** The cost of requiring a signature, for a warm request. */
 export const signatures: Case = {
   name: "signatures",
   async run(bench) {
@@ -45,16 +45,16 @@ export const signatures: Case = {
             ...{ deadlineMs: 30_000, maxDurationMs: 180_000 },
           }),
       );
-      const [ours = NaN, beside = NaN] = allGood(results).map(({ samplesUs }) =>
-        percentile(samplesUs, 50),
+      const [resultUs = NaN, baselineUs = NaN] = requireAllOk(results).map(
+        ({ samplesUs }) => percentile(samplesUs, 50),
       );
       return [
         {
-          what: "warm request for a module that must be signed, p50",
-          ours: formatUs(ours),
-          beside: `unsigned ${formatUs(beside)}`,
-          ratio: formatRatio(ours / beside),
-          target: judge(ours / beside, {
+          measurement: "warm request for a module that must be signed, p50",
+          result: formatUs(resultUs),
+          baseline: `unsigned ${formatUs(baselineUs)}`,
+          comparison: formatRatio(resultUs / baselineUs),
+          target: checkTarget(resultUs / baselineUs, {
             ...{ kind: "at-most", limit: 1.05, unit: "× unsigned" },
           }),
         },

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Bench, Case } from "../bench.js";
 import { ascending, percentile } from "../percentile.js";
 import { startFunction } from "../server-process.js";
-import { formatUs, judge } from "../table.js";
+import { formatUs, checkTarget } from "../table.js";
 
 const POLICY = `
 permit (principal, action == Action::"setEnv", resource)
@@ -13,7 +13,7 @@ permit (principal, action == Action::"pullModule", resource)
 when { resource in Repository::"ghcr.io/example" && principal.namespace like "team-*" };
 `;
 
-/** How long the server takes to listen, and how much of that an operator policy costs. */
+/** The server's startup time, with and without an operator policy. */
 export const start: Case = {
   name: "start",
   async run(bench) {
@@ -25,15 +25,15 @@ export const start: Case = {
       without.push(await timeStart(bench, []));
       withPolicy.push(await timeStart(bench, ["--sandbox-policy-file", file]));
     }
-    const ours = percentile(ascending(withPolicy), 50);
-    const beside = percentile(ascending(without), 50);
+    const resultUs = percentile(ascending(withPolicy), 50);
+    const baselineUs = percentile(ascending(without), 50);
     return [
       {
-        what: "from start to listening, with an operator policy, p50",
-        ours: formatUs(ours),
-        beside: `without ${formatUs(beside)}`,
-        ratio: `+${formatUs(ours - beside)}`,
-        target: judge((ours - beside) / 1_000, {
+        measurement: "startup until listening, with an operator policy, p50",
+        result: formatUs(resultUs),
+        baseline: `without ${formatUs(baselineUs)}`,
+        comparison: `+${formatUs(resultUs - baselineUs)}`,
+        target: checkTarget((resultUs - baselineUs) / 1_000, {
           kind: "at-most",
           limit: 300,
           unit: "ms more",

@@ -1,8 +1,8 @@
 import type { Case } from "../bench.js";
-import { formatRatio, judge, type Row } from "../table.js";
+import { formatRatio, checkTarget, type Row } from "../table.js";
 import { loadTinyGuests } from "../tiny-guests.js";
 
-/** 64 calls at once on one connection, in rounds that alternate with the echo server's. */
+/** 64 concurrent calls on one connection, in rounds that alternate with the echo server. */
 export const throughput: Case = {
   name: "throughput",
   async run(bench) {
@@ -16,13 +16,17 @@ export const throughput: Case = {
     return guests.map(({ name, requestsPerSecond }): Row => {
       const ratio = requestsPerSecond / echoRate;
       return {
-        what: `throughput ${name}, 64 at once`,
-        ours: `${requestsPerSecond.toFixed(0)} /s`,
-        beside: `echo ${echoRate.toFixed(0)} /s`,
-        ratio: formatRatio(ratio),
+        measurement: `throughput ${name}, 64 concurrent`,
+        result: `${requestsPerSecond.toFixed(0)} /s`,
+        baseline: `echo ${echoRate.toFixed(0)} /s`,
+        comparison: formatRatio(ratio),
         target:
           name === "tiny-v1"
-            ? judge(ratio, { kind: "at-least", limit: 0.6, unit: "× echo" })
+            ? checkTarget(ratio, {
+                kind: "at-least",
+                limit: 0.6,
+                unit: "× echo",
+              })
             : "",
       };
     });

@@ -1,10 +1,10 @@
 import type { Bench, Case } from "../bench.js";
 import { percentile } from "../percentile.js";
 import { smallState, treeState } from "../request.js";
-import { formatRatio, formatUs, judge, type Row } from "../table.js";
+import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 import { loadTinyGuests } from "../tiny-guests.js";
 
-/** Tiny guests of both ABIs, one call at a time, alternating with the echo server call by call. */
+/** Sequential calls to a tiny module of each ABI, alternating with calls to the echo server. */
 export const warm: Case = {
   name: "warm",
   run: async (bench) => [
@@ -31,14 +31,14 @@ async function measure(
     [50, 99].map((percent): Row => {
       const oursUs = percentile(samplesUs, percent);
       const echoUs = percentile(echo?.samplesUs ?? [], percent);
-      const judged = name === "tiny-v1" && percent === 50;
+      const hasTarget = name === "tiny-v1" && percent === 50;
       return {
-        what: `warm ${name}, ${size}, one at a time, p${percent}`,
-        ours: formatUs(oursUs),
-        beside: `echo ${formatUs(echoUs)}`,
-        ratio: formatRatio(oursUs / echoUs),
-        target: judged
-          ? judge(oursUs / echoUs, {
+        measurement: `warm ${name}, ${size}, sequential, p${percent}`,
+        result: formatUs(oursUs),
+        baseline: `echo ${formatUs(echoUs)}`,
+        comparison: formatRatio(oursUs / echoUs),
+        target: hasTarget
+          ? checkTarget(oursUs / echoUs, {
               kind: "at-most",
               limit: 1.5,
               unit: "× echo",

@@ -1,4 +1,4 @@
-;; echo.wat as a component (ABI v2) with a sync-lifted run. The result lies at address 16: a zero byte
+;; echo.wat as a component (ABI v2) with a sync-lifted run. The result is at address 16: a zero byte
 ;; for ok, then pointer and length of the list, which stay zero when there is no desired state.
 (component
   (core module $guest

@@ -1,4 +1,4 @@
-;; Answers with the desired state it was given, byte for byte, and nothing else: it finds field 3
+;; Returns the request's desired state, byte for byte, and nothing else: it finds field 3
 ;; (desired) of the request, renames it to field 2 in place, and returns that slice of its memory.
 ;; A request without a desired state gets the empty response.
 (module

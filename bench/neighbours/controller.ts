@@ -9,21 +9,25 @@ import { runFunctionRequest, smallState } from "../request.js";
 import { fatalIn } from "../response.js";
 
 const WORKERS = 100;
-/** Crossplane's first retry. It then backs off, which a tenant avoids by editing the XR. */
+/**
+ * Crossplane's first retry delay. Later retries back off, which a tenant avoids by editing the XR.
+ */
 const RETRY_MS = 1_000;
 const { observed, desired } = realisticStates(5);
 
 /** An XR and its module. */
 export interface Xr {
-  /** Null = the module is the Composition's own. */
+  /** Null for a platform step, whose module is named in the Composition. */
   readonly tenant: string | null;
   readonly ref: string;
-  /** By default 5 s and 128Mi; false = the step sets none. */
+  /**
+   * By default, the step sets limits of 5 s and 128Mi. With false, it uses the server's maximums.
+   */
   readonly hasLimits?: boolean | undefined;
 }
 
 export interface Controller {
-  /** Resolves to the fatal result, or null; it first waits for a worker. */
+  /** Waits for a worker, calls the function, and resolves to the fatal result or null. */
   reconcile(xr: Xr): Promise<string | null>;
   /** Reconciles until {@link close}. `next` is called after each success. */
   keepReconciling(next: () => Xr): void;

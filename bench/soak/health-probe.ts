@@ -12,16 +12,15 @@ import { ECHO_SMALL } from "../echo-methods.js";
 import { ascending } from "../percentile.js";
 import { SERVER_NAME, type Identity } from "./identities.js";
 
-/** How long answers took, ascending. */
+/** Probe latencies, in ascending order. */
 export interface ProbeFigures {
   readonly healthUs: readonly number[];
-  /** Of a server with nothing else to do: the share of this client and of the machine. */
+  /** Latencies of an idle echo server: the delay that this client and the machine add. */
   readonly echoUs: readonly number[];
-  /** Health checks that failed or did not say SERVING. */
+  /** Health checks that failed or did not return SERVING. */
   readonly errors: number;
 }
 
-/** Whom to ask, and for how long. */
 export interface ProbeOptions {
   readonly address: string;
   readonly identity: Identity;
@@ -36,8 +35,8 @@ const EVERY_MS = 20;
 const DEADLINE_MS = 5_000;
 
 /**
- * Asks the gRPC health service of the function, and a bare echo server, at one cadence, whether
- * earlier answers have come or not: who waits for them never asks while it is slow.
+ * Calls the function's gRPC health service and an echo server at a fixed rate. It does not wait for
+ * earlier responses, because that would hide slow periods (coordinated omission).
  */
 export async function probeHealth(
   options: ProbeOptions,
@@ -51,17 +50,20 @@ export async function probeHealth(
   );
   const echo = new Client(options.echoAddress, credentials.createInsecure());
   try {
-    // To connect is not what is timed.
-    await Promise.all([ask(health, HEALTH_CHECK), ask(echo, ECHO_SMALL)]);
-    const answers: Promise<Answer>[] = [];
-    const echoes: Promise<Answer>[] = [];
+    // Connects first, so that connection time is not measured.
+    await Promise.all([
+      timeCall(health, HEALTH_CHECK),
+      timeCall(echo, ECHO_SMALL),
+    ]);
+    const checks: Promise<TimedResponse>[] = [];
+    const echoes: Promise<TimedResponse>[] = [];
     const endAtMs = performance.now() + options.durationMs;
     while (performance.now() < endAtMs) {
-      answers.push(ask(health, HEALTH_CHECK));
-      echoes.push(ask(echo, ECHO_SMALL));
+      checks.push(timeCall(health, HEALTH_CHECK));
+      echoes.push(timeCall(echo, ECHO_SMALL));
       await delay(EVERY_MS);
     }
-    const all = await Promise.all(answers);
+    const all = await Promise.all(checks);
     return {
       healthUs: ascending(all.map(({ elapsedUs }) => elapsedUs)),
       echoUs: ascending(
@@ -79,18 +81,18 @@ async function clientTls({ client }: Identity): Promise<ChannelCredentials> {
   const [ca, key, cert] = await Promise.all(
     [client.ca, client.key, client.cert].map((file) => readFile(file)),
   );
-  // OpenSSL takes Crossplane's certificates for self-signed; the Go client, which makes the load,
-  // verifies them.
+  // OpenSSL rejects Crossplane's certificates as self-signed. The Go load client verifies them
+  // instead.
   return credentials.createSsl(ca, key, cert, { rejectUnauthorized: false });
 }
 
-interface Answer {
+interface TimedResponse {
   readonly elapsedUs: number;
   /** `null` when the call failed. */
   readonly bytes: Buffer | null;
 }
 
-function ask(client: Client, method: string): Promise<Answer> {
+function timeCall(client: Client, method: string): Promise<TimedResponse> {
   return new Promise((resolve) => {
     const startedMs = performance.now();
     client.makeUnaryRequest<Buffer, Buffer>(

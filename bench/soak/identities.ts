@@ -4,11 +4,11 @@ import { join } from "node:path";
 import { runGrpcGo } from "../grpc-go-client.js";
 import type { MountFiles } from "./mount.js";
 
-/** One authority with its server and its client, in Crossplane's shape. */
+/** A CA with a server and a client certificate, in Crossplane's format. */
 export interface Identity {
-  /** What the function's Secret holds. */
+  /** The files of the function's TLS Secret. */
   readonly secret: MountFiles;
-  /** PEM files of the client. */
+  /** Paths of the client's PEM files. */
   readonly client: {
     readonly ca: string;
     readonly cert: string;
@@ -16,12 +16,12 @@ export interface Identity {
   };
 }
 
-/** The name that both servers carry. */
+/** The hostname in both server certificates. */
 export const SERVER_NAME = "function-wasm.crossplane-system";
 
 /**
- * Two identities, each of an authority of its own. Servers and clients of both trust both, as halfway
- * through a change of authority, so that no connection may fail whichever of them is shown.
+ * Creates two identities with different CAs. Both trust both CAs, as during a CA rotation, so every
+ * combination of server and client must connect.
  */
 export async function createIdentities(
   binary: string,

@@ -8,63 +8,61 @@ import type { TargetResult } from "../load-client.js";
 import { fatalIn } from "../response.js";
 import { SERVER_NAME, type Identity } from "./identities.js";
 
-/** Calls of one process of the client, which connects anew to each target. */
+/** The calls of one client process, which opens a new connection for each target. */
 export interface LoadOptions {
   readonly binary: string;
   readonly address: string;
   readonly identity: Identity;
   readonly requestFiles: readonly string[];
-  /** Calls for each request. */
+  /** Calls per request file. */
   readonly calls: number;
-  /** Calls at once. */
+  /** Concurrent calls. */
   readonly concurrency: number;
   /** No call starts later than this. */
   readonly maxDurationMs: number;
 }
 
-/** What became of the calls. */
 export interface LoadOutcome {
   readonly calls: number;
-  /** Calls without the module's own answer. */
+  /** Calls that did not return the module's expected response. */
   readonly errors: number;
-  /** What the first of them said; empty without any. */
+  /** The first error message, or empty. */
   readonly firstError: string;
 }
 
-/** What the client prints of one target. */
+/** The client's output for one target. */
 export type LoadedTarget = Pick<
   TargetResult,
   "name" | "codes" | "firstError" | "differentAnswers"
 >;
 
 const MAX_CLIENT_RUN_MS = 600_000;
-/** Calls to one module before the next one has its turn. */
+/** Consecutive calls to one module. */
 const ROUND_CALLS = 20;
-/** The client takes no more. */
+/** The maximum that the client accepts. */
 const MAX_ROUND_CALLS = 100_000;
 
-/** Makes the calls. A client that cannot is an error like any other. */
+/** Makes the calls. A failure of the client itself counts as one error. */
 export async function load(options: LoadOptions): Promise<LoadOutcome> {
-  const answersDir = await mkdtemp(join(tmpdir(), "soak-answers-"));
+  const responsesDir = await mkdtemp(join(tmpdir(), "soak-answers-"));
   try {
-    const output = await runGrpcGo(options.binary, args(options, answersDir));
+    const output = await runGrpcGo(options.binary, args(options, responsesDir));
     const { targets } = output as { targets: readonly LoadedTarget[] };
     const outcomes = targets.map(async (target) => {
-      const file = join(answersDir, `${target.name}.bin`);
+      const file = join(responsesDir, `${target.name}.bin`);
       return outcomeOf(target, await readFile(file).catch(() => null));
     });
-    return (await Promise.all(outcomes)).reduce(sum, NOTHING);
+    return (await Promise.all(outcomes)).reduce(sum, NO_CALLS);
   } catch (thrown) {
     return { calls: 0, errors: 1, firstError: errorText(thrown) };
   } finally {
-    await rm(answersDir, { recursive: true, force: true });
+    await rm(responsesDir, { recursive: true, force: true });
   }
 }
 
-/** The outcome of no calls. */
-export const NOTHING: LoadOutcome = { calls: 0, errors: 0, firstError: "" };
+export const NO_CALLS: LoadOutcome = { calls: 0, errors: 0, firstError: "" };
 
-/** Both together; the error of `a` came first. */
+/** Adds two outcomes, keeping the first error of `a` if it has one. */
 export function sum(a: LoadOutcome, b: LoadOutcome): LoadOutcome {
   return {
     calls: a.calls + b.calls,
@@ -74,12 +72,12 @@ export function sum(a: LoadOutcome, b: LoadOutcome): LoadOutcome {
 }
 
 /**
- * Judges one target: every answer has to be the first one, and that one not a refusal.
- * @param firstAnswer `null` when no call was answered
+ * Counts a target's errors. Every response must equal the first, which must not be a fatal result.
+ * @param firstResponse `null` if no call got a response
  */
 export function outcomeOf(
   target: LoadedTarget,
-  firstAnswer: Uint8Array | null,
+  firstResponse: Uint8Array | null,
 ): LoadOutcome {
   const { name, codes, differentAnswers } = target;
   const calls = Object.values(codes).reduce((a, b) => a + b, 0);
@@ -88,20 +86,20 @@ export function outcomeOf(
     const firstError = `${name}: ${JSON.stringify(codes)}: ${target.firstError}`;
     return { calls, errors: failed + differentAnswers, firstError };
   }
-  const fatal = firstAnswer === null ? null : fatalIn(firstAnswer);
+  const fatal = firstResponse === null ? null : fatalIn(firstResponse);
   if (fatal !== null) {
     return { calls, errors: calls, firstError: `${name}: ${fatal}` };
   }
   const firstError =
     differentAnswers === 0
       ? ""
-      : `${name}: ${differentAnswers} answers are not like the first`;
+      : `${name}: ${differentAnswers} responses differ from the first`;
   return { calls, errors: differentAnswers, firstError };
 }
 
-function args(options: LoadOptions, answersDir: string): string[] {
+function args(options: LoadOptions, responsesDir: string): string[] {
   const { address, identity, calls, concurrency, requestFiles } = options;
-  // As few rounds as can be for calls at once that shall not pause.
+  // A single target uses as few rounds as possible, because concurrency drops between rounds.
   const roundCalls = Math.min(
     calls,
     requestFiles.length === 1 ? MAX_ROUND_CALLS : ROUND_CALLS,
@@ -112,7 +110,7 @@ function args(options: LoadOptions, answersDir: string): string[] {
     "load",
     ...["--ca", ca, "--cert", cert, "--key", key],
     ...["--server-name", SERVER_NAME],
-    ...["--answers", answersDir],
+    ...["--answers", responsesDir],
     ...["--rounds", Math.ceil(calls / roundCalls).toString()],
     ...["--round-calls", roundCalls.toString()],
     ...["--concurrency", concurrency.toString()],

@@ -1,17 +1,17 @@
 import { mkdir, rename, rm, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-/** The files of a Secret or ConfigMap by their names. */
+/** The files of a Secret or ConfigMap, by name. */
 export type MountFiles = Readonly<Record<string, Uint8Array | string>>;
 
-/** A directory as the kubelet mounts a Secret or ConfigMap: its files are links. */
+/** A directory laid out as the kubelet mounts a Secret or ConfigMap, with symlinks to the files. */
 export interface Mount {
   readonly dir: string;
-  /** Changes all files at once, and removes the old ones. `files` has the names it began with. */
+  /** Replaces all files atomically. `files` must have the same names as before. */
   swap(files: MountFiles): Promise<void>;
 }
 
-/** Makes the directory `dir`, which does not exist yet. */
+/** Creates the mount. `dir` must not exist yet. */
 export async function createMount(
   dir: string,
   files: MountFiles,

@@ -2,15 +2,15 @@ import { parseArgs } from "node:util";
 
 import type { SoakLimits } from "./verdict.js";
 
-/** How long and how hard, and what must be kept. */
+/** The size of the soak test, and its targets. */
 export interface SoakOptions extends SoakLimits {
   readonly calls: number;
   readonly maxDurationMs: number;
 }
 
 /**
- * Reads the command line: `--requests`, `--minutes`, `--max-growth` (%), `--max-health` (ms).
- * @throws Error naming the flag, what it got, and what it takes
+ * Parses `--requests`, `--minutes`, `--max-growth` (%) and `--max-health` (ms).
+ * @throws Error if a value is out of range
  */
 export function parseSoakOptions(argv: readonly string[]): SoakOptions {
   const { values } = parseArgs({

@@ -1,4 +1,4 @@
-/** How often the function has read its files again, by its own count. */
+/** The server's file reload counters. */
 export interface ReloadCounts {
   readonly certificates: ReloadCount;
   readonly policy: ReloadCount;
@@ -28,7 +28,7 @@ export async function readReloads(address: string): Promise<ReloadCounts> {
   return { certificates: count("certificate"), policy: count("policy") };
 }
 
-/** What was counted between the two. */
+/** Returns the increase between two readings. */
 export function reloadsBetween(
   before: ReloadCount,
   after: ReloadCount,
@@ -39,7 +39,7 @@ export function reloadsBetween(
   };
 }
 
-/** 0 for a series that has not begun. */
+/** Returns 0 for a missing series. */
 function valueOf(text: string, series: string): number {
   const line = text.split("\n").find((each) => each.startsWith(`${series} `));
   return line === undefined ? 0 : Number(line.slice(series.length));

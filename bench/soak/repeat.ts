@@ -1,14 +1,17 @@
 import { setTimeout as delay } from "node:timers/promises";
 
-/** Something done again and again. */
+/** A periodic task. */
 export interface Repeated {
-  /** How often it was done. */
+  /** The number of completed runs. */
   count(): number;
-  /** Ends it, and waits for the one under way. @throws what `act` threw */
+  /**
+   * Stops the task, and waits for the current run.
+   * @throws the error that `act` threw
+   */
   stop(): Promise<void>;
 }
 
-/** Does `act(1)`, `act(2)`, … one at a time, with `everyMs` before each. */
+/** Calls `act(1)`, `act(2)`, … sequentially, and waits `everyMs` before each call. */
 export function repeat(
   everyMs: number,
   act: (turn: number) => Promise<void>,
@@ -25,7 +28,7 @@ export function repeat(
     }
   }
   const running = run();
-  // It is told to who stops it.
+  // `stop` rethrows the error.
   running.catch(() => undefined);
   return {
     count: () => count,

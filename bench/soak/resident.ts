@@ -2,12 +2,12 @@ import { readFileSync } from "node:fs";
 
 /** Samples of a process's resident set. */
 export interface ResidentSampler {
-  /** In the order they were taken; NaN for each that could not be. */
+  /** The samples in order, with NaN for each failed reading. */
   samplesMb(): readonly number[];
-  /** The newest one, dropped or not; NaN without any. */
+  /** The latest sample, even after a reset; NaN if there is none. */
   latestMb(): number;
-  /** Drops the samples so far. */
-  forget(): void;
+  /** Discards the samples so far. */
+  reset(): void;
   stop(): void;
 }
 
@@ -24,7 +24,7 @@ export function sampleResident(pid: number): ResidentSampler {
   return {
     samplesMb: () => samplesMb,
     latestMb: () => latestMb,
-    forget() {
+    reset() {
       samplesMb = [];
     },
     stop() {
@@ -33,7 +33,7 @@ export function sampleResident(pid: number): ResidentSampler {
   };
 }
 
-/** NaN when there is no such process. */
+/** Returns NaN if the process does not exist. */
 function residentMb(pid: number): number {
   try {
     const status = readFileSync(`/proc/${pid}/status`, "utf8");

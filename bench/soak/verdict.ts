@@ -1,16 +1,16 @@
 import { ascending, percentile } from "../percentile.js";
-import { formatUs, judge, type Row } from "../table.js";
+import { formatUs, checkTarget, type Row } from "../table.js";
 import type { ProbeFigures } from "./health-probe.js";
 import type { LoadOutcome } from "./load.js";
 import type { ReloadCount } from "./reloads.js";
 
-/** What a soak measured. */
+/** The measurements of a soak test. */
 export interface SoakFigures {
   readonly wantedCalls: number;
-  /** Of the calls over all digests, and of those beside the health checks. */
+  /** The calls over all digests. `concurrent` has the calls during the health checks. */
   readonly spread: LoadOutcome;
   readonly concurrent: LoadOutcome;
-  /** After the warm-up, in the order they were taken. */
+  /** Resident set samples after the warm-up, in order. */
   readonly residentMb: readonly number[];
   readonly swaps: number;
   readonly certificates: ReloadCount;
@@ -20,20 +20,20 @@ export interface SoakFigures {
   readonly exitCode: number | null;
 }
 
-/** What the figures must keep. */
+/** The configurable targets. */
 export interface SoakLimits {
   readonly maxGrowthPercent: number;
   readonly maxHealthMs: number;
 }
 
-/** Medians of the first and the last quarter of the samples, and how much more the last one is. */
+/** The medians of the first and last quarter of the samples, and the growth between them. */
 export interface Growth {
   readonly firstMb: number;
   readonly lastMb: number;
   readonly percent: number;
 }
 
-/** Fewer than four samples, and samples that are no numbers, make it NaN. */
+/** The result is NaN if there are fewer than four samples, or if one is NaN. */
 export function growthOf(samplesMb: readonly number[]): Growth {
   const quarter = Math.floor(samplesMb.length / 4);
   if (quarter === 0 || samplesMb.some(Number.isNaN)) {
@@ -44,8 +44,8 @@ export function growthOf(samplesMb: readonly number[]): Growth {
   return { firstMb, lastMb, percent: ((lastMb - firstMb) * 100) / firstMb };
 }
 
-/** The report; every row has a target. */
-export function judgeSoak(
+/** Builds the report. Every row has a target. */
+export function soakReport(
   figures: SoakFigures,
   limits: SoakLimits,
 ): readonly Row[] {
@@ -56,66 +56,73 @@ export function judgeSoak(
   const echoUs = percentile(probe.echoUs, 99);
   return [
     {
-      ...plain("calls over all digests", spread.calls),
-      target: judge(spread.calls, atLeast(figures.wantedCalls, "calls")),
+      ...countRow("calls over all digests", spread.calls),
+      target: checkTarget(spread.calls, atLeast(figures.wantedCalls, "calls")),
     },
     {
-      ...plain("calls, 100 at once on one connection", concurrent.calls),
-      target: judge(concurrent.calls, atLeast(100, "calls")),
+      ...countRow("calls, 100 concurrent on one connection", concurrent.calls),
+      target: checkTarget(concurrent.calls, atLeast(100, "calls")),
     },
     {
-      ...plain("calls and health checks that failed", errors),
-      target: judge(errors, atMost(0, "errors")),
+      ...countRow("calls and health checks that failed", errors),
+      target: checkTarget(errors, atMost(0, "errors")),
     },
     reloadRow("certificates", figures.certificates, swaps),
     reloadRow("operator policy", figures.policy, swaps),
     {
-      what: "resident set, last quarter",
-      ours: `${growth.lastMb.toFixed(0)} MB`,
-      beside: `first quarter ${growth.firstMb.toFixed(0)} MB`,
-      ratio: `${growth.percent.toFixed(1)} %`,
-      target: judge(
+      measurement: "resident set, last quarter",
+      result: `${growth.lastMb.toFixed(0)} MB`,
+      baseline: `first quarter ${growth.firstMb.toFixed(0)} MB`,
+      comparison: `${growth.percent.toFixed(1)} %`,
+      target: checkTarget(
         growth.percent,
         atMost(limits.maxGrowthPercent, "% growth"),
       ),
     },
     {
-      what: "gRPC health beside 100 calls at once, p99",
-      ours: formatUs(healthUs),
-      beside: `idle echo ${formatUs(echoUs)}`,
-      ratio: `${healthUs < echoUs ? "" : "+"}${formatUs(healthUs - echoUs)}`,
-      target: judge(healthUs / 1000, atMost(limits.maxHealthMs, "ms")),
+      measurement: "gRPC health during 100 concurrent calls, p99",
+      result: formatUs(healthUs),
+      baseline: `idle echo ${formatUs(echoUs)}`,
+      comparison: `${healthUs < echoUs ? "" : "+"}${formatUs(healthUs - echoUs)}`,
+      target: checkTarget(healthUs / 1000, atMost(limits.maxHealthMs, "ms")),
     },
     {
-      what: "exit code on SIGTERM",
-      ours: exitCode === null ? "none" : exitCode.toString(),
-      beside: "",
-      ratio: "",
-      target: judge(exitCode ?? NaN, atMost(0, "")),
+      measurement: "exit code on SIGTERM",
+      result: exitCode === null ? "none" : exitCode.toString(),
+      baseline: "",
+      comparison: "",
+      target: checkTarget(exitCode ?? NaN, atMost(0, "")),
     },
   ];
 }
 
-/** Whether every row kept its target. */
+/** Whether every row met its target. */
 export function isMet(rows: readonly Row[]): boolean {
   return rows.every(({ target }) => target.endsWith(": met"));
 }
 
-/** Two swaps may come so close to each other that one is never seen; half of them are. */
+/**
+ * Requires a reload for only half of the swaps, because the server can miss one of two close swaps.
+ */
 function reloadRow(what: string, count: ReloadCount, swaps: number): Row {
   const refused = count.refused > 0;
   return {
-    ...plain(`reloads of the ${what}`, count.ok),
-    beside: `${swaps} swaps, ${count.refused} refused`,
-    target: judge(
+    ...countRow(`reloads of the ${what}`, count.ok),
+    baseline: `${swaps} swaps, ${count.refused} refused`,
+    target: checkTarget(
       refused ? NaN : count.ok,
       atLeast(Math.max(1, Math.floor(swaps / 2)), "and none refused"),
     ),
   };
 }
 
-function plain(what: string, ours: number) {
-  return { what, ours: ours.toString(), beside: "", ratio: "" };
+function countRow(measurement: string, count: number) {
+  return {
+    measurement,
+    result: count.toString(),
+    baseline: "",
+    comparison: "",
+  };
 }
 
 function atMost(limit: number, unit: string) {

@@ -35,7 +35,10 @@ requires:
 `;
 }
 
-/** A version of the operator policy; without any, the modules that want a variable would not run. */
+/**
+ * Generates a version of the operator policy. Every version grants the environment variable that
+ * some modules require.
+ */
 export function policyText(version: number): string {
   return `
 // version ${version}
@@ -47,16 +50,15 @@ when { principal.namespace == "version-${version}" };
 }
 
 /**
- * Modules that do the same and differ in their digests, half of each ABI. Ten are files that need the
- * operator policy, ten are pulled by their digest, some of them with a credential, the others are
- * plain files.
+ * Creates equivalent modules with distinct digests, half for each ABI. Ten are files that need the
+ * operator policy, ten are pulled by digest (some with a credential), and the rest are plain files.
  */
 export async function createWorkload(dir: string): Promise<Workload> {
   const moduleDir = join(dir, "modules");
   await mkdir(moduleDir, { recursive: true });
   const registries: BenchRegistry[] = [];
 
-  /** Of the module with that index among those of its ABI. */
+  /** Returns the request parts for a module. `index` counts the modules of one ABI. */
   async function partsFor(
     guest: Guest,
     index: number,
@@ -68,7 +70,7 @@ export async function createWorkload(dir: string): Promise<Workload> {
         credentials: { db: { token: "x".repeat(40) } },
       };
     }
-    // The registry's manifest is one for core modules.
+    // The registry's module manifest declares ABI v1.
     if (abi !== 1 || (index % 5 !== 2 && index % 5 !== 4)) return {};
     const isPrivate = index % 2 === 0;
     const registry = await startRegistry(

@@ -1,7 +1,7 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import { describe, expect, it } from "vitest";
 
-import { allGood, type TargetResult } from "../../../bench/load-client.js";
+import { requireAllOk, type TargetResult } from "../../../bench/load-client.js";
 import {
   RunFunctionResponseSchema,
   Severity,
@@ -25,15 +25,15 @@ const fatal = toBinary(
 );
 
 describe("bench/load-client", () => {
-  it("hands good results back, also when a map came in another order", () => {
+  it("accepts successful results, even if response bytes differ at the same size", () => {
     const results = [good, { ...good, differentAnswers: 2 }];
 
-    expect(allGood(results)).toBe(results);
+    expect(requireAllOk(results)).toBe(results);
   });
 
   it.each([
     {
-      name: "a call that failed",
+      name: "a failed call",
       result: {
         ...good,
         codes: { OK: 2, DeadlineExceeded: 1 },
@@ -42,21 +42,21 @@ describe("bench/load-client", () => {
       want: 'tiny: {"OK":2,"DeadlineExceeded":1}: too late',
     },
     {
-      name: "no answer",
-      result: { ...good, codes: {}, firstAnswer: null },
-      want: "tiny: no call was answered",
+      name: "a target without a response",
+      result: { ...good, codes: {}, firstAnswer: null } satisfies TargetResult,
+      want: "tiny: no call got a response",
     },
     {
       name: "a fatal result",
-      result: { ...good, firstAnswer: fatal },
+      result: { ...good, firstAnswer: fatal } satisfies TargetResult,
       want: "tiny: no such file",
     },
     {
-      name: "answers of another size",
+      name: "responses of different sizes",
       result: { ...good, differentAnswers: 1, differentSizes: 1 },
-      want: "tiny: 1 answers are not like the first",
+      want: "tiny: 1 responses differ from the first",
     },
   ])("refuses $name", ({ result, want }) => {
-    expect(() => allGood([good, result])).toThrow(want);
+    expect(() => requireAllOk([good, result])).toThrow(want);
   });
 });

@@ -9,11 +9,11 @@ describe("bench/percentile", () => {
     { percent: 99, want: 4 },
     { percent: 100, want: 4 },
     { percent: 0, want: 1 },
-  ])("takes the nearest rank for $percent %", ({ percent, want }) => {
+  ])("returns the nearest rank for $percent %", ({ percent, want }) => {
     expect(percentile(ascending([4, 1, 3, 2]), percent)).toBe(want);
   });
 
-  it("has no figure for no samples", () => {
+  it("returns NaN without samples", () => {
     expect(percentile([], 50)).toBeNaN();
   });
 });

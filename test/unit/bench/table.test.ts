@@ -1,47 +1,49 @@
 import { describe, expect, it } from "vitest";
 
-import { formatUs, judge, renderTable } from "../../../bench/table.js";
+import { formatUs, checkTarget } from "../../../bench/table.js";
 
 describe("bench/table", () => {
   it.each([
     {
-      name: "at a limit from above",
+      name: "at an upper limit",
       figure: 1.5,
       kind: "at-most",
       want: "≤ 1.5 × echo: met",
     },
     {
-      name: "over it",
+      name: "above an upper limit",
       figure: 1.51,
       kind: "at-most",
       want: "≤ 1.5 × echo: missed",
     },
     {
-      name: "at a limit from below",
+      name: "at a lower limit",
       figure: 1.5,
       kind: "at-least",
       want: "≥ 1.5 × echo: met",
     },
     {
-      name: "under it",
+      name: "below a lower limit",
       figure: 1.49,
       kind: "at-least",
       want: "≥ 1.5 × echo: missed",
     },
     {
-      name: "that is no number",
+      name: "of NaN",
       figure: NaN,
       kind: "at-most",
       want: "≤ 1.5 × echo: missed",
     },
     {
-      name: "that is no number",
+      name: "of NaN",
       figure: NaN,
       kind: "at-least",
       want: "≥ 1.5 × echo: missed",
     },
-  ] as const)("judges a figure $name ($kind)", ({ figure, kind, want }) => {
-    expect(judge(figure, { kind, limit: 1.5, unit: "× echo" })).toBe(want);
+  ] as const)("checks a figure $name ($kind)", ({ figure, kind, want }) => {
+    expect(checkTarget(figure, { kind, limit: 1.5, unit: "× echo" })).toBe(
+      want,
+    );
   });
 
   it.each([
@@ -53,23 +55,7 @@ describe("bench/table", () => {
     { us: 43_000_000, want: "43.0 s" },
     { us: -7_669, want: "-7.67 ms" },
     { us: NaN, want: "–" },
-  ])("writes $us µs as $want", ({ us, want }) => {
+  ])("formats $us µs as $want", ({ us, want }) => {
     expect(formatUs(us)).toBe(want);
-  });
-
-  it("pads every column to its widest cell", () => {
-    const row = {
-      what: "a long name",
-      ours: "1 µs",
-      beside: "",
-      ratio: "",
-      target: "",
-    };
-
-    expect(renderTable([row]).split("\n")).toEqual([
-      "| what        | ours | beside | ratio | target |",
-      "| ----------- | ---- | ------ | ----- | ------ |",
-      "| a long name | 1 µs |        |       |        |",
-    ]);
   });
 });

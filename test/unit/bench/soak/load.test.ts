@@ -9,31 +9,31 @@ const target = {
   firstError: "",
   differentAnswers: 0,
 };
-const answer = Buffer.alloc(0);
+const response = Buffer.alloc(0);
 
 describe("bench/soak/load", () => {
   it.each([
     {
-      name: "all answered alike",
+      name: "identical responses",
       seen: target,
-      firstAnswer: answer,
+      firstResponse: response,
       want: { calls: 10, errors: 0, firstError: "" },
     },
     {
-      name: "no call at all",
+      name: "no calls",
       seen: { ...target, codes: {} },
-      firstAnswer: null,
+      firstResponse: null,
       want: { calls: 0, errors: 0, firstError: "" },
     },
     {
-      name: "some not answered",
+      name: "failed calls",
       seen: {
         ...target,
         codes: { OK: 7, Unavailable: 3 },
         firstError: "gone",
         differentAnswers: 2,
       },
-      firstAnswer: answer,
+      firstResponse: response,
       want: {
         calls: 10,
         errors: 5,
@@ -41,26 +41,29 @@ describe("bench/soak/load", () => {
       },
     },
     {
-      name: "some answered otherwise",
+      name: "differing responses",
       seen: { ...target, differentAnswers: 2 },
-      firstAnswer: answer,
+      firstResponse: response,
       want: {
         calls: 10,
         errors: 2,
-        firstError: "digest-1: 2 answers are not like the first",
+        firstError: "digest-1: 2 responses differ from the first",
       },
     },
     {
-      name: "all refused",
+      name: "a fatal result",
       seen: target,
-      firstAnswer: fatalAnswer("no such module"),
+      firstResponse: fatalResponse("no such module"),
       want: { calls: 10, errors: 10, firstError: "digest-1: no such module" },
     },
-  ])("judges a target: $name", ({ seen, firstAnswer, want }) => {
-    expect(outcomeOf(seen, firstAnswer)).toEqual(want);
-  });
+  ])(
+    "counts the errors of a target with $name",
+    ({ seen, firstResponse, want }) => {
+      expect(outcomeOf(seen, firstResponse)).toEqual(want);
+    },
+  );
 
-  it("keeps the first error of two outcomes", () => {
+  it("keeps the first error when it adds outcomes", () => {
     const ok = { calls: 1, errors: 0, firstError: "" };
     const first = { calls: 2, errors: 1, firstError: "first" };
     const second = { calls: 4, errors: 2, firstError: "second" };
@@ -74,7 +77,7 @@ describe("bench/soak/load", () => {
 });
 
 /** A RunFunctionResponse with one fatal result. */
-function fatalAnswer(message: string): Uint8Array {
+function fatalResponse(message: string): Uint8Array {
   const result = new BinaryWriter()
     .tag(1, WireType.Varint)
     .int32(1)

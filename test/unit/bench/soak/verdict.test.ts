@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import {
   growthOf,
   isMet,
-  judgeSoak,
+  soakReport,
   type SoakFigures,
 } from "../../../../bench/soak/verdict.js";
 
@@ -20,9 +20,9 @@ describe("bench/soak/verdict", () => {
 
   it.each([
     { name: "too few samples", samplesMb: [100, 100, 100] },
-    { name: "none", samplesMb: [] },
-    { name: "one that could not be taken", samplesMb: [1, 1, 1, 1, NaN] },
-  ])("gives no growth for $name", ({ samplesMb }) => {
+    { name: "no samples", samplesMb: [] },
+    { name: "a failed reading", samplesMb: [1, 1, 1, 1, NaN] },
+  ])("reports NaN growth for $name", ({ samplesMb }) => {
     expect(growthOf(samplesMb).percent).toBeNaN();
   });
 
@@ -35,7 +35,7 @@ describe("bench/soak/verdict", () => {
     swaps: 5,
     certificates: { ok: 2, refused: 0 },
     policy: { ok: 2, refused: 0 },
-    // The 99th of a hundred is the one that counts.
+    // The p99 of 100 samples is the second slowest.
     probe: {
       healthUs: [...Array<number>(98).fill(1_000), 50_000, 90_000],
       echoUs: [1_000],
@@ -44,8 +44,8 @@ describe("bench/soak/verdict", () => {
     exitCode: 0,
   };
 
-  it("is content with figures at their limits", () => {
-    const rows = judgeSoak(good, limits);
+  it("meets every target with figures exactly at their limits", () => {
+    const rows = soakReport(good, limits);
 
     expect(rows.map(({ target }) => target)).toEqual(
       rows.map(() => expect.stringMatching(/: met$/) as string),
@@ -55,14 +55,14 @@ describe("bench/soak/verdict", () => {
 
   const failed = { calls: 1000, errors: 1, firstError: "x" };
   it.each([
-    { name: "a call too few", spread: { ...good.spread, calls: 999 } },
+    { name: "one call too few", spread: { ...good.spread, calls: 999 } },
     { name: "a failed call", spread: failed },
     {
-      name: "a failed call of those at once",
+      name: "a failed concurrent call",
       concurrent: { ...failed, calls: 5000 },
     },
     {
-      name: "too few calls at once",
+      name: "too few concurrent calls",
       concurrent: { ...good.concurrent, calls: 99 },
     },
     { name: "a failed health check", probe: { ...good.probe, errors: 1 } },
@@ -71,10 +71,10 @@ describe("bench/soak/verdict", () => {
       name: "slow health checks",
       probe: { ...good.probe, healthUs: [50_001] },
     },
-    { name: "a leak", residentMb: [100, 100, 105, 111] },
+    { name: "a memory leak", residentMb: [100, 100, 105, 111] },
     { name: "no samples", residentMb: [] },
     {
-      name: "certificates that are not read again",
+      name: "too few certificate reloads",
       certificates: { ok: 1, refused: 0 },
     },
     {
@@ -82,14 +82,14 @@ describe("bench/soak/verdict", () => {
       certificates: { ok: 5, refused: 1 },
     },
     {
-      name: "a policy that is not read again",
+      name: "too few policy reloads",
       policy: { ok: 1, refused: 0 },
     },
     { name: "a refused policy", policy: { ok: 5, refused: 1 } },
-    { name: "an exit code", exitCode: 1 },
-    { name: "an end by a signal", exitCode: null },
-  ])("misses one target for $name", (figures) => {
-    const rows = judgeSoak({ ...good, ...figures }, limits);
+    { name: "a non-zero exit code", exitCode: 1 },
+    { name: "termination by a signal", exitCode: null },
+  ])("misses exactly one target for $name", (figures) => {
+    const rows = soakReport({ ...good, ...figures }, limits);
 
     expect(rows.filter(({ target }) => target.endsWith("missed"))).toHaveLength(
       1,
@@ -97,10 +97,10 @@ describe("bench/soak/verdict", () => {
     expect(isMet(rows)).toBe(false);
   });
 
-  it("misses both reloads when there was no swap", () => {
+  it("misses both reload targets if there was no swap", () => {
     const none = { ok: 0, refused: 0 };
 
-    const rows = judgeSoak(
+    const rows = soakReport(
       { ...good, swaps: 0, certificates: none, policy: none },
       limits,
     );

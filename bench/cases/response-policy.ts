@@ -12,7 +12,7 @@ import { bytesField } from "../../src/function/protobuf/wire.js";
 import type { Case } from "../bench.js";
 import { ascending, percentile } from "../percentile.js";
 import { settledStates, smallState, treeState } from "../request.js";
-import { formatUs, judge, type Row } from "../table.js";
+import { formatUs, checkTarget, type Row } from "../table.js";
 
 const POLICY = `
 permit (principal, action == Action::"composeResource",
@@ -34,20 +34,20 @@ forbid (principal,
         resource);
 `;
 
-/** Each resource is a decision of its own. */
+/** Reads `objectName`, so each resource needs its own decision. */
 const NAME_POLICY = `
 permit (principal, action == Action::"composeResource", resource)
 when { context has objectName && context.objectName like "greeting-*" };
 `;
 
 const CALLS = 1_000;
-/** A hundred resources have that much. */
+/** The size of 100 resources. */
 const STATE_BYTES = 148_000;
 
 const policyWorker = new URL("../../dist/policy-worker.js", import.meta.url);
 
-/** What it costs to hold an answer to a policy that has been asked before. */
-export const fence: Case = {
+/** The cost of enforcing the response policy when its decisions are cached. */
+export const responsePolicy: Case = {
   name: "fence",
   async run() {
     const engine = createPolicyEngine({
@@ -72,7 +72,7 @@ export const fence: Case = {
           engine,
         ),
         await row(
-          "100 written in another order",
+          "100 in another field order",
           POLICY,
           { observed, before: state, after: other },
           engine,
@@ -109,14 +109,19 @@ async function row(
   const compiled = await engine.compile(policy);
   if (compiled.kind === "error") throw new Error(compiled.message);
   const principal = { namespace: "team-a", xrKind: "XGreeting", claimKind: "" };
-  const asker = { engine, logger: silentLogger, scope: null };
-  const layer = createLayer("composition", compiled.policy, principal, asker);
-  const judging = createAnswerFence(
+  const evaluator = { engine, logger: silentLogger, scope: null };
+  const layer = createLayer(
+    "composition",
+    compiled.policy,
+    principal,
+    evaluator,
+  );
+  const enforcer = createAnswerFence(
     "Path a.wasm",
     { composition: layer, operator: layer, isDefaultDeny: false },
     { isTenantStep: false, profile: null, namespace: () => "team-a" },
   );
-  const answer = {
+  const response = {
     bytes: bytesField(2, after),
     request: scanRequest(
       Buffer.concat([bytesField(2, observed), bytesField(3, before)]),
@@ -127,16 +132,16 @@ async function row(
   const times: number[] = [];
   for (let call = 0; call < 2 * CALLS; call++) {
     const startedAtMs = performance.now();
-    await holdToFence(answer, judging);
+    await holdToFence(response, enforcer);
     if (call >= CALLS) times.push((performance.now() - startedAtMs) * 1_000);
   }
   const us = percentile(ascending(times), 50);
   const target = { kind: "at-most", limit: 1, unit: "ms" } as const;
   return {
-    what: `response policy, ${what}, p50`,
-    ours: formatUs(us),
-    beside: "",
-    ratio: "",
-    target: judge(us / 1_000, target),
+    measurement: `response policy, ${what}, p50`,
+    result: formatUs(us),
+    baseline: "",
+    comparison: "",
+    target: checkTarget(us / 1_000, target),
   };
 }

@@ -1,4 +1,4 @@
-;; ABI v1: asks a server, and answers nothing.
+;; ABI v1: sends an HTTP request, and returns an empty response.
 (module
   (import "wasmfn" "http" (func $http (param i32 i32) (result i64)))
   (memory (export "memory") 1)
