@@ -22,7 +22,7 @@ export interface ReplayOptions extends Replay {
   };
   /** Whether to initialize the module on every run, even if it has a snapshot. */
   readonly startsAnew?: boolean;
-  /** Keeps crash text in the result although the request has secrets, so that two failures can be told apart. */
+  /** Keeps crash text in the result even if the request has secrets, to distinguish failures. */
   readonly keepsCrashText?: boolean;
 }
 

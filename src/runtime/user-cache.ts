@@ -111,7 +111,7 @@ async function cacheHome({
   HOME = "",
   XDG_CACHE_HOME = "",
 }: Environment): Promise<string | null> {
-  // The XDG specification says to ignore a relative path.
+  // The XDG specification requires ignoring a relative path.
   if (isAbsolute(XDG_CACHE_HOME)) return XDG_CACHE_HOME;
   if (!isAbsolute(HOME)) return null;
   // Under sudo, HOME may belong to the invoking user, who could not use root-owned files there.

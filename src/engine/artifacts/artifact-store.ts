@@ -209,7 +209,7 @@ function requirePrivate(path: string, trusted: boolean): void {
       `the cache directory (--cache-dir) cannot be used: expected \`${path}\` to be a directory of this process's user with mode 0700, got ${got}`,
     );
   };
-  if (!stat.isDirectory()) refuse("no directory");
+  if (!stat.isDirectory()) refuse("another file type");
   if (stat.uid !== process.geteuid?.()) refuse(`owner ${String(stat.uid)}`);
   if ((stat.mode & OTHERS_MODE_BITS) === 0) return;
   const isOpenedByKubelet =
@@ -238,7 +238,7 @@ function sweep(directory: string, nowMs: number, logger: Logger): void {
     } catch (thrown) {
       logger.debug(
         { path, reason: errorText(thrown) },
-        "cannot remove a leftover",
+        "cannot remove a stale file",
       );
     }
   }

@@ -224,7 +224,7 @@ export function createPrecompiledModules(
         } catch (thrown) {
           logger.debug(
             { directory, reason: errorText(thrown) },
-            "cannot remove a leftover",
+            "cannot remove a stale file",
           );
         }
       }

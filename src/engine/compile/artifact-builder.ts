@@ -116,7 +116,7 @@ export function createArtifactBuilder(
     await artifacts.discard(path).catch((thrown: unknown) => {
       logger.debug(
         { path, reason: errorText(thrown) },
-        "cannot remove a leftover",
+        "cannot remove a stale file",
       );
     });
   }

@@ -173,7 +173,7 @@ describe("egress proxy: https", () => {
     );
   });
 
-  it("does not tell the module the name of an unreachable proxy", async () => {
+  it("hides the hostname of an unreachable proxy from the module", async () => {
     const { rig } = await tunnelRig(hello, { refusing: [PROXY_ADDRESS] });
 
     expect(textOf(await rig.send(API))).toBe(

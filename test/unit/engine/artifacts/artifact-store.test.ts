@@ -143,7 +143,7 @@ describe("engine/artifacts/artifact-store opening", () => {
     expect(error.message).toContain(
       `expected \`${directory}\` to be a directory`,
     );
-    expect(error.message).toMatch(/got no directory$/);
+    expect(error.message).toMatch(/got another file type$/);
   });
 
   it("refuses a directory owned by another user", () => {
@@ -168,7 +168,7 @@ describe("engine/artifacts/artifact-store opening", () => {
 
     expect(error.code).toBe("load-failed");
     expect(error.message).toMatch(
-      /^(?:cannot open the cache directory \(--cache-dir\): `\S+` cannot be made \(ENOTDIR: .*\)|the cache directory \(--cache-dir\) cannot be used: .* got no directory)$/,
+      /^(?:cannot open the cache directory \(--cache-dir\): `\S+` cannot be made \(ENOTDIR: .*\)|the cache directory \(--cache-dir\) cannot be used: .* got another file type)$/,
     );
   });
 
@@ -269,7 +269,7 @@ describe("engine/artifacts/artifact-store stale temporary files", () => {
     expect(lines).toMatchObject([
       {
         level: "debug",
-        message: "cannot remove a leftover",
+        message: "cannot remove a stale file",
         fields: { path: stuck },
       },
     ]);

@@ -11,7 +11,7 @@ import { expect, vi } from "vitest";
 
 /** Writes a shell script that replaces the compiler, and returns its path. `$1` is the job. */
 export function writeFakeCompiler(dir: string, script: string): string {
-  const program = join(dir, "stand-in");
+  const program = join(dir, "fake-compiler");
   // A running executable cannot be overwritten (ETXTBSY).
   rmSync(program, { force: true });
   writeFileSync(program, `#!/bin/sh\n${script}\n`);

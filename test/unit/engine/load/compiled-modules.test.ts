@@ -246,7 +246,7 @@ describe("engine/load/compiled-modules tiers", () => {
     async (code) => {
       const parts = setUp();
       parts.sealed.set(`/cache/${m1.digest}`, "core");
-      parts.load.mockRejectedValueOnce(new Error(`[${code}] it is no good`));
+      parts.load.mockRejectedValueOnce(new Error(`[${code}] bad artifact`));
 
       await parts.loader.load(m1, scope());
 
@@ -257,7 +257,7 @@ describe("engine/load/compiled-modules tiers", () => {
         fields: {
           digest: m1.digest,
           path: `/cache/${m1.digest}`,
-          reason: "it is no good",
+          reason: "bad artifact",
         },
       });
     },
@@ -428,7 +428,7 @@ describe("engine/load/compiled-modules metrics", () => {
     "counts an unusable artifact as stale: %s",
     async (code) => {
       const parts = setUp();
-      parts.load.mockRejectedValueOnce(new Error(`[${code}] it is no good`));
+      parts.load.mockRejectedValueOnce(new Error(`[${code}] bad artifact`));
 
       await parts.loader.load(m1, scope());
 
@@ -785,7 +785,7 @@ describe("engine/load/compiled-modules downloads", () => {
   const locateLocally = () => m1.locate();
   const unreachable = new LoaderError(
     "registry-unreachable",
-    "cannot resolve module: module Path m1.wasm: no answer",
+    "cannot resolve module: module Path m1.wasm: no response",
   );
 
   it("does not download a module that is cached in memory or on disk", async () => {
@@ -968,7 +968,7 @@ describe("engine/load/compiled-modules fallback directory", () => {
 
     expect(parts.lines).toContainEqual({
       level: "debug",
-      message: "cannot remove a leftover",
+      message: "cannot remove a stale file",
       fields: expect.objectContaining({ reason: "EROFS: read-only" }),
     });
   });
