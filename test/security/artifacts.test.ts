@@ -25,7 +25,10 @@ import {
 const key = Buffer.from("hunter2 one".padEnd(32));
 const otherKey = Buffer.from("hunter2 other".padEnd(32));
 
-/** Artifacts are native code: what did not come from our compiler is never run. */
+/**
+ * Artifacts are native code, so the engine must never run one that its own compiler did not
+ * produce.
+ */
 describe("security/artifacts", () => {
   let cacheDir: string;
   beforeEach(async () => {
@@ -34,7 +37,7 @@ describe("security/artifacts", () => {
   });
   afterEach(() => rm(join(cacheDir, ".."), { recursive: true, force: true }));
 
-  /** One process's life: start, call the guest, end. */
+  /** Starts an engine, calls the guest once and closes the engine. */
   async function callOnce(
     guest: string,
     options: TestEngineOptions = {},
@@ -62,21 +65,21 @@ describe("security/artifacts", () => {
   const reused = { messages: ["hello world"], compiles: 0 };
 
   it.each(["v1/hello", "v2/hello"])(
-    "uses what an earlier process with the same key made of %s",
+    "reuses the artifact of %s from an earlier process with the same key",
     async (guest) => {
       expect(await callOnce(guest)).toEqual(fresh);
       expect(await callOnce(guest)).toEqual(reused);
     },
   );
 
-  it("does not use what was made with another key", async () => {
+  it("recompiles an artifact that was sealed with another key", async () => {
     await callOnce("v1/hello", { artifactKey: otherKey });
 
     expect(await callOnce("v1/hello")).toEqual(fresh);
     expect(await callOnce("v1/hello")).toEqual(reused);
   });
 
-  it("does not use what an earlier process made without a key", async () => {
+  it("recompiles after a restart when no artifact key is configured", async () => {
     await callOnce("v1/hello", { artifactKey: null });
 
     expect(await callOnce("v1/hello", { artifactKey: null })).toEqual(fresh);
@@ -84,9 +87,9 @@ describe("security/artifacts", () => {
 
   it.each([
     { name: "the first byte", at: () => 0 },
-    { name: "a byte of the code", at: (size: number) => Math.floor(size / 2) },
+    { name: "a middle byte", at: (size: number) => Math.floor(size / 2) },
     { name: "the last byte", at: (size: number) => size - 1 },
-  ])("compiles again when $name was flipped", async ({ at }) => {
+  ])("recompiles when $name of the artifact was flipped", async ({ at }) => {
     await callOnce("v1/hello");
     const path = await onlyArtifact();
     const bytes = readFileSync(path);
@@ -99,36 +102,36 @@ describe("security/artifacts", () => {
   });
 
   it.each([
-    { name: "cut short", spoil: (path: string) => truncate(path, 1000) },
-    { name: "emptied", spoil: (path: string) => truncate(path, 0) },
-    { name: "removed", spoil: (path: string) => rm(path) },
+    { name: "truncated", damage: (path: string) => truncate(path, 1000) },
+    { name: "emptied", damage: (path: string) => truncate(path, 0) },
+    { name: "removed", damage: (path: string) => rm(path) },
     {
       name: "lengthened",
-      spoil: (path: string) => writeFile(path, "more", { flag: "a" }),
+      damage: (path: string) => writeFile(path, "more", { flag: "a" }),
     },
     {
-      name: "replaced by a link to itself",
-      async spoil(path: string) {
+      name: "replaced by a symlink to the original",
+      async damage(path: string) {
         await rename(path, `${path}.moved`);
         await symlink(`${path}.moved`, path);
       },
     },
     {
       name: "replaced by a FIFO",
-      async spoil(path: string) {
+      async damage(path: string) {
         await rm(path);
         execFileSync("mkfifo", [path]);
       },
     },
-  ])("compiles again when the artifact was $name", async ({ spoil }) => {
+  ])("recompiles when the artifact was $name", async ({ damage }) => {
     await callOnce("v1/hello");
-    await spoil(await onlyArtifact());
+    await damage(await onlyArtifact());
 
     expect(await callOnce("v1/hello")).toEqual(fresh);
     expect(await callOnce("v1/hello")).toEqual(reused);
   });
 
-  it("takes the mode back of an artifact that was made writable for others, and trusts its HMAC", async () => {
+  it("reuses a world-writable artifact with a valid HMAC and resets its mode to 0600", async () => {
     await callOnce("v1/hello");
     const path = await onlyArtifact();
     chmodSync(path, 0o666);
@@ -137,7 +140,7 @@ describe("security/artifacts", () => {
     expect(modeOf(path)).toBe(0o600);
   });
 
-  it("does not take one module's artifact for another's", async () => {
+  it("recompiles when another module's artifact was copied over the module's own", async () => {
     await callOnce("v1/hello");
     const hello = await onlyArtifact();
     await callOnce("v1/start");
@@ -149,7 +152,7 @@ describe("security/artifacts", () => {
     expect(await callOnce("v1/hello")).toEqual(fresh);
   });
 
-  it("keeps a directory that only it can look into, and nothing else", async () => {
+  it("creates only compiled/, with private permissions", async () => {
     await callOnce("v1/hello");
 
     expect(readdirSync(cacheDir)).toEqual(["compiled"]);
@@ -162,13 +165,13 @@ describe("security/artifacts", () => {
   describe("with --trust-cache-dir", () => {
     const trusting = { artifactKey: null, trustCacheDir: true };
 
-    it("uses what an earlier process made without a key", async () => {
+    it("reuses an artifact from an earlier process without a key", async () => {
       await callOnce("v1/hello", trusting);
 
       expect(await callOnce("v1/hello", trusting)).toEqual(reused);
     });
 
-    it("does not start on a directory that others could write to", async () => {
+    it("refuses to start when the artifact directory is world-writable", async () => {
       await callOnce("v1/hello", trusting);
       chmodSync(join(await onlyArtifact(), ".."), 0o777);
 
@@ -179,7 +182,7 @@ describe("security/artifacts", () => {
       expect(error.message).toMatch(/expected .*0700, got .*777/);
     });
 
-    it("does not use a file that others could write to", async () => {
+    it("recompiles a world-writable artifact", async () => {
       await callOnce("v1/hello", trusting);
       chmodSync(await onlyArtifact(), 0o666);
 
@@ -187,7 +190,7 @@ describe("security/artifacts", () => {
     });
   });
 
-  it("closes a directory that others could write to, when a key decides", async () => {
+  it("with an artifact key, resets a world-writable directory to mode 0700 and reuses its artifacts", async () => {
     await callOnce("v1/hello");
     const directory = join(await onlyArtifact(), "..");
     chmodSync(directory, 0o777);
@@ -196,7 +199,7 @@ describe("security/artifacts", () => {
     expect(modeOf(directory)).toBe(0o700);
   });
 
-  it("goes on without the disk when it can no longer write there", async () => {
+  it("keeps compiling modules and logs a warning when the cache directory becomes unwritable", async () => {
     const engine = await startEngine({ cacheDir, artifactKey: key });
     await engine.call("v1/hello");
     const directory = join(await onlyArtifact(), "..");
@@ -210,7 +213,7 @@ describe("security/artifacts", () => {
     await engine.close();
   });
 
-  it("does not start with a cache directory below a file", async () => {
+  it("refuses to start when the cache directory's parent is a file", async () => {
     await writeFile(cacheDir, "in the way");
 
     const error = await refusal(
@@ -221,7 +224,7 @@ describe("security/artifacts", () => {
     expect(error.message).toContain("--cache-dir");
   });
 
-  it("does not start where a link lies in the place of its directory", async () => {
+  it("refuses to start when compiled/ is a symlink", async () => {
     await callOnce("v1/hello");
     const compiled = join(cacheDir, "compiled");
     await rename(compiled, `${compiled}.moved`);
@@ -233,7 +236,7 @@ describe("security/artifacts", () => {
     expect(error.message).toContain("--cache-dir");
   });
 
-  it("leaves no half-written file when a compile fails", async () => {
+  it("leaves no partial file when a compile fails", async () => {
     const engine = await startEngine({ cacheDir, artifactKey: key });
     await refusal(engine.load("shape/invalid-body"));
     await engine.close();

@@ -9,7 +9,7 @@ import {
 
 const RUNS = 20;
 
-/** A caller that goes away frees the only slot there is, whatever its guest does. */
+/** Cancelling a request must free the only run slot, whatever the guest is doing. */
 describe("security/cancellation", () => {
   let engine: TestEngine;
   beforeAll(async () => {
@@ -30,7 +30,7 @@ describe("security/cancellation", () => {
     "v2/async-wait-for-ever",
     "v2/async-yield-loop",
     "p2/sleep-hour",
-  ])("frees the slot of %s", async (guest) => {
+  ])("frees the slot of %s when its caller cancels", async (guest) => {
     const lease = await engine.load(guest);
     const quick = await engine.load("v1/hello");
 

@@ -22,7 +22,7 @@ import {
   nestedBlocks,
 } from "../support/hostile-modules.js";
 
-/** Modules that cost their reader or compiler out of all proportion. */
+/** Modules that are disproportionately expensive to parse or compile. */
 describe("security/compile-bombs", () => {
   let engine: TestEngine;
   beforeAll(async () => {
@@ -30,7 +30,7 @@ describe("security/compile-bombs", () => {
   });
   afterAll(() => engine.close());
 
-  it("ends a compile that outgrows its limits, remembers it, and serves others meanwhile", async () => {
+  it("kills a compile that exceeds its limits, caches the failure, and serves other modules meanwhile", async () => {
     const module = await engine.write(compileBomb(6_000, 6_000));
     expect(module.sizeBytes).toBeLessThan(MiB);
     const good = await engine.load("v1/hello");
@@ -38,11 +38,11 @@ describe("security/compile-bombs", () => {
     const attempts = engine.compileAttempts();
 
     const bomb = timed(engine.engine.load(module, scope()));
-    const beside = await timed(engine.run(good));
+    const concurrent = await timed(engine.run(good));
     expect(engine.compileAttempts()).toBe(attempts);
     const { outcome } = await bomb;
 
-    expect(beside.outcome.status).toBe("fulfilled");
+    expect(concurrent.outcome.status).toBe("fulfilled");
     expect(outcome).toMatchObject({ reason: { code: "compile-failed" } });
     const { message } = (outcome as PromiseRejectedResult).reason as Error;
     expect(message).toContain(module.description);
@@ -71,42 +71,46 @@ describe("security/compile-bombs", () => {
     expect(engine.compileAttempts()).toBe(compiled);
   });
 
-  // The compiler may make something of these, or not; either way in bounded time, and once.
+  // These may or may not compile. Either way, the compile must finish in bounded time and run only
+  // once.
   it.each([
     { name: "15,000 nested blocks", make: () => nestedBlocks(15_000) },
     { name: "500,000 nested blocks", make: () => nestedBlocks(500_000) },
     { name: "100,000 data segments", make: () => manyDataSegments(100_000) },
     { name: "50,000 locals", make: () => manyLocals(50_000) },
     {
-      name: "50,000 locals that live through 300 loops",
+      name: "50,000 locals that stay live across 300 loops",
       make: () => compileBomb(50_000, 300),
     },
     { name: "one function of 1 MB", make: () => hugeFunction(1_000_000) },
-  ])("bounds the compile of $name", async ({ make }) => {
-    const module = await engine.write(make());
+  ])(
+    "finishes the compile of $name and caches the outcome",
+    async ({ make }) => {
+      const module = await engine.write(make());
 
-    const first = await timed(engine.engine.load(module, scope()));
-    // A second check or compile would fail with another error.
-    await rm(module.filePath);
-    const second = await timed(engine.engine.load(module, scope()));
+      const first = await timed(engine.engine.load(module, scope()));
+      // A second check or compile would fail with another error.
+      await rm(module.filePath);
+      const second = await timed(engine.engine.load(module, scope()));
 
-    expect(second.outcome.status).toBe(first.outcome.status);
-    if (first.outcome.status === "rejected") {
-      const { code } = first.outcome.reason as { code: string };
-      expect(["module-invalid", "compile-failed"]).toContain(code);
-      expect(second.outcome).toMatchObject({ reason: { code } });
-    }
-    expect(messages(await engine.call("v1/hello"))).toEqual(["hello world"]);
-  });
+      expect(second.outcome.status).toBe(first.outcome.status);
+      if (first.outcome.status === "rejected") {
+        const { code } = first.outcome.reason as { code: string };
+        expect(["module-invalid", "compile-failed"]).toContain(code);
+        expect(second.outcome).toMatchObject({ reason: { code } });
+      }
+      expect(messages(await engine.call("v1/hello"))).toEqual(["hello world"]);
+    },
+  );
 
-  it("does not mind a custom section of 100 MB", async () => {
+  it("loads a module with a 100 MB custom section within a memory bound", async () => {
     const before = residentBytes();
     const module = await engine.write(largeCustomSection(100_000_000));
 
     const { outcome } = await timed(engine.engine.load(module, scope()));
 
     expect(outcome.status).toBe("fulfilled");
-    // The bytes are here once for the test and once while they are checked.
+    // Allows for the test's own copy of the bytes and one more during the check.
     expect(residentBytes() - before).toBeLessThan(400 * MiB);
   });
 });

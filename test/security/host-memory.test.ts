@@ -88,7 +88,7 @@ describe.each(["p2", "p3"] as const)(
       { name: "fields", body: repeat(200, steps.holdFields) },
       { name: "methods", body: repeat(3, steps.holdMethod) },
       { name: "authorities", body: repeat(400, steps.holdAuthority) },
-    ])("fails a run that keeps too many $name", async ({ body }) => {
+    ])("fails a run that retains too many $name", async ({ body }) => {
       const error = await refusal(call(body));
 
       expect(error.code).toBe("run-memory");
@@ -104,26 +104,26 @@ describe.each(["p2", "p3"] as const)(
       expect(ask).not.toHaveBeenCalled();
     });
 
-    it("credits what a run drops", async () => {
+    it("releases the charge for resources that the guest drops", async () => {
       expect(await call(repeat(1_000, steps.dropFields))).toHaveLength(0);
     });
 
-    it("fails a run that keeps too many responses, and no other run", async () => {
-      const hoarder = refusal(call(repeat(15, steps.get), grant()));
+    it("fails a run that retains too many responses, without affecting other runs", async () => {
+      const leaking = refusal(call(repeat(15, steps.get), grant()));
       const neighbour = call(repeat(4, steps.get, steps.read), grant());
 
-      expect((await hoarder).message).toMatch(OUT_OF_MEMORY);
+      expect((await leaking).message).toMatch(OUT_OF_MEMORY);
       expect(await neighbour).toHaveLength(0);
     });
 
-    it("fails a run that keeps too many unfinished request bodies", async () => {
+    it("fails a run that retains too many unfinished request bodies", async () => {
       const error = await refusal(call(repeat(16, steps.startPost), grant()));
 
       expect(error.message).toMatch(OUT_OF_MEMORY);
       expect(received).toEqual([]);
     });
 
-    it("allows 16 sequential requests of the largest size with full memory", async () => {
+    it("allows 16 sequential maximum-size requests when guest memory is full", async () => {
       await call(
         steps.fillMemory + repeat(16, steps.post, steps.read),
         grant(),
@@ -132,7 +132,7 @@ describe.each(["p2", "p3"] as const)(
       expect(received).toEqual(Array(16).fill(BODY_BYTES));
     });
 
-    it("lets a run with full memory return a large response", async () => {
+    it("allows a large response when guest memory is full", async () => {
       expect(await call(steps.fillMemory + steps.respondLarge)).toHaveLength(
         4_000_006,
       );
@@ -154,7 +154,7 @@ describe.each(["p2", "p3"] as const)(
         count: 15,
       },
       {
-        name: "the request budget is spent",
+        name: "the request budget is exhausted",
         egress: () => grant(),
         before: repeat(16, steps.get, steps.read),
         want: "a run may make 16 requests",
@@ -174,7 +174,7 @@ describe.each(["p2", "p3"] as const)(
 );
 
 describe("security/host-memory", () => {
-  it("fails a run that keeps too many bodies of unsent requests", async () => {
+  it("fails a run that retains too many bodies of unsent requests", async () => {
     const module = await httpComponent("p2", repeat(20, steps.holdUnsentBody));
 
     const error = await refusal(engine.call(module, { memoryBytes }));
@@ -240,7 +240,7 @@ describe("security/host-memory wasmfn.http", () => {
     return messages(response)[0];
   };
 
-  it("allows 16 sequential requests with large bodies and full memory", async () => {
+  it("allows 16 sequential requests with large bodies when guest memory is full", async () => {
     const body = Buffer.alloc(3_000_000).toString("base64");
 
     const reply = await call({ method: "POST", body }, 16);
@@ -251,11 +251,11 @@ describe("security/host-memory wasmfn.http", () => {
 
   it.each([
     {
-      name: "a long name with many values",
+      name: "a long header name with many values",
       request: { headers: { ["x".repeat(100_000)]: Array(30_000).fill("") } },
     },
     {
-      name: "a million values",
+      name: "a million header values",
       request: { headers: { x: Array(1_000_000).fill("") } },
     },
     { name: "a long method", request: { method: "X".repeat(MiB) } },

@@ -19,7 +19,10 @@ import {
 } from "../support/hostile-modules.js";
 import { watchResident } from "../support/resident.js";
 
-/** A component makes its instances before its first instruction runs, and before any epoch check. */
+/**
+ * A component's instances are created before its first instruction runs, so epoch interruption
+ * cannot limit them.
+ */
 describe("security/instances", () => {
   let engine: TestEngine;
   let quick: ModuleLease;
@@ -29,14 +32,17 @@ describe("security/instances", () => {
   });
   afterEach(() => engine.close());
 
-  /** The promise's outcome, while a quick guest keeps running. The `hostile` benchmark measures its latency. */
-  async function beside<T>(work: Promise<T>) {
-    const running = { over: false };
-    const done = timed(work).finally(() => (running.over = true));
+  /**
+   * Awaits `work` while checking that a fast guest keeps running. The `hostile` benchmark measures
+   * that guest's latency.
+   */
+  async function whileServing<T>(work: Promise<T>) {
+    const running = { isDone: false };
+    const done = timed(work).finally(() => (running.isDone = true));
     do {
       const { outcome } = await timed(engine.run(quick));
       expect(outcome.status).toBe("fulfilled");
-    } while (!running.over);
+    } while (!running.isDone);
     return await done;
   }
 
@@ -47,7 +53,7 @@ describe("security/instances", () => {
       want: /instances count exceeds limit of 1000/,
     },
     {
-      name: "50,000 instances of nothing",
+      name: "50,000 empty instances",
       text: manyInstances(0, 50_000),
       want: /instances count exceeds limit of 1000/,
     },
@@ -56,30 +62,35 @@ describe("security/instances", () => {
       text: manyInstances(10_001, 1),
       want: /too many globals: got 10001, expected at most 10000/,
     },
-  ])("refuses $name, and serves others meanwhile", async ({ text, want }) => {
-    const module = await engine.write(await assembleText(text));
-    const resident = watchResident();
+  ])(
+    "refuses $name and serves other modules meanwhile",
+    async ({ text, want }) => {
+      const module = await engine.write(await assembleText(text));
+      const resident = watchResident();
 
-    const { outcome } = await beside(engine.engine.load(module, scope()));
+      const { outcome } = await whileServing(
+        engine.engine.load(module, scope()),
+      );
 
-    expect(outcome.status).toBe("rejected");
-    const error = (outcome as PromiseRejectedResult).reason as Error;
-    expect(error).toMatchObject({
-      code: expect.stringMatching(
-        /^(?:module-invalid|compile-failed)$/,
-      ) as string,
-    });
-    expect(error.message).toMatch(want);
-    expect(resident.stop()).toBeLessThan(200 * MiB);
-  });
+      expect(outcome.status).toBe("rejected");
+      const error = (outcome as PromiseRejectedResult).reason as Error;
+      expect(error).toMatchObject({
+        code: expect.stringMatching(
+          /^(?:module-invalid|compile-failed)$/,
+        ) as string,
+      });
+      expect(error.message).toMatch(want);
+      expect(resident.stop()).toBeLessThan(200 * MiB);
+    },
+  );
 
-  it("ends a run of 990 instances of 10,000 globals at the hundredth", async () => {
+  it("traps at the 101st of 990 instances with 10,000 globals each", async () => {
     const lease = await engine.load(
       await assembleText(manyInstances(10_000, 990)),
     );
     const resident = watchResident();
 
-    const { outcome } = await beside(engine.run(lease));
+    const { outcome } = await whileServing(engine.run(lease));
 
     expect(outcome).toMatchObject({
       reason: {
@@ -93,12 +104,12 @@ describe("security/instances", () => {
     lease.release();
   });
 
-  it("refuses 990 instances of 990 instances, who fit in 7 KB and compile to megabytes", async () => {
+  it("refuses a 7 KB component of 990 × 990 nested instances that compiles to megabytes", async () => {
     const bytes = await assembleText(nestedInstances(990));
     expect(bytes.length).toBeLessThan(7_000);
     const resident = watchResident();
 
-    const { outcome } = await beside(engine.call(bytes));
+    const { outcome } = await whileServing(engine.call(bytes));
 
     expect(outcome).toMatchObject({
       reason: {
@@ -111,14 +122,14 @@ describe("security/instances", () => {
     expect(resident.stop()).toBeLessThan(200 * MiB);
   });
 
-  it("gives back what a hundred instances of 10,000 globals held", async () => {
-    // The main module is the hundredth.
+  it("frees the memory of 100 instances with 10,000 globals after each run", async () => {
+    // The main module is the 100th instance.
     const text = manyInstances(10_000, 99);
     const lease = await engine.load(await assembleText(text));
     const resident = watchResident();
 
     for (let round = 0; round < 20; round++) {
-      const { outcome } = await beside(engine.run(lease));
+      const { outcome } = await whileServing(engine.run(lease));
       expect(outcome.status).toBe("fulfilled");
     }
 
@@ -126,7 +137,7 @@ describe("security/instances", () => {
     lease.release();
   });
 
-  it("ends a guest that makes resources without end", async () => {
+  it("traps a guest that creates resource handles endlessly", async () => {
     const module = await assembleText(
       componentWith(
         `(type $resource (resource (rep i32)))
@@ -167,12 +178,12 @@ describe("security/instances pool", () => {
     {
       name: "five memories",
       text: manyMemories(4),
-      // 64 MiB are 1,024 pages; one of them is the main module's.
+      // 64 MiB is 1,024 pages, one of which belongs to the main module.
       want: ["000003ff"],
     },
     { name: "ten instances", text: manyInstances(1, 9), want: [] },
   ])(
-    "answers a component of $name, which the pool has no room for",
+    "runs a component with $name, which does not fit the pool",
     async ({ text, want }) => {
       const lease = await engine.load(await assembleText(text));
 
@@ -182,7 +193,7 @@ describe("security/instances pool", () => {
 
       for (const response of responses)
         expect(messages(response)).toEqual(want);
-      // It fits a pool as such: only this one is too small.
+      // The module is eligible for pooling; only this particular pool is too small.
       expect(engine.lines).toContainEqual(
         expect.objectContaining({
           message: "module loaded",
@@ -194,7 +205,7 @@ describe("security/instances pool", () => {
     },
   );
 
-  it("fails such a component as any other at its limits", async () => {
+  it("applies limits.memory to a component that does not fit the pool", async () => {
     const lease = await engine.load(await assembleText(manyMemories(4)));
 
     const error = await refusal(engine.run(lease, { memoryBytes: 3 * 65536 }));

@@ -9,7 +9,7 @@ import {
   type TestEngine,
 } from "../support/engine.js";
 
-/** Nothing of a run is there for the next one to find. */
+/** No state from one run may be visible to the next. */
 describe("security/isolation", () => {
   let engine: TestEngine;
   beforeAll(async () => {
@@ -19,28 +19,28 @@ describe("security/isolation", () => {
 
   it.each([
     { scanner: "hostile/scanner", where: "memory, tables and globals" },
-    { scanner: "hostile/scanner-grown", where: "memory it grows into" },
-  ])("leaves nothing in $where", async ({ scanner }) => {
+    { scanner: "hostile/scanner-grown", where: "newly grown memory" },
+  ])("leaves no data from earlier runs in $where", async ({ scanner }) => {
     const marker = await engine.load("hostile/marker");
     const scanning = await engine.load(scanner);
 
-    // One after the other in the same slots, and then all at once.
+    // First sequentially, which reuses the same slots, then concurrently.
     for (let round = 0; round < 10; round++) {
       await engine.run(marker);
       expect(messages(await engine.run(scanning))).toEqual(["00000000"]);
     }
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 60 }, (_, index) =>
         engine.run(index % 2 === 0 ? marker : scanning),
       ),
     );
 
-    expect(answers.flatMap(messages)).toEqual(new Array(30).fill("00000000"));
+    expect(responses.flatMap(messages)).toEqual(new Array(30).fill("00000000"));
     marker.release();
     scanning.release();
   });
 
-  it("leaves nothing of a run that was cut", async () => {
+  it("leaves no data from a run that timed out", async () => {
     const bomb = await engine.load("hostile/memory-bomb");
     const scanning = await engine.load("hostile/scanner");
 
@@ -56,20 +56,20 @@ describe("security/isolation", () => {
   });
 
   it("writes each run's output to its own step's log", async () => {
-    const talking = await engine.load("v1/log");
+    const logging = await engine.load("v1/log");
     const collectors = Array.from({ length: 16 }, createLogCollector);
 
     await Promise.all(
-      collectors.map(({ logger }) => engine.run(talking, { logger })),
+      collectors.map(({ logger }) => engine.run(logging, { logger })),
     );
 
     expect(collectors.map(({ lines }) => lines.length)).toEqual(
       new Array(16).fill(2),
     );
-    talking.release();
+    logging.release();
   });
 
-  it("shows a guest nothing of the process's environment", async () => {
+  it("hides the host's environment variables from the guest", async () => {
     process.env["SECRET_OF_THE_HOST"] = "hunter2";
     try {
       const response = await engine.call("wasi/environ");
@@ -80,7 +80,7 @@ describe("security/isolation", () => {
     }
   });
 
-  it("does not grow with the number of runs", async () => {
+  it("does not leak host memory over thousands of runs", async () => {
     const leases = await Promise.all(
       ["v1/hello", "v2/hello", "hostile/unreachable"].map((guest) =>
         engine.load(guest),

@@ -22,7 +22,7 @@ describe("security/memory", () => {
   afterEach(() => engine.close());
 
   it.each([{ memoryBytes: 1 * MiB }, { memoryBytes: 64 * MiB }])(
-    "lets memory grow to $memoryBytes bytes and no further",
+    "limits memory growth to $memoryBytes bytes",
     async ({ memoryBytes }) => {
       const response = await engine.call("hostile/grow-loop", { memoryBytes });
 
@@ -32,7 +32,7 @@ describe("security/memory", () => {
     },
   );
 
-  it("counts tables against the same limit", async () => {
+  it("counts tables against the memory limit", async () => {
     const memoryBytes = 4 * MiB;
 
     const response = await engine.call("hostile/table-grow-loop", {
@@ -40,7 +40,8 @@ describe("security/memory", () => {
     });
 
     const slots = Number.parseInt(messages(response)[0] ?? "", 16);
-    // Eight bytes a slot, beside two pages of memory; a pool may have fewer to give.
+    // Each table slot takes eight bytes, and the module has two pages of memory. A pool may allow
+    // fewer slots.
     expect(slots).toBeGreaterThanOrEqual(1);
     expect(slots * 8).toBeLessThanOrEqual(memoryBytes - 2 * pageBytes);
   });
@@ -58,7 +59,7 @@ describe("security/memory", () => {
     expect(engine.compiles()).toBe(0);
   });
 
-  it("fails a run whose initial memory is above the step's own limit", async () => {
+  it("fails a run whose initial memory exceeds the step's limit", async () => {
     const lease = await engine.load("hostile/marker");
 
     const error = await refusal(engine.run(lease, { memoryBytes: pageBytes }));
@@ -69,7 +70,7 @@ describe("security/memory", () => {
     lease.release();
   });
 
-  it("names the limit when a guest fails for want of memory", async () => {
+  it("names limits.memory when a guest runs out of memory", async () => {
     const lease = await engine.load("v1/echo");
 
     const error = await refusal(
@@ -84,7 +85,7 @@ describe("security/memory", () => {
     lease.release();
   });
 
-  it("bounds a hundred tables in one module", async () => {
+  it("fails a module with 100 large tables", async () => {
     const tables = "(table 100000 funcref)".repeat(100);
     const module = await assembleText(`(module
       (memory (export "memory") 1)
@@ -98,7 +99,7 @@ describe("security/memory", () => {
     expect(["run-memory", "module-invalid"]).toContain(error.code);
   });
 
-  it("keeps eight bombs at once within the stated total", async () => {
+  it("keeps eight concurrent memory bombs within --max-total-run-memory", async () => {
     const bounded = await startEngine({
       maxTotalRunMemoryBytes: 256 * MiB,
       engineWorkers: 2,
@@ -113,7 +114,7 @@ describe("security/memory", () => {
       ),
     );
 
-    // Each fills all it gets; unbounded, the eight of them take 512 MiB.
+    // Each bomb fills its limit, so without the total they would use 512 MiB.
     expect(peak.stop()).toBeLessThan((256 + 96) * MiB);
     for (const { outcome } of runs) {
       expect(outcome).toMatchObject({ reason: { code: "run-timeout" } });
@@ -123,7 +124,7 @@ describe("security/memory", () => {
     await bounded.close();
   });
 
-  it("gives the memory of a bomb back", async () => {
+  it("frees a memory bomb's memory after each run", async () => {
     const lease = await engine.load("hostile/memory-bomb");
     const bomb = () =>
       timed(engine.run(lease, { timeoutMs: 150, memoryBytes: 128 * MiB }));

@@ -16,8 +16,8 @@ import { componentWith } from "../support/hostile-modules.js";
 import { nestTypes } from "../support/wasm-binary.js";
 
 /**
- * Types within types: whoever reads them recurses. A few kilobytes overflow the stack of a thread,
- * and would take its process along.
+ * Parsers recurse into nested types, so a module of a few kilobytes can overflow a thread's stack
+ * and crash its process.
  */
 describe("security/nested-types", () => {
   let engine: TestEngine;
@@ -31,7 +31,7 @@ describe("security/nested-types", () => {
     ...depths.map((depth) => ({ kind: "component" as const, depth })),
     ...depths.map((depth) => ({ kind: "instance" as const, depth })),
   ])(
-    "refuses $depth nested $kind types, and goes on",
+    "refuses $depth nested $kind types and keeps serving",
     async ({ kind, depth }) => {
       const module = await engine.write(nestTypes(kind, depth));
       const compiled = engine.compileAttempts();
@@ -46,7 +46,7 @@ describe("security/nested-types", () => {
     },
   );
 
-  it("says what happened, and remembers it", async () => {
+  it("reports the compiler's stack overflow and caches the failure", async () => {
     const module = await engine.write(nestTypes("component", 200_000));
 
     const first = await timed(engine.engine.load(module, scope()));
@@ -63,10 +63,10 @@ describe("security/nested-types", () => {
     expect(again.outcome).toMatchObject({ reason: { code: "module-invalid" } });
   });
 
-  // Each type refers to the one before it, so no parser recurses, but whoever walks them does.
+  // Each type refers to the previous one. Parsing does not recurse, but walking the types does.
   const chains = [
     {
-      name: "lists of lists, in the log function",
+      name: "nested lists in the log function",
       make: (depth: number) =>
         componentWith(`
           (type $l0 (list u8))
@@ -75,7 +75,7 @@ describe("security/nested-types", () => {
           (import "log" (func $log (type $last)))`),
     },
     {
-      name: "instances of instances, as an interface of WASI",
+      name: "nested instances in a WASI interface",
       make: (depth: number) =>
         componentWith(`
           (type $i0 (instance))
@@ -83,7 +83,7 @@ describe("security/nested-types", () => {
           (import "wasi:random/random@0.2.0" (instance (type $i${depth})))`),
     },
     {
-      name: "options of options, in a function of WASI",
+      name: "nested options in a WASI function",
       make: (depth: number) =>
         componentWith(`
           (type $interface (instance
@@ -102,7 +102,7 @@ describe("security/nested-types", () => {
 
     const { outcome } = await timed(engine.engine.load(module, scope()));
 
-    // What nobody calls may be as it likes.
+    // The module may be accepted, because the import is never called.
     if (outcome.status === "rejected") {
       const { code } = outcome.reason as { code: string };
       expect(["module-invalid", "compile-failed"]).toContain(code);

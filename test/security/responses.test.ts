@@ -17,7 +17,7 @@ describe("security/responses", () => {
   afterAll(() => engine.close());
 
   const outside = /wasmfn_run returned \d+ bytes at \d+, expected .*memory/;
-  const notOne = /the response is not a RunFunctionResponse: /;
+  const malformed = /the response is not a RunFunctionResponse: /;
   const tooLarge = /200000000 bytes, expected at most 16777216/;
   it.each([
     { guest: "hostile/response-outside", want: outside },
@@ -25,12 +25,12 @@ describe("security/responses", () => {
     { guest: "hostile/response-wraps", want: /4294967295 bytes, expected/ },
     { guest: "hostile/response-200mb", want: tooLarge },
     { guest: "v2/response-200mb", want: /bytes|fuel/ },
-    { guest: "hostile/response-garbage", want: notOne },
-    { guest: "hostile/response-truncated", want: notOne },
-    { guest: "hostile/response-bad-submessage", want: notOne },
-    { guest: "hostile/response-text", want: notOne },
+    { guest: "hostile/response-garbage", want: malformed },
+    { guest: "hostile/response-truncated", want: malformed },
+    { guest: "hostile/response-bad-submessage", want: malformed },
+    { guest: "hostile/response-text", want: malformed },
     { guest: "hostile/response-bad-utf8", want: /not valid UTF-8/ },
-    { guest: "v2/response-garbage", want: notOne },
+    { guest: "v2/response-garbage", want: malformed },
     {
       guest: "hostile/alloc-oob",
       want: /wasmfn_alloc\(\d+\) returned \d+, expected .*memory/,
@@ -43,7 +43,7 @@ describe("security/responses", () => {
       guest: "hostile/alloc-negative",
       want: /wasmfn_alloc\(\d+\) returned \d+, expected .*memory/,
     },
-  ])("refuses the answer of $guest", async ({ guest, want }) => {
+  ])("refuses the response of $guest", async ({ guest, want }) => {
     const before = residentBytes();
 
     const error = await refusal(
@@ -61,7 +61,7 @@ describe("security/responses", () => {
     expect(residentBytes() - before).toBeLessThan(300 * MiB);
   });
 
-  it("keeps no part of the answers it refused", async () => {
+  it("does not leak memory when it refuses oversized responses", async () => {
     const lease = await engine.load("hostile/response-200mb");
     const refuseOne = () =>
       refusal(engine.run(lease, { memoryBytes: 256 * MiB }));

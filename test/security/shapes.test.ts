@@ -19,7 +19,10 @@ import {
 } from "../support/hostile-modules.js";
 import { nestComponents } from "../support/wasm-binary.js";
 
-/** What is no module of ours is refused at load, by what was found and what was expected. */
+/**
+ * An unsupported module is refused at load time, with an error that states what was found and what
+ * was expected.
+ */
 describe("security/shapes", () => {
   let engine: TestEngine;
   beforeAll(async () => {
@@ -111,34 +114,34 @@ describe("security/shapes", () => {
     "import wasi_snapshot_preview1.fd_write: expected a function (i32, i32, i32, i32) -> i32";
   it.each([
     {
-      name: "fd_write without anything",
+      name: "fd_write without parameters",
       imports: '(import "wasi_snapshot_preview1" "fd_write" (func))',
       want: `${fdWrite}, got a function () -> ()`,
     },
     {
-      name: "fd_write of another result",
+      name: "fd_write with the wrong result type",
       imports:
         '(import "wasi_snapshot_preview1" "fd_write" (func (param i32 i32 i32 i32) (result i64)))',
       want: `${fdWrite}, got a function (i32, i32, i32, i32) -> i64`,
     },
     {
-      name: "wasmfn.log of one parameter",
+      name: "wasmfn.log with one parameter",
       imports: '(import "wasmfn" "log" (func (param i32)))',
       want: "import wasmfn.log: expected a function (i32, i32, i32) -> (), got a function (i32) -> ()",
     },
     {
-      name: "wasmfn.http of another result",
+      name: "wasmfn.http with the wrong result type",
       imports: '(import "wasmfn" "http" (func (param i32 i32) (result i32)))',
       want: "import wasmfn.http: expected a function (i32, i32) -> i64, got a function (i32, i32) -> i32",
     },
     {
-      name: "a good import before a wrong one",
+      name: "a mistyped function after a valid one",
       imports: `(import "wasmfn" "log" (func (param i32 i32 i32)))
         (import "wasi_snapshot_preview1" "proc_exit" (func (param i64)))`,
       want: "import wasi_snapshot_preview1.proc_exit: expected a function (i32) -> (), got a function (i64) -> ()",
     },
     {
-      name: "a thousand parameters",
+      name: "a function with 1,000 parameters",
       imports: `(import "wasmfn" "log" (func (param ${"i64 ".repeat(1000)})))`,
       want: `got a function (${"i64, ".repeat(15)}i64 and 984 more) -> ()`,
     },
@@ -152,7 +155,7 @@ describe("security/shapes", () => {
     await expectRefused(module, [row.want]);
   });
 
-  // What compilers import by default, and the flag that mends it.
+  // Default imports of common toolchains, and the build option that removes each.
   it.each([
     { from: "__wbindgen_placeholder__", name: "x", want: "wasm32-wasip1" },
     { from: "./greeter_bg.js", name: "__wbg_log_1", want: "wasm32-wasip1" },
@@ -161,7 +164,7 @@ describe("security/shapes", () => {
     { from: "env", name: "console.log", want: "wasi-shim/asconfig.json" },
     { from: "wasi_unstable", name: "fd_write", want: "a toolchain of today" },
   ])(
-    "names the flag that mends an import of $from.$name",
+    "suggests the build option that removes an import of $from.$name",
     async ({ from, name, want }) => {
       const module = await assembleText(`(module
         (import "env" "do_evil" (func))
@@ -171,7 +174,7 @@ describe("security/shapes", () => {
     },
   );
 
-  it("refuses a wrong import in 20 MB without compiling", async () => {
+  it("refuses a mistyped import in a 20 MB module without compiling it", async () => {
     const module = await engine.write(wrongImportModule(20_000_000));
     const compiled = engine.compileAttempts();
 
@@ -196,15 +199,15 @@ describe("security/shapes", () => {
     await expectRefused(guest, want);
   });
 
-  // The interface's name is right, the type of what is in it is not: the linker finds out.
-  it("refuses v2/import-wasi-signature by the import's name", async () => {
+  // The interface name is valid but a type inside it is not, which only the linker detects.
+  it("refuses v2/import-wasi-signature and names the import", async () => {
     const error = await refusal(engine.call("v2/import-wasi-signature"));
 
     expect(error.code).toBe("module-invalid");
     expect(error.message).toContain("monotonic-clock");
   });
 
-  it("refuses a body that does not validate", async () => {
+  it("refuses a function body that fails validation", async () => {
     const error = await refusal(engine.load("shape/invalid-body"));
 
     expect(error.code).toBe("module-invalid");
@@ -235,29 +238,29 @@ describe("security/shapes", () => {
       want: ["a zip archive"],
     },
     {
-      name: "a file that Git LFS has not fetched",
+      name: "a Git LFS pointer file",
       bytes: Buffer.from("version https://git-lfs.github.com/spec/v1\n"),
       want: ["git lfs pull"],
     },
-    { name: "text", bytes: Buffer.from("(module)"), want: ["WAT"] },
+    { name: "WAT text", bytes: Buffer.from("(module)"), want: ["WAT"] },
     {
       name: "a shell script",
       bytes: Buffer.from("#!/bin/sh\n\x1b[31m"),
       want: ["#!/bin/sh"],
     },
     {
-      name: "noise",
+      name: "arbitrary bytes",
       bytes: Buffer.alloc(4096, "\xf7\x03\x91"),
       want: ["4096 bytes"],
     },
     { name: "a bare magic number", bytes: Buffer.from("\0asm"), want: [] },
     {
-      name: "a version of the future",
+      name: "an unknown WebAssembly version",
       bytes: Buffer.from("\0asm\x02\0\0\0"),
       want: ["version"],
     },
     {
-      name: "nothing but a header",
+      name: "a module with only a header",
       bytes: Buffer.from("\0asm\x01\0\0\0"),
       want: ["wasmfn_run"],
     },
@@ -265,7 +268,7 @@ describe("security/shapes", () => {
     await expectRefused(bytes, want);
   });
 
-  it("refuses its own artifact when it comes as a module", async () => {
+  it("refuses one of its own compiled artifacts as a module", async () => {
     const separate = await startEngine();
     await separate.call("v1/hello");
     const [artifact] = await artifactPaths(separate.cacheDir);
@@ -278,7 +281,7 @@ describe("security/shapes", () => {
   });
 
   it.each(["v1/echo", "v2/composed", "p2/http"])(
-    "refuses %s wherever it is cut off",
+    "refuses %s truncated at any point",
     async (name) => {
       const whole = await guest(name);
       const cuts = Array.from({ length: 24 }, (_, index) =>
@@ -306,20 +309,20 @@ describe("security/shapes", () => {
     expect(messages(await engine.call("v1/hello"))).toEqual(["hello world"]);
   });
 
-  it("names wasm-opt where a type is written as an old one does", async () => {
-    // (type (func (param (ref 5)) (result i32))), as binaryen 108 has it.
+  it("suggests updating wasm-opt for an obsolete type encoding", async () => {
+    // (type (func (param (ref 5)) (result i32))), as binaryen 108 encodes it.
     const old = Buffer.from("0061736d0100000001070160016b05017f", "hex");
 
     await expectRefused(old, [/invalid value type .*an old wasm-opt .* -all/]);
   });
 
-  it("bounds how deep components nest", async () => {
+  it("refuses 100 levels of nested components", async () => {
     const nested = nestComponents(await guest("v2/hello"), 100);
 
     await expectRefused(nested, [/nested components/]);
   });
 
-  it("lets components nest as composed ones do", async () => {
+  it("accepts 8 levels of nested components", async () => {
     const nested = nestComponents(await guest("v2/hello"), 8);
 
     expect(messages(await engine.call(nested))).toEqual(["hello world"]);
@@ -340,12 +343,15 @@ describe("security/shapes", () => {
     },
     { guest: "shape/custom-page-size", want: /custom.page.size/ },
     { guest: "shape/wide-arithmetic", want: /wide.arithmetic/ },
-  ])("refuses $guest by the feature's name", async ({ guest, want }) => {
-    const error = await refusal(engine.load(guest));
+  ])(
+    "refuses $guest and names the unsupported feature",
+    async ({ guest, want }) => {
+      const error = await refusal(engine.load(guest));
 
-    expect(error.code).toBe("module-invalid");
-    expect(error.message).toMatch(want);
-  });
+      expect(error.code).toBe("module-invalid");
+      expect(error.message).toMatch(want);
+    },
+  );
 
   it.each(["shape/simd", "shape/bulk-and-reference-types"])(
     "accepts %s",

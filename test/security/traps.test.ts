@@ -10,7 +10,7 @@ import {
   type TestEngine,
 } from "../support/engine.js";
 
-/** Each way a guest can fault, and what its caller is told. */
+/** Each kind of trap, and the error that the caller gets. */
 const traps = [
   { guest: "hostile/unreachable", want: /unreachable/ },
   { guest: "hostile/div-zero", want: /integer divide by zero/ },
@@ -53,7 +53,7 @@ describe("security/traps", () => {
   afterAll(() => engine.close());
 
   it.each([...traps, ...otherTraps])(
-    "tells the caller of $guest what happened",
+    "reports the trap reason of $guest",
     async ({ guest, want }) => {
       const error = await refusal(engine.call(guest));
 
@@ -64,7 +64,7 @@ describe("security/traps", () => {
     },
   );
 
-  it("tells no caller what the host's addresses are", async () => {
+  it("reveals no host addresses or paths in trap errors", async () => {
     const errors = await Promise.all(
       [...traps, ...otherTraps].map(({ guest }) => refusal(engine.call(guest))),
     );
@@ -76,7 +76,7 @@ describe("security/traps", () => {
     }
   });
 
-  it("survives 10,000 faults between good runs, and so do V8's own traps", async () => {
+  it("survives 10,000 traps between successful runs without breaking V8's trap handling", async () => {
     expectV8Traps();
     const good = await engine.load("v1/hello");
     const goodComponent = await engine.load("v2/hello");
@@ -87,11 +87,11 @@ describe("security/traps", () => {
       })),
     );
     // The heap and the pool grow by tens of MiB before they level off.
-    for (let round = 0; round < 5; round++) await storm(bad, 1_000);
+    for (let round = 0; round < 5; round++) await runTrapping(bad, 1_000);
     const before = residentBytes();
 
     for (let round = 0; round < 10; round++) {
-      await storm(bad, 1_000);
+      await runTrapping(bad, 1_000);
       expect(messages(await engine.run(good))).toEqual(["hello world"]);
       expect(messages(await engine.run(goodComponent))).toEqual([
         "hello world",
@@ -109,7 +109,7 @@ describe("security/traps", () => {
     }
   });
 
-  async function storm(
+  async function runTrapping(
     bad: readonly { readonly lease: ModuleLease; readonly want: RegExp }[],
     runs: number,
   ): Promise<void> {
@@ -123,7 +123,7 @@ describe("security/traps", () => {
     );
     outcomes.forEach((outcome, index) => {
       const reason: unknown =
-        outcome.status === "rejected" ? outcome.reason : "an answer";
+        outcome.status === "rejected" ? outcome.reason : "a response";
       expect(reason).toMatchObject({ code: "run-trap" });
       expect(String(reason)).toMatch(bad[index % kinds]?.want ?? /^$/);
     });
@@ -131,8 +131,8 @@ describe("security/traps", () => {
 });
 
 /**
- * `(memory 1) (export "load": i32.load (param))`, `(export "div": i32.div_s 1 (param))`. V8 finds
- * the first by a signal, whose handler it shares with the sandbox.
+ * `(memory 1) (export "load": i32.load (param))`, `(export "div": i32.div_s 1 (param))`. V8 detects
+ * the out-of-bounds load through a signal that the sandbox also handles.
  */
 const v8Module = Buffer.from(
   "0061736d0100000001060160017f017f030302000005030100010" +
@@ -142,7 +142,7 @@ const v8Module = Buffer.from(
   "hex",
 );
 
-/** What Node's typings leave out of the global of that name. */
+/** Node's typings do not declare the WebAssembly global. */
 declare const WebAssembly: {
   readonly Module: new (bytes: Uint8Array) => object;
   readonly Instance: new (module: object) => {

@@ -32,11 +32,15 @@ describe("integration/engine/abi-v1", () => {
 
   it.each([
     { name: "a constant response", guest: "v1/hello", want: ["hello world"] },
-    { name: "the empty response", guest: "v1/empty", want: [] },
-    { name: "_initialize, once", guest: "v1/initialize", want: ["1"] },
+    { name: "an empty response", guest: "v1/empty", want: [] },
+    {
+      name: "an _initialize export, which is called once",
+      guest: "v1/initialize",
+      want: ["1"],
+    },
     { name: "a start function", guest: "v1/start", want: ["1"] },
     {
-      name: "a maximum of 4 GiB that it does not use",
+      name: "an unused maximum memory size of 4 GiB",
       guest: "hostile/memory-max-4gib",
       want: [],
     },
@@ -46,28 +50,28 @@ describe("integration/engine/abi-v1", () => {
     expect(messages(response)).toEqual(want);
   });
 
-  it("returns desired state as the module gave it", async () => {
+  it("returns the module's desired state", async () => {
     const response = await engine.call("v1/desired");
 
     expect(desired(response)?.resources["cm"]?.ready).toBe(Ready.TRUE);
   });
 
-  it("tells what a program in AssemblyScript threw", async () => {
+  it("includes an AssemblyScript abort message in the error", async () => {
     const error = await refusal(engine.call("v1/abort"));
 
     expect(error.code).toBe("run-trap");
     expect(error.message).toMatch(
-      /failed: the module called abort; it said: abort: no Ué at a\.ts:5:23$/,
+      /failed: the module called abort; stderr: abort: no Ué at a\.ts:5:23$/,
     );
   });
 
-  it("takes a known field of another wire type for an unknown one", async () => {
+  it("treats a known response field with the wrong wire type as an unknown field", async () => {
     const response = await engine.call("hostile/response-wrong-wire-type");
 
     expect(Buffer.from(response)).toEqual(Buffer.of(0x10, 0x01));
   });
 
-  it("hands the request over byte for byte", async () => {
+  it("passes the request to the guest byte for byte", async () => {
     const request = toBinary(
       RunFunctionRequestSchema,
       create(RunFunctionRequestSchema, {
@@ -83,7 +87,7 @@ describe("integration/engine/abi-v1", () => {
     expect(Buffer.from(response)).toEqual(Buffer.from(request));
   });
 
-  it("hands over a request of 20 MB, and takes back what it allows", async () => {
+  it("round-trips a 20 MB request when maxResponseBytes allows it", async () => {
     const detail = Buffer.alloc(20_000_000, "x");
     const request = toBinary(
       RunFunctionRequestSchema,
@@ -91,14 +95,14 @@ describe("integration/engine/abi-v1", () => {
         observed: { composite: { connectionDetails: { detail } } },
       }),
     );
-    const roomy = await startEngine({ maxResponseBytes: 32_000_000 });
+    const large = await startEngine({ maxResponseBytes: 32_000_000 });
 
     try {
-      const response = await roomy.call("v1/echo", { request });
+      const response = await large.call("v1/echo", { request });
 
       expect(Buffer.compare(response, request)).toBe(0);
     } finally {
-      await roomy.close();
+      await large.close();
     }
   });
 
@@ -111,7 +115,7 @@ describe("integration/engine/abi-v1", () => {
     expect(request).toEqual(before);
   });
 
-  it("answers 64 calls at once, each with its own answer", async () => {
+  it("returns the matching response for each of 64 concurrent calls", async () => {
     const lease = await engine.load("v1/echo");
     const requests = Array.from({ length: 64 }, (_, index) =>
       toBinary(
@@ -130,7 +134,7 @@ describe("integration/engine/abi-v1", () => {
     lease.release();
   });
 
-  it("finishes a run whose lease is released meanwhile", async () => {
+  it("finishes a run whose lease is released while it runs", async () => {
     const lease = await engine.load("v1/compute");
 
     const running = engine.run(lease);

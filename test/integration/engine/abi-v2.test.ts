@@ -40,13 +40,17 @@ describe("integration/engine/abi-v2", () => {
       want: ["hello world"],
     },
     {
-      name: "an async func lifted with a callback, at once",
+      name: "an async func lifted with a callback, without yielding",
       guest: "v2/async-immediate",
       want: ["hello world"],
     },
-    { name: "no bytes", guest: "v2/empty", want: [] },
     {
-      name: "imports of WASI 0.2 and 0.3",
+      name: "a func that returns an empty response",
+      guest: "v2/empty",
+      want: [],
+    },
+    {
+      name: "a func that uses WASI 0.2 and 0.3 imports",
       guest: "v2/import-p3",
       want: ["hello world"],
     },
@@ -56,7 +60,7 @@ describe("integration/engine/abi-v2", () => {
     expect(messages(response)).toEqual(want);
   });
 
-  it("hands the request over byte for byte, 5 MB of it", async () => {
+  it("passes a 5 MB request to the guest byte for byte", async () => {
     const detail = Buffer.alloc(5_000_000, "x");
     const request = toBinary(
       RunFunctionRequestSchema,
@@ -70,14 +74,14 @@ describe("integration/engine/abi-v2", () => {
     expect(Buffer.compare(response, request)).toBe(0);
   });
 
-  it("carries strings between two memories and two encodings", async () => {
+  it("transcodes strings between composed components with different encodings", async () => {
     const error = await refusal(engine.call("v2/composed"));
 
     expect(error.code).toBe("run-error");
     expect(error.message).toContain("run returned an error: grüße 世界");
   });
 
-  it("quotes the error a component returns", async () => {
+  it("includes the error that a component returns", async () => {
     const error = await refusal(engine.call("v2/error"));
 
     expect(error.code).toBe("run-error");
@@ -92,15 +96,20 @@ describe("integration/engine/abi-v2", () => {
       want: /error: red\\u\{1b\}\[31m forged$/,
     },
     { guest: "v2/error-10mb", want: /error: x{1000}/ },
-  ])("keeps the error of $guest on one short line", async ({ guest, want }) => {
-    const error = await refusal(engine.call(guest, { memoryBytes: 64 * MiB }));
+  ])(
+    "escapes and truncates the error of $guest to one line",
+    async ({ guest, want }) => {
+      const error = await refusal(
+        engine.call(guest, { memoryBytes: 64 * MiB }),
+      );
 
-    expect(error.code).toBe("run-error");
-    expect(error.message).toMatch(want);
-    expect(error.message.length).toBeLessThan(10_000);
-  });
+      expect(error.code).toBe("run-error");
+      expect(error.message).toMatch(want);
+      expect(error.message.length).toBeLessThan(10_000);
+    },
+  );
 
-  it("passes log lines on with level and pairs", async () => {
+  it("forwards log lines with their level and key-value pairs", async () => {
     const { logger, lines } = createLogCollector();
 
     await engine.call("v2/log", { logger });
@@ -115,14 +124,14 @@ describe("integration/engine/abi-v2", () => {
     expect(JSON.stringify(lines[1]?.fields)).toContain('"objects":"3"');
   });
 
-  it("serves a guest that declares fewer log levels", async () => {
+  it("runs a guest that declares fewer log levels", async () => {
     expect(messages(await engine.call("v2/log-fewer-levels"))).toEqual([]);
   });
 
   it.each([
     { guest: "v2/wrapped", kind: "inner", level: "info" },
     { guest: "v2/wrapped-fewer-levels", kind: "component", level: "error" },
-  ])("runs $guest as $kind, and knows its levels", async (row) => {
+  ])("runs $guest as kind $kind and maps its log levels", async (row) => {
     const { logger, lines } = createLogCollector();
 
     await engine.call(row.guest, { logger });
@@ -134,12 +143,12 @@ describe("integration/engine/abi-v2", () => {
     expect(lines.map(({ level }) => level)).toEqual([row.level]);
   });
 
-  it("counts all memories of a component against one total", async () => {
+  it("counts all memories of a component against one limit", async () => {
     const component = await assembleText(manyMemories(64));
 
     const response = await engine.call(component, { memoryBytes: 32 * MiB });
 
-    // One page for the main module, the rest to the others: 512 pages in all.
+    // The limit is 512 pages: one for the main module and the rest for the other memories.
     const pages = Number.parseInt(messages(response)[0] ?? "", 16);
     expect(pages).toBeGreaterThan(64);
     expect(pages).toBeLessThanOrEqual(512);

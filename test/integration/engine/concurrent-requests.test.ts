@@ -53,7 +53,7 @@ describe("integration/engine/concurrent wasi:http requests", () => {
     { aMs: 30, bMs: 0 },
     { aMs: 400, bMs: 0 },
   ])(
-    "names the first request when they fail after $aMs and $bMs ms",
+    "reports the first request's error when the two fail after $aMs and $bMs ms",
     async ({ aMs, bMs }) => {
       const result = await resultOf(
         () => sleep(aMs, failure("a failed")),
@@ -64,7 +64,7 @@ describe("integration/engine/concurrent wasi:http requests", () => {
     },
   );
 
-  it("names the second request when the first succeeds later", async () => {
+  it("reports the second request's error when the first succeeds later", async () => {
     const result = await resultOf(
       () => sleep(30, OK),
       () => sleep(0, failure("b failed")),
@@ -73,7 +73,7 @@ describe("integration/engine/concurrent wasi:http requests", () => {
     expect(result).toMatch(/: b failed$/u);
   });
 
-  it("delivers a failure although the guest never finishes an earlier body", async () => {
+  it("delivers a failure even if the guest never finishes an earlier request's body", async () => {
     const result = await resultOf(
       async ({ body }) => {
         if (typeof body === "function") await body();
@@ -92,7 +92,7 @@ describe("integration/engine/concurrent wasi:http requests", () => {
       name: "the guest's own timeout",
       b: { ...failure("timeout"), timeout: "read" } as const,
     },
-  ])("does not delay $name", async ({ b }) => {
+  ])("delivers $name without waiting for an earlier request", async ({ b }) => {
     const result = await resultOf(
       () => NEVER,
       () => sleep(0, b),

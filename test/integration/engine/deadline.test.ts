@@ -13,7 +13,7 @@ import {
   type TestEngine,
 } from "../../support/engine.js";
 
-/** Guests that never answer, each for another reason. */
+/** Guests that never return, each for a different reason. */
 const endless = [
   { guest: "hostile/loop-run" },
   { guest: "hostile/loop-start" },
@@ -38,7 +38,7 @@ const endless = [
   { guest: "p2/sleep-hour" },
 ];
 
-/** How late a run ends is measured by the `deadline` benchmark. */
+/** The `deadline` benchmark measures how long a run overshoots its limit. */
 describe("integration/engine/deadline", () => {
   let engine: TestEngine;
   beforeAll(async () => {
@@ -53,7 +53,8 @@ describe("integration/engine/deadline", () => {
     const lease = await engine.load(guest);
     try {
       const result = await use(lease);
-      // A timer answers the caller of an overdue run, so the error alone does not show that it stopped.
+      // A timer fails the call when a run is overdue, so the error alone does not prove that the
+      // run stopped.
       await expect.poll(() => engine.runsInFlight()).toBe(0);
       return result;
     } finally {
@@ -61,7 +62,7 @@ describe("integration/engine/deadline", () => {
     }
   }
 
-  it("ends the very first run of an idle runtime", async () => {
+  it("times out the first run of a new engine", async () => {
     const fresh = await startEngine();
     const lease = await fresh.load("hostile/loop-run");
 
@@ -76,23 +77,23 @@ describe("integration/engine/deadline", () => {
     await fresh.close();
   });
 
-  it.each(endless)("ends $guest at limits.timeout", async ({ guest }) => {
+  it.each(endless)("stops $guest at limits.timeout", async ({ guest }) => {
     await withLease(guest, async (lease) => {
       const { outcome, ms } = await timed(() =>
-        engine.run(lease, { timeoutMs: 200 }),
+        engine.run(lease, { timeoutMs: 60 }),
       );
 
       expect(outcome).toMatchObject({ reason: { code: "run-timeout" } });
-      expect(ms).toBeGreaterThanOrEqual(199);
+      expect(ms).toBeGreaterThanOrEqual(59);
     });
   });
 
   it.each(endless)(
-    "ends $guest at its caller's deadline",
+    "stops $guest at the request deadline",
     async ({ guest }) => {
       await withLease(guest, async (lease) => {
         const { outcome } = await timed(
-          engine.run(lease, { timeoutMs: HOUR_MS, deadlineMs: 150 }),
+          engine.run(lease, { timeoutMs: HOUR_MS, deadlineMs: 60 }),
         );
 
         expect(outcome).toMatchObject({ reason: { code: "run-deadline" } });
@@ -101,15 +102,14 @@ describe("integration/engine/deadline", () => {
   );
 
   it.each(endless)(
-    "ends $guest when its caller goes away",
+    "stops $guest when the caller cancels",
     async ({ guest }) => {
       await withLease(guest, async (lease) => {
         const caller = new AbortController();
         const running = timed(
           engine.run(lease, { timeoutMs: HOUR_MS, signal: caller.signal }),
         );
-        await sleep(100);
-
+        await sleep(40);
         caller.abort();
         const { outcome } = await running;
 
@@ -118,7 +118,7 @@ describe("integration/engine/deadline", () => {
     },
   );
 
-  it("ends a task that returned and then spins, or takes its answer", async () => {
+  it("returns the response or times out when an async task spins after returning", async () => {
     await withLease("v2/async-return-then-spin", async (lease) => {
       const { outcome } = await timed(engine.run(lease, { timeoutMs: 200 }));
 
@@ -130,16 +130,16 @@ describe("integration/engine/deadline", () => {
     });
   });
 
-  it("never waits for a task that nothing can wake", async () => {
+  it("fails an async task that can never be woken", async () => {
     const { outcome } = await timed(
       engine.call("v2/async-wait-for-ever", { timeoutMs: 200 }),
     );
 
-    // A deadlock may be noticed before the time is up.
+    // The engine may detect the deadlock before the timeout.
     expect(outcome).toMatchObject({ status: "rejected" });
   });
 
-  it("names the limit and the module", async () => {
+  it("names the module and limits.timeout in the timeout error", async () => {
     const error = await refusal(
       engine.call("hostile/loop-run", { timeoutMs: 50 }),
     );
@@ -149,7 +149,7 @@ describe("integration/engine/deadline", () => {
     expect(error.message).toMatch(/50 ?ms/);
   });
 
-  it("says whose deadline passed", async () => {
+  it("reports run-deadline when the request deadline passes first", async () => {
     const error = await refusal(
       engine.call("wasi/poll-hour", { timeoutMs: HOUR_MS, deadlineMs: 300 }),
     );
@@ -158,7 +158,7 @@ describe("integration/engine/deadline", () => {
     expect(error.message).toMatch(/deadline exceeded/);
   });
 
-  it("runs nothing for a caller whose deadline has passed", async () => {
+  it("does not run the guest when the deadline has already passed", async () => {
     await withLease("v1/log", async (lease) => {
       const { logger, lines } = createLogCollector();
 
@@ -171,7 +171,7 @@ describe("integration/engine/deadline", () => {
     });
   });
 
-  it("runs nothing for a caller that has gone", async () => {
+  it("fails with run-cancelled when the caller has already cancelled", async () => {
     await withLease("v1/compute", async (lease) => {
       const error = await refusal(
         engine.run(lease, { signal: AbortSignal.abort() }),
@@ -181,7 +181,7 @@ describe("integration/engine/deadline", () => {
     });
   });
 
-  it("burns no CPU once cancelled runs have ended", async () => {
+  it("uses no CPU after cancelled runs have ended", async () => {
     await withLease("hostile/loop-run", async (lease) => {
       const caller = new AbortController();
       const { signal } = caller;
@@ -192,7 +192,7 @@ describe("integration/engine/deadline", () => {
       caller.abort();
       await Promise.all(runs);
 
-      // CPU time, which a busy machine does not increase.
+      // Measures CPU time, which load on the machine does not increase.
       await expect
         .poll(async () => {
           const before = process.cpuUsage();
@@ -204,23 +204,24 @@ describe("integration/engine/deadline", () => {
     });
   });
 
-  it("ends the run, too, when it had to answer before one instruction ended", async () => {
-    // One fill of 1 GiB is not interrupted; the caller is answered on time all the same.
-    const roomy = await startEngine({ memoryLimitBytes: 2048 * MiB });
-    const lease = await roomy.load("hostile/fill-loop");
+  it("stops a run that timed out during a single long instruction", async () => {
+    // A 1 GiB memory.fill cannot be interrupted, but the caller still gets its timeout error on
+    // time.
+    const large = await startEngine({ memoryLimitBytes: 2048 * MiB });
+    const lease = await large.load("hostile/fill-loop");
 
     const error = await refusal(
-      roomy.run(lease, { timeoutMs: 100, memoryBytes: 2048 * MiB }),
+      large.run(lease, { timeoutMs: 100, memoryBytes: 2048 * MiB }),
     );
 
     expect(error.code).toBe("run-timeout");
-    await expect.poll(() => roomy.runsInFlight()).toBe(0);
-    expect(messages(await roomy.call("v1/hello"))).toEqual(["hello world"]);
+    await expect.poll(() => large.runsInFlight()).toBe(0);
+    expect(messages(await large.call("v1/hello"))).toEqual(["hello world"]);
     lease.release();
-    await roomy.close();
+    await large.close();
   });
 
-  it("lets a quick guest answer beside eight that spin", async () => {
+  it("runs a fast guest while eight others spin", async () => {
     const quick = await engine.load("v1/hello");
     await withLease("hostile/loop-run", async (lease) => {
       const spinners = Array.from({ length: 8 }, () =>
@@ -235,20 +236,22 @@ describe("integration/engine/deadline", () => {
     quick.release();
   });
 
-  it("does not charge a guest for the time others had its thread", async () => {
-    const narrow = await startEngine({ engineWorkers: 1 });
-    const lease = await narrow.load("hostile/loop-run");
+  it("does not charge a guest for time that other guests spent on its worker thread", async () => {
+    const singleWorker = await startEngine({ engineWorkers: 1 });
+    const lease = await singleWorker.load("hostile/loop-run");
 
     const { ms } = await timed(() =>
       Promise.allSettled(
-        Array.from({ length: 5 }, () => narrow.run(lease, { timeoutMs: 300 })),
+        Array.from({ length: 5 }, () =>
+          singleWorker.run(lease, { timeoutMs: 300 }),
+        ),
       ),
     );
 
-    // Each gets 300 ms of the only thread. Charged for waiting, all would end after 300 ms.
+    // Each run gets 300 ms on the only thread. If waiting were charged, all would end after 300 ms.
     expect(ms).toBeGreaterThan(4 * 300);
     lease.release();
-    await narrow.close();
+    await singleWorker.close();
   });
 });
 

@@ -18,7 +18,7 @@ const REFUSAL = {
   afterRedirect: false,
 } as const;
 
-/** How a guest's request gets out of the sandbox and its answer back, in each ABI. */
+/** How a guest's HTTP request reaches the egress client and its response returns, for each ABI. */
 describe("integration/engine/egress", () => {
   let engine: TestEngine;
   beforeAll(async () => {
@@ -26,8 +26,8 @@ describe("integration/engine/egress", () => {
   });
   afterAll(() => engine.close());
 
-  it("hands wasmfn.http's request on, and the answer back", async () => {
-    const { asked, egress } = answering({
+  it("forwards a wasmfn.http request and returns the response", async () => {
+    const { requests, egress } = fakeEgress({
       kind: "answer",
       status: 201,
       headers: [
@@ -40,7 +40,7 @@ describe("integration/engine/egress", () => {
 
     const [reply = ""] = messages(await engine.call("v1/http", { egress }));
 
-    expect(asked).toMatchObject([
+    expect(requests).toMatchObject([
       { method: "GET", url: "https://api.example.com/", headers: [] },
     ]);
     expect(JSON.parse(reply)).toEqual({
@@ -53,50 +53,53 @@ describe("integration/engine/egress", () => {
     });
   });
 
-  it("tells wasmfn.http why there is no answer", async () => {
-    const { egress } = answering(REFUSAL);
+  it("returns the error to wasmfn.http when the request is refused", async () => {
+    const { egress } = fakeEgress(REFUSAL);
 
     const [reply = ""] = messages(await engine.call("v1/http", { egress }));
 
     expect(JSON.parse(reply)).toEqual({ status: 0, error: REFUSED });
   });
 
-  it("says what is wrong with a document that is no request", async () => {
-    const { asked, egress } = answering(REFUSAL);
+  it("sends nothing for a malformed wasmfn.http request", async () => {
+    const { requests, egress } = fakeEgress(REFUSAL);
 
     await engine.call("hostile/http-bad-json", { egress });
 
-    expect(asked).toEqual([]);
+    expect(requests).toEqual([]);
   });
 
   it.each([
     { guest: "p2/http", refused: "00000126" },
     { guest: "p3/http", refused: "00000126" },
-  ])("does the same for wasi:http: $guest", async ({ guest, refused }) => {
-    const ok = answering({
-      kind: "answer",
-      status: 200,
-      headers: [],
-      body: new Uint8Array(),
-    });
+  ])(
+    "forwards a wasi:http request and returns its response or error: $guest",
+    async ({ guest, refused }) => {
+      const ok = fakeEgress({
+        kind: "answer",
+        status: 200,
+        headers: [],
+        body: new Uint8Array(),
+      });
 
-    expect(messages(await engine.call(guest, { egress: ok.egress }))).toEqual([
-      "00000000",
-    ]);
-    expect(ok.asked).toMatchObject([
-      { method: "GET", url: "https://api.example.com/", headers: [] },
-    ]);
-    const { egress } = answering(REFUSAL);
-    // internal-error, which carries the words.
-    expect(messages(await engine.call(guest, { egress }))).toEqual([refused]);
-  });
+      expect(messages(await engine.call(guest, { egress: ok.egress }))).toEqual(
+        ["00000000"],
+      );
+      expect(ok.requests).toMatchObject([
+        { method: "GET", url: "https://api.example.com/", headers: [] },
+      ]);
+      const { egress } = fakeEgress(REFUSAL);
+      // The wasi:http error code internal-error, which carries the message.
+      expect(messages(await engine.call(guest, { egress }))).toEqual([refused]);
+    },
+  );
 
   it.each(["v1/http", "p2/http", "p3/http"])(
     "reports why a request failed, also without a grant: %s",
     async (guest) => {
       const reported: unknown[] = [];
       const onEgressFailures = (failures: unknown) => reported.push(failures);
-      const { egress } = answering(REFUSAL);
+      const { egress } = fakeEgress(REFUSAL);
 
       await engine.call(guest, { egress, onEgressFailures });
       await engine.call(guest, { onEgressFailures });
@@ -108,8 +111,8 @@ describe("integration/engine/egress", () => {
     },
   );
 
-  it.each(["v1/http", "p2/http", "p3/http"])(
-    "does not count the wait as the guest's time: %s",
+  it.concurrent.each(["v1/http", "p2/http", "p3/http"])(
+    "does not count HTTP wait time against limits.timeout: %s",
     async (guest) => {
       const egress: RunEgress = {
         ask: async () => {
@@ -124,8 +127,8 @@ describe("integration/engine/egress", () => {
     },
   );
 
-  it.each(["v1/http", "p2/http", "p3/http"])(
-    "ends the wait with the request's deadline, and tells who asks: %s",
+  it.concurrent.each(["v1/http", "p2/http", "p3/http"])(
+    "aborts a pending HTTP request at the request deadline: %s",
     async (guest) => {
       const signals: AbortSignal[] = [];
       const egress: RunEgress = {
@@ -145,8 +148,8 @@ describe("integration/engine/egress", () => {
     },
   );
 
-  it("ends with a run that writes nothing to a body for ever", async () => {
-    const { asked, egress } = answering(REFUSAL);
+  it("times out a guest that loops on empty body writes, without buffering them", async () => {
+    const { requests, egress } = fakeEgress(REFUSAL);
     const before = process.memoryUsage().rss;
 
     const { outcome } = await timed(
@@ -155,15 +158,15 @@ describe("integration/engine/egress", () => {
 
     expect(outcome).toMatchObject({ reason: { code: "run-timeout" } });
     expect(process.memoryUsage().rss - before).toBeLessThan(64 * MiB);
-    expect(asked).toEqual([]);
+    expect(requests).toEqual([]);
   });
 
-  it("passes wasi:http timeouts on, except one that no timer can hold", async () => {
-    const { asked, egress } = answering(REFUSAL);
+  it("forwards wasi:http timeouts, except one that is too long for a timer", async () => {
+    const { requests, egress } = fakeEgress(REFUSAL);
 
     await engine.call("p2/http-options", { egress, request: Buffer.alloc(0) });
 
-    expect(asked.map(({ timeouts }) => timeouts)).toEqual([
+    expect(requests.map(({ timeouts }) => timeouts)).toEqual([
       { connectMs: 1_000, firstByteMs: 2_001 },
     ]);
   });
@@ -174,7 +177,7 @@ describe("integration/engine/egress", () => {
   ] as const)(
     "returns the wasi:http error code for a $timeout timeout",
     async ({ code, timeout }) => {
-      const { egress } = answering({ ...REFUSAL, timeout });
+      const { egress } = fakeEgress({ ...REFUSAL, timeout });
 
       for (const guest of ["p2/http", "p3/http"])
         expect(messages(await engine.call(guest, { egress }))).toEqual([code]);
@@ -211,12 +214,12 @@ describe("integration/engine/egress", () => {
     ]);
   });
 
-  it("lets others run while 64 wait", async () => {
-    let answer = (): void => undefined;
-    const answered = new Promise<void>((resolve) => (answer = resolve));
+  it("runs other modules while 64 runs wait for HTTP responses", async () => {
+    let respond = (): void => undefined;
+    const responded = new Promise<void>((resolve) => (respond = resolve));
     const egress: RunEgress = {
       ask: async () => {
-        await answered;
+        await responded;
         return REFUSAL;
       },
     };
@@ -225,14 +228,14 @@ describe("integration/engine/egress", () => {
     );
 
     expect(messages(await engine.call("v1/hello"))).toHaveLength(1);
-    answer();
+    respond();
 
     expect(await Promise.all(waiting)).toHaveLength(64);
   });
 
-  it("survives whoever fails to answer", async () => {
+  it("returns a generic error to the guest when the egress client throws", async () => {
     const egress: RunEgress = {
-      ask: () => Promise.reject(new Error("a mistake")),
+      ask: () => Promise.reject(new Error("a bug")),
     };
 
     const [reply = ""] = messages(await engine.call("v1/http", { egress }));
@@ -244,13 +247,13 @@ describe("integration/engine/egress", () => {
   });
 });
 
-function answering(answer: Awaited<ReturnType<RunEgress["ask"]>>) {
-  const asked: EgressRequest[] = [];
+function fakeEgress(result: Awaited<ReturnType<RunEgress["ask"]>>) {
+  const requests: EgressRequest[] = [];
   const egress: RunEgress = {
     ask(request) {
-      asked.push(request);
-      return Promise.resolve(answer);
+      requests.push(request);
+      return Promise.resolve(result);
     },
   };
-  return { asked, egress };
+  return { requests, egress };
 }

@@ -9,7 +9,9 @@ import {
   type TestEngine,
 } from "../../support/engine.js";
 
-/** `wasmfn.log` and `wasmfn.http` of ABI v1, and `log` of ABI v2, in the hands of hostile guests. */
+/**
+ * Tests `wasmfn.log` and `wasmfn.http` (ABI v1) and `log` (ABI v2), including with hostile guests.
+ */
 describe("integration/engine/host-calls", () => {
   let engine: TestEngine;
   beforeAll(async () => {
@@ -17,7 +19,7 @@ describe("integration/engine/host-calls", () => {
   });
   afterAll(() => engine.close());
 
-  it("passes wasmfn.log on with level and fields", async () => {
+  it("forwards wasmfn.log lines with their level and fields", async () => {
     const { logger, lines } = createLogCollector();
 
     await engine.call("v1/log", { logger });
@@ -30,7 +32,7 @@ describe("integration/engine/host-calls", () => {
     expect(second).toContain("details");
   });
 
-  it("answers wasmfn.http with a refusal that the guest can read", async () => {
+  it("returns an in-band error from wasmfn.http without an egress grant", async () => {
     const response = await engine.call("v1/http");
 
     const reply: unknown = JSON.parse(messages(response)[0] ?? "");
@@ -40,7 +42,7 @@ describe("integration/engine/host-calls", () => {
     });
   });
 
-  it("answers a wasmfn.http request that is no JSON in-band too", async () => {
+  it("returns an in-band error for a wasmfn.http request that is not JSON", async () => {
     expect(messages(await engine.call("hostile/http-bad-json"))).toEqual([
       "00000001",
     ]);
@@ -52,15 +54,18 @@ describe("integration/engine/host-calls", () => {
     { guest: "hostile/log-bad-utf8", want: "msg" },
     { guest: "hostile/log-deep-json", want: "deep" },
     { guest: "hostile/log-huge", want: '"guest":"xxxx' },
-  ])("logs what it can of $guest", async ({ guest, want }) => {
-    const { logger, lines } = createLogCollector();
+  ])(
+    "logs one bounded line for the malformed input of $guest",
+    async ({ guest, want }) => {
+      const { logger, lines } = createLogCollector();
 
-    await engine.call(guest, { logger });
+      await engine.call(guest, { logger });
 
-    expect(lines).toHaveLength(1);
-    expect(JSON.stringify(lines)).toContain(want);
-    expect(JSON.stringify(lines).length).toBeLessThan(20_000);
-  });
+      expect(lines).toHaveLength(1);
+      expect(JSON.stringify(lines)).toContain(want);
+      expect(JSON.stringify(lines).length).toBeLessThan(20_000);
+    },
+  );
 
   it("escapes control characters in message, key and value", async () => {
     const { logger, lines } = createLogCollector();
@@ -81,15 +86,18 @@ describe("integration/engine/host-calls", () => {
     { guest: "v2/log-bad-level", want: /discriminant|enum|variant/ },
     { guest: "v2/log-huge-list", want: /list|bounds|pointer|fuel/ },
     { guest: "v2/log-amplify", want: /fuel|limit|large/ },
-  ])("ends the run of $guest and names the call", async ({ guest, want }) => {
-    const error = await refusal(engine.call(guest));
+  ])(
+    "traps $guest and names the invalid host call",
+    async ({ guest, want }) => {
+      const error = await refusal(engine.call(guest));
 
-    expect(error.code).toBe("run-trap");
-    expect(error.message).toMatch(/^module Path module-\d+\.wasm failed: /);
-    expect(error.message).toMatch(want);
-  });
+      expect(error.code).toBe("run-trap");
+      expect(error.message).toMatch(/^module Path module-\d+\.wasm failed: /);
+      expect(error.message).toMatch(want);
+    },
+  );
 
-  it("keeps a bounded part of a flood and says that it dropped the rest", async () => {
+  it("truncates a log flood and reports the number of dropped lines", async () => {
     const { logger, lines } = createLogCollector();
 
     await engine.call("hostile/log-flood", { logger });
@@ -100,7 +108,7 @@ describe("integration/engine/host-calls", () => {
     expect(Number(dropped) + lines.length - 1).toBe(100_000);
   });
 
-  it("ends a guest that recurses through the host", async () => {
+  it("stops a guest that recurses through a host call", async () => {
     const { outcome } = await timed(
       engine.call("hostile/http-reentrant", { timeoutMs: 500 }),
     );
@@ -111,7 +119,7 @@ describe("integration/engine/host-calls", () => {
   });
 });
 
-/** Keys and values at any depth, without JSON's own escapes. */
+/** Joins all keys and values at any depth, without JSON escaping. */
 function flatText(value: unknown): string {
   if (typeof value !== "object" || value === null) return String(value);
   return Object.entries(value)

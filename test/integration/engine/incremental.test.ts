@@ -84,7 +84,10 @@ async function call(engine: TestEngine, module: FoundModule) {
   }
 }
 
-/** Runs a version, checks its response, and returns the counts of the last compile. */
+/**
+ * Runs one version of the module, checks its response, and returns the cache hits and misses of the
+ * last compile.
+ */
 async function run(
   engine: TestEngine,
   script: string,
@@ -225,7 +228,7 @@ describe.each([
   });
 
   it.each([false, true])(
-    "ignores a file of another key, with trustCacheDir %s",
+    "ignores a cache file sealed with another key, with trustCacheDir %s",
     async (trustCacheDir) => {
       await run(await start(options), "one");
       const other = await start({
@@ -296,7 +299,7 @@ describe.each([
     expect(await run(engine, "one")).toMatchObject({ hits: 0 });
   });
 
-  it("does not grow with the number of versions", async () => {
+  it("does not grow the cache file with the number of versions", async () => {
     const engine = await start(options);
     await run(engine, "v");
     const { size } = await stat(await onlyCacheFile(engine));
@@ -396,7 +399,7 @@ describe("incremental compilation", () => {
     expect(hits).toBeGreaterThan(MOST_FUNCTIONS);
   });
 
-  it("remembers a failure after reuse only for its own repository", async () => {
+  it("caches a failure after code reuse only for its own repository", async () => {
     const engine = await start();
     await run(engine, "one", TEAM_A);
     const invalid = padded(await guest("v2/import-wasi-signature"));
@@ -410,7 +413,7 @@ describe("incremental compilation", () => {
     expect(engine.compileAttempts()).toBe(3);
   });
 
-  it("replaces quick code with optimized code in every version", async () => {
+  it("replaces baseline code with optimized code in every version", async () => {
     const engine = await start({ fastFirstCompile: true });
     const loads = () =>
       engine.lines.filter(({ message }) => message === "module loaded").length;
@@ -451,9 +454,11 @@ describe("incremental compilation", () => {
 
     for (const name of names) {
       const bytes = padded(await guest(name));
-      expect(await outcomeIn(split, bytes), name).toEqual(
-        await outcomeIn(whole, bytes),
-      );
+      const [actual, expected] = await Promise.all([
+        outcomeIn(split, bytes),
+        outcomeIn(whole, bytes),
+      ]);
+      expect(actual, name).toEqual(expected);
     }
 
     const wereSplit = split.lines.filter(

@@ -28,15 +28,15 @@ function compiledKinds(engine: TestEngine): unknown[] {
     .map(({ fields }) => fields["kind"]);
 }
 
-/** Everything that a caller and a reader of the log can see of a run. */
-async function told(
+/** Runs a module and returns its observable behavior: the response or error, and the log. */
+async function observe(
   engine: TestEngine,
   lease: ModuleLease,
   request: string,
   env: readonly EnvVariable[] = [{ name: "REGION", value: "eu" }],
 ) {
   const { logger, lines } = createLogCollector();
-  const answer = await engine
+  const result = await engine
     .run(lease, {
       request: Buffer.from(request, "latin1"),
       timeoutMs: request === "spin" ? 1_000 : 60_000,
@@ -48,7 +48,7 @@ async function told(
       (thrown: unknown) => String(thrown).replace(/module-\d+/, "module"),
     );
   return {
-    answer,
+    result,
     log: lines.map(({ level, message, fields }) => ({
       level,
       message,
@@ -60,6 +60,7 @@ async function told(
 
 describe.skipIf(missingTool("go"))("integration/engine/inner-module Go", () => {
   let dir: string;
+  const artifactKey = new Uint8Array(32);
   let component: Uint8Array;
   let engine: TestEngine;
   let inner: ModuleLease;
@@ -67,7 +68,7 @@ describe.skipIf(missingTool("go"))("integration/engine/inner-module Go", () => {
   beforeAll(async () => {
     dir = await mkdtemp(join(tmpdir(), "go-component-test-"));
     component = await buildGoComponent(dir);
-    engine = await startEngine();
+    engine = await startEngine({ artifactKey });
     inner = await engine.load(component);
     whole = await engine.load(wiredOtherwise(component));
   }, 600_000);
@@ -76,7 +77,7 @@ describe.skipIf(missingTool("go"))("integration/engine/inner-module Go", () => {
     await rm(dir, { recursive: true, force: true });
   });
 
-  it("runs the module inside, unless the component is wired otherwise", () => {
+  it("runs the inner core module directly, unless the component has non-standard wiring", () => {
     expect(compiledKinds(engine)).toEqual(["inner", "component"]);
     expect([inner.abi, whole.abi]).toEqual([2, 2]);
   });
@@ -94,7 +95,7 @@ describe.skipIf(missingTool("go"))("integration/engine/inner-module Go", () => {
     { request: "say 17000000", want: /too much data is being copied/ },
     { request: "fail no region", want: /run returned an error: no region$/ },
     { request: "fail \xff", want: /invalid utf-8/ },
-    { request: "panic no region", want: /it said: panic: no region$/ },
+    { request: "panic no region", want: /stderr: panic: no region$/ },
     { request: "exit 0", want: /exited with status 0/ },
     { request: "exit 3", want: /exited with status 1/ },
     { request: "allocate 1000000", want: /1000000$/ },
@@ -104,15 +105,18 @@ describe.skipIf(missingTool("go"))("integration/engine/inner-module Go", () => {
     { request: "random 100000", want: /true <nil>$/ },
     { request: "random 3000000", want: /requested len 3000000 exceeds limit/ },
     { request: "world", want: /\[function\] \[REGION=eu\] true .*missing/ },
-  ])("answers $request like a component", async ({ request, want }) => {
-    const outcome = await told(engine, inner, request);
+  ])(
+    "handles $request the same way as the full component",
+    async ({ request, want }) => {
+      const outcome = await observe(engine, inner, request);
 
-    expect(outcome.answer).toMatch(want);
-    expect(outcome).toEqual(await told(engine, whole, request));
-  });
+      expect(outcome.result).toMatch(want);
+      expect(outcome).toEqual(await observe(engine, whole, request));
+    },
+  );
 
-  it("logs with level and pairs", async () => {
-    const { log } = await told(engine, inner, "log you");
+  it("forwards log lines with their level", async () => {
+    const { log } = await observe(engine, inner, "log you");
 
     expect(log.map(({ level, text }) => `${level} ${text}`)).toEqual([
       "debug looking",
@@ -124,25 +128,31 @@ describe.skipIf(missingTool("go"))("integration/engine/inner-module Go", () => {
     ]);
   });
 
-  it("takes requests for which Go must ask for the time as it makes room", async () => {
+  it("accepts a request so large that Go reads the clock while allocating it", async () => {
     const request = Buffer.alloc(10 * MiB, "x").fill("size ", 0, 5);
 
-    const answer = await engine.run(inner, { request });
+    const result = await engine.run(inner, { request });
 
-    expect(messages(answer)).toEqual([String(request.length - 5)]);
+    expect(messages(result)).toEqual([String(request.length - 5)]);
   });
 
-  it("begins with a snapshot, and answers like a component", async () => {
+  it("behaves like the full component when it starts from a snapshot", async () => {
     await snapshotEnded(engine, "snapshot taken");
 
     for (const request of ["size abc", "log you", "fail no region", "exit 3"])
-      expect(await told(engine, inner, request, [])).toEqual(
-        await told(engine, whole, request, []),
+      expect(await observe(engine, inner, request, [])).toEqual(
+        await observe(engine, whole, request, []),
       );
   });
 
-  it("holds the answer to what the engine takes", async () => {
-    const strict = await startEngine({ maxResponseBytes: 1_000 });
+  it("enforces maxResponseBytes", async () => {
+    // Shares the cache, because compiling the Go component takes more than ten seconds.
+    const strict = await startEngine({
+      artifactKey,
+      cacheDir: engine.cacheDir,
+      snapshots: false,
+      maxResponseBytes: 1_000,
+    });
 
     const error = await refusal(
       strict.call(component, { request: Buffer.from("answer 2000") }),
@@ -165,7 +175,10 @@ describe("integration/engine/inner-module", () => {
       .split(" ")
       .map((arg) => `(i32.const ${arg})`)
       .join(" ")})`;
-  /** The result at 32 is an ok of nothing; at 48, 64 and so on lie others. */
+  /**
+   * By default `run` returns the empty ok result at offset 32. Invalid results are at offsets 48,
+   * 64, 80 and 96.
+   */
   const rows: readonly {
     name: string;
     run?: string;
@@ -174,30 +187,68 @@ describe("integration/engine/inner-module", () => {
     after?: string;
     want: RegExp;
   }[] = [
-    { name: "nothing wrong", want: /^$/ },
-    { name: "a result at an odd place", result: 33, want: /not aligned/ },
-    { name: "a result past the end", result: 65536, want: /out of bounds/ },
-    { name: "a result across the end", result: 65528, want: /out of bounds/ },
-    { name: "neither ok nor error", result: 48, want: /discriminant/ },
-    { name: "an answer past the end", result: 64, want: /list pointer/ },
-    { name: "an error past the end", result: 80, want: /string pointer/ },
-    { name: "an error that is no text", result: 96, want: /utf-8/ },
-    { name: "no room for the request", room: 65535, want: /beyond end/ },
+    { name: "a valid result", want: /^$/ },
+    { name: "a misaligned result", result: 33, want: /not aligned/ },
+    { name: "an out-of-bounds result", result: 65536, want: /out of bounds/ },
+    {
+      name: "a result that crosses the end of memory",
+      result: 65528,
+      want: /out of bounds/,
+    },
+    {
+      name: "an invalid result discriminant",
+      result: 48,
+      want: /discriminant/,
+    },
+    { name: "an out-of-bounds response", result: 64, want: /list pointer/ },
+    {
+      name: "an out-of-bounds error string",
+      result: 80,
+      want: /string pointer/,
+    },
+    { name: "an error string that is not UTF-8", result: 96, want: /utf-8/ },
+    {
+      name: "an out-of-bounds request buffer",
+      room: 65535,
+      want: /beyond end/,
+    },
     { name: "a trap in run", run: "(unreachable)", want: /`unreachable`/ },
     {
-      name: "a trap after it, which nobody asks for",
+      name: "a trap in post-return, which is never called",
       after: "(unreachable)",
       want: /^$/,
     },
-    { name: "a level of its own", run: log("9 0 0 0 0"), want: /out of range/ },
-    { name: "a line past the end", run: log("1 9 65535 0 0"), want: /string/ },
-    { name: "pairs past the end", run: log("1 0 0 4 4096"), want: /list/ },
-    { name: "pairs at an odd place", run: log("1 0 0 2 1"), want: /aligned/ },
-    { name: "a pair past the end", run: log("1 0 0 112 1"), want: /string/ },
+    {
+      name: "an unknown log level",
+      run: log("9 0 0 0 0"),
+      want: /out of range/,
+    },
+    {
+      name: "an out-of-bounds log message",
+      run: log("1 9 65535 0 0"),
+      want: /string/,
+    },
+    {
+      name: "an out-of-bounds log pair list",
+      run: log("1 0 0 4 4096"),
+      want: /list/,
+    },
+    {
+      name: "a misaligned log pair list",
+      run: log("1 0 0 2 1"),
+      want: /aligned/,
+    },
+    {
+      name: "an out-of-bounds log pair",
+      run: log("1 0 0 112 1"),
+      want: /string/,
+    },
   ];
-  it.each(rows)("tells of $name as of a component", async (row) => {
-    const component = await wrapText(
-      `(module
+  it.each(rows)(
+    "handles $name the same way as the full component",
+    async (row) => {
+      const component = await wrapText(
+        `(module
         (import "$root" "log" (func $log (param i32 i32 i32 i32 i32)))
         (memory (export "memory") 1)
         (data (i32.const 48) "\\02")
@@ -210,20 +261,21 @@ describe("integration/engine/inner-module", () => {
         (func (export "run") (param i32 i32) (result i32)
           ${row.run ?? ""} (i32.const ${row.result ?? 32}))
         (func (export "cabi_post_run") (param i32) ${row.after ?? ""}))`,
-      `package test:guest;
+        `package test:guest;
       world guest {
         enum log-level { debug, info, warn, error }
         import log: func(level: log-level, msg: string, kv: list<tuple<string, string>>);
         export run: async func(request: list<u8>) -> result<list<u8>, string>;
       }`,
-    );
-    const inner = await engine.load(component);
-    const whole = await engine.load(wiredOtherwise(component));
+      );
+      const inner = await engine.load(component);
+      const whole = await engine.load(wiredOtherwise(component));
 
-    const outcome = await told(engine, inner, "request");
+      const outcome = await observe(engine, inner, "request");
 
-    expect(compiledKinds(engine).slice(-2)).toEqual(["inner", "component"]);
-    expect(outcome.answer).toMatch(row.want);
-    expect(outcome).toEqual(await told(engine, whole, "request"));
-  });
+      expect(compiledKinds(engine).slice(-2)).toEqual(["inner", "component"]);
+      expect(outcome.result).toMatch(row.want);
+      expect(outcome).toEqual(await observe(engine, whole, "request"));
+    },
+  );
 });

@@ -19,7 +19,7 @@ import { slowModule, wrongShapeModule } from "../../support/hostile-modules.js";
 
 const MB = 1_000_000;
 
-/** Parts of files in a directory that are mapped into this process. */
+/** The number of this process's memory mappings of files in `dir`. */
 function mappedFrom(dir: string): number {
   const maps = readFileSync("/proc/self/maps", "utf8").split("\n");
   return maps.filter((line) => line.includes(dir)).length;
@@ -32,7 +32,7 @@ describe("integration/engine/load", () => {
   });
   afterEach(() => engine.close());
 
-  it("compiles a module once, for however many ask at once and later", async () => {
+  it("compiles a module once for concurrent and later loads", async () => {
     const module = await engine.write(slowModule(0.5 * MB));
 
     const leases = await Promise.all(
@@ -45,7 +45,7 @@ describe("integration/engine/load", () => {
     for (const lease of [...leases, later]) lease.release();
   });
 
-  it("answers from memory, without the file or its artifact", async () => {
+  it("loads from memory after the module file and its artifact are deleted", async () => {
     const module = await engine.write(slowModule(0.5 * MB));
     const lease = await engine.engine.load(module, scope());
     await rm(module.filePath);
@@ -59,7 +59,7 @@ describe("integration/engine/load", () => {
     lease.release();
   });
 
-  it("calls a module by the name its caller knows", async () => {
+  it("describes each lease by its caller's name for the module", async () => {
     const bytes = await guest("v1/hello");
     const first = await engine.write(bytes);
     const second = await engine.write(bytes);
@@ -77,10 +77,13 @@ describe("integration/engine/load", () => {
     for (const lease of leases) lease.release();
   });
 
-  it("tells a caller that cannot wait that it is still compiling, and goes on", async () => {
-    const module = await engine.write(slowModule(2.5 * MB));
+  it("fails with still-compiling at the deadline and continues the compile", async () => {
+    const module = await engine.write(slowModule(1 * MB));
+    const loading = timed(engine.engine.load(module, scope(200)));
+    const compiler = await pauseCompiler();
 
-    const { outcome } = await timed(engine.engine.load(module, scope(200)));
+    const { outcome } = await loading;
+    process.kill(compiler, "SIGCONT");
 
     expect(outcome).toMatchObject({ reason: { code: "still-compiling" } });
     expect(String((outcome as PromiseRejectedResult).reason)).toContain(
@@ -92,8 +95,8 @@ describe("integration/engine/load", () => {
     lease.release();
   });
 
-  it("lets a caller that has gone go at once, and the compile go on", async () => {
-    const module = await engine.write(slowModule(2.5 * MB));
+  it("fails a cancelled caller immediately and continues the compile", async () => {
+    const module = await engine.write(slowModule(1 * MB));
     const caller = new AbortController();
     const loading = timed(
       engine.engine.load(module, scope(Infinity, caller.signal)),
@@ -111,23 +114,16 @@ describe("integration/engine/load", () => {
   });
 
   it("does not let a small module wait behind a large one", async () => {
-    const large = timed(
-      engine.engine.load(await engine.write(slowModule(4 * MB)), scope()),
-    );
-    await sleep(200);
+    void timed(engine.load(slowModule(4 * MB)));
+    await pauseCompiler();
 
     const small = await timed(engine.load(slowModule(200_000, 1)));
 
     expect(small.outcome.status).toBe("fulfilled");
-    const beforeLarge = await Promise.race([
-      large.then(() => "large first"),
-      sleep(0).then(() => "small first"),
-    ]);
-    expect(beforeLarge).toBe("small first");
-    expect((await large).outcome.status).toBe("fulfilled");
+    expect(engine.compileAttempts()).toBe(1);
   });
 
-  it("refuses 20 MB of the wrong shape without compiling, and remembers it", async () => {
+  it("refuses a 20 MB module with the wrong exports without compiling it, and caches the failure", async () => {
     const module = await engine.write(wrongShapeModule(20 * MB));
 
     const { outcome } = await timed(engine.engine.load(module, scope()));
@@ -140,7 +136,7 @@ describe("integration/engine/load", () => {
     expect(again.outcome).toMatchObject({ reason: { code: "module-invalid" } });
   });
 
-  it("tells each caller of a bad module by the name it knows", async () => {
+  it("uses each caller's name for an invalid module in the error", async () => {
     const bytes = await guest("shape/no-run");
     const first = await engine.write(bytes);
     const second = await engine.write(bytes);
@@ -155,13 +151,13 @@ describe("integration/engine/load", () => {
   });
 
   it.each([
-    { name: "other bytes of that length", change: flipLastByte },
+    { name: "has different bytes of the same length", change: flipLastByte },
     {
-      name: "more bytes",
+      name: "has grown",
       change: (bytes: Buffer) => Buffer.concat([bytes, bytes]),
     },
-    { name: "no bytes", change: () => Buffer.alloc(0) },
-  ])("notices $name in the file", async ({ change }) => {
+    { name: "is empty", change: () => Buffer.alloc(0) },
+  ])("fails with module-changed when the file $name", async ({ change }) => {
     const module = await engine.write(await guest("v1/hello"));
     await writeFile(module.filePath, change(readFileSync(module.filePath)));
 
@@ -172,7 +168,7 @@ describe("integration/engine/load", () => {
     expect(engine.compiles()).toBe(0);
   });
 
-  it("is not kept from a file that is good again", async () => {
+  it("loads a changed file once its content is restored", async () => {
     const bytes = await guest("v1/hello");
     const module = await engine.write(bytes);
     await writeFile(module.filePath, flipLastByte(Buffer.from(bytes)));
@@ -185,7 +181,7 @@ describe("integration/engine/load", () => {
     lease.release();
   });
 
-  it("refuses a file that has gone", async () => {
+  it("fails when the module file was deleted", async () => {
     const module = await engine.write(await guest("v1/hello"));
     await rm(module.filePath);
 
@@ -195,66 +191,66 @@ describe("integration/engine/load", () => {
     expect(error.message).toContain(module.description);
   });
 
-  it("does not follow a link that took the file's place", async () => {
+  it("does not follow a symlink that replaced the module file", async () => {
     const module = await engine.write(await guest("v1/hello"));
-    const elsewhere = `${module.filePath}.elsewhere`;
-    await writeFile(elsewhere, readFileSync(module.filePath));
+    const target = `${module.filePath}.elsewhere`;
+    await writeFile(target, readFileSync(module.filePath));
     await rm(module.filePath);
-    await symlink(elsewhere, module.filePath);
+    await symlink(target, module.filePath);
 
     const error = await refusal(engine.engine.load(module, scope()));
 
     expect(["load-failed", "module-changed"]).toContain(error.code);
   });
 
-  it("keeps a module that runs, however few it may keep", async () => {
-    const narrow = await startEngine({ maxCachedModules: 1 });
-    const held = await narrow.load("v1/hello");
+  it("keeps a leased module in memory when maxCachedModules is exceeded", async () => {
+    const limited = await startEngine({ maxCachedModules: 1 });
+    const held = await limited.load("v1/hello");
 
-    // With the only place taken, these have to come and go.
+    // The only cache slot is leased, so these modules are evicted after their runs.
     const others = await Promise.all(
       ["v1/empty", "v1/start", "v2/hello"].map((name) =>
-        timed(narrow.call(name)),
+        timed(limited.call(name)),
       ),
     );
 
     expect(others.map(({ outcome }) => outcome.status)).toEqual(
       new Array(3).fill("fulfilled"),
     );
-    expect(messages(await narrow.run(held))).toEqual(["hello world"]);
+    expect(messages(await limited.run(held))).toEqual(["hello world"]);
     held.release();
-    await narrow.close();
+    await limited.close();
   });
 
-  it("loads a module it had to drop from its artifact", async () => {
-    const narrow = await startEngine({ maxCachedModules: 1 });
-    await narrow.call("v1/hello");
-    await narrow.call("v1/empty");
+  it("reloads an evicted module from its artifact without recompiling", async () => {
+    const limited = await startEngine({ maxCachedModules: 1 });
+    await limited.call("v1/hello");
+    await limited.call("v1/empty");
 
-    const response = await narrow.call("v1/hello");
+    const response = await limited.call("v1/hello");
 
     expect(messages(response)).toEqual(["hello world"]);
-    expect(narrow.compiles()).toBe(2);
-    await narrow.close();
+    expect(limited.compiles()).toBe(2);
+    await limited.close();
   });
 
-  it("keeps none that nobody runs, when told so", async () => {
-    const forgetful = await startEngine({ keepsIdleModules: false });
+  it("unmaps idle modules when keepsIdleModules is false", async () => {
+    const uncached = await startEngine({ keepsIdleModules: false });
 
     const first = await Promise.all(
-      Array.from({ length: 10 }, () => forgetful.call("v1/hello")),
+      Array.from({ length: 10 }, () => uncached.call("v1/hello")),
     );
     expect(new Set(first.flatMap(messages))).toEqual(new Set(["hello world"]));
-    await expect.poll(() => mappedFrom(forgetful.cacheDir)).toBe(0);
+    await expect.poll(() => mappedFrom(uncached.cacheDir)).toBe(0);
 
-    const lease = await forgetful.load("v1/hello");
-    expect(mappedFrom(forgetful.cacheDir)).toBeGreaterThan(0);
+    const lease = await uncached.load("v1/hello");
+    expect(mappedFrom(uncached.cacheDir)).toBeGreaterThan(0);
     lease.release();
-    expect(forgetful.compiles()).toBe(1);
-    await forgetful.close();
+    expect(uncached.compiles()).toBe(1);
+    await uncached.close();
   });
 
-  it("ends everything when it is closed", async () => {
+  it("cancels runs and kills the compiler on close", async () => {
     const spinning = await engine.load("hostile/loop-run");
     const runs = [1, 2, 3].map(() =>
       timed(engine.run(spinning, { timeoutMs: HOUR_MS })),
@@ -272,7 +268,7 @@ describe("integration/engine/load", () => {
     await expect.poll(children).toEqual([]);
   });
 
-  it("loads nothing more once it is closed", async () => {
+  it("refuses loads after close", async () => {
     const module = await engine.write(await guest("v1/hello"));
     await engine.engine.close();
 
@@ -281,7 +277,7 @@ describe("integration/engine/load", () => {
     expect(outcome.status).toBe("rejected");
   });
 
-  it("leaves the module's own file alone", async () => {
+  it("does not modify the module file", async () => {
     const module = await engine.write(await guest("v1/hello"));
     const before = await stat(module.filePath);
 
@@ -297,8 +293,4 @@ function flipLastByte(bytes: Buffer): Buffer {
   const changed = Buffer.from(bytes);
   changed[changed.length - 1] = (changed.at(-1) ?? 0) ^ 1;
   return changed;
-}
-
-async function sleep(ms: number): Promise<void> {
-  await new Promise((resolve) => setTimeout(resolve, ms));
 }

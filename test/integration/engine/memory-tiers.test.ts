@@ -8,7 +8,7 @@ import {
 } from "../../support/engine.js";
 import { recordingMetrics } from "../../unit/function/fixtures.js";
 
-describe("a tenant's run reserves the memory that it needs", () => {
+describe("memory tiers for tenant runs", () => {
   let engine;
   let metrics;
   beforeEach(async () => {
@@ -19,7 +19,7 @@ describe("a tenant's run reserves the memory that it needs", () => {
   const count = (prefix) =>
     metrics.counted.filter((event) => event.startsWith(prefix)).length;
 
-  it("small runs without limits do not fill the budget", async () => {
+  it("runs that use little memory reserve less than their limit", async () => {
     const sleeper = await engine.load("wasi/poll-hour");
     const memoryBytes = 512 * MiB;
 
@@ -31,7 +31,7 @@ describe("a tenant's run reserves the memory that it needs", () => {
     await Promise.all(runs.map((run) => run.cancel()));
   });
 
-  it("a run that needs more gets its whole limit, and counts once", async () => {
+  it("a run that needs more memory is repeated up to its limit, and counted once", async () => {
     const grower = await engine.load("hostile/grow-loop");
     const limit = { memoryBytes: 200 * MiB };
     const asPlatform = messages(await engine.run(grower, limit));

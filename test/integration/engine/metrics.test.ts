@@ -32,7 +32,7 @@ async function start(
   return engine;
 }
 
-/** What is not zero; of histograms, how often. */
+/** The non-zero module metrics. For histograms, only the count. */
 async function counted(): Promise<Record<string, number>> {
   const families = readMetricsPage((await exposition(undefined)).body);
   const samples = families
@@ -52,7 +52,7 @@ async function counted(): Promise<Record<string, number>> {
 }
 
 describe("integration/engine/metrics", () => {
-  it("counts a module that is compiled, loaded and run, and then only run", async () => {
+  it("counts one compile and one load for two runs of a module", async () => {
     const engine = await start();
 
     const lease = await engine.load("v1/hello");
@@ -71,7 +71,7 @@ describe("integration/engine/metrics", () => {
     });
   });
 
-  it("counts what another process compiled, and what it cannot use", async () => {
+  it("counts hits and stale artifacts in a cache left by another process", async () => {
     const artifactKey = new Uint8Array(32);
     const first = await start({ artifactKey });
     await first.call("v2/hello");
@@ -94,7 +94,7 @@ describe("integration/engine/metrics", () => {
     });
   });
 
-  it("counts how runs end, and the memory they are refused", async () => {
+  it("counts run outcomes and memory denials", async () => {
     const engine = await start();
 
     await refusal(engine.call("hostile/loop-run", { timeoutMs: 50 }));
@@ -114,7 +114,7 @@ describe("integration/engine/metrics", () => {
     expect(all).not.toHaveProperty("runs_in_flight{}");
   });
 
-  it("counts runs that hold a slot, and those that get no memory in time", async () => {
+  it("counts runs in flight and runs that time out waiting for memory", async () => {
     const engine = await start({ maxTotalRunMemoryBytes: 64 * MiB });
     const lease = await engine.load("hostile/loop-run");
     const large = { memoryBytes: 64 * MiB };

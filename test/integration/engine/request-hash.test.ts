@@ -176,7 +176,7 @@ describe("request hash", () => {
       Buffer.concat([field(1), unknown(1)]),
     ],
     [
-      "the end of a key",
+      "the boundary between a key and its value",
       field(5, entry("ab", "c")),
       field(5, entry("a", "bc")),
     ],

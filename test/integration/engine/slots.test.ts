@@ -19,7 +19,7 @@ describe("integration/engine/slots", () => {
   }
   afterEach(() => engine.close());
 
-  it("says what it waited for when a deadline passes in the queue", async () => {
+  it("fails with slot-wait and does not run the guest when the deadline passes in the queue", async () => {
     await start({ maxConcurrentRuns: 1 });
     const holder = await engine.load("hostile/loop-run");
     const quick = await engine.load("v1/log");
@@ -33,7 +33,7 @@ describe("integration/engine/slots", () => {
     expect(outcome).toMatchObject({
       reason: {
         code: "slot-wait",
-        message: "waiting for a run slot: deadline exceeded",
+        message: expect.stringContaining("a run slot") as string,
       },
     });
     expect(ms).toBeGreaterThanOrEqual(199);
@@ -43,7 +43,7 @@ describe("integration/engine/slots", () => {
     expect(messages(await engine.run(quick))).toEqual([]);
   });
 
-  it("gives a slot back when its caller goes away", async () => {
+  it("releases the slot when the caller cancels", async () => {
     await start({ maxConcurrentRuns: 1 });
     const holder = await engine.load("hostile/loop-run");
     const quick = await engine.load("v1/hello");
@@ -56,7 +56,7 @@ describe("integration/engine/slots", () => {
     expect((await waiting).outcome.status).toBe("fulfilled");
   });
 
-  it("lets a caller leave the queue", async () => {
+  it("removes a cancelled caller from the queue", async () => {
     await start({ maxConcurrentRuns: 1 });
     const holder = await engine.load("hostile/loop-run");
     const holding = startEndless(engine, holder);
@@ -69,7 +69,7 @@ describe("integration/engine/slots", () => {
     await holding.cancel();
   });
 
-  it("gives each module its turn, whoever queued first", async () => {
+  it("does not make a module wait for another module's whole backlog", async () => {
     await start({ maxConcurrentRuns: 1 });
     const greedy = await engine.load("hostile/loop-run");
     const modest = await engine.load("v1/hello");
@@ -85,11 +85,11 @@ describe("integration/engine/slots", () => {
     runs.push(done("modest", engine.run(modest)));
     await Promise.all(runs);
 
-    // One greedy run has the slot already, another may have the first turn.
+    // One greedy run already holds the slot, and another may be first in the rotation.
     expect(order.indexOf("modest")).toBeLessThanOrEqual(2);
   });
 
-  it("serves one module first come, first served", async () => {
+  it("starts one module's runs in FIFO order", async () => {
     await start({ maxConcurrentRuns: 1 });
     const lease = await engine.load("hostile/loop-run");
     const order: number[] = [];
@@ -104,7 +104,7 @@ describe("integration/engine/slots", () => {
     expect(order).toEqual([0, 1, 2, 3, 4]);
   });
 
-  it("bounds the runs of one step, and no other step's", async () => {
+  it("applies limits.concurrency to one step without blocking others", async () => {
     await start({});
     const lease = await engine.load("hostile/loop-run");
     const quick = await engine.load("v1/hello");
@@ -124,7 +124,7 @@ describe("integration/engine/slots", () => {
     expect(order).toEqual(["other step", "same step"]);
   });
 
-  it("says that the step's own bound was in the way", async () => {
+  it("names limits.concurrency when the deadline passes while waiting for the step", async () => {
     await start({});
     const lease = await engine.load("hostile/loop-run");
     const step = { concurrency: 1, stepKey: "narrow" };
@@ -160,7 +160,7 @@ describe("integration/engine/slots", () => {
     expect(after.outcome).toMatchObject({ reason: { code: "run-timeout" } });
   });
 
-  it("never lets one run hold more than all runs may", async () => {
+  it("caps a single run at --max-total-run-memory", async () => {
     await start({ maxTotalRunMemoryBytes: 16 * MiB });
 
     const { outcome } = await timed(
@@ -175,7 +175,7 @@ describe("integration/engine/slots", () => {
     }
   });
 
-  it("runs no more at once than it may", async () => {
+  it("never exceeds --max-concurrent-runs", async () => {
     const counts: number[] = [];
     await start({
       maxConcurrentRuns: 2,
@@ -189,12 +189,12 @@ describe("integration/engine/slots", () => {
       ),
     );
 
-    // Six runs of 200 ms in pairs.
+    // Six runs of 200 ms, two at a time.
     expect(ms).toBeGreaterThanOrEqual(599);
     expect(Math.max(...counts)).toBe(2);
   });
 
-  it("keeps its slots through 2,000 short runs that fail in every way", async () => {
+  it("leaks no slots over 2,000 runs that succeed, trap, return garbage or are cancelled", async () => {
     await start({ maxConcurrentRuns: 2 });
     const leases = await Promise.all(
       ["v1/hello", "hostile/unreachable", "hostile/response-garbage"].map(

@@ -127,7 +127,7 @@ describe("struct-to-json", () => {
       want: '{"":null}',
     },
     { name: "negative zero", bytes: encode({ a: -0 }), want: '{"a":-0}' },
-    { name: "a whole number", bytes: encode({ a: 3 }), want: '{"a":3}' },
+    { name: "an integer", bytes: encode({ a: 3 }), want: '{"a":3}' },
   ])("converts $name", async ({ bytes, want }) => {
     expect(String((await call("t", bytes)).ok)).toBe(want);
   });
@@ -192,9 +192,9 @@ describe("struct-from-json", () => {
       fc.asyncProperty(
         objects,
         edit,
-        async (object, [place, removed, added]) => {
+        async (object, [position, removed, added]) => {
           const characters = [...JSON.stringify({ object })];
-          characters.splice(place % characters.length, removed, added);
+          characters.splice(position % characters.length, removed, added);
           const json = characters.join("");
 
           const { error, ok } = await call("f", json);

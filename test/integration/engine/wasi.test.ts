@@ -12,7 +12,9 @@ import {
 } from "../../support/engine.js";
 import { assembleText } from "../../support/guests.js";
 
-/** What a guest sees to whom nothing was granted; its answer says what it saw. */
+/**
+ * The WASI environment of a guest without any grants. Each guest responds with what it observed.
+ */
 describe("integration/engine/wasi", () => {
   let engine: TestEngine;
   beforeAll(async () => {
@@ -26,10 +28,10 @@ describe("integration/engine/wasi", () => {
     { name: "both clocks", guest: "wasi/clock", want: "00000001" },
     { name: "an empty stdin", guest: "wasi/stdin", want: "00000000" },
     { name: "one directory", guest: "wasi/prestat", want: "00000001" },
-    { name: "no file at all", guest: "wasi/path-open", want: "00000000" },
+    { name: "no files", guest: "wasi/path-open", want: "00000000" },
     { name: "ENOENT", guest: "wasi/missing-file", want: "0000002c" },
-    { name: "no socket at all", guest: "wasi/sock", want: "00000000" },
-    { name: "a sleep that ends", guest: "wasi/poll-short", want: "00000001" },
+    { name: "no sockets", guest: "wasi/sock", want: "00000000" },
+    { name: "a working sleep", guest: "wasi/poll-short", want: "00000001" },
     { name: "one argument (0.2)", guest: "p2/environment", want: "function" },
     {
       name: "clocks and randomness (0.2)",
@@ -46,25 +48,25 @@ describe("integration/engine/wasi", () => {
 
   it.each([
     { name: "TCP", guest: "p2/tcp" },
-    { name: "name lookup", guest: "p2/name-lookup" },
+    { name: "DNS lookup", guest: "p2/name-lookup" },
     { name: "wasi:http", guest: "p2/http" },
     { name: "wasi:http (0.3)", guest: "p3/http" },
-  ])("refuses $name inside the guest", async ({ guest }) => {
+  ])("returns an error code to a guest that tries $name", async ({ guest }) => {
     const response = await engine.call(guest);
 
     // 00000000 would be success.
     expect(messages(response)[0]).toMatch(/^000001[0-9a-f]{2}$/);
   });
 
-  it("gives other random bits each time", async () => {
+  it("gives each run different random bytes", async () => {
     const lease = await engine.load("wasi/random");
 
     const responses = await Promise.all(
       Array.from({ length: 8 }, () => engine.run(lease)),
     );
 
-    const answers = new Set(responses.flatMap(messages));
-    expect(answers.size).toBeGreaterThan(6);
+    const values = new Set(responses.flatMap(messages));
+    expect(values.size).toBeGreaterThan(6);
     lease.release();
   });
 
@@ -72,7 +74,7 @@ describe("integration/engine/wasi", () => {
     { guest: "wasi/exit-0", status: 0 },
     { guest: "wasi/exit-1", status: 1 },
     { guest: "p2/exit", status: 1 },
-  ])("takes $guest for a failure and names the status", async (row) => {
+  ])("fails $guest and reports its exit status", async (row) => {
     const error = await refusal(engine.call(row.guest));
 
     expect(error.code).toBe("run-trap");
@@ -80,7 +82,7 @@ describe("integration/engine/wasi", () => {
   });
 
   it.each([{ guest: "wasi/random-huge" }, { guest: "p2/random-huge" }])(
-    "refuses the request of $guest without allocating it",
+    "refuses the huge random-bytes request of $guest without allocating it",
     async ({ guest }) => {
       const before = residentBytes();
 
@@ -88,7 +90,7 @@ describe("integration/engine/wasi", () => {
         engine.call(guest, { memoryBytes: 64 * MiB }),
       );
 
-      // Its answer is the guest's own affair, and a trap is as good as an errno.
+      // Either a trap or an errno is acceptable.
       if (outcome.status === "rejected") {
         expect(outcome.reason).toMatchObject({ code: "run-trap" });
       } else {
@@ -102,27 +104,30 @@ describe("integration/engine/wasi", () => {
     { guest: "wasi/stdio" },
     { guest: "p2/stdio" },
     { guest: "p3/stdio" },
-  ])("writes what $guest prints to the step's log", async ({ guest }) => {
+  ])(
+    "writes the stdout and stderr of $guest to the step's log",
+    async ({ guest }) => {
+      const { logger, lines } = createLogCollector();
+
+      await engine.call(guest, { logger });
+
+      const text = JSON.stringify(lines);
+      expect(text).toContain("out of run");
+      expect(text).toContain("err of run");
+      expect(lines.find(has("out of run"))?.level).toBe("info");
+      expect(lines.find(has("err of run"))?.level).toBe("info");
+    },
+  );
+
+  it("logs all stderr of a trapped guest, and quotes its crash line unless it has secrets", async () => {
     const { logger, lines } = createLogCollector();
-
-    await engine.call(guest, { logger });
-
-    const text = JSON.stringify(lines);
-    expect(text).toContain("out of run");
-    expect(text).toContain("err of run");
-    expect(lines.find(has("out of run"))?.level).toBe("info");
-    expect(lines.find(has("err of run"))?.level).toBe("info");
-  });
-
-  it("tells what a guest said before it trapped, and logs it all", async () => {
-    const { logger, lines } = createLogCollector();
-    const said = "starting\npanic: no region\ngoroutine 1:\n\tmain.go:12\n";
+    const stderr = "starting\npanic: no region\ngoroutine 1:\n\tmain.go:12\n";
     const module = await assembleText(`(module
       (import "wasi_snapshot_preview1" "fd_write"
         (func $write (param i32 i32 i32 i32) (result i32)))
       (memory (export "memory") 2)
-      (data (i32.const 0) "\\00\\01\\00\\00\\${said.length.toString(16)}\\00\\00\\00")
-      (data (i32.const 256) ${JSON.stringify(said)})
+      (data (i32.const 0) "\\00\\01\\00\\00\\${stderr.length.toString(16)}\\00\\00\\00")
+      (data (i32.const 256) ${JSON.stringify(stderr)})
       (func (export "wasmfn_alloc") (param i32) (result i32) (i32.const 1024))
       (func (export "wasmfn_run") (param i32 i32) (result i64)
         (drop (call $write (i32.const 2) (i32.const 0) (i32.const 1) (i32.const 32)))
@@ -131,8 +136,8 @@ describe("integration/engine/wasi", () => {
     const open = await refusal(engine.call(module, { logger }));
     const secret = await refusal(engine.call(module, { hasSecrets: true }));
 
-    expect(open.message).toMatch(/`unreachable`.*; it said: panic: no region$/);
-    expect(secret.message).toMatch(/; what it said is in the runtime's log$/);
+    expect(open.message).toMatch(/`unreachable`.*; stderr: panic: no region$/);
+    expect(secret.message).toMatch(/; its output is in the runtime's log$/);
     expect(lines.map(({ level, fields }) => [level, fields["guest"]])).toEqual([
       ["warn", "starting"],
       ["warn", "panic: no region"],
@@ -141,7 +146,7 @@ describe("integration/engine/wasi", () => {
     ]);
   });
 
-  it("keeps the last line that has no newline", async () => {
+  it("logs a final line that has no trailing newline", async () => {
     const { logger, lines } = createLogCollector();
 
     await engine.call("wasi/stdio", { logger });
@@ -149,7 +154,7 @@ describe("integration/engine/wasi", () => {
     expect(lines.some(has("no newline"))).toBe(true);
   });
 
-  it("escapes control characters and bytes that are no text", async () => {
+  it("escapes control characters and invalid UTF-8", async () => {
     const { logger, lines } = createLogCollector();
 
     await engine.call("wasi/write-control", { logger });
@@ -160,7 +165,7 @@ describe("integration/engine/wasi", () => {
     expect(values.join("|")).not.toMatch(/\p{Cc}/u);
   });
 
-  it("keeps a bounded part of a flood and says that it dropped the rest", async () => {
+  it("truncates an output flood and reports the number of dropped lines", async () => {
     const { logger, lines } = createLogCollector();
 
     await engine.call("wasi/write-flood", { logger });
@@ -172,7 +177,7 @@ describe("integration/engine/wasi", () => {
   });
 
   it.each([{ guest: "p2/pollable-leak" }, { guest: "p2/stdout-leak" }])(
-    "ends $guest before it fills the host's memory",
+    "stops $guest before it exhausts host memory",
     async ({ guest }) => {
       const before = residentBytes();
 
@@ -183,7 +188,7 @@ describe("integration/engine/wasi", () => {
     },
   );
 
-  it("bounds the header fields a guest may hold", async () => {
+  it("limits the HTTP header fields that a guest can hold", async () => {
     const before = residentBytes();
 
     const { outcome } = await timed(
