@@ -201,16 +201,16 @@ async function compare(
       findVersion("old", oldText, options.oldManifest),
       findVersion("new", newText, options.newManifest),
     ]);
-    const bench = { versions: { old, new: next }, parts, pool };
-    const { remarks, samples, unaffected, unusable } = await sayingSo(
+    const compareContext = { versions: { old, new: next }, parts, pool };
+    const { notes, samples, unaffected, unusable } = await sayingSo(
       print,
-      readSamples(bench, files, settings),
+      readSamples(compareContext, files, settings),
     );
-    await sayingSo(print, compileVersions(bench.versions, parts));
+    await sayingSo(print, compileVersions(compareContext.versions, parts));
     const findings = [
       ...(await compareAll(
         samples,
-        bench,
+        compareContext,
         options.allowRedacted ?? false,
         print,
       )),
@@ -221,16 +221,16 @@ async function compare(
     ];
     process.stdout.write(
       REPORTS[options.output]({
-        versions: bench.versions,
+        versions: compareContext.versions,
         findings,
         unaffected,
-        remarks: [
+        notes: [
           ...old.remarks,
           ...next.remarks,
-          ...remarks,
-          ...withheldCredentials(bench.versions, samples),
+          ...notes,
+          ...withheldCredentials(compareContext.versions, samples),
           ...(settings.sandboxPolicyFile === null
-            ? newlyRequired(bench.versions)
+            ? newlyRequired(compareContext.versions)
             : []),
         ],
         isInFull: options.only !== undefined,
@@ -246,20 +246,25 @@ async function compare(
 function chooseSampleReader(
   options: Options,
 ): (
-  bench: CompareContext,
+  compareContext: CompareContext,
   files: RequestFiles,
   settings: Settings,
 ) => Promise<Samples> {
   const { composition, functionModule = [], requests, xrs } = options;
   if (requests !== undefined)
-    return (bench) => recordedSamples({ ...options, requests }, bench);
+    return (compareContext) =>
+      recordedSamples({ ...options, requests }, compareContext);
   if (xrs !== undefined && composition !== undefined)
-    return async (bench, files, settings) =>
+    return async (compareContext, files, settings) =>
       await compositionSamples(
         { ...options, composition, xrs },
         files,
-        await findFunctionModules(functionModule, settings, bench.parts),
-        bench,
+        await findFunctionModules(
+          functionModule,
+          settings,
+          compareContext.parts,
+        ),
+        compareContext,
       );
   throw new ConfigError(
     "flag-invalid",
@@ -272,11 +277,11 @@ const CONCURRENCY = 4;
 
 async function compareAll(
   samples: readonly Sample[],
-  bench: CompareContext,
+  compareContext: CompareContext,
   allowRedacted: boolean,
   print: Say,
 ): Promise<Finding[]> {
-  const compareSample = createComparer(bench);
+  const compareSample = createComparer(compareContext);
   const limit = pLimit(CONCURRENCY);
   const remaining = () => limit.activeCount + limit.pendingCount;
   try {

@@ -40,7 +40,7 @@ export function inCopyOrder(
   for (const { atMs, digest, tenant } of usesSince(nowMs - KEEP_MS)) {
     const module = modules.get(digest);
     if (module === undefined) continue;
-    // A sweep updates the modification time of all modules in use at once, so the use log is more exact.
+    // A sweep updates the modification time of all modules in use together, so the use log is more exact.
     if (module.users.size === 0) module.ageMs = Infinity;
     module.users.add(tenant);
     module.ageMs = Math.min(module.ageMs, nowMs - atMs);

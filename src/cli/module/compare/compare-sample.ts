@@ -31,7 +31,7 @@ export interface Finding extends Pick<Sample, "name" | "step"> {
   readonly resources: number;
   /** For an `unknown` verdict, only the differences that occurred in every round. */
   readonly differences: readonly Difference[];
-  readonly remarks: readonly string[];
+  readonly notes: readonly string[];
 }
 
 /** The finding for a request that could not be compared. */
@@ -42,7 +42,7 @@ export function notCompared(name: string, reason: string): Finding {
     reason,
     resources: 0,
     differences: [],
-    remarks: [],
+    notes: [],
   };
 }
 
@@ -77,7 +77,7 @@ const MAX_PROBES = 16;
  * random numbers and placeholders. More rounds run if the result is in doubt.
  */
 export function createComparer(
-  bench: CompareContext,
+  compareContext: CompareContext,
 ): (sample: Sample) => Promise<Finding> {
   /** Fields whose difference has persisted through all rounds of some request. */
   const confirmed = new Set<string>();
@@ -89,7 +89,7 @@ export function createComparer(
     skipSnapshot: boolean,
   ): Promise<Finding> {
     const { leftOut, name, request } = sample;
-    const runRound = createRoundRunner(sample, bench, skipSnapshot);
+    const runRound = createRoundRunner(sample, compareContext, skipSnapshot);
     const first = await runRound(0);
     const blocker = inconclusiveReason(first, sample);
     if (blocker !== null) return notCompared(name, blocker);
@@ -119,7 +119,7 @@ export function createComparer(
       ...(isRefused(first, sample)
         ? []
         : SIDES.flatMap((side) =>
-            missingCredentials(bench.versions[side], sample),
+            missingCredentials(compareContext.versions[side], sample),
           )),
       ...(isStable
         ? []
@@ -164,13 +164,17 @@ export function createComparer(
     if (hasNewDifference && !skipSnapshot) {
       // Confirm without snapshots, because the two snapshots captured different clocks and random
       // numbers.
-      const withoutSnapshot = await createRoundRunner(sample, bench, true)(0);
+      const withoutSnapshot = await createRoundRunner(
+        sample,
+        compareContext,
+        true,
+      )(0);
       if (!agree(first, [withoutSnapshot]))
         return await compareSample(sample, true);
       for (const one of first.differences) confirmed.add(fieldOf(one));
     }
     const finding = findingOf(first, sample);
-    return { ...finding, remarks: [...finding.remarks, ...nondeterminism] };
+    return { ...finding, notes: [...finding.notes, ...nondeterminism] };
   }
 
   return (sample) =>
@@ -314,7 +318,7 @@ function findingOf(round: Round, { leftOut, name }: Sample): Finding {
   const redactedPaths = hasFailure(round)
     ? secretsIn(leftOut)
     : leftOutOfSettings(leftOut);
-  const remarks =
+  const notes =
     redactedPaths.length === 0
       ? []
       : [
@@ -327,7 +331,7 @@ function findingOf(round: Round, { leftOut, name }: Sample): Finding {
   const finding = {
     name,
     resources,
-    remarks,
+    notes,
     reason: next.failure ?? old.failure,
   };
   if ((old.failure === null) !== (next.failure === null))
@@ -343,7 +347,7 @@ function findingOf(round: Round, { leftOut, name }: Sample): Finding {
   if (unmet.length > 0) {
     const lack = `requires ${listed(unmet)}, which the request does not include: pass it with --required-resources`;
     if (differences.length === 0) return notCompared(name, lack);
-    remarks.push(lack);
+    notes.push(lack);
     // A module that is waiting for required resources composes nothing yet, and Crossplane deletes
     // nothing until it has them.
     const certain = differences.filter(
@@ -351,7 +355,7 @@ function findingOf(round: Round, { leftOut, name }: Sample): Finding {
     );
     if (required.length > 0) differences = certain;
   } else if (required.some(({ change }) => change === "changed")) {
-    remarks.push(
+    notes.push(
       "where --required-resources has no match, the new module received the resources that the old one required",
     );
   }

@@ -59,7 +59,7 @@ interface Shared {
   readonly files: RequestFiles;
   readonly functions: FunctionsFile | null;
   readonly modules: FunctionModules;
-  readonly bench: CompareContext;
+  readonly compareContext: CompareContext;
   readonly note: (line: string) => void;
 }
 
@@ -71,17 +71,17 @@ export async function compositionSamples(
   options: CompositionOptions,
   files: RequestFiles,
   modules: FunctionModules,
-  bench: CompareContext,
+  compareContext: CompareContext,
 ): Promise<Samples> {
   const compositions = await namingFlag("--composition", () =>
     readCompositions(options.composition),
   );
   if (options.functionModule !== undefined)
     checkFunctionModules(compositions.flatMap(stepsOf), options.functionModule);
-  const remarks = new Set<string>();
-  const note = (line: string): void => void remarks.add(line);
+  const notes = new Set<string>();
+  const note = (line: string): void => void notes.add(line);
   const functions = await readFunctions(options.functions);
-  const shared = { options, files, functions, modules, bench, note };
+  const shared = { options, files, functions, modules, compareContext, note };
   const all = await namingFlag("--xrs", () => readXrs(options.xrs));
   const composed = await namingFlag("--observed", () =>
     Promise.resolve(
@@ -125,7 +125,7 @@ export async function compositionSamples(
     ),
     ...skippedNote(
       withoutStep,
-      `no step is known to run ${escaped(options.module ?? bench.versions.old.name, 1_000)} for them (select one with --step or --module)`,
+      `no step is known to run ${escaped(options.module ?? compareContext.versions.old.name, 1_000)} for them (select one with --step or --module)`,
     ),
   ];
   if (samples.length + unusable.length + unaffected.length > 0)
@@ -133,7 +133,7 @@ export async function compositionSamples(
       samples,
       unusable,
       unaffected,
-      remarks: [...remarks, ...skipped],
+      notes: [...notes, ...skipped],
     };
   throw new FileError(
     "file-invalid",
@@ -153,7 +153,7 @@ async function sampleOf(
   composed: readonly KubernetesObject[],
   shared: Shared,
 ): Promise<SampleResult | null> {
-  const { bench, files, functions, modules, note, options } = shared;
+  const { compareContext, files, functions, modules, note, options } = shared;
   const { xr } = found;
   const written = readPipeline(composition, xr);
   const routes = new Map(findRoutes(written, { ...options, functions }, note));
@@ -163,7 +163,13 @@ async function sampleOf(
   const convertedOf = (one: Step) =>
     moduleOf(routes.get(one.functionName), modules);
   const pipeline = written.map((one) => convertStep(one, convertedOf(one)));
-  const step = await findStep(pipeline, convertedOf, xr, options, bench);
+  const step = await findStep(
+    pipeline,
+    convertedOf,
+    xr,
+    options,
+    compareContext,
+  );
   if (step === undefined) return null;
   const input = step.input ?? {};
   const reason = isExplicit(options)
@@ -189,7 +195,9 @@ async function sampleOf(
           `the step ${quoted(one.name)} uses another function and was not run: pass --function-module or --functions, or use a recording`,
       ),
     ...steps
-      .filter((one) => bench.pool === null && one.requiredResources.size > 0)
+      .filter(
+        (one) => compareContext.pool === null && one.requiredResources.size > 0,
+      )
       .map(
         (one) =>
           `the step ${quoted(one.name)} requires resources, and got none: give them with --required-resources`,
@@ -205,11 +213,11 @@ async function sampleOf(
     ...inputs.credentialData,
     ...unknown.map((one) => [one, {}] as const),
   ]);
-  const atUnixMs = bench.parts.clock.nowMs();
+  const atUnixMs = compareContext.parts.clock.nowMs();
   const request = await lastRequest(
     { ...inputs, credentialData },
     { routes, modules, atUnixMs },
-    bench.parts,
+    compareContext.parts,
   );
   if (typeof request === "string") return { kind: "unusable", reason: request };
   const leftOut = unknown.map((one) =>
@@ -242,11 +250,13 @@ function selected(
 async function noteOtherModule(
   step: Step,
   xr: KubernetesObject,
-  { bench, note, options }: Shared,
+  { compareContext, note, options }: Shared,
 ): Promise<void> {
   if (options.step !== undefined || options.module !== undefined) return;
-  const source = await sourceOf(step.input ?? {}, xr, bench).catch(() => null);
-  const versions = Object.values(bench.versions);
+  const source = await sourceOf(step.input ?? {}, xr, compareContext).catch(
+    () => null,
+  );
+  const versions = Object.values(compareContext.versions);
   if (source && !versions.some((one) => matchesModule(source, one, undefined)))
     note(
       `${escaped(locationOf(source), 1_000)} of the step ${quoted(step.name)} is assumed to be the old module`,

@@ -22,12 +22,12 @@ export async function findStep(
   convertedOf: (step: Step) => Version | undefined,
   xr: KubernetesObject,
   { module, step: name }: SampleChoice,
-  bench: CompareContext,
+  compareContext: CompareContext,
 ): Promise<Step | undefined> {
-  const { old } = bench.versions;
+  const { old } = compareContext.versions;
   const namesOfSteps = (steps: readonly Step[]) =>
     listed(steps.map((step) => quoted(step.name)));
-  const digests = Object.values(bench.versions).map(
+  const digests = Object.values(compareContext.versions).map(
     ({ found }) => found.module.digest,
   );
   const ours = pipeline.filter((step) => {
@@ -54,7 +54,7 @@ export async function findStep(
       found.push(step);
       continue;
     }
-    const source = await sourceOf(step.input ?? {}, xr, bench);
+    const source = await sourceOf(step.input ?? {}, xr, compareContext);
     if (source === null) continue;
     // If <old> is a file, its registry is unknown, so any OCI source may be it.
     const isUnknown = isOnlyOne && old.ref === null && source.type === "OCI";

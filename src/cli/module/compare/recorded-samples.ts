@@ -44,14 +44,18 @@ type Entry = Recording | Gap;
  */
 export async function recordedSamples(
   options: RecordingOptions,
-  bench: CompareContext,
+  compareContext: CompareContext,
 ): Promise<Samples> {
   const { liveXrs = [], only = [] } = options;
   const recordings = await namingFlag("--requests", () =>
     readRecordings(options.requests),
   );
   const live = await namingFlag("--live-xrs", () => readLiveXrs(liveXrs));
-  const chosen = choose(recordings, bench.versions.old, options.module);
+  const chosen = choose(
+    recordings,
+    compareContext.versions.old,
+    options.module,
+  );
   const stepCounts = new Map<string, number>();
   for (const { name } of chosen)
     stepCounts.set(name, (stepCounts.get(name) ?? 0) + 1);
@@ -81,13 +85,13 @@ export async function recordedSamples(
         atUnixMs: Date.parse(entry.time),
       });
   }
-  if (!isAll) return { samples, unusable, unaffected: [], remarks: [] };
+  if (!isAll) return { samples, unusable, unaffected: [], notes: [] };
 
   for (const { name, reason } of await unrecorded(
     live,
     chosen,
     recordings,
-    bench,
+    compareContext,
   ))
     if (reason === null)
       unusable.push({
@@ -102,7 +106,7 @@ export async function recordedSamples(
     samples,
     unusable,
     unaffected: [...unaffected.values()],
-    remarks: otherVersionNotes(recordings.requests, chosen),
+    notes: otherVersionNotes(recordings.requests, chosen),
   };
 }
 
@@ -172,7 +176,7 @@ async function unrecorded(
   live: ReadonlyMap<string, NamedXr>,
   chosen: readonly Entry[],
   { gaps, requests }: Recordings,
-  bench: CompareContext,
+  compareContext: CompareContext,
 ): Promise<{ name: string; reason: string | null }[]> {
   const examples = new Map<string, Recording>();
   for (const one of chosen)
@@ -186,7 +190,7 @@ async function unrecorded(
     if (example === undefined || known.has(name)) continue;
     const input = without(objectOrEmpty(example.request["input"]), "config");
     if (objectOrEmpty(input["module"])["from"]) {
-      const source = await sourceOf(input, xr, bench);
+      const source = await sourceOf(input, xr, compareContext);
       if (source === null || locationOf(source) !== example.module.location)
         continue;
     }

@@ -13,7 +13,7 @@ interface Comparison {
   readonly versions: Both<Version>;
   readonly findings: readonly Finding[];
   readonly unaffected?: readonly Unaffected[];
-  readonly remarks: readonly string[];
+  readonly notes: readonly string[];
   /** Whether human-readable reports show every difference and untruncated values. */
   readonly isInFull: boolean;
 }
@@ -47,7 +47,7 @@ const NOT_REACHED = "not reached by the rollout";
 type Row = readonly [left: string, right: string];
 
 function textReport(comparison: Comparison): string {
-  const { findings, isInFull, remarks, unaffected = [] } = comparison;
+  const { findings, isInFull, notes, unaffected = [] } = comparison;
   const rows = findings.flatMap((finding): Row[] => [
     [labelOf(finding), verdictText(finding)],
     ...detailsOf(finding, isInFull).map(([left, right]): Row => [
@@ -69,7 +69,7 @@ function textReport(comparison: Comparison): string {
     ...rows.map(lineOf),
     ...(unreached.length === 0 ? [] : [`${NOT_REACHED}:`]),
     ...unreached.map(lineOf),
-    ...remarks.map((remark) => `note: ${remark}`),
+    ...notes.map((note) => `note: ${note}`),
     summaryOf(comparison),
   ]
     .map((line) => `${shown(line)}\n`)
@@ -79,7 +79,7 @@ function textReport(comparison: Comparison): string {
 /** These fields are a public interface, documented in `docs/rolling-out.md`. */
 function jsonReport({
   findings,
-  remarks,
+  notes,
   unaffected = [],
   versions,
 }: Comparison): string {
@@ -91,9 +91,9 @@ function jsonReport({
     old: about(versions.old),
     new: about(versions.new),
     summary: countOf(findings),
-    notes: remarks,
+    notes,
     requests: findings.map(
-      ({ differences, name, reason, remarks: notes, step, verdict }) => ({
+      ({ differences, name, reason, notes, step, verdict }) => ({
         ...{ resource: name, step, verdict, reason, notes },
         differences: differences.map(withoutSecrets),
       }),
@@ -111,15 +111,15 @@ function jsonReport({
 const URGENCY = ["fails", "unknown", "changed", "recovers", "same"];
 
 function markdownReport(comparison: Comparison): string {
-  const { findings, isInFull, remarks, unaffected = [], versions } = comparison;
+  const { findings, isInFull, notes, unaffected = [], versions } = comparison;
   const reported = findings
     .filter(
       (one) =>
-        one.verdict !== "same" || one.reason !== null || one.remarks.length > 0,
+        one.verdict !== "same" || one.reason !== null || one.notes.length > 0,
     )
     .sort((a, b) => URGENCY.indexOf(a.verdict) - URGENCY.indexOf(b.verdict));
   const items = [
-    ...remarks.map((remark) => `- note: ${code(remark)}\n`),
+    ...notes.map((note) => `- note: ${code(note)}\n`),
     ...reported.map((finding) =>
       [
         `- **${code(labelOf(finding))}** ${verdictText(finding, code)}\n`,
@@ -215,10 +215,7 @@ function verdictText(
   }
 }
 
-function detailsOf(
-  { differences, remarks }: Finding,
-  isInFull: boolean,
-): Row[] {
+function detailsOf({ differences, notes }: Finding, isInFull: boolean): Row[] {
   // Never truncate the deletion of a resource.
   const reported = differences.filter(
     ({ change, field }, at) =>
@@ -234,8 +231,8 @@ function detailsOf(
     ]),
     ...[
       ...(more === 0 ? [] : [`${more} more: --only shows all`]),
-      ...remarks,
-    ].map((remark): Row => ["note", remark]),
+      ...notes,
+    ].map((note): Row => ["note", note]),
   ];
 }
 

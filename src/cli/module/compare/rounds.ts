@@ -71,7 +71,7 @@ export type RunRound = (
  */
 export function createRoundRunner(
   sample: Sample,
-  bench: CompareContext,
+  compareContext: CompareContext,
   skipSnapshot: boolean,
 ): RunRound {
   const { atUnixMs, name, where } = sample;
@@ -94,9 +94,9 @@ export function createRoundRunner(
           seed,
           startsAnew: skipSnapshot,
           keepsCrashText: true,
-          module: bench.versions[side],
+          module: compareContext.versions[side],
         },
-        bench,
+        compareContext,
       );
     const [old, next] = await Promise.all([runOf("old"), runOf("new")]);
     const { context, desired } = encoded.request;

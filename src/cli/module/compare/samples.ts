@@ -34,7 +34,7 @@ export interface Samples {
   readonly unusable: readonly Unusable[];
   readonly unaffected: readonly Unaffected[];
   /** One-line notes that apply to the whole comparison. */
-  readonly remarks: readonly string[];
+  readonly notes: readonly string[];
 }
 
 /** The options that select requests. */

@@ -27,13 +27,13 @@ function report(
     verdict: "changed",
     reason: null,
     resources: 1,
-    remarks: [],
+    notes: [],
     differences: differencesOf(...responses),
   } as const;
   return REPORTS[format]({
     versions: { old: version, new: version },
     findings: Array.from({ length: count }, () => finding),
-    remarks: [],
+    notes: [],
     isInFull,
   });
 }
