@@ -81,7 +81,7 @@ describe("peers: copying compiled code", () => {
     const next = await start(["--peers", old.peer, "--debug"]);
     await next.call(step);
 
-    await next.logged("runs begin with a snapshot");
+    await next.logged("snapshot attached");
     expect(readdirSync(next.codeDir)).toEqual([file, `${file}.snapshot`]);
     expect(await compiles(next)).toBe(0);
   });
@@ -108,7 +108,7 @@ describe("peers: copying compiled code", () => {
     );
   });
 
-  it("keeps the age of unused code, and leaves existing files alone", async () => {
+  it("preserves the age of unused code, and does not copy existing files again", async () => {
     const first = await start();
     const { file, step } = await publish("one");
     await first.call(step);
@@ -141,7 +141,7 @@ describe("peers: copying compiled code", () => {
     const next = await start(["--peers", old.peer]);
 
     expect((await next.call(step)).messages).toEqual([
-      expect.stringMatching(/^FATAL.*wants a credential/u),
+      expect.stringMatching(/^FATAL.*requires authentication/u),
     ]);
     expect((await next.call(authorized)).messages).toEqual(HELLO);
     expect(await compiles(next)).toBe(0);
@@ -169,20 +169,23 @@ describe("peers: copying compiled code", () => {
       want: "package revision",
       env: ["REVISION_NAME=next"],
     },
-  ])("compiles instead with $with", async ({ env, key, want }) => {
-    const { step } = await publish("one");
-    const old = await start();
-    await old.call(step);
-    if (key) writeFileSync(join(programs.dir(), "key"), randomBytes(32));
+  ])(
+    "compiles instead of copying from a peer with $with",
+    async ({ env, key, want }) => {
+      const { step } = await publish("one");
+      const old = await start();
+      await old.call(step);
+      if (key) writeFileSync(join(programs.dir(), "key"), randomBytes(32));
 
-    const next = await start(["--peers", old.peer], env);
+      const next = await start(["--peers", old.peer], env);
 
-    expect(readdirSync(next.codeDir)).toEqual([]);
-    expect(next.lines(FAILED)).toMatchObject([
-      { peer: old.peer, reason: expect.stringContaining(want) },
-    ]);
-    expect((await next.call(step)).messages).toEqual(HELLO);
-  });
+      expect(readdirSync(next.codeDir)).toEqual([]);
+      expect(next.lines(FAILED)).toMatchObject([
+        { peer: old.peer, reason: expect.stringContaining(want) },
+      ]);
+      expect((await next.call(step)).messages).toEqual(HELLO);
+    },
+  );
 
   it("copies nothing with --trust-cache-dir, which verifies no HMAC", async () => {
     const old = await start();

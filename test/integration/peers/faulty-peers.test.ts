@@ -20,7 +20,10 @@ import {
 describe("peers: a missing, slow or faulty peer", () => {
   const { launch, publish, start } = useReplicas();
 
-  /** A healthy replica with two modules, and the means to offer the first one wrongly. */
+  /**
+   * Starts a healthy replica with two modules, and returns helpers for faulty peers that offer the
+   * first.
+   */
   async function setUp() {
     const healthy = await start();
     const [module, other] = [await publish("one"), await publish("two")];
@@ -44,14 +47,19 @@ describe("peers: a missing, slow or faulty peer", () => {
     return { healthy, module, code, otherCode, index, offering };
   }
 
+  /** For tests that need only faulty peers, and can reuse the files of a stopped replica. */
+  let lastSetUp: ReturnType<typeof setUp> | undefined;
+  const faultyOnly = () => (lastSetUp ??= setUp());
+
   it("falls back to compiling when every peer fails", async () => {
-    const { code, healthy, index, module, offering, otherCode } = await setUp();
+    const { code, healthy, index, module, offering, otherCode } =
+      await (lastSetUp = setUp());
     const corrupt = Buffer.from(code);
     corrupt[1000] ^= 1;
     const faults = {
       "was not made with this key": [
         await offering((response) => response.end(corrupt)),
-        // Authentic, but of another module.
+        // Valid code, but for another module.
         await offering((response) => response.end(otherCode)),
       ],
       "bytes, expected": [await offering((one) => one.end(code.subarray(1)))],
@@ -114,8 +122,8 @@ describe("peers: a missing, slow or faulty peer", () => {
     ]);
   });
 
-  it("stops asking a peer after three failures", async () => {
-    const { index } = await setUp();
+  it("stops requesting files from a peer after three failures", async () => {
+    const { index } = await faultyOnly();
     const names = [..."abcdef"].map((digit) => `sha256-${digit.repeat(64)}`);
     const peer = await scriptedPeer(({ url }, response) =>
       response.end(url?.endsWith("/") ? index(...names) : ""),
@@ -127,8 +135,8 @@ describe("peers: a missing, slow or faulty peer", () => {
     expect(next.lines(FINISHED)).toMatchObject([{ failed: 6 }]);
   });
 
-  it("is not ready while it copies, and is ready at --peer-timeout", async () => {
-    const { offering } = await setUp();
+  it("reports not ready while it copies, and ready after --peer-timeout", async () => {
+    const { offering } = await faultyOnly();
     const peer = await offering((response) => response.write("x"));
 
     const next = await launch(["--peers", peer, "--peer-timeout", "4s"]);
@@ -140,7 +148,7 @@ describe("peers: a missing, slow or faulty peer", () => {
   });
 
   it("aborts the copy on SIGTERM, and leaves no temporary file", async () => {
-    const { offering } = await setUp();
+    const { offering } = await faultyOnly();
     const peer = await offering((response) => response.write("x"));
     const next = await launch(["--peers", peer]);
     await expect.poll(() => readdirSync(next.codeDir)).toHaveLength(1);
@@ -153,7 +161,7 @@ describe("peers: a missing, slow or faulty peer", () => {
   });
 
   it.skipIf(missingTool("openssl"))(
-    "sends no request to a server with a trusted certificate instead of the key",
+    "sends no request to a server that presents a trusted certificate instead of the PSK",
     async () => {
       const maker = createCertificateMaker();
       onTestFinished(() => maker.remove());

@@ -1,4 +1,4 @@
-/** Real replicas with a registry, and scripted peers that have the key. */
+/** Test helpers: real replicas with a registry, and scripted peers that hold the PSK. */
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync, writeFileSync } from "node:fs";
@@ -25,7 +25,7 @@ export const PSK = peerKey(ARTIFACT_KEY, "");
 export interface Replica extends Program {
   /** `host:port` of `--peer-address`. */
   readonly peer: string;
-  /** Its directory of compiled code. */
+  /** The replica's directory of compiled code. */
   readonly codeDir: string;
 }
 
@@ -39,7 +39,7 @@ export function useReplicas() {
   });
   afterEach(() => registry.stop());
 
-  /** Does not wait until it is ready. */
+  /** Starts a replica without waiting until it is ready. */
   async function launch(
     flags: readonly string[] = [],
     env: readonly string[] = [],
@@ -92,7 +92,7 @@ export async function compiles(replica: Program): Promise<number> {
   return replica.lines("compiled").length;
 }
 
-/** A peer with the key, by default. Returns its `host:port`. */
+/** Starts a scripted peer, by default with the correct PSK. Returns its `host:port`. */
 export function scriptedPeer(
   listener: RequestListener,
   tls: ServerOptions = { ...TLS_OPTIONS, pskCallback: () => PSK },

@@ -84,7 +84,7 @@ describe("peers: --peer-address", () => {
         .resume(),
     );
     onTestFinished(() => idle.forEach((socket) => socket.destroy()));
-    // The first to go are the oldest, long before their handshake timeout.
+    // The oldest are closed first, long before their handshake timeout.
     await new Promise((resolve) => idle[0].once("close", resolve));
     expect(idle.at(-1)?.destroyed).toBe(false);
 

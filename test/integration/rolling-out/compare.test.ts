@@ -13,9 +13,9 @@ import {
   type Recorded,
   TIME,
   TMP_MANIFEST,
-  useDesk,
   xr,
 } from "./desk.js";
+import { useInProcessWorkspace } from "./in-process.js";
 
 const WITH_SECRETS = {
   observed: { db: { connectionDetails: { password: LEFT_OUT_BYTES } } },
@@ -50,10 +50,10 @@ const WITH_SETTINGS = {
 const REGION =
   "bucket (Bucket) | spec.forProvider.region: eu-west-1 → eu-central-1";
 const NEEDS_PASSWORD =
-  "could not be compared: needs observed.resources.db.connectionDetails, which was left out";
+  "could not be compared: needs observed.resources.db.connectionDetails, which is redacted or missing";
 
 describe.skipIf(missingTool("go"))("integration/module compare", () => {
-  const { at, build, record, run, write } = useDesk();
+  const { at, build, record, run, write } = useInProcessWorkspace();
   beforeAll(async () => {
     await build("old.wasm", 1);
     await build("new.wasm", 2);
@@ -68,7 +68,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
     write("policy.cedar", NOT_FOR_C);
   });
 
-  /** With a bar between the columns. */
+  /** Runs `module compare`, and returns its lines with ` | ` between the columns. */
   async function compare(args: string) {
     const ended = await run(`module compare old.wasm new.wasm ${args}`);
     const lines = ended.stdout.trimEnd().split("\n");
@@ -85,9 +85,14 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
     code: number;
     want: string[];
   }>([
-    { name: "nothing", recorded: {}, code: 0, want: ["the same"] },
     {
-      name: "each part of an answer, and no secret",
+      name: "no change for identical responses",
+      recorded: {},
+      code: 0,
+      want: ["the same"],
+    },
+    {
+      name: "changes in each part of a response, with secrets masked",
       recorded: { spec: { does: "rest", region: "eu" } },
       code: 1,
       want: [
@@ -102,7 +107,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "the time of the recording, for both",
+      name: "changes that use the recorded time in both modules",
       recorded: { spec: { does: "time" } },
       code: 1,
       want: [
@@ -112,64 +117,66 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "nothing of the times at which snapshots were taken",
+      name: "no change from the different times of the snapshots",
       recorded: { spec: { does: "start" } },
       code: 0,
       want: ["the same"],
     },
     {
-      name: "random numbers, which are the same for both",
+      name: "no change from random numbers, which both modules share",
       recorded: { spec: { does: "random" } },
       code: 0,
       want: [
         "the same",
-        "note | each module answers the same request differently twice, in bucket (Bucket) spec.forProvider.id",
+        "note | each module is nondeterministic: its responses to the same request differ in bucket (Bucket) spec.forProvider.id",
       ],
     },
     {
-      name: "the order of a map, beside what does change",
+      name: "unstable map order as inconclusive, alongside a real change",
       recorded: { spec: { does: "map", region: "eu" } },
       code: 2,
       want: [
-        "could not be compared: the new module answers the same request differently twice, in bucket (Bucket) spec.forProvider.zones",
+        "could not be compared: the new module is nondeterministic: its responses to the same request differ in bucket (Bucket) spec.forProvider.zones",
         REGION,
       ],
     },
     {
-      name: "answers that differ whatever the seed, and blames no secret",
+      name: "output that varies with a fixed seed as nondeterministic, not as needing a secret",
       recorded: { ...WITH_SECRETS, spec: { does: "stopwatch" } },
       code: 2,
       want: [
-        "could not be compared: each module answers the same request differently twice, in bucket (Bucket) spec.forProvider.took",
+        "could not be compared: each module is nondeterministic: its responses to the same request differ in bucket (Bucket) spec.forProvider.took",
       ],
     },
     {
-      name: "nothing of secrets that are handed on or not read",
+      name: "no change for secrets that are passed through or unread",
       recorded: WITH_SECRETS,
       code: 0,
       want: ["the same"],
     },
     {
-      name: "the secret that an answer depends on",
+      name: "the redacted secret that a response depends on",
       recorded: { ...WITH_SECRETS, spec: { does: "password", region: "eu" } },
       code: 2,
       want: [NEEDS_PASSWORD, REGION],
     },
     {
-      name: "the secret without which it fails",
+      name: "the redacted secret without which the module fails",
       recorded: { ...WITH_SECRETS, spec: { does: "key" } },
       code: 2,
       want: [NEEDS_PASSWORD],
     },
     {
-      name: "a credential that the manifest requires",
+      name: "a redacted credential that the manifest requires",
       recorded: WITH_SECRETS,
       args: "--old-manifest db.yaml --new-manifest db.yaml",
       code: 2,
-      want: ["could not be compared: needs credentials.db, which was left out"],
+      want: [
+        "could not be compared: needs credentials.db, which is redacted or missing",
+      ],
     },
     {
-      name: "what the spec lacks",
+      name: "a redacted spec field as a note with --allow-redacted",
       recorded: {
         spec: { engine: "(left out)" },
         leftOut: ["observed.composite.resource.spec.engine"],
@@ -178,25 +185,25 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       code: 0,
       want: [
         "the same",
-        "note | compared without observed.composite.resource.spec.engine, which was left out",
+        "note | compared without observed.composite.resource.spec.engine, which is redacted or missing",
       ],
     },
     {
-      name: "nothing of requirements that are met",
+      name: "no change when the recording meets the requirements",
       recorded: WITH_SETTINGS,
       code: 0,
       want: ["the same"],
     },
     {
-      name: "requirements that are not",
+      name: "unmet requirements as inconclusive",
       recorded: { spec: { does: "require" } },
       code: 2,
       want: [
-        'could not be compared: asks Crossplane for "settings", which the request does not have: give it with --required-resources',
+        'could not be compared: requires "settings", which the request does not include: pass it with --required-resources',
       ],
     },
     {
-      name: "a new requirement, and not that all is deleted",
+      name: "a new requirement without reporting the pending resources as deleted",
       recorded: { spec: { does: "require-new" } },
       code: 1,
       want: [
@@ -204,24 +211,24 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
         "requirements | resources.settings.apiVersion: (none) → v1",
         "requirements | resources.settings.kind: (none) → ConfigMap",
         "requirements | resources.settings.matchName: (none) → settings",
-        'note | asks Crossplane for "settings", which the request does not have: give it with --required-resources',
+        'note | requires "settings", which the request does not include: pass it with --required-resources',
       ],
     },
     {
-      name: "what comes of --required-resources",
+      name: "changes after --required-resources meets the requirements",
       recorded: { spec: { does: "require", region: "eu" } },
       args: "--required-resources settings.yaml",
       code: 1,
       want: ["changes 1 of 3 resources", REGION],
     },
     {
-      name: "a failure of both",
+      name: "the same failure in both modules as no change",
       recorded: { spec: { does: "fail" }, outcome: "fatal" },
       code: 0,
       want: ["the same, both fail: no way"],
     },
     {
-      name: "another failure",
+      name: "a changed failure message",
       recorded: { spec: { does: "fail", region: "" }, outcome: "fatal" },
       code: 1,
       want: [
@@ -230,31 +237,33 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "two panics apart when the request has secrets",
+      name: "different panic messages even when the request has secrets",
       recorded: { ...WITH_SECRETS, spec: { does: "panic" }, outcome: "failed" },
       code: 1,
       want: [
         "fails for another reason than before",
-        "results | [0]: …aid: panic: version 1 → …aid: panic: version 2",
-        "note | compared without credentials.db, desired.resources.login.resource.stringData, observed.resources.db.connectionDetails, which was left out",
+        expect.stringMatching(
+          /^results .*panic: version 1 → .*panic: version 2$/u,
+        ),
+        "note | compared without credentials.db, desired.resources.login.resource.stringData, observed.resources.db.connectionDetails, which is redacted or missing",
       ],
     },
     {
-      name: "a failure that is mended",
+      name: "a failure that the new module fixes",
       recorded: { spec: { does: "fail-old" }, outcome: "fatal" },
       code: 1,
       want: ["runs, and failed before: no way"],
     },
     {
-      name: "a failure that the cluster did not have",
+      name: "a failure that did not occur in the cluster as inconclusive",
       recorded: { spec: { does: "fail" }, leftOut: ["context.key"] },
       code: 2,
       want: [
-        "could not be compared: the old module ran in the cluster, and fails here: no way (left out: context.key)",
+        "could not be compared: the old module ran in the cluster, and fails here: no way (redacted or missing: context.key)",
       ],
     },
     {
-      name: "the limits of the recorded Input",
+      name: "a timeout under the recorded Input's limits",
       recorded: {
         spec: { does: "spin" },
         input: { limits: { timeout: "3s" } },
@@ -265,7 +274,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "an Input that is refused here",
+      name: "an Input that the local flags refuse as inconclusive",
       recorded: { input: { limits: { memory: "1Gi" } } },
       code: 2,
       want: [
@@ -273,7 +282,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "nothing of a module that the composite resource chose",
+      name: "no change for a module that the XR chose",
       recorded: {
         input: {
           module: { type: "OCI", from: "spec.module" },
@@ -286,7 +295,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       want: ["the same"],
     },
     {
-      name: "what the operator has to grant",
+      name: "a new capability that the operator must grant",
       recorded: {},
       args: "--new-manifest tmp.yaml",
       code: 0,
@@ -296,7 +305,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "what the operator refuses",
+      name: "a new capability that the operator policy refuses",
       recorded: { name: "team-c/logs" },
       args: "--new-manifest tmp.yaml --sandbox-policy-file policy.cedar",
       code: 1,
@@ -304,7 +313,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
         "fails: the module requires a private /tmp (requires.filesystem.privateTmp), which the operator policy (--sandbox-policy-file) does not permit for this request",
       ],
     },
-  ])("tells $name", async ({ recorded, args = "", code, want }) => {
+  ])("reports $name", async ({ recorded, args = "", code, want }) => {
     record("one.json", recorded);
 
     const ended = await compare(`--requests one.json ${args}`);
@@ -319,7 +328,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
     expect(ended.code).toBe(code);
   });
 
-  it("opens no connection, nor does explain, although all is granted", async () => {
+  it("opens no connection in compare or explain, even when egress is granted", async () => {
     let connections = 0;
     const server = createServer((socket) => {
       connections += 1;
@@ -361,7 +370,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       `module explain one.json --module-dir . ${policy}`,
     );
     expect(explained.stdout).toContain(
-      `127.0.0.1:${port}: not asked from here`,
+      `127.0.0.1:${port}: not sent during a replay`,
     );
     expect(connections).toBe(0);
 
@@ -373,41 +382,41 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
 
   it.each([
     {
-      name: "files lack what is required",
+      name: "--required-resources lacks a required resource",
       recorded: { spec: { does: "require" } },
       args: "--required-resources unrelated.yaml",
       code: 2,
-      want: 'asks Crossplane for "settings"',
+      want: 'requires "settings"',
     },
     {
-      name: "both fail on what ran",
+      name: "both modules fail on a request that succeeded in the cluster",
       recorded: { spec: { does: "fail" }, module: "other.wasm" },
       args: "--module other.wasm",
       code: 2,
       want: "fails here: no way",
     },
     {
-      name: "both fail as ever",
+      name: "both modules fail as they did in the cluster",
       recorded: { spec: { does: "fail" }, outcome: "fatal" },
       args: "",
       code: 0,
       want: "1 of 1 the same, 1 of them fails with both",
     },
     {
-      name: "a file may lack its manifest",
+      name: "a module file without a manifest runs without credentials",
       recorded: WITH_SECRETS,
       args: "",
       code: 0,
       want: "the old module has no manifest, so it ran without credentials.db",
     },
     {
-      name: "a credential has no such key",
+      name: "a credential lacks a required key",
       recorded: WITH_SECRETS,
       args: "--new-manifest env.yaml",
       code: 1,
       want: 'has no key "other"',
     },
-  ])("says so when $name", async ({ recorded, args, code, want }) => {
+  ])("reports when $name", async ({ recorded, args, code, want }) => {
     write("unrelated.yaml", { ...SETTINGS, metadata: { name: "unrelated" } });
     write("env.yaml", {
       abi: 1,
@@ -425,7 +434,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
     ]);
   });
 
-  it("has module run keep the required resources of a recording", async () => {
+  it("module run uses the required resources in a recording", async () => {
     record("one.json", WITH_SETTINGS);
 
     const { stdout } = await run("module run old.wasm --request one.json");
@@ -433,7 +442,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
     expect(stdout).toContain("size: large");
   });
 
-  describe("of several pods", () => {
+  describe("with recordings from several pods", () => {
     beforeAll(() => {
       const stale = { time: "2026-12-01T00:00:00Z", spec: { region: "" } };
       record(
@@ -447,7 +456,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
         { name: "a/one" },
         { name: "c/other", module: "other.wasm" },
       );
-      // As PowerShell's > writes it.
+      // UTF-16 with CRLF, as PowerShell's `>` writes it.
       const text = readFileSync(at("pods/b.jsonl"), "utf8");
       write(
         "pods/b.jsonl",
@@ -458,7 +467,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
     });
 
     it.each(["pods", "pods/b.jsonl --requests pods/a.jsonl"])(
-      "takes the newest requests of the old module: %s",
+      "uses the newest requests of the old module: --requests %s",
       async (args) => {
         expect((await compare(`--requests ${args}`)).lines).toEqual([
           "XBucket/a/one | the same",
@@ -469,7 +478,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       },
     );
 
-    it("takes those of --module, and does not pass when a recording is cut off", async () => {
+    it("selects requests by --module, and exits with 2 for a truncated recording", async () => {
       expect(
         await compare(
           "--requests pods --requests cut.jsonl --module other.wasm",
@@ -486,7 +495,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       });
     });
 
-    it("prints JSON, of --only one", async () => {
+    it("prints JSON for the XR selected by --only", async () => {
       const { stdout } = await compare(
         "--requests pods --only xbucket/b/two --output json",
       );
@@ -555,7 +564,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
       ["old.wasm new.wasm --xrs pods", /both --xrs and --composition/u],
       ["old.wasm new.wasm --requests pods --xrs pods", /cannot be used with/u],
-    ])("ends with 2 and a sentence for %s", async (args, want) => {
+    ])("exits with 2 and an error message for %s", async (args, want) => {
       const ended = await run(`module compare ${args}`);
 
       expect(ended).toMatchObject({ code: 2, stdout: "" });
@@ -575,7 +584,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       return compare(`--xrs xrs --composition composition.yaml ${args}`);
     };
 
-    it("gives the step its config, what earlier modules desire, and its own observed resources", async () => {
+    it("passes the step its config, earlier steps' desired state and the XR's observed resources", async () => {
       const owned = (name: string) => ({
         ...SETTINGS,
         metadata: {
@@ -607,16 +616,14 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       expect(lines.slice(2)).toEqual([
         "bucket (Bucket) | spec.forProvider.v2: (none) → map[size:3] acl of-one map[]",
         expect.stringContaining(
-          `the step "foreign" is another function's and was not run`,
+          'the step "foreign" uses another function and was not run',
         ),
-        expect.stringMatching(
-          /passed over.*select another: XBucket\/a\/else$/u,
-        ),
+        expect.stringMatching(/skipped.*select another: XBucket\/a\/else$/u),
         "0 of 1 the same, 1 changed",
       ]);
     });
 
-    it("takes those that choose the old module", async () => {
+    it("compares only the XRs that choose the old module", async () => {
       const { lines } = await compareXrs(
         composition({
           chosen: { module: { type: "Path", from: "spec.module" } },
@@ -630,25 +637,23 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
 
       expect(lines).toEqual([
         "XBucket/a/one | the same",
-        expect.stringMatching(
-          /passed over.*: XBucket\/a\/none, XBucket\/a\/two$/u,
-        ),
+        expect.stringMatching(/skipped.*: XBucket\/a\/none, XBucket\/a\/two$/u),
         "1 of 1 the same",
       ]);
     });
 
-    it("says when the only step names neither module", async () => {
+    it("adds a note when the only step names neither module", async () => {
       const { stdout } = await compareXrs(
         composition({ a: { module: { type: "Path", path: "other.wasm" } } }),
         [xr("a/one")],
       );
 
       expect(stdout).toContain(
-        'other.wasm of the step "a" was taken for the old module',
+        'other.wasm of the step "a" is assumed to be the old module',
       );
     });
 
-    it("asks which of two steps is meant", async () => {
+    it("requires --step when two steps run the module", async () => {
       const given = [
         composition({ a: {}, b: {} }),
         [xr("a/one", { does: "given" })],
@@ -665,7 +670,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ).toContain("map[stage:live]");
     });
 
-    it("cannot tell without a credential, an earlier step, or a composite resource", async () => {
+    it("exits with 2 when a credential, an earlier step's module or any XR is missing", async () => {
       const credentials = [
         {
           name: "db",

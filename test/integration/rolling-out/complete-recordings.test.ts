@@ -15,12 +15,13 @@ import { startFunction } from "../../../bench/server-process.js";
 import { shuffleMaps } from "../../../bench/shuffle-maps.js";
 import { RunFunctionRequestSchema } from "../../../src/gen/run_function_pb.js";
 import { cannedModule, desiring } from "../../support/canned-module.js";
-import { inputOf, useDesk, xr } from "./desk.js";
+import { inputOf, xr } from "./desk.js";
+import { useInProcessWorkspace } from "./in-process.js";
 
-const PATIENCE = { timeout: 120_000, interval: 100 };
+const POLL_OPTIONS = { timeout: 120_000, interval: 100 };
 
 describe("a server's recording, through module recorded and module compare", () => {
-  const { at, record, run, sh, write } = useDesk();
+  const { at, record, run, write } = useInProcessWorkspace();
   beforeAll(async () => {
     const small = desiring({ class: "small" });
     write("old.wasm", await cannedModule(small));
@@ -71,7 +72,7 @@ describe("a server's recording, through module recorded and module compare", () 
     files()
       .map((name) => readFileSync(at(`recorded/${name}`), "utf8"))
       .join("");
-  /** Waits until nothing is pending and there are this many requests. */
+  /** Waits until `count` requests are recorded and none is pending. */
   async function settled(count: number): Promise<void> {
     const state = () => {
       try {
@@ -83,13 +84,12 @@ describe("a server's recording, through module recorded and module compare", () 
         return "a file was replaced meanwhile";
       }
     };
-    await expect.poll(state, PATIENCE).toEqual([count, false]);
+    await expect.poll(state, POLL_OPTIONS).toEqual([count, false]);
   }
 
   async function compare(args = "") {
-    const recorded = await sh(
-      "function-wasm module recorded recorded > all.jsonl",
-    );
+    const recorded = await run("module recorded recorded");
+    write("all.jsonl", recorded.stdout);
     const ended = await run(
       `module compare old.wasm new.wasm --requests all.jsonl ${args}`,
     );
@@ -102,7 +102,7 @@ describe("a server's recording, through module recorded and module compare", () 
       .split("\n")
       .map((line) => line.trim().replace(/ {4,}/u, " | "));
 
-  it("has all of 500 XRs after one call each", async () => {
+  it("records all of 500 XRs after one call each", async () => {
     const { call } = await start();
 
     await Promise.all(
@@ -118,7 +118,7 @@ describe("a server's recording, through module recorded and module compare", () 
     ]);
   });
 
-  it("keeps ordinary values that are also connection details", async () => {
+  it("does not redact ordinary values that also occur in connection details", async () => {
     const { call } = await start();
     await call(xr("a/orders", { engine: "postgres" }), {
       details: { username: "postgres", password: "hunter2-pass" },
@@ -139,7 +139,7 @@ describe("a server's recording, through module recorded and module compare", () 
     });
   });
 
-  it("is inconclusive when the spec or the config was redacted, unless that is allowed", async () => {
+  it("is inconclusive when the spec or config was redacted, except with --allow-redacted", async () => {
     const { call } = await start();
     const details = { password: "postgres" };
     await call(xr("a/config"), { details, config: { engine: "postgres" } });
@@ -160,7 +160,7 @@ describe("a server's recording, through module recorded and module compare", () 
     expect((await compare("--allow-redacted")).code).toBe(0);
   });
 
-  it("has each step of one module, and only of the newest generation", async () => {
+  it("records each step that runs a module, for the newest generation only", async () => {
     const { call } = await start();
     const generation = (number: number) =>
       xr("a/one", {}, { generation: number });
@@ -198,11 +198,11 @@ describe("a server's recording, through module recorded and module compare", () 
     ).toContain("3 admitted");
   });
 
-  it("reports an eviction until another pod has the request", async () => {
+  it("reports an evicted request unless another pod recorded it", async () => {
     const { call } = await start("--record-max", "2");
     for (const name of ["one", "two", "three"]) await call(xr(`a/${name}`));
     await expect
-      .poll(() => readdirSync(at("recorded")).length, PATIENCE)
+      .poll(() => readdirSync(at("recorded")).length, POLL_OPTIONS)
       .toBe(3);
     await settled(2);
 
@@ -242,7 +242,7 @@ describe("a server's recording, through module recorded and module compare", () 
     await call(xr("a/written"));
     await settled(1);
     await call(xr("a/large", { text: "x".repeat(600_000) }));
-    await expect.poll(contents, PATIENCE).toContain('"dropped"');
+    await expect.poll(contents, POLL_OPTIONS).toContain('"dropped"');
     await call(xr("a/last"));
     await server.stop();
 
@@ -252,11 +252,11 @@ describe("a server's recording, through module recorded and module compare", () 
     expect(stdout).toMatch(
       /a\/large +could not be compared: not recorded: the server's queue was full/u,
     );
-    // A slow machine may have written it.
+    // On a slow machine, the server may have written it before it stopped.
     expect(stdout).toMatch(/a\/last +(?:the same|.* had not written it yet)/u);
   });
 
-  it("reports a disk that was too full for the list of gaps", async () => {
+  it("reports an empty gaps file, which a full disk leaves behind", async () => {
     record("recorded/one.json", {});
     write("recorded/gaps-0123456789abcdef.jsonl", "");
 
@@ -268,7 +268,7 @@ describe("a server's recording, through module recorded and module compare", () 
     });
   });
 
-  it("checks a recording against the XRs that exist now", async () => {
+  it("checks a recording against the live XRs", async () => {
     const live = (name: string, metadata = {}, crossplane = {}) =>
       xr(`a/${name}`, { crossplane }, { generation: 1, ...metadata });
     const manual = {

@@ -2,33 +2,34 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { stringify } from "yaml";
 
 import { textOf } from "../../repo/committed-files.js";
+import { cannedModule } from "../../support/canned-module.js";
 import { guest } from "../../support/guests.js";
-import { missingTool } from "../../support/tools.js";
+
 import {
   composition,
   inputOf,
   NOT_FOR_C,
   TMP_FOR_ALL,
   TMP_MANIFEST,
-  useDesk,
   xr,
 } from "./desk.js";
+import { useInProcessWorkspace } from "./in-process.js";
 
 const WITH_TMP = {
   module: { type: "Path", path: "old.wasm", manifestPath: "tmp.yaml" },
 };
 const NO_BUCKETS_FOR_C = `permit (principal, action == Action::"composeResource", resource);
 @id("no-buckets") forbid (principal, action == Action::"composeResource", resource == Kind::"s3.example.org/Bucket") when { principal.namespace == "team-c" };`;
-const FENCED = {
+const WITH_PULL_POLICY = {
   module: { type: "OCI", from: "spec.module" },
   compositionPolicy: `permit (principal, action == Action::"pullModule", resource in Repository::"registry.example.org/ours");`,
 };
-/** Refused, or not resolved: nobody asks for it. */
+/** A reference that is never pulled: it is refused, or used with --no-resolve. */
 const moduleOf = (team: string) => ({
   ref: `registry.example.org/${team}/buckets@sha256:${"a".repeat(64)}`,
 });
 
-const { build, record, run, write } = useDesk();
+const { record, run, write } = useInProcessWorkspace();
 beforeAll(async () => {
   write("old.wasm", await guest("v1/hello"));
   write("other.wasm", await guest("v1/empty"));
@@ -73,7 +74,7 @@ describe("integration/validate --requests", () => {
     ],
   });
 
-  it("says whom a new operator policy refuses", async () => {
+  it("reports the XRs that a new operator policy refuses", async () => {
     expect(
       await validate("--requests pods --sandbox-policy-file policy.cedar"),
     ).toMatchObject(onlyC("operator-refused"));
@@ -81,19 +82,19 @@ describe("integration/validate --requests", () => {
 
   it.each([
     {
-      name: "fence",
-      file: composition({ a: FENCED }),
+      name: "pullModule rule",
+      file: composition({ a: WITH_PULL_POLICY }),
       args: "--no-resolve",
       want: "pull-refused",
     },
     {
-      name: "compositionPolicy, in an Input by itself",
+      name: "compositionPolicy in a standalone Input",
       file: inputOf({ ...WITH_TMP, compositionPolicy: NOT_FOR_C }),
       args: "--sandbox-policy-file policy.cedar",
       want: "composition-refused",
     },
     {
-      name: "module's schema",
+      name: "config schema",
       file: composition({
         a: {
           module: {
@@ -107,40 +108,55 @@ describe("integration/validate --requests", () => {
       args: "",
       want: "config-invalid",
     },
-  ])("says whom a new $name refuses", async ({ file, args, want }) => {
-    write("changed.yaml", file);
+  ])(
+    "reports the XRs that a new $name refuses",
+    async ({ file, args, want }) => {
+      write("changed.yaml", file);
 
-    expect(
-      await validate(`--requests pods changed.yaml ${args}`),
-    ).toMatchObject(onlyC(want));
-  });
-
-  it.skipIf(missingTool("go"))(
-    "runs the module where a rule is about its answer",
-    async () => {
-      await build("buckets.wasm", 1);
-      const input = {
-        module: { type: "Path", path: "buckets.wasm" },
-        compositionPolicy: NO_BUCKETS_FOR_C,
-      };
-      write("changed.yaml", composition({ a: input }));
-      record("one.json", { name: "team-c/invoices", input });
-      record("waits.json", { spec: { does: "require" } });
-
-      const ended = await validate(
-        "changed.yaml --requests pods --requests waits.json",
-      );
-      const explained = await run("module explain one.json --module-dir .");
-
-      expect(ended).toMatchObject(onlyC("compose-refused"));
-      expect(ended.stdout).toContain('"code":"not-run"');
-      expect(explained.stdout).toMatch(
-        /composeResource kind=s3.example.org\/Bucket .*compositionPolicy: refused by rule no-buckets/u,
-      );
+      expect(
+        await validate(`--requests pods changed.yaml ${args}`),
+      ).toMatchObject(onlyC(want));
     },
   );
 
-  it("does not pass when no request is for these steps, or one is cut off", async () => {
+  it("runs the module when a policy rule applies to its response", async () => {
+    const resource = { apiVersion: "s3.example.org/v1", kind: "Bucket" };
+    const settings = {
+      apiVersion: "v1",
+      kind: "ConfigMap",
+      match: { case: "matchName", value: "settings" },
+    } as const;
+    write(
+      "buckets.wasm",
+      await cannedModule(
+        { desired: { resources: { bucket: { resource } } } },
+        {
+          when: "needs-settings",
+          then: { requirements: { resources: { settings } } },
+        },
+      ),
+    );
+    const input = {
+      module: { type: "Path", path: "buckets.wasm" },
+      compositionPolicy: NO_BUCKETS_FOR_C,
+    };
+    write("changed.yaml", composition({ a: input }));
+    record("one.json", { name: "team-c/invoices", input });
+    record("waits.json", { spec: { does: "needs-settings" } });
+
+    const ended = await validate(
+      "changed.yaml --requests pods --requests waits.json",
+    );
+    const explained = await run("module explain one.json --module-dir .");
+
+    expect(ended).toMatchObject(onlyC("compose-refused"));
+    expect(ended.stdout).toContain('"code":"not-run"');
+    expect(explained.stdout).toMatch(
+      /composeResource kind=s3.example.org\/Bucket .*compositionPolicy: refused by rule no-buckets/u,
+    );
+  });
+
+  it("exits with 2 when no request matches the steps, or a recording is truncated", async () => {
     write("changed.yaml", composition({ a: {} }));
     record("one.json", {
       spec: { crossplane: { compositionRef: { name: "else" } } },
@@ -152,15 +168,13 @@ describe("integration/validate --requests", () => {
 
     expect([other.code, cut.code]).toEqual([2, 2]);
     expect(other.stdout).toContain('"code":"not-recorded"');
-    expect(other.stderr).toContain(
-      "no step in these files is for XBucket/team-a/logs",
-    );
+    expect(other.stderr).toContain("compositionRef of XBucket/team-a/logs");
     expect(cut.stderr).toContain(
       "--requests: cut.jsonl, line 1: expected JSON",
     );
   });
 
-  it("says when a refusal may be for what was left out", async () => {
+  it("notes that a refusal may be caused by a redacted value", async () => {
     record("one.json", {
       input: { limits: { memory: "(left out)" } },
       leftOut: ["input.limits.memory"],
@@ -176,7 +190,7 @@ describe("integration/module explain", () => {
   const explain = (args: string) =>
     run(`module explain --module-dir . ${args}`);
 
-  it("says which layer granted and which refused, by which rule", async () => {
+  it("prints which policy granted and which refused, with the rule IDs", async () => {
     const { code, stdout } = await explain(
       "pods --only XBucket/team-c/invoices --sandbox-policy-file policy.cedar",
     );
@@ -188,14 +202,14 @@ describe("integration/module explain", () => {
     expect(stdout).toContain("outcome   refused [operator-refused]: ");
   });
 
-  it("says what the fence refused, of a request that somebody wrote", async () => {
+  it("prints the pullModule refusal for a hand-written request", async () => {
     write(
       "request.yaml",
       stringify({
         observed: {
           composite: { resource: xr("a/b", { module: moduleOf("theirs") }) },
         },
-        input: inputOf(FENCED),
+        input: inputOf(WITH_PULL_POLICY),
       }),
     );
 
@@ -206,7 +220,7 @@ describe("integration/module explain", () => {
     );
   });
 
-  it("says where the code was, in the JSON that the page describes", async () => {
+  it("reports the cache tier in JSON, using only documented fields", async () => {
     record("one.json", {
       module: "other.wasm",
       input: { limits: { timeout: "2s" } },
@@ -242,7 +256,7 @@ describe("integration/module explain", () => {
     ],
     ["tmp.yaml", "expected recorded requests or a RunFunctionRequest"],
     ["nowhere", 'cannot read "nowhere"'],
-  ])("ends with 2 and a sentence for %s", async (args, want) => {
+  ])("exits with 2 and an error message for %s", async (args, want) => {
     record("two.jsonl", {}, { module: "other.wasm" });
 
     const { code, stderr } = await explain(args);

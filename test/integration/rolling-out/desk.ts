@@ -18,7 +18,10 @@ import { root } from "../../repo/committed-files.js";
 export const TIME = "2026-12-24T10:11:12.345Z";
 export const LEFT_OUT_BYTES = Buffer.from("(left out)").toString("base64");
 
-/** A directory for the tests of a file, and a shell in it that has the built program. */
+/**
+ * Creates a temporary directory for a test suite, with helpers to write files and run the program
+ * in it.
+ */
 export function useDesk() {
   let dir = "";
   const at = (name: string) => join(dir, name);
@@ -63,7 +66,7 @@ export function useDesk() {
   return {
     ...{ at, write, sh },
     run: (args: string) => sh(`function-wasm ${args}`),
-    /** Of `test/guests/go-buckets`. */
+    /** Builds a version of `test/guests/go-buckets`. */
     build: (name: string, version: 1 | 2) =>
       promisify(execFile)(
         "go",
@@ -79,7 +82,10 @@ export function useDesk() {
           env: { ...process.env, GOOS: "wasip1", GOARCH: "wasm" },
         },
       ),
-    /** Writes what a server would have recorded of `old.wasm`, or of the module that each names. */
+    /**
+     * Writes a recording as a server would. Each request ran `old.wasm` unless it names another
+     * module.
+     */
     record: (file: string, ...requests: readonly Recorded[]) => {
       const lines = requests.map(
         ({
@@ -157,7 +163,7 @@ export function inputOf(fields = {}) {
   };
 }
 
-/** With a step for each Input, by name; null stands for one of another function. */
+/** A Composition with one step per named Input. Null creates a step for another function. */
 export function composition(inputs: Record<string, object | null>, step = {}) {
   return {
     apiVersion: "apiextensions.crossplane.io/v1",

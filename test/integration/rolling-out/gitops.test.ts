@@ -8,13 +8,14 @@ import {
   type ScriptedRegistry,
   startScriptedRegistry,
 } from "../../support/scripted-registry.js";
-import { composition, useDesk } from "./desk.js";
+import { composition } from "./desk.js";
+import { useInProcessWorkspace } from "./in-process.js";
 
 const REF = "/spec/pipeline/0/input/module/oci/ref";
 const OTHER = `sha256:${"0".repeat(64)}`;
 
 describe("pin with Kustomize and Helm", () => {
-  const { at, run, sh, write } = useDesk();
+  const { at, run, sh, write } = useInProcessWorkspace();
   let registry: ScriptedRegistry;
   let ref: string;
   let digest: string;
@@ -58,7 +59,7 @@ describe("pin with Kustomize and Helm", () => {
   });
 
   it.each(["repo", "repo/base", "repo/base/composition.yaml"])(
-    "refuses to break an overlay, names the patch and offers tag@digest: %s",
+    "refuses to break an overlay, names the patch and suggests tag@digest: pin %s",
     async (location) => {
       const before = base();
 
@@ -116,7 +117,7 @@ describe("pin with Kustomize and Helm", () => {
         );
       },
     ],
-  ])("finds %s", async (_, arrange) => {
+  ])("detects a ref that is replaced by %s", async (_, arrange) => {
     arrange();
 
     expect(await run("pin repo/base")).toMatchObject({
@@ -152,7 +153,7 @@ describe("pin with Kustomize and Helm", () => {
   });
 
   it.each(["", '"', "'"])(
-    "writes tag@digest with --in-ref, inside the quotes %s",
+    "writes tag@digest with --in-ref, preserving the quote style %j",
     async (quote) => {
       write(
         "repo/base/composition.yaml",
@@ -200,7 +201,9 @@ describe("pin with Kustomize and Helm", () => {
     writeBase({ ref: `${ref}@${OTHER}` });
     expect(await piped("--check -")).toMatchObject({
       code: 1,
-      stdout: expect.stringMatching(/^<stdin>:\d+: step greet: .* leads to/u),
+      stdout: expect.stringMatching(
+        /^<stdin>:\d+: step greet: .* resolves to/u,
+      ),
     });
     writeBase({ ref: `${ref}@${digest}` });
     expect((await piped("--check -")).code).toBe(0);

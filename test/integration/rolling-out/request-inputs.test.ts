@@ -1,11 +1,12 @@
 import { beforeAll, describe, expect, it } from "vitest";
 
 import { cannedModule, desiring } from "../../support/canned-module.js";
-import { composition, useDesk, xr } from "./desk.js";
+import { composition, xr } from "./desk.js";
+import { useInProcessWorkspace } from "./in-process.js";
 
 const NAME = "crossplane.io/composition-resource-name";
 const MARK = "postgres";
-/** As in Git: without a UID. */
+/** An XR as stored in Git, without a UID. */
 const fromGit = (name: string, spec = {}, metadata = {}) =>
   xr(name, spec, { uid: undefined, ...metadata });
 const listOf = (...items: object[]) => ({
@@ -52,7 +53,7 @@ const xrd = (spec: object) => ({
 });
 
 describe("render, module run and module compare", () => {
-  const { run, write } = useDesk();
+  const { run, write } = useInProcessWorkspace();
   const credentials = [
     { name: "db", source: "Secret", secretRef: { name: "db", namespace: "a" } },
   ];
@@ -100,7 +101,7 @@ describe("render, module run and module compare", () => {
     );
   };
 
-  it("do not see the marker without an input that has it", async () => {
+  it("send no marker when no input contains it", async () => {
     expect(await all("")).toEqual(["0 small", "0 small", "0 the same"]);
   });
 
@@ -267,7 +268,7 @@ describe("render, module run and module compare", () => {
       compositionRevisionRef: { name: "c-1" },
     };
 
-    it("lists those that a rollout does not reach separately", async () => {
+    it("lists the XRs that a rollout does not reach separately", async () => {
       const spec = { engine: MARK };
       write(
         "many.yaml",
@@ -318,7 +319,7 @@ describe("render, module run and module compare", () => {
       ).toBe(1);
     });
 
-    it("compares a Manual XR that chooses its own module, and does not pass with nothing to compare", async () => {
+    it("compares a Manual XR that chooses its own module, and exits with 2 if nothing is compared", async () => {
       write(
         "manual.yaml",
         fromGit("a/one", {

@@ -5,7 +5,8 @@ import { cannedModule, desiring } from "../../support/canned-module.js";
 import { guest } from "../../support/guests.js";
 import { startScriptedRegistry } from "../../support/scripted-registry.js";
 import { serveFunction } from "../../unit/cli/function-server.js";
-import { composition, inputOf, useDesk, xr } from "./desk.js";
+import { composition, inputOf, xr } from "./desk.js";
+import { useInProcessWorkspace } from "./in-process.js";
 
 const functions = (annotations: Record<string, object>) => ({
   ...{ apiVersion: "v1", kind: "List" },
@@ -18,12 +19,12 @@ const development = (port: number) => ({
   "render.crossplane.io/runtime": "Development",
   "render.crossplane.io/runtime-development-target": `127.0.0.1:${port}`,
 });
-/** Matches the step's input only as the value of a `config` key. */
+/** The protobuf bytes of the step's input nested under a `config` key. */
 const AS_CONFIG =
   "config\x12\x10\x2a\x0e\x0a\x0c\x0a\x04size\x12\x04\x1a\x02xl";
 
 describe("pipelines with other functions", () => {
-  const { run, write } = useDesk();
+  const { run, write } = useInProcessWorkspace();
   beforeAll(async () => {
     const seen = { when: "converted", then: desiring({ saw: "other" }) };
     write("old.wasm", await cannedModule(desiring({ saw: "nothing" }), seen));
@@ -60,14 +61,14 @@ describe("pipelines with other functions", () => {
     return server;
   }
 
-  it("render runs our steps in process with an ordinary Functions file", async () => {
+  it("render runs function-wasm steps in-process with an ordinary Functions file", async () => {
     expect(await render("ours.yaml functions.yaml")).toEqual(
       await render("ours.yaml"),
     );
     expect((await render("ours.yaml functions.yaml")).code).toBe(0);
   });
 
-  it("render calls our function where the file names a development target", async () => {
+  it("render calls function-wasm remotely when the Functions file names a development target", async () => {
     const server = await serve();
     write("dev.yaml", functions({ "function-wasm": development(server.port) }));
 
@@ -76,7 +77,7 @@ describe("pipelines with other functions", () => {
     );
   });
 
-  it("render and compare mix a running function with our steps", async () => {
+  it("render and compare combine a running function with function-wasm steps", async () => {
     const server = await serve();
     write(
       "dev.yaml",
@@ -151,7 +152,7 @@ describe("pipelines with other functions", () => {
       "is given twice",
     ],
     ["other/fn.wasm", "expected key=value"],
-  ])("both refuse --function-module %s", async (value, want) => {
+  ])("render and compare refuse --function-module %s", async (value, want) => {
     const flag = `--function-module ${value}`;
 
     for (const ended of [
@@ -180,7 +181,7 @@ describe("pipelines with other functions", () => {
     });
   });
 
-  it("compare takes two versions of a converted module", async () => {
+  it("compare accepts two versions of a converted module", async () => {
     const { stdout } = await run(
       "module compare other/fn.wasm new.wasm --xrs xr.yaml --composition mixed.yaml --function-module function-other=other/fn.wasm",
     );
@@ -188,7 +189,7 @@ describe("pipelines with other functions", () => {
     expect(stdout).toContain("data.by: converted → (none)");
   });
 
-  it("render --quiet prints only YAML on xprin's command line, and still its errors", async () => {
+  it("render --quiet prints only YAML and errors, with xprin's command line", async () => {
     const line =
       "render --include-full-xr --module-dir=log xr.yaml ours.yaml functions.yaml";
 
@@ -202,7 +203,7 @@ describe("pipelines with other functions", () => {
     });
   });
 
-  it("render needs only the Operation, and a Composition for anything else", async () => {
+  it("render needs no Composition for an Operation, but does for an XR", async () => {
     write(
       "operation/old.wasm",
       await cannedModule(desiring({}, { name: "made" })),
@@ -240,7 +241,7 @@ describe("pipelines with other functions", () => {
     ],
     [{ config: { from: "spec.config" } }, 0, 'write configFrom: "spec.config"'],
   ])(
-    "render and validate name our equivalent of guestfn's %o",
+    "render and validate suggest the equivalent of guestfn's %o",
     async (fields, code, want) => {
       write("guestfn.yaml", composition({ ours: inputOf(fields) }));
 

@@ -39,7 +39,7 @@ requires:
     fromCredential: {name: db, key: url}
 `;
 
-/** The whole of admission, with real policies, real modules and a real caller. */
+/** End-to-end admission tests, with real policies, modules and a gRPC client. */
 describe("integration/server/admission", () => {
   let dir: string;
   let policyFile: string;
@@ -109,7 +109,7 @@ describe("integration/server/admission", () => {
         },
       }),
     );
-    const answer = await new Promise<Buffer>((resolve, reject) => {
+    const response = await new Promise<Buffer>((resolve, reject) => {
       client.makeUnaryRequest(
         "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction",
         (sent: Uint8Array) => Buffer.from(sent),
@@ -122,7 +122,7 @@ describe("integration/server/admission", () => {
         },
       );
     });
-    return fromBinary(RunFunctionResponseSchema, answer);
+    return fromBinary(RunFunctionResponseSchema, response);
   }
 
   const messageOf = async (...args: Parameters<typeof call>) =>
@@ -132,7 +132,7 @@ describe("integration/server/admission", () => {
     { abi: "v1", file: "env-v1.wasm", manifestPath: "v1.yaml" },
     { abi: "v2", file: "env-v2.wasm", manifestPath: "v2.yaml" },
   ])(
-    "binds a credential's key to a variable of a guest of ABI $abi",
+    "binds a credential key to an environment variable for an ABI $abi guest",
     async (row) => {
       const module = {
         type: "Path",
@@ -149,7 +149,7 @@ describe("integration/server/admission", () => {
     },
   );
 
-  it("holds a grant to the namespace the operator policy names", async () => {
+  it("refuses a grant outside the namespace that the operator policy names", async () => {
     const module = {
       type: "Path",
       path: "env-v1.wasm",
@@ -194,7 +194,7 @@ describe("integration/server/admission", () => {
     );
   });
 
-  it("runs a module with the /tmp and the servers that it requires", async () => {
+  it("grants a module the /tmp and egress rules that it requires", async () => {
     const module = (path: string, manifestPath: string) => ({
       module: { type: "Path", path, manifestPath },
     });
@@ -202,7 +202,7 @@ describe("integration/server/admission", () => {
     expect(await messageOf(module("hello.wasm", "tmp.yaml"))).toBe(
       "hello world",
     );
-    // It asks another host than it was granted, so nobody is asked.
+    // The module calls a host that it was not granted, so no request is sent.
     expect(
       JSON.parse(await messageOf(module("http.wasm", "egress.yaml"))),
     ).toEqual({
@@ -211,7 +211,7 @@ describe("integration/server/admission", () => {
     });
   });
 
-  it("lets the composite resource choose, or leave the step empty", async () => {
+  it("runs the module that the XR chooses, and skips the step if it chooses none", async () => {
     const module = {
       type: "Path",
       from: 'spec.hooks[0]["my.module"]',
@@ -244,7 +244,7 @@ describe("integration/server/admission", () => {
     expect(fixed.meta?.ttl).toMatchObject({ seconds: 0n, nanos: 1_000_000 });
   });
 
-  it("runs a step of an Operation, which has no composite resource to choose its module", async () => {
+  it("runs a static module for an Operation, and refuses module.from without an XR", async () => {
     const ran = await call(
       { module: { type: "Path", path: "hello.wasm" } },
       null,
@@ -260,7 +260,7 @@ describe("integration/server/admission", () => {
     ]);
   });
 
-  it("fences an XR-chosen OCI module by its canonical location", async () => {
+  it("checks an XR-chosen OCI module against the policy by its canonical location", async () => {
     const digest = `sha256:${"a".repeat(64)}`;
     const input = {
       module: { type: "OCI", from: "spec.module" },
@@ -285,7 +285,7 @@ describe("integration/server/admission", () => {
     ).toContain("names a OCI source, but the Input has no compositionPolicy");
   });
 
-  it("goes on after a policy that breaks Cedar", async () => {
+  it("keeps serving after a policy that is nested too deeply for Cedar", async () => {
     const module = { type: "Path", path: "hello.wasm" };
     const nested = (depth: number) =>
       `permit (principal, action == Action::"setEnv", resource) when { ${"(".repeat(depth)}true${")".repeat(depth)} };`;
@@ -298,17 +298,17 @@ describe("integration/server/admission", () => {
     );
   });
 
-  it("outlives SIGHUP, which asks for the policy to be read again", async () => {
+  it("keeps serving after SIGHUP, which reloads the policy", async () => {
     const module = { type: "Path", path: "hello.wasm" };
 
     process.kill(server.pid, "SIGHUP");
 
-    // A signal is handled between two requests.
+    // The signal is handled by the time of the second request.
     expect(await messageOf({ module })).toBe("hello world");
     expect(await messageOf({ module })).toBe("hello world");
   });
 
-  it("follows the operator policy's file", async () => {
+  it("reloads the operator policy when its file changes", async () => {
     const module = {
       type: "Path",
       path: "env-v1.wasm",

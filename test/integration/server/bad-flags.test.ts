@@ -1,8 +1,11 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
+import { Command, CommanderError } from "commander";
 import { describe, expect, it } from "vitest";
 
+import { addServeCommand, type ServeHost } from "../../../src/cli/serve.js";
+import { ConfigError } from "../../../src/config/config.js";
 import { type Flag, flags } from "../../../src/config/flags.js";
 import {
   createSigner,
@@ -17,6 +20,26 @@ const SIGNED_MANIFESTS = [
   "signed-manifest-state-dir",
 ];
 
+const isPath = ({ unit }: Flag) => unit === "file" || unit === "dir";
+/** These flags are checked during startup, after parsing, so their tests need the real program. */
+const isCheckedLate = (flag: Flag) =>
+  isPath(flag) || flag.name === "warm-modules";
+
+/** Runs `serve` in this process. The host has only an environment, so startup cannot get past the flags. */
+async function expectParseError(name: string, args: readonly string[]) {
+  const program = new Command()
+    .exitOverride()
+    .configureOutput({ writeErr: () => undefined });
+  addServeCommand(program, { env: {} } as ServeHost);
+
+  const thrown: unknown = await program
+    .parseAsync(["serve", "--insecure", ...args], { from: "user" })
+    .catch((error: unknown) => error);
+
+  expect([ConfigError, CommanderError]).toContain(thrown?.constructor);
+  expect(String(thrown)).toContain(`--${name}`);
+}
+
 describe("serve: a bad flag value stops startup and names the flag", () => {
   const programs = usePrograms("suite", ["hunter2"]);
 
@@ -27,7 +50,7 @@ describe("serve: a bad flag value stops startup and names the flag", () => {
     expect(stderr).toContain(`--${name}`);
   }
 
-  /** The flags that have to be valid for `name` to be used at all. */
+  /** The other flags that must be valid before `name` is used. */
   function prerequisites(name: string): string[] {
     if (name === "tls-certs-dir") return ["--no-insecure"];
     if (!SIGNED_MANIFESTS.includes(name)) return [];
@@ -45,23 +68,40 @@ describe("serve: a bad flag value stops startup and names the flag", () => {
     ];
   }
 
-  it.each(flags as readonly Flag[])("--$name", async ({ name, unit }) => {
-    // Nothing can exist below a device file.
-    const value = unit === "file" || unit === "dir" ? "/dev/null/x" : "Obin//x";
+  it.each((flags as readonly Flag[]).filter((flag) => !isCheckedLate(flag)))(
+    "refuses an invalid --$name",
+    async ({ name }) => {
+      await expectParseError(name, [
+        ...prerequisites(name),
+        `--${name}=Obin//x`,
+      ]);
+    },
+  );
 
-    await expectRefusal(name, [...prerequisites(name), `--${name}=${value}`]);
-  });
+  it.each((flags as readonly Flag[]).filter(isCheckedLate))(
+    "refuses an unusable --$name",
+    async (flag) => {
+      // Nothing can exist below a device file.
+      const value = isPath(flag) ? "/dev/null/x" : "Obin//x";
+      const { name } = flag;
+
+      await expectRefusal(name, [...prerequisites(name), `--${name}=${value}`]);
+    },
+  );
 
   it.each([
     "socks5://me:hunter2@proxy.example:1080",
     "http://me:hunter2/@proxy.example",
     "http://me:hunter2%zz@proxy.example",
     "me:hunter2@proxy.example:3128",
-  ])("--egress-proxy, without printing its password (%#)", async (url) => {
-    await expectRefusal("egress-proxy", ["--egress-proxy", url]);
-  });
+  ])(
+    "refuses an invalid --egress-proxy without printing its password (%#)",
+    async (url) => {
+      await expectRefusal("egress-proxy", ["--egress-proxy", url]);
+    },
+  );
 
-  it("--egress-proxy-dns without a proxy", async () => {
+  it("refuses --egress-proxy-dns without a proxy", async () => {
     await expectRefusal("egress-proxy-dns", ["--egress-proxy-dns"]);
   });
 });

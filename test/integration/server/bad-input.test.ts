@@ -39,7 +39,7 @@ const services = ["v1", "v1beta1"].map(
 );
 const [v1Path = ""] = services;
 
-/** Whatever comes in, a caller gets one sentence, and the next caller is served. */
+/** For any bad input, the caller gets a one-line error and the next caller is still served. */
 describe("integration/server/bad-input", () => {
   let dir: string;
   let moduleDir: string;
@@ -56,7 +56,7 @@ describe("integration/server/bad-input", () => {
       flags,
     });
     client = new Client(server.address, credentials.createInsecure());
-    await place("good.wasm", await guest("v1/hello"));
+    await writeModule("good.wasm", await guest("v1/hello"));
   });
   afterAll(async () => {
     client.close();
@@ -64,7 +64,7 @@ describe("integration/server/bad-input", () => {
     await rm(dir, { recursive: true, force: true });
   });
 
-  async function place(name: string, bytes: Uint8Array): Promise<void> {
+  async function writeModule(name: string, bytes: Uint8Array): Promise<void> {
     await writeFile(join(moduleDir, name), bytes);
   }
 
@@ -76,7 +76,7 @@ describe("integration/server/bad-input", () => {
     ]);
   });
 
-  /** Sends bytes as they are; the raw answer, or the gRPC error. */
+  /** Sends raw bytes. Resolves to the raw response, or rejects with the gRPC error. */
   function send(bytes: Uint8Array, path = v1Path): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       client.makeUnaryRequest(
@@ -85,9 +85,9 @@ describe("integration/server/bad-input", () => {
         (received) => received,
         bytes,
         { deadline: Date.now() + 30_000 },
-        (error, answer) => {
+        (error, response) => {
           if (error !== null) reject(error);
-          else resolve(answer ?? Buffer.alloc(0));
+          else resolve(response ?? Buffer.alloc(0));
         },
       );
     });
@@ -100,7 +100,7 @@ describe("integration/server/bad-input", () => {
     return fromBinary(RunFunctionResponseSchema, await send(bytes, path));
   }
 
-  /** The one fatal result of an answer that holds nothing else. */
+  /** Asserts that the response has exactly one fatal result, and returns its message. */
   async function fatalOf(bytes: Uint8Array, path?: string): Promise<string> {
     const response = await call(bytes, path);
 
@@ -124,7 +124,11 @@ describe("integration/server/bad-input", () => {
       file: "directory",
       want: ["expected a regular file, got a directory"],
     },
-    { name: "a way out", file: "../secret.wasm", want: ["--module-dir"] },
+    {
+      name: "a path outside --module-dir",
+      file: "../secret.wasm",
+      want: ["--module-dir"],
+    },
     { name: "a device", file: "/dev/zero", want: ["--module-dir"] },
     { name: "an empty path", file: "", want: ["path"] },
     { name: "a NUL in the path", file: "a\0b", want: ["NUL"] },
@@ -134,7 +138,7 @@ describe("integration/server/bad-input", () => {
     for (const part of want) expect(message).toContain(part);
   });
 
-  it("refuses a link that leads out of the module directory", async () => {
+  it("refuses a symlink that points outside the module directory", async () => {
     await writeFile(join(dir, "outside.wasm"), await guest("v1/hello"));
     await symlink(join(dir, "outside.wasm"), join(moduleDir, "link.wasm"));
 
@@ -152,7 +156,7 @@ describe("integration/server/bad-input", () => {
   });
 
   it("refuses a module over --max-module-size", async () => {
-    await place("large.wasm", Buffer.alloc(0));
+    await writeModule("large.wasm", Buffer.alloc(0));
     await truncate(join(moduleDir, "large.wasm"), 2 * MB);
 
     expect(await fatalOf(requestFor("large.wasm"))).toMatch(
@@ -202,8 +206,8 @@ describe("integration/server/bad-input", () => {
     },
     { guest: "wasi/exit-0", want: /exited with status 0/ },
   ];
-  it.each(guests)("answers $guest with a fatal result", async (row) => {
-    await place("module.wasm", await guest(row.guest));
+  it.each(guests)("returns a fatal result for $guest", async (row) => {
+    await writeModule("module.wasm", await guest(row.guest));
 
     const message = await fatalOf(requestFor("module.wasm", { timeout: "1s" }));
 
@@ -212,9 +216,9 @@ describe("integration/server/bad-input", () => {
   });
 
   it.each(["v1/abort", "v2/error"])(
-    "withholds the text of %s when the request has connection details",
+    "withholds the error text of %s when the request has connection details",
     async (name) => {
-      await place("module.wasm", await guest(name));
+      await writeModule("module.wasm", await guest(name));
       const request = create(RunFunctionRequestSchema, {
         meta: { tag: "c0ffee" },
         input: inputFor("module.wasm"),
@@ -230,7 +234,7 @@ describe("integration/server/bad-input", () => {
       );
 
       expect(message).toMatch(
-        /failed: (the module called abort|run returned an error); what it said is in the runtime's log$/,
+        /failed: (the module called abort|run returned an error); its output is in the runtime's log$/,
       );
     },
   );
@@ -258,8 +262,8 @@ describe("integration/server/bad-input", () => {
       make: async () => (await guest("v1/echo")).subarray(0, 60),
       want: /not a valid WebAssembly module|ends before/,
     },
-  ])("answers $name with a fatal result", async ({ make, want }) => {
-    await place("module.wasm", await make());
+  ])("returns a fatal result for $name", async ({ make, want }) => {
+    await writeModule("module.wasm", await make());
 
     const message = await fatalOf(requestFor("module.wasm"));
 
@@ -295,7 +299,7 @@ describe("integration/server/bad-input", () => {
       want: /the Input's sandbox field was removed: /,
     },
     {
-      name: "a module in a registry that is not there",
+      name: "a module in an unreachable registry",
       input: {
         ...inputFor("good.wasm"),
         module: {
@@ -316,7 +320,7 @@ describe("integration/server/bad-input", () => {
       want: /limits\.timeout 1h exceeds the runtime's --module-timeout of 30s/,
     },
     {
-      name: "a timeout that is none",
+      name: "a timeout that is not a duration",
       input: { ...inputFor("good.wasm"), limits: { timeout: "soon" } },
       want: /limits\.timeout.*soon/,
     },
@@ -325,12 +329,12 @@ describe("integration/server/bad-input", () => {
       input: { ...inputFor("good.wasm"), module: [] },
       want: /module/,
     },
-  ])("answers $name with a fatal result", async ({ input, want }) => {
+  ])("returns a fatal result for $name", async ({ input, want }) => {
     expect(await fatalOf(requestWith(input))).toMatch(want);
   });
 
   it.each(services.map((path) => ({ path })))(
-    "says INVALID_ARGUMENT to what is no protobuf on $path",
+    "returns INVALID_ARGUMENT for malformed protobuf on $path",
     async ({ path }) => {
       for (const hex of [
         "ff",
@@ -350,7 +354,7 @@ describe("integration/server/bad-input", () => {
   );
 
   it.each(services.map((path) => ({ path })))(
-    "answers an empty request with a fatal result on $path",
+    "returns a fatal result for an empty request on $path",
     async ({ path }) => {
       const { results } = await call(new Uint8Array(), path);
 
@@ -359,8 +363,8 @@ describe("integration/server/bad-input", () => {
     },
   );
 
-  it("answers an Input nested 3,000 deep, whatever it thinks of it", async () => {
-    // Value { struct_value: Struct { fields: {"": Value {…}} } }, from the inside out.
+  it("refuses an Input nested 3,000 levels deep without crashing", async () => {
+    // Builds Value { struct_value: Struct { fields: {"": Value {…}} } } from the inside out.
     let value: Buffer = Buffer.alloc(0);
     for (let depth = 0; depth < 3_000; depth++) {
       value = field(5, field(1, field(2, value)));
@@ -385,24 +389,24 @@ describe("integration/server/bad-input", () => {
     expect([Severity.FATAL, status.INVALID_ARGUMENT]).toContain(outcome);
   });
 
-  it("asks for no caching of what may be different next time", async () => {
+  it("returns TTL 0 for a transient failure", async () => {
     const { meta } = await call(requestFor("missing.wasm"));
 
     expect(meta?.ttl?.seconds ?? 0n).toBe(0n);
     expect(meta?.ttl?.nanos ?? 0).toBe(0);
   });
 
-  it("lets what only a new Input can change be cached", async () => {
+  it("returns TTL 60 s for a failure that only a new Input can fix", async () => {
     const { meta } = await call(requestWith({}));
 
     expect(meta?.ttl?.seconds).toBe(60n);
   });
 
-  it("survives a hundred bad calls at once", async () => {
+  it("survives 100 concurrent failing calls", async () => {
     const names = await Promise.all(
       ["hostile/unreachable", "hostile/response-garbage", "shape/no-run"].map(
         async (name, index) => {
-          await place(`bad-${index}.wasm`, await guest(name));
+          await writeModule(`bad-${index}.wasm`, await guest(name));
           return `bad-${index}.wasm`;
         },
       ),
@@ -439,7 +443,7 @@ function requestWith(input: JsonObject | undefined): Uint8Array {
   return toBinary(RunFunctionRequestSchema, request);
 }
 
-/** A length-delimited field. */
+/** Encodes a length-delimited protobuf field. */
 function field(number: number, payload: Buffer): Buffer {
   const length: number[] = [];
   let rest = payload.length;

@@ -23,12 +23,14 @@ const CALLS = 10;
 const DEADLINE_MS = 2_500;
 const DIGEST = `sha256:${"a".repeat(64)}`;
 
-/** What a caller gets to read whose time runs out: Crossplane's own client, the built program. */
+/**
+ * Tests the error that Crossplane's gRPC client receives from the built program at its deadline.
+ */
 describe.skipIf(missingTool("go"))(
   "integration/server/caller-deadlines",
   () => {
     const programs = usePrograms("suite");
-    /** Takes requests and never answers. */
+    /** Accepts requests and never responds. */
     const silent = createServer(() => undefined);
     let client: string;
     let requests = 0;
@@ -58,7 +60,7 @@ describe.skipIf(missingTool("go"))(
       return programs.start(["--module-dir", moduleDir, ...flags]);
     }
 
-    /** What came of a call: the message of its fatal result, or gRPC's code. */
+    /** Makes a call, and returns its fatal message or else its gRPC status code. */
     async function call(
       program: Program,
       module: Readonly<Record<string, Json>>,
@@ -84,9 +86,9 @@ describe.skipIf(missingTool("go"))(
      * The responses that beat the client's own deadline. The server reserves a tenth of it for the
      * response, which a busy machine can exceed for some calls.
      */
-    function inTime(answers: readonly string[]): string[] {
-      const received = answers.filter(
-        (answer) => answer !== "DeadlineExceeded",
+    function inTime(responses: readonly string[]): string[] {
+      const received = responses.filter(
+        (response) => response !== "DeadlineExceeded",
       );
       expect(received).not.toEqual([]);
       return received;
@@ -100,7 +102,7 @@ describe.skipIf(missingTool("go"))(
       return sampleOf(page, "function_wasm_module_runs_in_flight");
     }
 
-    /** The codes of the requests that came to nothing, from the log. */
+    /** The error codes that the log has for refused and failed requests. */
     const loggedCodes = (program: Program) =>
       [
         ...program.lines("request refused"),
@@ -130,7 +132,7 @@ describe.skipIf(missingTool("go"))(
         code: "still-resolving",
       },
       {
-        name: "a look at a tag",
+        name: "a tag resolution",
         module: () => ({
           type: "OCI",
           oci: { ref: `${silentUrl().slice("http://".length)}/team/module:v1` },
@@ -138,19 +140,19 @@ describe.skipIf(missingTool("go"))(
         want: /still being fetched.* the request's deadline passed/,
         code: "still-resolving",
       },
-    ])("says what it was that took too long: $name", async (row) => {
+    ])("names the stage when the deadline passes during $name", async (row) => {
       const program = await start("--allow-unpinned-tags");
 
-      const answers = await all(() => call(program, row.module()));
+      const responses = await all(() => call(program, row.module()));
 
-      const received = inTime(answers);
-      for (const answer of received) expect(answer).toMatch(row.want);
+      const received = inTime(responses);
+      for (const response of received) expect(response).toMatch(row.want);
       await program.stop();
       const logged = loggedCodes(program).filter((code) => code === row.code);
       expect(logged.length).toBeGreaterThanOrEqual(received.length);
     });
 
-    it("says so of the wait for a run slot", async () => {
+    it("names the wait for a run slot when the deadline passes in the queue", async () => {
       const program = await start(
         "--max-concurrent-runs",
         "1",
@@ -163,9 +165,9 @@ describe.skipIf(missingTool("go"))(
         .catch(() => undefined);
       await expect.poll(() => running(program)).toBe(1);
 
-      const answers = await all(() => call(program, module));
+      const responses = await all(() => call(program, module));
 
-      expect(new Set(inTime(answers))).toEqual(
+      expect(new Set(inTime(responses))).toEqual(
         new Set([
           "module Path spin.wasm: waiting for a run slot: deadline exceeded",
         ]),
@@ -173,15 +175,15 @@ describe.skipIf(missingTool("go"))(
       await program.kill();
     });
 
-    it("logs a run whose caller goes away before his time", async () => {
+    it("logs run-cancelled when the caller cancels before its deadline", async () => {
       const program = await start();
       const module = { path: "spin.wasm" };
 
-      const answers = await all(() =>
+      const responses = await all(() =>
         call(program, module, "--deadline", "1h", "--cancel-after", "3s"),
       );
 
-      expect(answers).toEqual(new Array(CALLS).fill("Canceled"));
+      expect(responses).toEqual(new Array(CALLS).fill("Canceled"));
       await program.stop();
       expect(loggedCodes(program)).toEqual(
         new Array(CALLS).fill("run-cancelled"),

@@ -25,7 +25,7 @@ import { createCertificateMaker } from "../../unit/function/certificates.js";
 const maker = createCertificateMaker();
 const made = (file: string) => join(maker.directory, file);
 
-/** The built program, good clients and strangers, who all have one address. */
+/** Tests the built program with authenticated and unauthenticated clients on one IP address. */
 describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
   beforeAll(() => {
     for (const set of ["old", "new", "foreign"]) {
@@ -62,19 +62,19 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
     });
   }
 
-  /** Replaces a file of the server by others, one after the other. */
+  /** Atomically replaces one of the server's files with the concatenation of `files`. */
   function put(name: string, ...files: string[]): void {
     const content = files.map((file) => readFileSync(made(file), "utf8"));
     writeFileSync(join(certs, "next"), content.join(""));
     renameSync(join(certs, "next"), join(certs, name));
   }
 
-  const where = () => ({
+  const serverAddress = () => ({
     host: "127.0.0.1",
     port: Number(server.address.split(":").at(-1)),
   });
 
-  /** Of a certificate made here; without a name there is none. */
+  /** The TLS context for a named client certificate, or for no certificate. */
   const contextOf = (name?: string) =>
     name === undefined
       ? createSecureContext()
@@ -85,17 +85,17 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
 
   const secureSocket = (secureContext: SecureContext) =>
     connect({
-      ...where(),
+      ...serverAddress(),
       servername: "localhost",
       ALPNProtocols: ["h2"],
-      // No OpenSSL client can judge these certificates; Crossplane's Go client can.
+      // OpenSSL clients cannot verify these certificates; Crossplane's Go client can.
       rejectUnauthorized: false,
       secureContext,
     }).on("error", () => undefined);
 
   /**
-   * Makes a gRPC call on a connection of its own; resolves to the SHA-256 of the server's
-   * certificate, or to null when there was no answer within 10 s.
+   * Makes a gRPC call on a new connection. Resolves to the fingerprint of the server's certificate,
+   * or to null if there is no response within 10 s.
    */
   async function call(secureContext: SecureContext): Promise<string | null> {
     const socket = secureSocket(secureContext);
@@ -125,8 +125,11 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
     return status === "0" ? shown : null;
   }
 
-  /** Connects again and again, each time until it is refused; returns how often that was. */
-  function knock(secureContext: SecureContext): () => number {
+  /**
+   * Reconnects after every refusal. The returned function stops it, and returns the number of
+   * refusals.
+   */
+  function floodHandshakes(secureContext: SecureContext): () => number {
     let socket: TLSSocket | undefined;
     let refused = 0;
     let isOver = false;
@@ -146,69 +149,73 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
     };
   }
 
-  /** Calls 30 times a second, until it is stopped. */
-  function callAllTheTime(clients: SecureContext[]) {
-    const answers: Promise<string | null>[] = [];
-    let unanswered = 0;
+  /** Makes 30 calls per second until the returned function is called. */
+  function callContinuously(clients: SecureContext[]) {
+    const responses: Promise<string | null>[] = [];
+    let pendingCalls = 0;
     const timer = setInterval(() => {
-      const client = clients[answers.length % clients.length];
-      // A machine too busy for so many has fewer.
-      if (client === undefined || unanswered === 10) return;
-      unanswered += 1;
-      answers.push(call(client).finally(() => (unanswered -= 1)));
+      const client = clients[responses.length % clients.length];
+      // Limit the pending calls, so that a busy machine makes fewer.
+      if (client === undefined || pendingCalls === 10) return;
+      pendingCalls += 1;
+      responses.push(call(client).finally(() => (pendingCalls -= 1)));
     }, 1_000 / 30);
     return async (leastCalls: number) => {
-      await expect.poll(() => answers.length).toBeGreaterThan(leastCalls);
+      await expect.poll(() => responses.length).toBeGreaterThan(leastCalls);
       clearInterval(timer);
-      return Promise.all(answers);
+      return Promise.all(responses);
     };
   }
 
   const fingerprintOf = (name: string) =>
     new X509Certificate(readFileSync(made(`${name}.crt`))).fingerprint256;
 
-  it("serve every good client while strangers knock and certificates change", async () => {
+  it("serves every valid client during certificate rotation and a flood of refused clients", async () => {
     await serve();
-    const strangers = [undefined, "expired", "foreign"].map((name) =>
-      knock(contextOf(name)),
+    const attackers = [undefined, "expired", "foreign"].map((name) =>
+      floodHandshakes(contextOf(name)),
     );
     const clients = [contextOf("old")];
-    const stop = callAllTheTime(clients);
+    const stop = callContinuously(clients);
     await delay(1_000);
 
-    // A pair that is torn, then no authority at all: the last good set stays.
+    // A mismatched key pair, then an empty ca.crt: the last valid set must stay in use.
+    const failedReloads = () =>
+      server.count(
+        "cannot reload the certificates; keeping the last valid ones",
+      );
     put("tls.crt", "new-server.crt");
-    await delay(2_500);
+    await expect.poll(failedReloads).toBe(1);
     put("tls.crt", "old-server.crt");
     writeFileSync(join(certs, "ca.crt"), "");
-    await delay(2_500);
+    await expect.poll(failedReloads).toBeGreaterThan(1);
     put("ca.crt", "old-ca.crt", "new-ca.crt");
-    const newcomer = contextOf("new");
+    const newClient = contextOf("new");
     await expect
-      .poll(() => call(newcomer), { interval: 200 })
+      .poll(() => call(newClient), { interval: 200 })
       .toBe(fingerprintOf("old-server"));
-    clients.push(newcomer);
+    clients.push(newClient);
     put("tls.crt", "new-server.crt");
     put("tls.key", "new-server.key");
     await expect
-      .poll(() => call(newcomer), { interval: 200 })
+      .poll(() => call(newClient), { interval: 200 })
       .toBe(fingerprintOf("new-server"));
     await delay(1_000);
 
-    const answers = await stop(100);
-    expect(answers.filter((answer) => answer === null)).toHaveLength(0);
-    expect(new Set(answers).size).toBe(2);
-    for (const end of strangers) expect(end()).toBeGreaterThan(5);
+    const responses = await stop(100);
+    expect(responses.filter((response) => response === null)).toHaveLength(0);
+    expect(new Set(responses).size).toBe(2);
+    for (const end of attackers) expect(end()).toBeGreaterThan(5);
   });
 
-  /** A chain of certificates that OpenSSL checks slowly, for a client with the key `chain`. */
+  /** Creates a certificate chain that is slow to verify, for a client with the key `chain`. */
   function makeSlowChain(length: number): string[] {
     const openssl = (command: string) =>
       execFileSync("openssl", command.split(" "), {
         cwd: maker.directory,
         stdio: "pipe",
       });
-    // No other curve takes as long, but the client's own has to be one of TLS.
+    // sect571r1 is the slowest curve, but the client's own key must use a curve that TLS supports.
     for (const [name, curve] of [
       ["slow", "sect571r1"],
       ["chain", "prime256v1"],
@@ -232,35 +239,35 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
     );
   }
 
-  it("serve a good client while strangers show chains that are slow to check", async () => {
+  it("serves a valid client while others present chains that are slow to verify", async () => {
     const chain = makeSlowChain(97);
     await serve();
-    // OpenSSL checks no more than 97 certificates, and 33 just fit into a handshake.
-    const strangers = [97, 33].flatMap((length) => {
+    // OpenSSL verifies at most 97 certificates, and 33 just fit in the handshake limit.
+    const attackers = [97, 33].flatMap((length) => {
       const secureContext = createSecureContext({
         cert: chain.slice(0, length).join(""),
         key: readFileSync(made("chain.key")),
       });
-      return Array.from({ length: 20 }, () => knock(secureContext));
+      return Array.from({ length: 20 }, () => floodHandshakes(secureContext));
     });
     await delay(1_000);
 
     const client = contextOf("old");
     for (let i = 0; i < 3; i++) expect(await call(client)).not.toBeNull();
 
-    const refused = strangers.map((end) => end());
+    const refused = attackers.map((end) => end());
     expect(Math.max(...refused)).toBeGreaterThan(0);
   });
 
-  it("let the newest in when more say nothing than there is room for", async () => {
+  it("closes the oldest silent connections above 1,024, and still serves valid clients", async () => {
     await serve();
     const client = contextOf("old");
-    const proven = secureSocket(client).resume();
-    await once(proven, "secureConnect");
+    const authenticated = secureSocket(client).resume();
+    await once(authenticated, "secureConnect");
     const silent: Socket[] = [];
     while (silent.length < 1_024 + 100) {
       const some = Array.from({ length: 100 }, () =>
-        connectPlainly(where())
+        connectPlainly(serverAddress())
           .on("error", () => undefined)
           .resume(),
       );
@@ -268,16 +275,16 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
       await Promise.all(some.map((socket) => once(socket, "connect")));
     }
 
-    // Those that came together may have been accepted in any order.
+    // Connections of one batch may have been accepted in any order.
     const closed = () => silent.map((socket) => socket.destroyed);
     await expect
       .poll(() => closed().indexOf(false))
       .toBeGreaterThanOrEqual(silent.length - 1_024 - 100);
     expect(closed().slice(-900)).not.toContain(true);
-    const answers = Array.from({ length: 30 }, () => call(client));
-    expect(await Promise.all(answers)).not.toContain(null);
-    expect(proven.destroyed).toBe(false);
+    const responses = Array.from({ length: 30 }, () => call(client));
+    expect(await Promise.all(responses)).not.toContain(null);
+    expect(authenticated.destroyed).toBe(false);
 
-    for (const socket of [proven, ...silent]) socket.destroy();
+    for (const socket of [authenticated, ...silent]) socket.destroy();
   });
 });

@@ -25,7 +25,7 @@ const PROGRAM = fileURLToPath(
   new URL("../../../dist/main.js", import.meta.url),
 );
 
-/** The built program, when nobody takes its log: lines may be lost, calls not. */
+/** When the built program cannot write its log, it may drop lines but must keep serving. */
 describe("integration/server/lost-log", () => {
   let dir: string;
   beforeAll(async () => {
@@ -39,8 +39,11 @@ describe("integration/server/lost-log", () => {
   });
   afterAll(() => rm(dir, { recursive: true, force: true }));
 
-  /** How to start a server, and what is known of it before it has said a word. */
-  async function plan() {
+  /**
+   * Prepares a server's command line and clients. Ports are chosen up front, because the log may be
+   * unreadable.
+   */
+  async function prepareServer() {
     const [grpc, metrics, health] = await freePorts(3);
     const command = [
       ...[process.execPath, PROGRAM, "serve", "--insecure", "--no-debug"],
@@ -62,7 +65,7 @@ describe("integration/server/lost-log", () => {
     return { command, caller, page, ready };
   }
 
-  /** Starts a program with its standard error as a shell has it. */
+  /** Starts a program with a shell redirection of its stderr. */
   function startWith(redirect: string, command: readonly string[]) {
     const child = spawn(
       "sh",
@@ -75,12 +78,12 @@ describe("integration/server/lost-log", () => {
     return child;
   }
 
-  it("serves, and stops, with the log on a full disk", async () => {
-    const { command, caller, page, ready } = await plan();
+  it("serves and stops cleanly when the log is on a full disk", async () => {
+    const { command, caller, page, ready } = await prepareServer();
     const child = startWith("2>/dev/full", command);
     await ready();
 
-    await chatter(caller);
+    await floodLog(caller);
 
     expect(await greet(caller)).toEqual(["hello world"]);
     expect(await page("/livez")).toBe(200);
@@ -88,9 +91,9 @@ describe("integration/server/lost-log", () => {
   });
 
   it.skipIf(missingTool("unshare"))(
-    "goes on with its log once there is room again",
+    "resumes logging once the disk has space again",
     async () => {
-      const { command, caller, ready } = await plan();
+      const { command, caller, ready } = await prepareServer();
       const disk = join(dir, "disk");
       await mkdir(disk);
       const child = startWith("", [
@@ -101,35 +104,35 @@ describe("integration/server/lost-log", () => {
       await ready();
       const log = `/proc/${child.pid}/root${disk}/log`;
       const lines = async () => (await readFile(log, "utf8")).split("\n");
-      for (let i = 0; i < 8; i++) await chatter(caller);
+      for (let i = 0; i < 8; i++) await floodLog(caller);
       expect(await greet(caller)).toEqual(["hello world"]);
       const torn = (await lines()).at(-1) ?? "";
 
       await writeFile(log, "");
       await expect.poll(lines).not.toEqual([""]);
 
-      // The rest of the line that did not fit comes first.
+      // The remainder of the partly written line comes first.
       const [rest = ""] = await lines();
       expect(JSON.parse(torn + rest)).toMatchObject({ msg: "guest log" });
       expect(await stop(child)).toBe(0);
     },
   );
 
-  it("serves, and stops, when the reader of its log has gone", async () => {
-    const { command, caller, page, ready } = await plan();
+  it("serves and stops cleanly after the log's reader closes the pipe", async () => {
+    const { command, caller, page, ready } = await prepareServer();
     const child = startWith("", command);
     await ready();
     child.stderr.destroy();
 
-    await chatter(caller);
+    await floodLog(caller);
 
     expect(await greet(caller)).toEqual(["hello world"]);
     expect(await page("/livez")).toBe(200);
     expect(await stop(child)).toBe(0);
   });
 
-  it("serves while the reader of its log stands still, and tells him later what he missed", async () => {
-    const { command, caller, page, ready } = await plan();
+  it("serves while the log's reader is stalled, and later reports the dropped lines", async () => {
+    const { command, caller, page, ready } = await prepareServer();
     const child = startWith("", command);
     let log = "";
     child.stderr.setEncoding("utf8").on("data", (text: string) => {
@@ -138,17 +141,17 @@ describe("integration/server/lost-log", () => {
     await ready();
     child.stderr.pause();
 
-    for (let i = 0; i < 8; i++) await chatter(caller);
+    for (let i = 0; i < 8; i++) await floodLog(caller);
 
     expect(await greet(caller)).toEqual(["hello world"]);
     expect(await page("/livez")).toBe(200);
     child.stderr.resume();
-    await expect.poll(() => log).toContain("lines of the log were lost");
+    await expect.poll(() => log).toContain("log lines were dropped");
     expect(await stop(child)).toBe(0);
     const lines = log.trimEnd().split("\n").map(readLogLine);
     expect(lines).toContainEqual(
       expect.objectContaining({
-        msg: "lines of the log were lost",
+        msg: "log lines were dropped",
         reason: "EAGAIN",
         lines: expect.any(Number) as number,
       }),
@@ -156,9 +159,9 @@ describe("integration/server/lost-log", () => {
     expect(lines.at(-1)).toMatchObject({ msg: "stopped" });
   });
 
-  describe.skipIf(missingTool("python3"))("in a terminal that closes", () => {
-    it("ends as it does on SIGTERM", async () => {
-      const { command, ready } = await plan();
+  describe.skipIf(missingTool("python3"))("when its terminal closes", () => {
+    it("shuts down as on SIGTERM", async () => {
+      const { command, ready } = await prepareServer();
       const terminal = openTerminal(command, { cwd: dir });
       onTestFinished(() => terminal.close());
       await ready();
@@ -171,8 +174,8 @@ describe("integration/server/lost-log", () => {
     it.each([
       { name: "nohup", how: 'echo "pid $$."; exec nohup "$@"' },
       { name: "setsid", how: 'setsid "$@" & echo "pid $!."; wait' },
-    ])("goes on when it was started with $name", async ({ how }) => {
-      const { command, caller, page, ready } = await plan();
+    ])("keeps serving if it was started with $name", async ({ how }) => {
+      const { command, caller, page, ready } = await prepareServer();
       const shell = ["sh", "-c", how, "sh", ...command];
       const terminal = openTerminal(shell, { cwd: dir });
       onTestFinished(() => terminal.close());
@@ -180,21 +183,21 @@ describe("integration/server/lost-log", () => {
       const pid = Number(
         /pid (?<pid>\d+)\./.exec(terminal.screen())?.groups?.["pid"],
       );
-      onTestFinished(() => void endIfThere(pid, "SIGKILL"));
+      onTestFinished(() => void trySignal(pid, "SIGKILL"));
 
       terminal.close();
-      await chatter(caller);
+      await floodLog(caller);
 
       expect(await greet(caller)).toEqual(["hello world"]);
       expect(await page("/livez")).toBe(200);
-      expect(endIfThere(pid, "SIGTERM")).toBe(true);
-      await expect.poll(() => endIfThere(pid, 0)).toBe(false);
+      expect(trySignal(pid, "SIGTERM")).toBe(true);
+      await expect.poll(() => trySignal(pid, 0)).toBe(false);
     });
   });
 });
 
-/** Runs a module that logs as much as a run may: 1,000 lines. */
-async function chatter(caller: Caller): Promise<void> {
+/** Runs a module that logs the per-run maximum of 1,000 lines. */
+async function floodLog(caller: Caller): Promise<void> {
   const module = { type: "Path", path: "chatter.wasm" };
   await caller.call({ module });
 }
@@ -211,8 +214,8 @@ async function stop(child: ChildProcess): Promise<number | null> {
   return child.exitCode;
 }
 
-/** Whether the process is there to get the signal; 0 is none. */
-function endIfThere(pid: number, signal: NodeJS.Signals | 0): boolean {
+/** Sends a signal, and returns whether the process exists. Signal 0 only checks. */
+function trySignal(pid: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(pid, signal);
   } catch {

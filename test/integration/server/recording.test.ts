@@ -43,7 +43,7 @@ const SECRET = {
   data: { password: Buffer.from(PASSWORD).toString("base64") },
 };
 const details = { password: Buffer.from(PASSWORD) };
-/** The password in each place where one is at home, and in a few others. */
+/** A request with the password in every field that normally holds secrets, and in a few others. */
 const WITH_SECRETS = {
   observed: {
     composite: {
@@ -83,10 +83,10 @@ const WITH_SECRETS = {
   },
 } as const;
 
-/** A recording takes its time, and the machine may be busy. */
-const PATIENCE = { timeout: 60_000, interval: 100 };
+/** Recordings are written asynchronously, and the machine may be busy. */
+const POLL_OPTIONS = { timeout: 60_000, interval: 100 };
 
-/** As the smallest good module, with the severity that ends the pipeline. */
+/** A minimal module that returns a fatal result. */
 const FATAL = `(module
   (memory (export "memory") 2)
   (data (i32.const 16) "\\1a\\06\\08\\01\\12\\02no")
@@ -94,7 +94,7 @@ const FATAL = `(module
   (func (export "wasmfn_run") (param i32 i32) (result i64)
     (i64.const 0x10_0000_0008)))`;
 
-/** The built program with `--record-dir`. */
+/** Tests the built program with `--record-dir`. */
 describe("integration/server/recording", () => {
   let dir = "";
   let recordDir = "";
@@ -128,7 +128,7 @@ describe("integration/server/recording", () => {
     return { server, client };
   }
 
-  /** Calls a module for the composite resource `name`. */
+  /** Calls a module for the XR `name`. */
   async function call(
     client: Client,
     name: string,
@@ -176,7 +176,7 @@ describe("integration/server/recording", () => {
       .map(({ resource }) => resource)
       .sort();
 
-  it("keeps the newest request of each composite resource, for its user alone and without secrets", async () => {
+  it("stores the newest request of each XR, redacted and readable only by the owner", async () => {
     const { client } = await start();
     await call(client, "a", { spec: { round: 1 } });
     await call(client, "b", {
@@ -187,7 +187,7 @@ describe("integration/server/recording", () => {
     await expect
       .poll(
         () => recorded().map(({ request }) => JSON.stringify(request)),
-        PATIENCE,
+        POLL_OPTIONS,
       )
       .toEqual(
         expect.arrayContaining([
@@ -231,7 +231,7 @@ describe("integration/server/recording", () => {
     expect(modes).toEqual(["700", "600", "600"]);
   });
 
-  it("says how the module ended, and counts what it wrote", async () => {
+  it("records each run's outcome, and counts the written files", async () => {
     const { client, server } = await start();
     for (const module of ["hello", "fatal", "abort"])
       await call(client, "a", { module });
@@ -241,7 +241,7 @@ describe("integration/server/recording", () => {
           Object.fromEntries(
             recorded().map(({ module, outcome }) => [module.location, outcome]),
           ),
-        PATIENCE,
+        POLL_OPTIONS,
       )
       .toEqual({
         "hello.wasm": "ok",
@@ -256,28 +256,28 @@ describe("integration/server/recording", () => {
     );
   });
 
-  it("holds each module to --record-max, with files of earlier processes, and removes the oldest", async () => {
+  it("evicts a module's oldest files above --record-max, including those of earlier processes", async () => {
     mkdirSync(recordDir);
-    writeFileSync(join(recordDir, "notes.txt"), "of somebody else");
+    writeFileSync(join(recordDir, "notes.txt"), "not a recording");
     writeFileSync(join(recordDir, ".tmp-torn"), "{");
     utimesSync(join(recordDir, ".tmp-torn"), 1, 1);
     const first = await start();
     await call(first.client, "old");
-    await expect.poll(names, PATIENCE).toEqual(["XApp/team-a/old"]);
+    await expect.poll(names, POLL_OPTIONS).toEqual(["XApp/team-a/old"]);
     await call(first.client, "older", { module: "fatal" });
-    await expect.poll(names, PATIENCE).toHaveLength(2);
+    await expect.poll(names, POLL_OPTIONS).toHaveLength(2);
 
     const { client } = await start("--record-max", "2");
     for (const name of ["b", "c"]) await call(client, name);
 
     await expect
-      .poll(names, PATIENCE)
+      .poll(names, POLL_OPTIONS)
       .toEqual(["XApp/team-a/b", "XApp/team-a/c", "XApp/team-a/older"]);
     expect(readdirSync(recordDir)).toContain("notes.txt");
     expect(readdirSync(recordDir)).not.toContain(".tmp-torn");
   });
 
-  it("warns once while the directory cannot be written to, answers, and goes on when it can", async () => {
+  it("warns and keeps serving while the directory is unwritable, then resumes recording", async () => {
     const { client, server } = await start();
     rmSync(recordDir, { recursive: true });
     writeFileSync(recordDir, "in its way");
@@ -290,12 +290,12 @@ describe("integration/server/recording", () => {
     rmSync(recordDir);
 
     await call(client, "b");
-    await expect.poll(names, PATIENCE).toEqual(["XApp/team-a/b"]);
+    await expect.poll(names, POLL_OPTIONS).toEqual(["XApp/team-a/b"]);
     await server.logged("requests are recorded again");
   });
 
   it.skipIf(missingTool("unshare"))(
-    "answers with a full disk, and leaves no part of a file on it",
+    "keeps serving on a full disk, and leaves no partial file",
     async () => {
       const disk = mkdtempSync(join(dir, "disk-"));
       const child = spawn("unshare", [
@@ -315,13 +315,13 @@ describe("integration/server/recording", () => {
         log += text;
       });
       const address = () => /"address":"([^"]+)"/u.exec(log)?.[1];
-      await expect.poll(address, PATIENCE).toBeDefined();
+      await expect.poll(address, POLL_OPTIONS).toBeDefined();
       const client = new Client(address() ?? "", credentials.createInsecure());
       onTestFinished(() => client.close());
 
-      // It repeats in JSON what tmpfs has no room for.
+      // The recording of this request is larger than the tmpfs.
       await call(client, "a", { spec: { text: "x".repeat(100_000) } });
-      await expect.poll(() => log, PATIENCE).toContain('"reason":"ENOSPC"');
+      await expect.poll(() => log, POLL_OPTIONS).toContain('"reason":"ENOSPC"');
       await call(client, "a");
 
       await expect
@@ -330,7 +330,7 @@ describe("integration/server/recording", () => {
     },
   );
 
-  it("does not start with a directory that cannot be", async () => {
+  it("refuses to start when --record-dir cannot be created", async () => {
     const child = spawn(
       process.execPath,
       [PROGRAM, "serve", "--insecure", "--record-dir", "/proc/recorded"],
@@ -339,12 +339,12 @@ describe("integration/server/recording", () => {
         stdio: ["ignore", "pipe", "pipe"],
       },
     );
-    let said = "";
+    let stderr = "";
     child.stderr.setEncoding("utf8").on("data", (text: string) => {
-      said += text;
+      stderr += text;
     });
     expect(await once(child, "close")).toEqual([1, null]);
-    expect(said).toContain(
+    expect(stderr).toContain(
       'function-wasm: --record-dir "/proc/recorded" cannot be used, expected a directory in which files can be written: ENOENT',
     );
   });

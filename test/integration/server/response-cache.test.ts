@@ -10,11 +10,11 @@ import {
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { connectFunction } from "../../../bench/function-client.js";
 import { startFunction } from "../../../bench/server-process.js";
@@ -35,7 +35,10 @@ const CONFIG_MAP = {
 };
 const PERMIT_ALL = "permit (principal, action, resource);";
 
-/** Returns `response` with eight random bytes in an unknown field, after an optional HTTP request. */
+/**
+ * A module that returns `response` with eight random bytes in an unknown field, after an optional
+ * HTTP request.
+ */
 function moduleOf(response: object, url?: string): Promise<Uint8Array> {
   const bytes = Buffer.concat([
     toBinary(
@@ -59,18 +62,13 @@ function moduleOf(response: object, url?: string): Promise<Uint8Array> {
       (i64.const ${bytes.length + 8})))`);
 }
 
-async function start(
-  module: Promise<Uint8Array>,
-  { flags = [] as string[], requires = {}, policy = PERMIT_ALL } = {},
-) {
+async function startServer(flags: string[] = [], policy = PERMIT_ALL) {
   const dir = await mkdtemp(join(tmpdir(), "response-cache-"));
   const moduleDir = join(dir, "modules");
-  const file = (name: string) => join(moduleDir, name);
+  const policyFile = join(dir, "policy.cedar");
   await mkdir(moduleDir);
-  await writeFile(file("fn.wasm"), await module);
-  await writeFile(file("fn.yaml"), JSON.stringify({ abi: 1, requires }));
   await writeFile(
-    file("policy.cedar"),
+    policyFile,
     `${policy}
     forbid (principal, action == Action::"requireSignature", resource);`,
   );
@@ -79,18 +77,45 @@ async function start(
     cacheDir: join(dir, "cache"),
     flags: [
       "--sandbox-policy-file",
-      file("policy.cedar"),
+      policyFile,
       "--record-dir",
       join(dir, "recorded"),
       ...flags,
     ],
   });
   const client = connectFunction(server.address);
-  onTestFinished(async () => {
+  async function stop(): Promise<void> {
     client.close();
     await server.stop();
     await rm(dir, { recursive: true });
-  });
+  }
+  return { client, dir, moduleDir, policyFile, server, stop };
+}
+
+let sharedServer: ReturnType<typeof startServer> | undefined;
+afterAll(async () => (await sharedServer)?.stop());
+
+/**
+ * Installs a module in its own directory on a new server.
+ * @param isShared reuses one server, for tests that read no metrics and change no policy
+ */
+async function start(
+  module: Promise<Uint8Array>,
+  {
+    flags = [] as string[],
+    requires = {},
+    policy = PERMIT_ALL,
+    isShared = false,
+  } = {},
+) {
+  const { client, dir, moduleDir, policyFile, server, stop } = await (isShared
+    ? (sharedServer ??= startServer())
+    : startServer(flags, policy));
+  if (!isShared) onTestFinished(stop);
+  const own = basename(await mkdtemp(join(moduleDir, "test-")));
+  const file = (name: string) => join(moduleDir, own, name);
+  await writeFile(file("fn.wasm"), await module);
+  await writeFile(file("fn.yaml"), JSON.stringify({ abi: 1, requires }));
   const { metricsAddress } = await server.logged("listening");
 
   async function call({
@@ -111,7 +136,11 @@ async function start(
       input: {
         apiVersion: "wasm.fn.crossplane.io/v1",
         kind: "Input",
-        module: { type: "Path", path: "fn.wasm", manifestPath: "fn.yaml" },
+        module: {
+          type: "Path",
+          path: `${own}/fn.wasm`,
+          manifestPath: `${own}/fn.yaml`,
+        },
         responseCache: { maxAge: "1h" },
         ...input,
       },
@@ -132,7 +161,7 @@ async function start(
     return sampleOf(families, `function_wasm_response_cache_${name}`, labels);
   }
 
-  return { call, dir, file, metric, server };
+  return { call, dir, file, metric, policyFile, server };
 }
 
 const credentials = (password: string) => ({
@@ -167,11 +196,14 @@ describe("the response cache", () => {
     },
   );
 
-  it("runs the module for every change that it can see, under one tag", async () => {
+  it("runs the module again for every change that it can observe, even with the same tag", async () => {
     const env = [
       { name: "PASSWORD", fromCredential: { name: "db", key: "password" } },
     ];
-    const { call, file } = await start(moduleOf({}), { requires: { env } });
+    const { call, file } = await start(moduleOf({}), {
+      requires: { env },
+      isShared: true,
+    });
     const base = { credentials: credentials("hunter2-a") };
     const changes = [
       {},
@@ -193,7 +225,7 @@ describe("the response cache", () => {
     expect(new Set(first).size).toBe(changes.length);
     expect(await runs()).toEqual(first);
 
-    // None of these changes the request.
+    // These changes affect the module or its grants, but not the request.
     const seen = [first[0]];
     for (const [name, content] of [
       [
@@ -220,7 +252,7 @@ describe("the response cache", () => {
   });
 
   it("ignores a credential that the module does not receive", async () => {
-    const { call } = await start(moduleOf({}));
+    const { call } = await start(moduleOf({}), { isShared: true });
 
     const { run } = await call({ credentials: credentials("hunter2-a") });
 
@@ -240,7 +272,7 @@ describe("the response cache", () => {
   });
 
   it("runs the module again after maxAge", async () => {
-    const { call } = await start(moduleOf({}));
+    const { call } = await start(moduleOf({}), { isShared: true });
     const input = { responseCache: { maxAge: "50ms" } };
     const { run } = await call({ input });
 
@@ -305,11 +337,11 @@ describe("the response cache", () => {
   });
 
   it("applies a changed response policy to a cached response", async () => {
-    const { call, file, metric } = await start(moduleOf(CONFIG_MAP));
+    const { call, metric, policyFile } = await start(moduleOf(CONFIG_MAP));
     expect((await call()).results).toEqual([]);
 
     await writeFile(
-      file("policy.cedar"),
+      policyFile,
       'forbid (principal, action == Action::"composeResource", resource);',
     );
 
@@ -321,12 +353,12 @@ describe("the response cache", () => {
 
   it("refuses a cached step once its grant is revoked or its module is removed", async () => {
     const requires = { filesystem: { privateTmp: true } };
-    const { call, file } = await start(moduleOf({}), { requires });
+    const { call, file, policyFile } = await start(moduleOf({}), { requires });
     const message = async () => (await call()).results[0]?.message;
     expect(await message()).toBeUndefined();
 
     await writeFile(
-      file("policy.cedar"),
+      policyFile,
       'forbid (principal, action == Action::"usePrivateTmp", resource);',
     );
     await expect.poll(message).toMatch(/tmp/iu);
@@ -335,8 +367,8 @@ describe("the response cache", () => {
     expect(await message()).toMatch(/fn\.wasm/u);
   });
 
-  it("records and explains a hit", async () => {
-    const { call, dir, server } = await start(moduleOf({}));
+  it("records a cache hit, and reports caching in the request trace", async () => {
+    const { call, dir, server } = await start(moduleOf({}), { isShared: true });
     const annotations = { "wasm.fn.crossplane.io/explain": "true" };
     const xr = { metadata: { name: "shop", annotations } };
     await call({ xr, tag: "first" });
@@ -359,8 +391,8 @@ describe("the response cache", () => {
     await expect.poll(recorded).toContain("the-hit");
   });
 
-  it("is accepted by module run, which runs the module", async () => {
-    const { dir, file } = await start(guest("v1/log"));
+  it("module run accepts an Input with responseCache and runs the module", async () => {
+    const { dir, file } = await start(guest("v1/log"), { isShared: true });
     const input = {
       apiVersion: "wasm.fn.crossplane.io/v1",
       kind: "Input",

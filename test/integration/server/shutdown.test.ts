@@ -19,10 +19,27 @@ import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
 const RUN_FUNCTION =
   "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 
-/** How a call ended: the messages of its results, or a gRPC status. */
+/**
+ * Preloaded into a server: a 25 s timer fires after 2 s, and the monotonic clock then skips the other
+ * 23 s. Other timers are unchanged.
+ */
+const FAST_FORWARD = `
+import timers from "node:timers/promises";
+import { syncBuiltinESMExports } from "node:module";
+const { setTimeout } = timers;
+const now = performance.now.bind(performance);
+timers.setTimeout = async (ms, ...rest) => {
+  if (ms !== 25_000) return await setTimeout(ms, ...rest);
+  await setTimeout(2_000, ...rest);
+  performance.now = () => now() + 23_000;
+  console.error(JSON.stringify({ msg: "25 s passed" }));
+};
+syncBuiltinESMExports();`;
+
+/** A call's outcome: its result messages, or a gRPC status. */
 type Ending = readonly string[] | status;
 
-/** The built program, told to stop while a module spins in it. */
+/** Sends SIGTERM to the built program while a module loops forever. */
 describe.concurrent("integration/server/shutdown", () => {
   let dir: string;
   beforeAll(async () => {
@@ -30,6 +47,7 @@ describe.concurrent("integration/server/shutdown", () => {
     await mkdir(join(dir, "modules"));
     const spinning = await guest("hostile/loop-run");
     await writeFile(join(dir, "modules", "spin.wasm"), spinning);
+    await writeFile(join(dir, "fast-forward.mjs"), FAST_FORWARD);
   });
   afterAll(() => rm(dir, { recursive: true, force: true }));
 
@@ -40,6 +58,14 @@ describe.concurrent("integration/server/shutdown", () => {
       cacheDir: join(dir, `cache-${caches++}`),
       flags: ["--module-timeout", "1h"],
     });
+  }
+
+  function startFastForwarded(): Promise<ServerProcess> {
+    vi.stubEnv("NODE_OPTIONS", `--import=${join(dir, "fast-forward.mjs")}`);
+    // The process is spawned synchronously, so concurrent tests do not inherit the variable.
+    const starting = start();
+    vi.unstubAllEnvs();
+    return starting;
   }
 
   async function call(
@@ -57,9 +83,9 @@ describe.concurrent("integration/server/shutdown", () => {
           (bytes) => fromBinary(RunFunctionResponseSchema, bytes),
           request,
           { deadline: Date.now() + deadlineMs },
-          (error, answer) => {
+          (error, response) => {
             if (error !== null) resolve(error.code);
-            else resolve((answer?.results ?? []).map((each) => each.message));
+            else resolve((response?.results ?? []).map((each) => each.message));
           },
         );
       });
@@ -78,31 +104,35 @@ describe.concurrent("integration/server/shutdown", () => {
     );
   }
 
-  /** A server with a call that spins, and how both end after `signals` times SIGTERM. */
+  /**
+   * Starts a looping call, sends SIGTERM `signals` times, and returns the call's outcome and the
+   * exit code.
+   */
   async function stopWhileSpinning(
     bounds: { readonly timeout: string; readonly deadlineMs: number },
     signals = 1,
+    startServer = start,
   ) {
-    const server = await start();
-    // Compiled before, so that the next one runs at once.
+    const server = await startServer();
+    // Warm up, so that the next call does not wait for a compile.
     await call(server, "10ms", HOUR_MS);
     let hasEnded = false;
-    const answer = call(server, bounds.timeout, bounds.deadlineMs).finally(
+    const response = call(server, bounds.timeout, bounds.deadlineMs).finally(
       () => (hasEnded = true),
     );
     await vi.waitUntil(async () => hasEnded || (await isRunningSecond(server)));
-    const signalledAtMs = performance.now();
+
     for (let i = 0; i < signals; i++) {
       process.kill(server.pid, "SIGTERM");
       // Two pending signals would be delivered as one.
       await server.logged("stopping");
     }
     const code = await server.ended;
-    const tookMs = performance.now() - signalledAtMs;
-    return { ending: await answer, code, tookMs };
+
+    return { ending: await response, code, server };
   }
 
-  it("answers the call under way, whose module is cut at its limit", async () => {
+  it("waits for a call in progress until its module times out", async () => {
     const { ending, code } = await stopWhileSpinning({
       timeout: "4s",
       deadlineMs: HOUR_MS,
@@ -114,13 +144,13 @@ describe.concurrent("integration/server/shutdown", () => {
     expect(code).toBe(0);
   });
 
-  it("waits for no longer than its caller does", async () => {
+  it("waits for a call only until its deadline", async () => {
     const { ending, code } = await stopWhileSpinning({
       timeout: "1h",
       deadlineMs: 3_000,
     });
 
-    // The caller's own clock tells him, or the answer does: they run out together.
+    // The client's deadline and the server's response race, so either can win.
     expect([
       status.DEADLINE_EXCEEDED,
       [expect.stringContaining("the request's deadline passed")],
@@ -128,19 +158,20 @@ describe.concurrent("integration/server/shutdown", () => {
     expect(code).toBe(0);
   });
 
-  // unit/cli/serve.test.ts checks with a fake clock that it takes no longer.
-  it("ends after 25 s, whatever runs", async () => {
-    const { ending, code, tookMs } = await stopWhileSpinning({
-      timeout: "1h",
-      deadlineMs: HOUR_MS,
-    });
+  // unit/cli/serve.test.ts checks the upper bound with a fake clock.
+  it("cancels the remaining calls and exits after 25 s", async () => {
+    const { ending, code, server } = await stopWhileSpinning(
+      { timeout: "1h", deadlineMs: HOUR_MS },
+      1,
+      startFastForwarded,
+    );
 
     expect([status.CANCELLED, status.UNAVAILABLE]).toContain(ending);
     expect(code).toBe(0);
-    expect(tookMs).toBeGreaterThan(24_900);
+    await server.logged("25 s passed");
   });
 
-  it("ends at once when told a second time", async () => {
+  it("exits immediately on a second SIGTERM", async () => {
     const { ending, code } = await stopWhileSpinning(
       { timeout: "1h", deadlineMs: HOUR_MS },
       2,
@@ -151,7 +182,7 @@ describe.concurrent("integration/server/shutdown", () => {
     expect(code).toBe(1);
   });
 
-  it("ends cleanly when nothing is under way", async () => {
+  it("exits with 0 when no call is in progress", async () => {
     const server = await start();
 
     expect(await server.stop()).toBe(0);

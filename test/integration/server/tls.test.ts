@@ -18,8 +18,12 @@ import {
 import { connect as connectPlainly, createServer } from "node:net";
 import { join } from "node:path";
 import { performance } from "node:perf_hooks";
-import { setTimeout as delay } from "node:timers/promises";
-import { connect, type TLSSocket } from "node:tls";
+import {
+  connect,
+  createSecureContext,
+  type SecureContext,
+  type TLSSocket,
+} from "node:tls";
 import { fileURLToPath } from "node:url";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -37,7 +41,7 @@ const program = fileURLToPath(
   new URL("../../../dist/main.js", import.meta.url),
 );
 
-/** The built program, its certificates and its connections. */
+/** Tests the built program's certificates and connections. */
 describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
   beforeAll(() => {
     for (const set of ["old", "new"]) {
@@ -51,7 +55,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
 
   let generation = 0;
 
-  /** Swaps the links of a mounted Secret, as the kubelet does. */
+  /** Swaps the symlinks of a mounted Secret, as the kubelet does. */
   function swap(certs: string, certificate: string, key: string, ca: string) {
     const next = `..${generation++}`;
     mkdirSync(join(certs, next));
@@ -62,7 +66,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
     renameSync(join(certs, "..data_tmp"), join(certs, "..data"));
   }
 
-  /** A Secret's mount with the old set. */
+  /** Creates a mounted Secret with the old certificates. */
   function mount(name: string): string {
     const certs = made(name);
     mkdirSync(certs);
@@ -80,6 +84,19 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
       flags: ["--tls-certs-dir", certs, ...flags],
     });
 
+  /** Cached, because parsing the key costs more than a handshake. */
+  const clientContexts = new Map<string, SecureContext>();
+  function clientContext(set: string): SecureContext {
+    const context =
+      clientContexts.get(set) ??
+      createSecureContext({
+        cert: readFileSync(made(`${set}-clientAuth.crt`)),
+        key: readFileSync(made(`${set}-clientAuth.key`)),
+      });
+    clientContexts.set(set, context);
+    return context;
+  }
+
   async function secureSocket(
     server: ServerProcess,
     set: string,
@@ -89,10 +106,9 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
       port: Number(server.address.split(":").at(-1)),
       servername: "localhost",
       ALPNProtocols: ["h2"],
-      // No OpenSSL client can judge these certificates; Crossplane's Go client can.
+      // OpenSSL clients cannot verify these certificates; Crossplane's Go client can.
       rejectUnauthorized: false,
-      cert: readFileSync(made(`${set}-clientAuth.crt`)),
-      key: readFileSync(made(`${set}-clientAuth.key`)),
+      secureContext: clientContext(set),
     });
     socket.on("error", () => undefined);
     await once(socket, "secureConnect");
@@ -107,8 +123,8 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
     return opened;
   }
 
-  /** Whether the server answers a health check on that connection. */
-  async function answers(opened: ClientHttp2Session): Promise<boolean> {
+  /** Whether a health check succeeds on the connection. */
+  async function isServed(opened: ClientHttp2Session): Promise<boolean> {
     if (opened.destroyed) return false;
     const stream = opened.request({
       ":method": "POST",
@@ -130,7 +146,26 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
   const fingerprint = (file: string) =>
     new X509Certificate(readFileSync(file)).fingerprint256;
 
-  describe("certificates that change", () => {
+  // These connections open before all tests and are checked last, so that the wait overlaps the others.
+  let silentServer: ServerProcess;
+  let silentLifetimesMs: Promise<number[]>;
+  beforeAll(async () => {
+    silentServer = await serve(mount("silent"));
+    const port = Number(silentServer.address.split(":").at(-1));
+    silentLifetimesMs = Promise.all(
+      Array.from({ length: 50 }, async () => {
+        const startedAtMs = performance.now();
+        const socket = connectPlainly({ host: "127.0.0.1", port })
+          .on("error", () => undefined)
+          .resume();
+        await new Promise((resolve) => socket.on("close", resolve));
+        return performance.now() - startedAtMs;
+      }),
+    );
+  });
+  afterAll(() => silentServer.stop());
+
+  describe("certificate rotation", () => {
     let server: ServerProcess;
     let certs: string;
     beforeAll(async () => {
@@ -148,22 +183,24 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
 
     const accepts = async (set: string) => {
       const opened = session(await secureSocket(server, set));
-      const accepted = await answers(opened);
+      const accepted = await isServed(opened);
       opened.destroy();
       return accepted;
     };
 
-    it("stay the last good ones while the new ones do not fit together", async () => {
+    it("keeps the last valid certificates while the new key does not match", async () => {
       swap(certs, "new-serverAuth", "old-serverAuth", "new-ca");
-      await delay(4_000);
+      await server.logged(
+        "cannot reload the certificates; keeping the last valid ones",
+      );
 
       expect(await shown()).toBe(fingerprint(made("old-serverAuth.crt")));
       expect(await accepts("old")).toBe(true);
     });
 
-    it("are those of new connections, and old connections go on", async () => {
+    it("uses new certificates for new connections, and keeps existing connections open", async () => {
       const before = session(await secureSocket(server, "old"));
-      expect(await answers(before)).toBe(true);
+      expect(await isServed(before)).toBe(true);
 
       swap(certs, "new-serverAuth", "new-serverAuth", "new-ca");
 
@@ -172,12 +209,12 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
         .toBe(fingerprint(made("new-serverAuth.crt")));
       expect(await accepts("new")).toBe(true);
       expect(await accepts("old")).toBe(false);
-      expect(await answers(before)).toBe(true);
+      expect(await isServed(before)).toBe(true);
       before.destroy();
     });
   });
 
-  describe("connections on which nothing happens", () => {
+  describe("idle connections", () => {
     let server: ServerProcess;
     let listening: number;
     beforeAll(async () => {
@@ -192,7 +229,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
         try {
           return readlinkSync(join(handles, handle)).startsWith("socket:");
         } catch {
-          // It was closed since.
+          // The descriptor was closed after it was listed.
           return false;
         }
       }).length;
@@ -204,29 +241,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
         )?.groups?.["kb"],
       );
 
-    it("are closed when they do not even say hello", async () => {
-      const sockets = Array.from({ length: 50 }, () =>
-        connectPlainly({
-          host: "127.0.0.1",
-          port: Number(server.address.split(":").at(-1)),
-        }),
-      );
-      const startedAtMs = performance.now();
-
-      await Promise.all(
-        sockets.map(async (socket) => {
-          socket.on("error", () => undefined);
-          socket.resume();
-          await new Promise((resolve) => socket.on("close", resolve));
-        }),
-      );
-
-      expect(performance.now() - startedAtMs).toBeGreaterThan(9_000);
-    });
-
-    it("do no harm, 1,000 at once", async () => {
-      // The last of those before may be on its way out yet.
-      await expect.poll(sockets).toBe(listening);
+    it("are all served and use bounded memory, with 1,000 open", async () => {
       const beforeKb = residentKb();
       const opened: ClientHttp2Session[] = [];
       while (opened.length < 1_000) {
@@ -236,10 +251,10 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
         opened.push(...(await Promise.all(batch)).map(session));
       }
       const [first] = opened;
-      expect(await Promise.all(opened.map(answers))).not.toContain(false);
+      expect(await Promise.all(opened.map(isServed))).not.toContain(false);
       expect(sockets()).toBe(listening + 1_000);
 
-      expect(first !== undefined && (await answers(first))).toBe(true);
+      expect(first !== undefined && (await isServed(first))).toBe(true);
       expect(residentKb() - beforeKb).toBeLessThan(1_000 * 256);
 
       for (const each of opened) each.destroy();
@@ -247,7 +262,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
     });
   });
 
-  describe("a start that must fail", () => {
+  describe("startup", () => {
     const run = (...argv: string[]) =>
       new Promise<{ code: unknown; stderr: string }>((resolve) => {
         execFile(
@@ -265,7 +280,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
         );
       });
 
-    it("neither certificates nor --insecure", async () => {
+    it("fails without --tls-certs-dir or --insecure", async () => {
       const { code, stderr } = await run("--address", "127.0.0.1:0");
 
       expect(code).toBe(2);
@@ -274,7 +289,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
       );
     });
 
-    it("no certificates where they should be", async () => {
+    it("fails when the certificate files are missing", async () => {
       const { code, stderr } = await run(
         ...["--address", "127.0.0.1:0", "--tls-certs-dir", made("nowhere")],
       );
@@ -285,7 +300,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
       );
     });
 
-    it("a key of another certificate", async () => {
+    it("fails when the key does not match the certificate", async () => {
       const certs = mount("mismatched");
       swap(certs, "new-serverAuth", "old-serverAuth", "new-ca");
 
@@ -298,7 +313,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
       expect(stderr).not.toContain("PRIVATE KEY");
     });
 
-    it("an address that is taken", async () => {
+    it("fails when the port is in use", async () => {
       const occupant = createServer();
       occupant.listen(0, "127.0.0.1");
       await once(occupant, "listening");
@@ -315,5 +330,9 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
         `cannot listen on --address 127.0.0.1:${port}: listen EADDRINUSE`,
       );
     });
+  });
+
+  it("closes connections that send no ClientHello for 10 s", async () => {
+    expect(Math.min(...(await silentLifetimesMs))).toBeGreaterThan(9_000);
   });
 });

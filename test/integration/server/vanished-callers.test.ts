@@ -26,16 +26,16 @@ const modules = [
   ["hello.wasm", "v1/hello"],
 ] as const;
 
-/** A module spins in the only slot, and its caller is gone. */
+/** A module loops in the only run slot, and its caller disconnects. */
 describe("integration/server/vanished-callers", () => {
   const programs = usePrograms("suite");
 
-  it("ends a run whose connection goes dead without a word", async () => {
+  it("cancels a run when its connection silently drops all traffic", async () => {
     const { address, running } = await serveWithKeepalive(200, 3_000);
     const relay = await startRelay(address);
     spin(relay.address);
     await expect.poll(running).toBe(1);
-    // Longer than a dead one would be given: its pings are answered.
+    // Wait past the keepalive timeout: a live client acknowledges pings, so the run continues.
     await delay(4_000);
     expect(await running()).toBe(1);
 
@@ -45,7 +45,7 @@ describe("integration/server/vanished-callers", () => {
     expect(await greetingOf(callerOf(address))).toEqual(["hello world"]);
   });
 
-  it("ends a run whose connection is reset", async () => {
+  it("cancels a run when its connection is reset", async () => {
     const moduleDir = join(programs.dir(), "modules");
     await mkdir(moduleDir);
     for (const [path, name] of modules)
@@ -71,7 +71,7 @@ describe("integration/server/vanished-callers", () => {
     expect(await greetingOf(program)).toEqual(["hello world"]);
   });
 
-  /** A server with a real engine of one slot, which asks its clients in milliseconds. */
+  /** Starts a server with a real one-slot engine and short keepalive settings. */
   async function serveWithKeepalive(
     keepaliveTimeMs: number,
     keepaliveTimeoutMs: number,
@@ -143,7 +143,7 @@ describe("integration/server/vanished-callers", () => {
     return caller;
   }
 
-  /** Calls a module that never returns; nobody waits for the answer. */
+  /** Calls a module that never returns, without waiting for the response. */
   function spin(address: string): void {
     const module = { type: "Path", path: "spin.wasm" };
     void callerOf(address)
@@ -161,13 +161,13 @@ function runsIn(page: string): number | undefined {
   return sampleOf(readMetricsPage(page), "function_wasm_module_runs_in_flight");
 }
 
-/** A way to a server that can end as networks end. */
+/** A TCP relay that simulates network failures. */
 interface Relay {
   /** `host:port` */
   readonly address: string;
-  /** Nothing passes any more, and neither end is told. */
+  /** Drops all traffic without notifying either side. */
   cut(): void;
-  /** Both ends are told at once. */
+  /** Resets the connection on both sides. */
   reset(): void;
 }
 
@@ -191,7 +191,7 @@ async function startRelay(to: string): Promise<Relay> {
   return {
     address: `127.0.0.1:${String(own)}`,
     cut() {
-      // The client must not come again on another way.
+      // Stop listening, so that the client cannot reconnect.
       server.close();
       for (const socket of sockets) socket.unpipe().pause();
     },

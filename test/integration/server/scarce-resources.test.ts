@@ -11,13 +11,13 @@ import { usePrograms } from "../loader/program.js";
 
 const programs = usePrograms("test");
 
-describe("integration/server in a pod that has little", () => {
-  it("says in one sentence that there are too few file descriptors to start", async () => {
+describe("integration/server in a pod with scarce resources", () => {
+  it("prints a one-line error when there are too few file descriptors to start", async () => {
     const { pid } = await programs.start();
     let descriptors = readdirSync(`/proc/${pid}/fd`).length;
     let refusal = "";
 
-    // One less each time, until it is one too few.
+    // Lower the limit by one until startup fails.
     while (refusal === "") {
       const through = ["prlimit", `--nofile=${descriptors}`];
       await programs
@@ -32,7 +32,7 @@ describe("integration/server in a pod that has little", () => {
     );
   });
 
-  it("keeps file descriptors for probes, metrics, modules and whoever calls", async () => {
+  it("reserves file descriptors for probes, metrics, modules and existing clients", async () => {
     const modules = join(programs.dir(), "modules");
     mkdirSync(modules);
     writeFileSync(join(modules, "m.wasm"), await guest("v1/hello"));
@@ -50,14 +50,14 @@ describe("integration/server in a pod that has little", () => {
       return socket.on("error", () => undefined);
     });
     const warning =
-      "new connections are closed, to keep file descriptors for probes, metrics and modules";
+      "closing new connections to reserve file descriptors for probes, metrics and modules";
     await program.logged(warning);
 
     expect((await fetch(`${program.healthUrl}/livez`)).status).toBe(200);
     const page = await fetch(`http://${String(metricsAddress)}/metrics`);
     expect(await page.text()).toMatch(/^process_open_fds \d+$/m);
     expect((await program.call(step)).messages).toEqual(["hello world"]);
-    // One who connects now, as a pod of Crossplane that has just started, and tries again.
+    // A new client, such as a Crossplane pod that just started, succeeds by retrying.
     const late = connect(String(address));
     await expect
       .poll(() => late.call(step).catch(String))
@@ -67,7 +67,7 @@ describe("integration/server in a pod that has little", () => {
     expect(program.lines(warning)).toHaveLength(1);
   });
 
-  it("has large requests wait for each other, and gives their memory back", async () => {
+  it("queues large requests, and releases their memory afterwards", async () => {
     const modules = join(programs.dir(), "modules");
     mkdirSync(modules);
     writeFileSync(join(modules, "m.wasm"), await guest("v1/echo"));
@@ -82,7 +82,7 @@ describe("integration/server in a pod that has little", () => {
     await program.call({ module });
     const before = megabytes("VmRSS");
 
-    // 180 MB, each of which would be there three times.
+    // 180 MB in total, and each request in progress is held in memory three times.
     const spec = { state: "x".repeat(3_000_000) };
     const calls = Array.from({ length: 60 }, () =>
       program.call({ module, spec }),
@@ -94,7 +94,7 @@ describe("integration/server in a pod that has little", () => {
     await expect.poll(() => megabytes("VmRSS") - before).toBeLessThan(200);
   });
 
-  it("says that a module is still to come while the cache volume hangs", async () => {
+  it("names --cache-dir in the error when the cache volume hangs", async () => {
     const hang = join(programs.dir(), "hang.mjs");
     writeFileSync(
       hang,
@@ -121,8 +121,8 @@ describe("integration/server in a pod that has little", () => {
     await program.kill();
   });
 
-  it("ends on SIGTERM though a thread of Node's hangs in a dead file system", async () => {
-    // A pipe without a writer is as patient as such a one.
+  it("exits on SIGTERM while a libuv thread hangs in a file system call", async () => {
+    // Opening a FIFO without a writer blocks like a dead file system.
     const pipe = join(programs.dir(), "pipe");
     execFileSync("mkfifo", [pipe], { stdio: "pipe" });
     const hang = join(programs.dir(), "hang.mjs");

@@ -31,13 +31,13 @@ import { missingTool } from "../../support/tools.js";
 const RUN_FUNCTION =
   "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 
-/** The built program: whether its answers are alike, and how long they may be kept. */
-describe("integration/server/answers", () => {
+/** Tests the built program's responses for deterministic output and TTL. */
+describe("integration/server/responses", () => {
   let dir: string;
   let server: ServerProcess;
   let client: Client;
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "answers-test-"));
+    dir = await mkdtemp(join(tmpdir(), "responses-test-"));
     await mkdir(join(dir, "modules"));
     server = await startFunction({
       moduleDir: join(dir, "modules"),
@@ -59,9 +59,9 @@ describe("integration/server/answers", () => {
         (bytes) => bytes,
         request,
         { deadline: Date.now() + 120_000 },
-        (error, answer) => {
+        (error, response) => {
           if (error !== null) reject(error);
-          else resolve(answer ?? Buffer.alloc(0));
+          else resolve(response ?? Buffer.alloc(0));
         },
       );
     });
@@ -91,69 +91,83 @@ describe("integration/server/answers", () => {
     );
   }
 
-  describe.skipIf(missingTool("go"))("a module full of Go maps", () => {
-    beforeAll(async () => {
-      await promisify(execFile)(
-        "go",
-        [
-          ...["build", "-buildmode=c-shared", "-trimpath", "-ldflags=-s -w"],
-          ...["-o", join(dir, "modules", "go-maps.wasm"), "."],
-        ],
-        {
-          cwd: fileURLToPath(new URL("../../guests/go-maps", import.meta.url)),
-          env: { ...process.env, GOOS: "wasip1", GOARCH: "wasm" },
-        },
-      );
-    }, 300_000);
-
-    async function digestsOf(order: string, calls: number) {
-      const request = requestOf("go-maps.wasm", { order });
-      const digests = new Set<string>();
-      for (let i = 0; i < calls; i++) {
-        const answer = await call(request);
-        const { results, desired } = fromBinary(
-          RunFunctionResponseSchema,
-          answer,
+  describe.skipIf(missingTool("go"))(
+    "a Go module that iterates over maps",
+    () => {
+      beforeAll(async () => {
+        await promisify(execFile)(
+          "go",
+          [
+            ...["build", "-buildmode=c-shared", "-trimpath", "-ldflags=-s -w"],
+            ...["-o", join(dir, "modules", "go-maps.wasm"), "."],
+          ],
+          {
+            cwd: fileURLToPath(
+              new URL("../../guests/go-maps", import.meta.url),
+            ),
+            env: { ...process.env, GOOS: "wasip1", GOARCH: "wasm" },
+          },
         );
-        expect(results).toEqual([]);
-        expect(Object.keys(desired?.resources ?? {})).toHaveLength(40);
-        digests.add(createHash("sha256").update(answer).digest("hex"));
+      }, 300_000);
+
+      async function digestsOf(order: string, calls: number) {
+        const request = requestOf("go-maps.wasm", { order });
+        const digests = new Set<string>();
+        for (let i = 0; i < calls; i++) {
+          const response = await call(request);
+          const { results, desired } = fromBinary(
+            RunFunctionResponseSchema,
+            response,
+          );
+          expect(results).toEqual([]);
+          expect(Object.keys(desired?.resources ?? {})).toHaveLength(40);
+          digests.add(createHash("sha256").update(response).digest("hex"));
+        }
+        return digests;
       }
-      return digests;
-    }
 
-    it("answers equal requests alike, 100 times, when it sorts them", async () => {
-      expect((await digestsOf("sorted", 100)).size).toBe(1);
-    });
+      it("returns identical bytes for 100 identical requests when it sorts the keys", async () => {
+        expect((await digestsOf("sorted", 100)).size).toBe(1);
+      });
 
-    // What docs/module-authors.md warns of; without it, the test above could not fail.
-    it("answers them differently when it does not", async () => {
-      expect((await digestsOf("as-it-comes", 10)).size).toBeGreaterThan(1);
-    });
-  });
+      // The pitfall that docs/module-authors.md describes. It also proves that the test above can
+      // fail.
+      it("returns different bytes when it does not sort the keys", async () => {
+        expect((await digestsOf("as-it-comes", 10)).size).toBeGreaterThan(1);
+      });
+    },
+  );
 
   it.each([
-    { name: "none of it", carried: {}, wantSeconds: 0n },
-    { name: "another one", carried: { other: {} }, wantSeconds: 0n },
-    { name: "it, not found", carried: { config: {} }, wantSeconds: 60n },
+    { name: "no required resources", carried: {}, wantSeconds: 0n },
     {
-      name: "it",
+      name: "a different required resource",
+      carried: { other: {} },
+      wantSeconds: 0n,
+    },
+    {
+      name: "an empty result for it",
+      carried: { config: {} },
+      wantSeconds: 60n,
+    },
+    {
+      name: "that resource",
       carried: { config: { items: [{ resource: { kind: "ConfigMap" } }] } },
       wantSeconds: 60n,
     },
   ])(
-    "gives an answer that asks for a resource a TTL of $wantSeconds s when the request carries $name",
+    "sets the TTL to $wantSeconds s when a module requires a resource and the request has $name",
     async ({ carried, wantSeconds }) => {
       await writeFile(
         join(dir, "modules", "requirements.wasm"),
         await guest("v1/requirements"),
       );
 
-      const answer = await call(requestOf("requirements.wasm", {}, carried));
+      const response = await call(requestOf("requirements.wasm", {}, carried));
 
       const { meta, requirements } = fromBinary(
         RunFunctionResponseSchema,
-        answer,
+        response,
       );
       expect(requirements?.resources).toMatchObject({
         config: { apiVersion: "v1", kind: "ConfigMap" },

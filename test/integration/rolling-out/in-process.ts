@@ -1,0 +1,75 @@
+import { Command, CommanderError } from "commander";
+import pLimit from "p-limit";
+
+import { addModuleCommand } from "../../../src/cli/module.js";
+import { addPinCommand } from "../../../src/cli/pin.js";
+import { createHost } from "../../../src/cli/process.js";
+import { addRenderCommand } from "../../../src/cli/render.js";
+import { addValidateCommand } from "../../../src/cli/validate.js";
+import { captureWrites } from "../../support/captured-writes.js";
+import { createTestPolicyEngine } from "../../support/policy-engine.js";
+import { useDesk } from "./desk.js";
+
+/** Commands share the process's working directory, output streams and exit code. */
+const oneAtATime = pLimit(1);
+
+/**
+ * A workspace whose `run` executes a command in this process, with the real engine. That saves the
+ * program's startup time. `sh` still starts the built program.
+ */
+export function useInProcessWorkspace() {
+  const workspace = useDesk();
+  return {
+    ...workspace,
+    run: (args: string) =>
+      oneAtATime(() => runCommand(splitArguments(args), workspace.at)),
+  };
+}
+
+/** Splits at spaces, except within single quotes. */
+function splitArguments(line: string): string[] {
+  const words = line.match(/'[^']*'|\S+/gu) ?? [];
+  return words.map((word) => word.replace(/^'(.*)'$/u, "$1"));
+}
+
+async function runCommand(argv: string[], at: (name: string) => string) {
+  const program = createProgram({
+    PATH: process.env["PATH"],
+    XDG_CACHE_HOME: at("cache"),
+    DOCKER_CONFIG: at("."),
+  });
+  const cwd = process.cwd();
+  const { written, restore } = captureWrites();
+  try {
+    process.chdir(at("."));
+    await program.parseAsync(argv, { from: "user" });
+    return { code: process.exitCode ?? 0, ...written };
+  } catch (thrown) {
+    if (thrown instanceof CommanderError) return { code: 2, ...written };
+    throw thrown;
+  } finally {
+    process.exitCode = undefined;
+    process.chdir(cwd);
+    restore();
+  }
+}
+
+function createProgram(env: NodeJS.ProcessEnv): Command {
+  const host = {
+    ...createHost({
+      env,
+      clock: { nowMs: () => Date.now(), monotonicMs: () => performance.now() },
+      hangUps: { onReload: () => undefined, onTerminalClosed: () => undefined },
+    }),
+    createPolicyEngine: createTestPolicyEngine,
+  };
+  const program = new Command("function-wasm").exitOverride();
+  addRenderCommand(program, {
+    ...host,
+    openLocalHost: () => Promise.resolve(host),
+  });
+  addValidateCommand(program, host);
+  addPinCommand(program, host);
+  addModuleCommand(program, host);
+  return program;
+}
