@@ -107,6 +107,6 @@ function readDigest(
   const expected = macOf(state, digest.value, key);
   const got = Buffer.from(String(fields.get("mac")), "hex");
   if (got.length !== expected.length || !timingSafeEqual(got, expected))
-    throw new Error("it is of another file, or was made with another key");
+    throw new Error("the record is for another file or key");
   return digest.value;
 }

@@ -120,7 +120,8 @@ function readPointer(
   fields: ReadonlyMap<string, unknown>,
   clock: Clock,
 ): Pointer {
-  if (fields.get("ref") !== key) throw new Error("it is of another tag");
+  if (fields.get("ref") !== key)
+    throw new Error("the record is for another tag");
   const digest = fields.get("digest");
   const parsed = parseDigest(typeof digest === "string" ? digest : "");
   if (parsed.kind === "error") throw new Error(parsed.message);

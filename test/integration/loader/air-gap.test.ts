@@ -20,13 +20,13 @@ import { missingTool } from "../../support/tools.js";
 import { createServers } from "../../unit/loader/transport/servers.js";
 import { usePrograms } from "./program.js";
 
-const USED = "the published code of a module is used";
+const USED = "using precompiled code";
 const signed = signedRepositories();
 const isSkipped = (["docker-registry", "oras", "skopeo"] as const).some(
   missingTool,
 );
 
-/** A signed module with precompiled code, copied with the commands of docs/air-gapped.md. */
+/** Copies a signed module and its precompiled code with the commands from docs/air-gapped.md. */
 describe.skipIf(isSkipped)("integration/loader/air-gap", () => {
   const programs = usePrograms("suite");
   const servers = createServers();
@@ -94,7 +94,7 @@ describe.skipIf(isSkipped)("integration/loader/air-gap", () => {
   const COMPLETE = { messages: ["hello world"], usedCode: true };
 
   it.each(["p256", "v2-p256"])(
-    "oras cp -r through an OCI layout keeps everything: %s",
+    "oras cp -r through an OCI layout keeps the signature and precompiled code: %s",
     async (name) => {
       const digest = await publish(name, name);
       const sigTag = `${digest.replace(":", "-")}.sig`;
@@ -135,7 +135,7 @@ describe.skipIf(isSkipped)("integration/loader/air-gap", () => {
     },
   );
 
-  it("skopeo sync keeps the signature and the code", async () => {
+  it("skopeo sync keeps the signature and precompiled code", async () => {
     const digest = await publish("p256", "synced");
 
     await run(
@@ -153,7 +153,7 @@ describe.skipIf(isSkipped)("integration/loader/air-gap", () => {
     );
   });
 
-  it("refuses a copy without its signature, and says how to copy", async () => {
+  it("refuses a copy without its signature, and suggests the right copy command", async () => {
     const digest = await publish("p256", "bare");
 
     await run(
@@ -166,7 +166,7 @@ describe.skipIf(isSkipped)("integration/loader/air-gap", () => {
   });
 
   it.each([401, 501])(
-    "publishes and finds code when the referrers API returns %i",
+    "publishes and finds precompiled code when the referrers API returns %i",
     async (status) => {
       const port = await servers.http((incoming, response) => {
         const { headers, method, url: path = "" } = incoming;
@@ -180,9 +180,12 @@ describe.skipIf(isSkipped)("integration/loader/air-gap", () => {
           path,
         };
         incoming.pipe(
-          request(upstream, (answer) =>
-            answer.pipe(
-              response.writeHead(answer.statusCode ?? 502, answer.headers),
+          request(upstream, (upstreamResponse) =>
+            upstreamResponse.pipe(
+              response.writeHead(
+                upstreamResponse.statusCode ?? 502,
+                upstreamResponse.headers,
+              ),
             ),
           ),
         );

@@ -1,7 +1,15 @@
-import { mkdir, readdir, stat, utimes, writeFile } from "node:fs/promises";
+import {
+  mkdtemp,
+  readdir,
+  rm,
+  stat,
+  utimes,
+  writeFile,
+} from "node:fs/promises";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
 import { guest } from "../../support/guests.js";
 import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
@@ -21,10 +29,18 @@ const REPOSITORY = "example/module";
 const UNUSED = `sha256:${"0".repeat(64)}`;
 const TEMPORARY = /^\.tmp-/u;
 
-/** What is on the disk, whatever happens to the programs that use it. */
+/** The disk cache across crashes, restarts and concurrent servers. */
 describe("integration/loader/cache", () => {
   const programs = usePrograms("test");
   let registry: ScriptedRegistry;
+  let moduleDir: string;
+
+  // Written up front, so that the file is old enough when its tests run.
+  beforeAll(async () => {
+    moduleDir = await mkdtemp(join(tmpdir(), "cache-modules-"));
+    await writeFile(join(moduleDir, "large.wasm"), padded(2));
+    return () => rm(moduleDir, { recursive: true });
+  });
 
   beforeEach(async () => {
     registry = await startScriptedRegistry();
@@ -55,14 +71,14 @@ describe("integration/loader/cache", () => {
 
   async function start(...flags: readonly string[]): Promise<Program> {
     const keyFile = join(programs.dir(), "key");
-    // The same one for every program of a test.
+    // All servers in a test share one key.
     await writeFile(keyFile, "hunter2".padEnd(32), { flag: "wx" }).catch(
       () => null,
     );
     return await programs.start(["--artifact-key-file", keyFile, ...flags]);
   }
 
-  /** Makes everything in a directory look as if it were written two hours ago. */
+  /** Backdates every file in a directory by two hours. */
   async function age(directory: string): Promise<void> {
     const atS = (Date.now() - 2 * HOUR_MS) / 1000;
     for (const name of await readdir(directory))
@@ -76,7 +92,7 @@ describe("integration/loader/cache", () => {
     for (const name of await readdir(compiled)) await age(join(compiled, name));
   }
 
-  it("uses nothing of a fetch that SIGKILL cut off", async () => {
+  it("ignores a partial download left by SIGKILL, and removes it once it is old", async () => {
     const wasm = await guest("v1/hello");
     const module = registry.addModule(REPOSITORY, { wasm });
     let isDripping = true;
@@ -91,12 +107,12 @@ describe("integration/loader/cache", () => {
         : "pass",
     );
     const killed = await start();
-    const unanswered = killed.call(step(module)).catch(() => null);
+    const interrupted = killed.call(step(module)).catch(() => null);
     await expect
       .poll(() => blobFiles())
       .toEqual([{ isTemporary: true, sizeBytes: wasm.length - 1 }]);
     await killed.kill();
-    expect(await unanswered).toBeNull();
+    expect(await interrupted).toBeNull();
     isDripping = false;
 
     const second = await start();
@@ -109,7 +125,7 @@ describe("integration/loader/cache", () => {
     expect(names.filter((name) => !TEMPORARY.test(name))).toEqual([
       fileNameOf(module.layerDigest),
     ]);
-    // Somebody could be writing to it yet, until it is old.
+    // A recent temporary file is kept, because another process may still be writing to it.
     expect(names.filter((name) => TEMPORARY.test(name))).toHaveLength(1);
 
     await age(blobsDir());
@@ -120,26 +136,26 @@ describe("integration/loader/cache", () => {
     expect(await readdir(blobsDir())).toEqual([fileNameOf(module.layerDigest)]);
   });
 
-  it("serves two programs that load the same module at once", async () => {
+  it("lets two servers download the same module into one cache concurrently", async () => {
     const wasm = await guest("v1/hello");
     const module = registry.addModule(REPOSITORY, { wasm });
-    const { gate, letGo } = createGate();
+    const { gate, release } = createGate();
     registry.intercept(async ({ method, path }) => {
       if (method === "GET" && path.includes("/blobs/")) await gate;
       return "pass" as const;
     });
     const both = [await start(), await start()];
 
-    const answering = both.map((program) => program.call(step(module)));
+    const pending = both.map((program) => program.call(step(module)));
     const blobGets = () =>
       registry.requests.filter(
         ({ method, path }) => method === "GET" && path.includes("/blobs/"),
       ).length;
     await expect.poll(blobGets).toBe(2);
-    letGo();
-    const answers = await Promise.all(answering);
+    release();
+    const responses = await Promise.all(pending);
 
-    expect(answers.map(({ messages }) => messages)).toEqual([
+    expect(responses.map(({ messages }) => messages)).toEqual([
       ["hello world"],
       ["hello world"],
     ]);
@@ -150,12 +166,12 @@ describe("integration/loader/cache", () => {
     expect((await third.call(step(module))).messages).toEqual(["hello world"]);
   });
 
-  it("sweeps what is old when --max-cache-size is exceeded, and nothing else", async () => {
+  it("evicts only old modules when --max-cache-size is exceeded", async () => {
     const old = registry.addModule(REPOSITORY, { wasm: padded(1) });
     const recent = registry.addModule(REPOSITORY, { wasm: padded(2) });
     const first = await start();
     await first.call(step(old));
-    // What a program used counts as used until it stops.
+    // A server touches its in-use files until it stops, so stop it before backdating them.
     await first.stop();
     await ageAll();
     const another = await start();
@@ -173,14 +189,14 @@ describe("integration/loader/cache", () => {
     );
   });
 
-  it("does not sweep at its start what was used a moment before", async () => {
+  it("keeps a module that was used just before a restart", async () => {
     const module = registry.addModule(REPOSITORY, { wasm: padded(2) });
     const first = await start();
     await first.call(step(module));
-    // Shows when the sweep is done: it goes in any case.
+    // An unused file that the sweep always removes, so that it logs when it is done.
     await writeFile(join(blobsDir(), fileNameOf(UNUSED)), "unused");
     await ageAll();
-    // What counts is when it was used last, not when it was fetched.
+    // Eviction depends on the last use, not on the download time.
     expect((await first.call(step(module))).messages).toEqual([]);
     await first.stop();
     await registry.stop();
@@ -192,7 +208,7 @@ describe("integration/loader/cache", () => {
     expect((await second.call(step(module))).messages).toEqual([]);
   });
 
-  it("does not sweep at its start what --warm-modules names", async () => {
+  it("keeps the modules in --warm-modules during the startup sweep", async () => {
     const module = registry.addModule(REPOSITORY, { wasm: padded(2) });
     const first = await start();
     await first.call(step(module));
@@ -213,28 +229,28 @@ describe("integration/loader/cache", () => {
   });
 
   it.each([
-    { name: "once for all starts with a key", begin: start, hashes: [1, 0] },
     {
-      name: "once for all starts in a trusted directory",
+      name: "once across restarts with an artifact key",
+      begin: start,
+      hashes: [1, 0],
+    },
+    {
+      name: "once across restarts with --trust-cache-dir",
       begin: (...flags: readonly string[]) =>
         programs.start(["--trust-cache-dir", ...flags]),
       hashes: [1, 0],
     },
     {
-      name: "at each start without either",
+      name: "on every start without a key or --trust-cache-dir",
       begin: (...flags: readonly string[]) => programs.start(flags),
       hashes: [1, 1],
     },
   ])("hashes a large file $name", async (row) => {
-    const moduleDir = join(programs.dir(), "modules");
-    const file = join(moduleDir, "large.wasm");
-    await mkdir(moduleDir);
-    await writeFile(file, padded(2));
-    // Before that its times prove nothing.
-    const { ctimeMs } = await stat(file);
+    // The digest of a file changed within the last second is not stored.
+    const { ctimeMs } = await stat(join(moduleDir, "large.wasm"));
     await expect.poll(() => Date.now() - ctimeMs).toBeGreaterThan(1_000);
 
-    async function hashesOfStart(): Promise<number | undefined> {
+    async function hashCountAfterStart(): Promise<number | undefined> {
       const program = await row.begin("--module-dir", moduleDir);
       const module = { type: "Path", path: "large.wasm" };
       expect((await program.call({ module })).messages).toEqual([]);
@@ -249,26 +265,31 @@ describe("integration/loader/cache", () => {
       );
     }
 
-    expect([await hashesOfStart(), await hashesOfStart()]).toEqual(row.hashes);
+    expect([await hashCountAfterStart(), await hashCountAfterStart()]).toEqual(
+      row.hashes,
+    );
   });
 
   it.each([
-    { name: "under a file", path: "file/cache" },
-    { name: "where the system makes none", path: "/proc/function-wasm-cache" },
+    { name: "below a regular file", path: "file/cache" },
+    { name: "in /proc", path: "/proc/function-wasm-cache" },
   ])("does not start when --cache-dir is $name", async ({ path }) => {
     await writeFile(join(programs.dir(), "file"), "");
-    const asked = path.startsWith("/") ? path : join(programs.dir(), path);
+    const cachePath = path.startsWith("/") ? path : join(programs.dir(), path);
 
-    const { code, stderr } = await programs.startInVain(["--cache-dir", asked]);
+    const { code, stderr } = await programs.startInVain([
+      "--cache-dir",
+      cachePath,
+    ]);
 
     expect(code).toBe(1);
     expect(stderr).toMatch(/^function-wasm: [^\n]*[^.\n]\n$/u);
     expect(stderr).toContain("--cache-dir");
-    expect(stderr).toContain(asked);
+    expect(stderr).toContain(cachePath);
   });
 });
 
-/** A module of that size in MiB, and so with content of its own. */
+/** A module of the given size in MiB. Different sizes have different digests. */
 function padded(mebibytes: number): Uint8Array {
   return assembleCoreModule({ customBytes: mebibytes * MIB });
 }

@@ -13,34 +13,34 @@ import {
   type RunFunctionResponse,
 } from "../../../src/gen/run_function_pb.js";
 
-/** A step of a Composition, as Crossplane calls the function for it. */
+/** The parts of a Composition step and its XR that make up a request. */
 export interface Step {
   readonly module: JsonObject;
   readonly compositionPolicy?: string;
-  /** The composite resource's. */
+  /** The XR's spec. */
   readonly spec?: JsonObject;
-  /** Default team-a. */
+  /** The XR's namespace. Default: team-a. */
   readonly namespace?: string;
   readonly limits?: JsonObject;
-  /** Step credentials: texts by their keys, by name. */
+  /** Step credentials by name, each a map from keys to string values. */
   readonly credentials?: Readonly<
     Record<string, Readonly<Record<string, string>>>
   >;
 }
 
-/** What a step is answered. */
-export interface StepAnswer {
-  /** The messages of its results in order, each that is no normal one after its severity. */
+/** The function's response for a step. */
+export interface StepResponse {
+  /** The result messages in order. Warnings and fatal results are prefixed with their severity. */
   readonly messages: readonly string[];
   readonly response: RunFunctionResponse;
-  /** As they came. */
+  /** The raw response bytes. */
   readonly bytes: Buffer;
 }
 
 /** Calls a function as Crossplane does. */
 export interface Caller {
-  /** @param deadlineMs default 30 s */
-  call(step: Step, deadlineMs?: number): Promise<StepAnswer>;
+  /** @param deadlineMs the call's timeout; 30 s by default */
+  call(step: Step, deadlineMs?: number): Promise<StepResponse>;
   close(): void;
 }
 
@@ -60,8 +60,8 @@ export function connect(address: string): Caller {
           (received) => received,
           request,
           { deadline: Date.now() + deadlineMs },
-          (error, answer) => {
-            if (error === null) resolve(answer ?? Buffer.alloc(0));
+          (error, reply) => {
+            if (error === null) resolve(reply ?? Buffer.alloc(0));
             else reject(error);
           },
         );

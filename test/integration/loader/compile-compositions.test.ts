@@ -67,7 +67,7 @@ describe.skipIf(missingTool("docker-registry"))(
       );
     }
 
-    /** Returns the reference with its digest. */
+    /** Pushes a module and returns its reference, including the digest. */
     async function push(name: string, variant = name): Promise<string> {
       const wasm = [await guest("v1/hello"), customSection(variant)];
       write("module.wasm", Buffer.concat(wasm));
@@ -76,7 +76,7 @@ describe.skipIf(missingTool("docker-registry"))(
       return pushed.stdout.split("\n", 1)[0];
     }
 
-    it("prepares every module of `kubectl get compositions -o yaml`, each once", async () => {
+    it("compiles each distinct module in `kubectl get compositions -o yaml` output once", async () => {
       const [one, two] = [await push("one"), await push("two")];
       const items = [
         composition(oci(one), { from: "spec.hook" }),
@@ -128,7 +128,7 @@ describe.skipIf(missingTool("docker-registry"))(
       });
     });
 
-    it("does not count code that another key signed", async () => {
+    it("--check ignores code signed by another key", async () => {
       const ref = await push("rotated");
       expect(await run(["compile", ref, ...SIGN])).toMatchObject({
         code: 0,

@@ -24,11 +24,10 @@ import { usePrograms } from "./program.js";
 const PROGRAM = fileURLToPath(
   new URL("../../../dist/main.js", import.meta.url),
 );
-const ANSWER = "hello world";
-const USED = "the published code of a module is used";
-const NONE =
-  "a module is compiled here, for there is no published code to be used";
-const NO_GOOD = "a module is compiled here, for its published code is no good";
+const GREETING = "hello world";
+const USED = "using precompiled code";
+const NONE = "no usable precompiled code; compiling locally";
+const REFUSED = "precompiled code was rejected; compiling locally";
 const MANIFEST = "application/vnd.oci.image.manifest.v1+json";
 const INDEX = "application/vnd.oci.image.index.v1+json";
 
@@ -39,13 +38,20 @@ interface CodeManifest {
   }[];
 }
 
-/** Modules whose machine code lies beside them in a real registry. */
+/** The descriptors in an OCI manifest or index. */
+interface Children {
+  readonly config?: { readonly digest: string };
+  readonly layers?: readonly { readonly digest: string }[];
+  readonly manifests?: readonly { readonly digest: string }[];
+}
+
+/** Precompiled code published as a referrer in a real registry. */
 describe.skipIf(!haveDockerRegistry())(
   "integration/loader/compiled-code",
   () => {
     const programs = usePrograms("test");
     const ci = generateKeyPairSync("ed25519");
-    const stranger = generateKeyPairSync("ed25519");
+    const untrusted = generateKeyPairSync("ed25519");
     let registry: DockerRegistry;
 
     beforeAll(async () => {
@@ -58,12 +64,12 @@ describe.skipIf(!haveDockerRegistry())(
     const at = (name: string) => join(programs.dir(), name);
     beforeEach(async () => {
       writeFileSync(at("ci.pem"), privatePem(ci.privateKey));
-      writeFileSync(at("stranger.pem"), privatePem(stranger.privateKey));
+      writeFileSync(at("untrusted.pem"), privatePem(untrusted.privateKey));
       writeFileSync(at("ci.pub"), publicPem(ci.publicKey));
       writeFileSync(at("hello.wasm"), await guest("v1/hello"));
     });
 
-    /** Each test has a repository of its own. */
+    /** Pushes the module with precompiled code. */
     async function push(repository: string, key = "ci.pem") {
       const pushed = await run(
         ...["module", "push", at("hello.wasm")],
@@ -88,7 +94,7 @@ describe.skipIf(!haveDockerRegistry())(
       return (await response.json()) as unknown;
     }
 
-    /** The list under the tag that stands in for one: this registry has no other. */
+    /** Reads the index at the referrers tag, because this registry has no referrers API. */
     async function referrersOf(ref: string) {
       const [repository = "", digest = ""] = ref
         .slice(ref.indexOf("/") + 1)
@@ -110,15 +116,55 @@ describe.skipIf(!haveDockerRegistry())(
       return response.headers.get("docker-content-digest") ?? "";
     }
 
-    /** Puts changed code in the place of what was published. */
+    let original: Promise<string> | undefined;
+    /** Pushes the module with precompiled code once for the whole suite. */
+    const pushOriginal = () => (original ??= push("original"));
+
+    /** Copies the original to a new repository, which is much faster than another push. */
+    async function copy(repository: string, withCode = true): Promise<string> {
+      const ref = await pushOriginal();
+      const base = `http://${registry.authority}/v2`;
+      async function copyManifest(reference: string, type: string) {
+        const source = await fetch(`${base}/original/manifests/${reference}`, {
+          headers: { accept: type },
+        });
+        const body = await source.text();
+        const {
+          config,
+          layers = [],
+          manifests = [],
+        } = JSON.parse(body) as Children;
+        for (const { digest } of manifests)
+          await copyManifest(digest, MANIFEST);
+        for (const { digest } of config ? [config, ...layers] : []) {
+          const mount = `${base}/${repository}/blobs/uploads/?mount=${digest}&from=original`;
+          expect((await fetch(mount, { method: "POST" })).status).toBe(201);
+        }
+        const target = await fetch(
+          `${base}/${repository}/manifests/${reference}`,
+          {
+            method: "PUT",
+            headers: { "content-type": type },
+            body,
+          },
+        );
+        expect(target.status).toBe(201);
+      }
+      await copyManifest("v1", MANIFEST);
+      const referrersTag = ref.slice(ref.indexOf("@") + 1).replace(":", "-");
+      if (withCode) await copyManifest(referrersTag, INDEX);
+      return ref.replace("/original:", `/${repository}:`);
+    }
+
+    /** Replaces the published code artifact with an edited copy. */
     async function change(
       ref: string,
       edit: (manifest: CodeManifest) => void,
     ): Promise<void> {
       const { manifests, path, repository } = await referrersOf(ref);
       const [entry] = manifests;
-      const place = `${repository}/manifests/${entry?.digest ?? ""}`;
-      const manifest = (await get(place, MANIFEST)) as CodeManifest;
+      const manifestPath = `${repository}/manifests/${entry?.digest ?? ""}`;
+      const manifest = (await get(manifestPath, MANIFEST)) as CodeManifest;
       edit(manifest);
       const text = JSON.stringify(manifest);
       const digest = `sha256:${createHash("sha256").update(text).digest("hex")}`;
@@ -129,19 +175,19 @@ describe.skipIf(!haveDockerRegistry())(
       });
     }
 
-    it("lets every new server answer without compiling", async () => {
-      const ref = await push("pushed");
+    it("is used by servers with empty caches instead of compiling", async () => {
+      const ref = await pushOriginal();
       for (const cacheDir of ["a", "b"]) {
         const program = await startTrusting("--cache-dir", at(cacheDir));
 
-        expect(await call(program, ref)).toEqual([ANSWER]);
+        expect(await call(program, ref)).toEqual([GREETING]);
         await program.stop();
         expect(program.lines(USED)).toHaveLength(1);
         expect(program.lines("compiled")).toEqual([]);
       }
     });
 
-    it("is made once for all places, and again when it was changed meanwhile", async () => {
+    it("is compiled once for several repositories, and again if the local copy is corrupt", async () => {
       const env = { XDG_CACHE_HOME: at("cache-home") };
       const publish = async (repository: string) => {
         const { code, stderr, stdout } = await runIn(
@@ -151,27 +197,26 @@ describe.skipIf(!haveDockerRegistry())(
           ...["--compiled-code-key", at("ci.pem")],
         );
         expect(code, stderr).toBe(0);
-        const isMade = / for x86-64-v2$/mu.test(stderr);
-        return { isMade, ref: stdout.split("\n", 1)[0] ?? "" };
+        const wasCompiled = / for x86-64-v2$/mu.test(stderr);
+        return { wasCompiled, ref: stdout.split("\n", 1)[0] ?? "" };
       };
 
-      expect(await publish("first")).toMatchObject({ isMade: true });
+      expect(await publish("first")).toMatchObject({ wasCompiled: true });
       const second = await publish("second");
-      expect(second).toMatchObject({ isMade: false });
-      expect(await call(await startTrusting(), second.ref)).toEqual([ANSWER]);
+      expect(second).toMatchObject({ wasCompiled: false });
+      expect(await call(await startTrusting(), second.ref)).toEqual([GREETING]);
       const kept = readdirSync(env.XDG_CACHE_HOME, { recursive: true })
         .map(String)
         .filter((name) => name.endsWith(".packed.plain"));
       expect(kept).toHaveLength(1);
       for (const name of kept)
         writeFileSync(join(env.XDG_CACHE_HOME, name), "something else");
-      expect(await publish("third")).toMatchObject({ isMade: true });
+      expect(await publish("third")).toMatchObject({ wasCompiled: true });
     });
 
-    it("is published for a module that is there already, once", async () => {
+    it("is published only once for an existing module", async () => {
       const target = `${registry.authority}/later:v1`;
-      const pushed = await run("module", "push", at("hello.wasm"), target);
-      const ref = pushed.stdout.split("\n", 1)[0] ?? "";
+      const ref = await copy("later", false);
       const compile = () =>
         run(
           ...["module", "compile", target, "--compiled-code-key", at("ci.pem")],
@@ -181,19 +226,17 @@ describe.skipIf(!haveDockerRegistry())(
       const before = await referrersOf(ref);
       const again = await compile();
 
-      expect(again.stderr).toContain("its compiled code is there already");
+      expect(again.stderr).toContain("precompiled code already exists");
       expect(await referrersOf(ref)).toEqual(before);
       const inspected = await run("module", "inspect", target);
       expect(inspected.stdout).toMatch(
-        /^compiled code: wasmtime \d+\.\d+\.\d+, \S+; a server like this takes it, if it has the key$/mu,
+        /^compiled code: wasmtime \d+\.\d+\.\d+, \S+; usable by this version/mu,
       );
-      expect(await call(await startTrusting(), ref)).toEqual([ANSWER]);
+      expect(await call(await startTrusting(), ref)).toEqual([GREETING]);
     });
 
-    it("leaves what others have listed beside a module", async () => {
-      const target = `${registry.authority}/shared:v1`;
-      const pushed = await run("module", "push", at("hello.wasm"), target);
-      const ref = pushed.stdout.split("\n", 1)[0] ?? "";
+    it("is added without removing the module's other referrers", async () => {
+      const ref = await copy("shared", false);
       const digest = ref.split("@")[1] ?? "";
       const theirs = {
         mediaType: MANIFEST,
@@ -214,71 +257,69 @@ describe.skipIf(!haveDockerRegistry())(
 
     const refused = [
       {
-        name: "nobody has published any",
-        prepare: async () => {
-          const target = `${registry.authority}/none:v1`;
-          const pushed = await run("module", "push", at("hello.wasm"), target);
-          return pushed.stdout.split("\n", 1)[0] ?? "";
-        },
+        name: "none is published",
+        prepare: () => copy("none", false),
         line: NONE,
       },
       {
-        name: "somebody else has signed it",
-        prepare: () => push("strangers", "stranger.pem"),
-        line: NO_GOOD,
+        name: "it is signed by an untrusted key",
+        prepare: () => push("untrusted", "untrusted.pem"),
+        line: REFUSED,
       },
       {
         name: "it is for another runtime",
         prepare: async () => {
-          const ref = await push("versions");
+          const ref = await copy("versions");
           await change(ref, (manifest) => {
-            restate(manifest, ci.privateKey, { compatibilityHash: "0" });
+            rewriteStatements(manifest, ci.privateKey, {
+              compatibilityHash: "0",
+            });
           });
           return ref;
         },
         line: NONE,
       },
       {
-        name: "its statement was changed",
+        name: "its statement was re-signed by an untrusted key",
         prepare: async () => {
-          const ref = await push("changed");
+          const ref = await copy("changed");
           await change(ref, (manifest) => {
-            restate(manifest, stranger.privateKey, {});
+            rewriteStatements(manifest, untrusted.privateKey, {});
           });
           return ref;
         },
-        line: NO_GOOD,
+        line: REFUSED,
       },
       {
-        name: "its bytes are others than were signed",
+        name: "its content does not match the signed digest",
         prepare: async () => {
-          const ref = await push("bytes");
+          const ref = await copy("bytes");
           await change(ref, (manifest) => {
             const digest = `sha256:${"0".repeat(64)}`;
-            restate(manifest, ci.privateKey, { digest });
+            rewriteStatements(manifest, ci.privateKey, { digest });
           });
           return ref;
         },
-        line: NO_GOOD,
+        line: REFUSED,
       },
       {
-        name: "it is of another kind than it says",
+        name: "its statement specifies the wrong module kind",
         prepare: async () => {
-          const ref = await push("kinds");
+          const ref = await copy("kinds");
           await change(ref, (manifest) => {
-            restate(manifest, ci.privateKey, { kind: "component" });
+            rewriteStatements(manifest, ci.privateKey, { kind: "component" });
           });
           return ref;
         },
-        line: NO_GOOD,
+        line: REFUSED,
       },
       {
-        name: "it is of another module",
+        name: "its statement is for another module",
         prepare: async () => {
-          const ref = await push("modules");
+          const ref = await copy("modules");
           await change(ref, (manifest) => {
             const module = `sha256:${"0".repeat(64)}`;
-            restate(manifest, ci.privateKey, { module });
+            rewriteStatements(manifest, ci.privateKey, { module });
           });
           return ref;
         },
@@ -286,12 +327,12 @@ describe.skipIf(!haveDockerRegistry())(
       },
     ];
     it.each(refused)(
-      "is not used when $name, and the module is compiled",
+      "is skipped, and the module compiled locally, when $name",
       async ({ line, prepare }) => {
         const ref = await prepare();
         const program = await startTrusting();
 
-        expect(await call(program, ref)).toEqual([ANSWER]);
+        expect(await call(program, ref)).toEqual([GREETING]);
         await program.stop();
 
         expect(program.lines(line)).toHaveLength(1);
@@ -300,34 +341,34 @@ describe.skipIf(!haveDockerRegistry())(
       },
     );
 
-    it("goes with the key by which it came, from memory and disk", async () => {
-      const ref = await push("keys");
+    it("is removed from memory and disk when its key is no longer trusted", async () => {
+      const ref = await pushOriginal();
       const program = await startTrusting();
-      expect(await call(program, ref)).toEqual([ANSWER]);
+      expect(await call(program, ref)).toEqual([GREETING]);
       const kept = () =>
         readdirSync(at("cache/compiled"), { recursive: true }).filter((name) =>
           String(name).includes(".by-"),
         );
       expect(kept()).toHaveLength(1);
 
-      writeFileSync(at("ci.pub"), publicPem(stranger.publicKey));
-      await program.logged("the keys of published code were reloaded");
+      writeFileSync(at("ci.pub"), publicPem(untrusted.publicKey));
+      await program.logged("reloaded the public keys for precompiled code");
       await expect.poll(kept).toEqual([]);
 
-      expect(await call(program, ref)).toEqual([ANSWER]);
+      expect(await call(program, ref)).toEqual([GREETING]);
       await program.stop();
       expect(program.lines("compiled")).toHaveLength(1);
     });
 
-    it("is gone from the disk when the flag is", async () => {
-      const ref = await push("flags");
+    it("is not loaded from disk after a restart without --compiled-code-public-key", async () => {
+      const ref = await pushOriginal();
       const flags = ["--trust-cache-dir"];
       const before = await startTrusting(...flags);
       await call(before, ref);
       await before.stop();
 
       const program = await programs.start(flags);
-      expect(await call(program, ref)).toEqual([ANSWER]);
+      expect(await call(program, ref)).toEqual([GREETING]);
       await program.stop();
 
       expect(program.lines("compiled")).toHaveLength(1);
@@ -336,7 +377,7 @@ describe.skipIf(!haveDockerRegistry())(
     it.each([
       {
         flags: ["--cpu", "x86-64-v2"],
-        want: "--cpu is about machine code, which is published with --compiled-code-key",
+        want: "--cpu requires --compiled-code-key",
       },
       {
         flags: ["--compiled-code-key", "ci.pub"],
@@ -346,23 +387,26 @@ describe.skipIf(!haveDockerRegistry())(
         flags: ["--compiled-code-key", "ci.pem", "--cpu", "z80"],
         want: '--cpu: expected x86-64-v3, x86-64-v2, got "z80"',
       },
-    ])("says what is wrong with $flags", async ({ flags, want }) => {
-      const files = flags.map((flag) =>
-        flag.startsWith("ci.") ? at(flag) : flag,
-      );
-      const pushed = await run(
-        ...["module", "push", at("hello.wasm")],
-        ...[`${registry.authority}/wrong:v1`, ...files],
-      );
+    ])(
+      "module push reports a usage error for $flags",
+      async ({ flags, want }) => {
+        const files = flags.map((flag) =>
+          flag.startsWith("ci.") ? at(flag) : flag,
+        );
+        const pushed = await run(
+          ...["module", "push", at("hello.wasm")],
+          ...[`${registry.authority}/wrong:v1`, ...files],
+        );
 
-      expect(pushed.code).toBe(2);
-      expect(pushed.stderr).toContain(want);
-    });
+        expect(pushed.code).toBe(2);
+        expect(pushed.stderr).toContain(want);
+      },
+    );
   },
 );
 
-/** Says something else of the code in a manifest, signed by somebody. */
-function restate(
+/** Changes fields of every statement in a code manifest, and signs it again with `key`. */
+function rewriteStatements(
   { layers }: CodeManifest,
   key: KeyObject,
   changed: Readonly<Record<string, string>>,
@@ -373,10 +417,10 @@ function restate(
         payload: string;
         payloadType: string;
       };
-      const said = JSON.parse(
+      const statement = JSON.parse(
         Buffer.from(envelope.payload, "base64").toString(),
       ) as object;
-      const payload = Buffer.from(JSON.stringify({ ...said, ...changed }));
+      const payload = Buffer.from(JSON.stringify({ ...statement, ...changed }));
       const { payloadType } = envelope;
       const head = `DSSEv1 ${payloadType.length} ${payloadType} ${payload.length} `;
       const signed = Buffer.concat([Buffer.from(head), payload]);
@@ -398,13 +442,13 @@ async function runIn(env: NodeJS.ProcessEnv, ...args: readonly string[]) {
     stdio: ["ignore", "pipe", "pipe"],
     env: { PATH: process.env["PATH"], ...env },
   });
-  const said = { stdout: "", stderr: "" };
+  const output = { stdout: "", stderr: "" };
   for (const name of ["stdout", "stderr"] as const)
     child[name].setEncoding("utf8").on("data", (text: string) => {
-      said[name] += text;
+      output[name] += text;
     });
   const [code] = (await once(child, "close")) as [number];
-  return { code, ...said };
+  return { code, ...output };
 }
 
 function privatePem(key: KeyObject): string {

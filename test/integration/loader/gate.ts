@@ -1,11 +1,11 @@
-/** Something to wait for, and how to end the waiting. */
+/** A promise that a test resolves by calling `release`. */
 export interface Gate {
   readonly gate: Promise<void>;
-  readonly letGo: () => void;
+  readonly release: () => void;
 }
 
 export function createGate(): Gate {
-  let letGo = (): void => undefined;
-  const gate = new Promise<void>((resolve) => (letGo = resolve));
-  return { gate, letGo: () => letGo() };
+  let release = (): void => undefined;
+  const gate = new Promise<void>((resolve) => (release = resolve));
+  return { gate, release: () => release() };
 }

@@ -22,15 +22,15 @@ requires:
 `;
 const CREDENTIALS = { db: { url: "postgres://u:hunter2@db" } };
 
-/** Modules on a web server, for which the registry is taken: it answers what it is told. */
+/** HTTP sources, with the scripted registry acting as a plain web server. */
 describe("integration/loader/http", () => {
   const programs = usePrograms("suite");
   let server: ScriptedRegistry;
   let program: Program;
-  /** Each test has paths of its own, so that none finds what another one was delivered. */
+  /** Each test uses its own path prefix, so that it cannot reuse another test's downloads. */
   let root = "";
   const files = new Map<string, Uint8Array>();
-  /** By path, to where. */
+  /** Redirect targets by path. */
   const redirects = new Map<string, string>();
 
   beforeAll(async () => {
@@ -58,7 +58,7 @@ describe("integration/loader/http", () => {
 
   const urlOf = (path: string) => `${server.url}${root}${path}`;
 
-  /** The fields of an HTTP source; the digest is that of what is there, or of `content`. */
+  /** An HTTP source. Its digest is that of `content`, which defaults to the served file. */
   function source(
     path: string,
     content = files.get(`${root}${path}`),
@@ -74,8 +74,8 @@ describe("integration/loader/http", () => {
     };
   }
 
-  /** Runs what the Input's author names. */
-  async function runNamed(http: JsonObject): Promise<string> {
+  /** Runs a module that the Input specifies. */
+  async function runFromInput(http: JsonObject): Promise<string> {
     const module = { type: "HTTP", http };
     const { messages } = await program.call({
       module,
@@ -84,43 +84,43 @@ describe("integration/loader/http", () => {
     return messages.join();
   }
 
-  /** Runs what the composite resource names, where the policy permits to pull from these paths. */
-  async function runChosen(
+  /** Runs a module that the XR specifies, under a policy that permits the given paths. */
+  async function runFromXr(
     chosen: JsonObject,
     ...permitted: readonly string[]
   ): Promise<string> {
     const { messages } = await program.call({
       module: { type: "HTTP", from: "spec.module" },
-      compositionPolicy: permitted.map((path) => permitting(path)).join("\n"),
+      compositionPolicy: permitted.map((path) => permitRule(path)).join("\n"),
       spec: { module: chosen },
       credentials: CREDENTIALS,
     });
     return messages.join();
   }
 
-  function permitting(path: string): string {
+  function permitRule(path: string): string {
     return `permit (principal, action == Action::"pullModule", resource in Repository::"${urlOf(path)}");`;
   }
 
-  /** What was asked for in this test. */
+  /** The paths requested in this test. */
   const paths = () =>
     server.requests
       .filter(({ path }) => path.startsWith(`${root}/`))
       .map(({ path }) => path.slice(root.length));
 
-  it("runs a module that the Input names, and asks for it once", async () => {
+  it("runs a module from the Input, and downloads it only once", async () => {
     const http = source("/modules/hello.wasm");
 
-    expect(await runNamed(http)).toBe("hello world");
-    expect(await runNamed(http)).toBe("hello world");
+    expect(await runFromInput(http)).toBe("hello world");
+    expect(await runFromInput(http)).toBe("hello world");
     expect(paths()).toEqual(["/modules/hello.wasm"]);
   });
 
-  it("logs for whom a module is fetched, compiled and loaded", async () => {
+  it("logs the request's tag and XR when a module is fetched, compiled and loaded", async () => {
     const file = `${root}/modules/echo.wasm`;
     files.set(file, await guest("v1/echo"));
 
-    await runNamed(source("/modules/echo.wasm"));
+    await runFromInput(source("/modules/echo.wasm"));
 
     const digest = digestOf(files.get(file));
     for (const message of ["blob fetched", "compiled", "module loaded"])
@@ -129,38 +129,38 @@ describe("integration/loader/http", () => {
       ).toMatchObject([{ tag: "c0ffee", xr: "XApp/team-a/app" }]);
   });
 
-  it("refuses other bytes than those of the digest", async () => {
+  it("refuses content that does not match the digest", async () => {
     const http = source("/modules/hello.wasm", Buffer.from("other"));
 
-    const message = await runNamed(http);
+    const message = await runFromInput(http);
 
     expect(message).toBe(
       `FATAL: cannot resolve module: module HTTP ${urlOf("/modules/hello.wasm")}: digest mismatch, expected ${digestOf(Buffer.from("other"))}`,
     );
   });
 
-  it("runs a module by the manifest that the Input names", async () => {
-    expect(await runNamed(source("/modules/environ.wasm"))).toBe("");
-    expect(await runNamed(withManifest("/modules/environ.wasm"))).toBe(
+  it("applies the module manifest that the Input specifies", async () => {
+    expect(await runFromInput(source("/modules/environ.wasm"))).toBe("");
+    expect(await runFromInput(withManifest("/modules/environ.wasm"))).toBe(
       "DATABASE_URL=postgres://u:hunter2@db;",
     );
   });
 
-  it("runs what the composite resource names where the policy permits it", async () => {
+  it("runs a module from the XR if the policy permits its URL", async () => {
     expect(
-      await runChosen(source("/modules/hello.wasm"), "/modules/hello.wasm"),
+      await runFromXr(source("/modules/hello.wasm"), "/modules/hello.wasm"),
     ).toBe("hello world");
     expect(
-      await runChosen(withManifest("/modules/environ.wasm"), "/modules"),
+      await runFromXr(withManifest("/modules/environ.wasm"), "/modules"),
     ).toBe("DATABASE_URL=postgres://u:hunter2@db;");
   });
 
-  it("asks nobody for what the policy does not permit", async () => {
-    expect(await runChosen(source("/private/hello.wasm"), "/modules")).toBe(
+  it("sends no request for a URL that the policy does not permit", async () => {
+    expect(await runFromXr(source("/private/hello.wasm"), "/modules")).toBe(
       `FATAL: cannot resolve module: module.from: spec.module of the composite resource names url "${urlOf("/private/hello.wasm")}", which the compositionPolicy does not permit (pullModule)`,
     );
     expect(
-      await runChosen(
+      await runFromXr(
         withManifest("/modules/environ.wasm"),
         "/modules/environ.wasm",
       ),
@@ -170,7 +170,7 @@ describe("integration/loader/http", () => {
     expect(paths()).toEqual([]);
   });
 
-  it("holds where a URL redirects to the same policy", async () => {
+  it("applies the same policy to redirect targets", async () => {
     redirects.set(`${root}/modules/moved.wasm`, urlOf("/private/hello.wasm"));
     const moved = source(
       "/modules/moved.wasm",
@@ -179,12 +179,13 @@ describe("integration/loader/http", () => {
     const refused =
       "FATAL: cannot resolve module: module.from: spec.module of the composite resource names a url that redirects to another location, which the compositionPolicy does not permit (pullModule)";
 
-    expect(await runChosen(moved, "/modules")).toBe(refused);
+    expect(await runFromXr(moved, "/modules")).toBe(refused);
     expect(paths()).toEqual(["/modules/moved.wasm"]);
-    // Whoever may be led there gets it, and after him still nobody else.
-    expect(await runChosen(moved, "/modules", "/private")).toBe("hello world");
-    expect(await runChosen(moved, "/modules")).toBe(refused);
-    expect(await runNamed(moved)).toBe("hello world");
+    // A request that may follow the redirect succeeds, and caching its download does not help the
+    // others.
+    expect(await runFromXr(moved, "/modules", "/private")).toBe("hello world");
+    expect(await runFromXr(moved, "/modules")).toBe(refused);
+    expect(await runFromInput(moved)).toBe("hello world");
   });
 });
 

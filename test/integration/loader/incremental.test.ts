@@ -14,7 +14,7 @@ import { usePrograms } from "./program.js";
 
 type Source = (wasm: Uint8Array) => Promise<Step["module"]> | Step["module"];
 
-describe("the scopes of incremental compilation in a server", () => {
+describe("integration/loader/incremental", () => {
   const programs = usePrograms("test");
   let registry: ScriptedRegistry;
 
@@ -48,7 +48,7 @@ describe("the scopes of incremental compilation in a server", () => {
       return { type: "Path", path };
     };
 
-  /** Calls a new version from each source, and returns whether each compile reused code. */
+  /** Runs a new module version from each source, and returns whether each compile reused code. */
   async function reuses(sources: readonly Source[], ...flags: string[]) {
     const program = await programs.start([
       `--module-dir=${programs.dir()}`,
@@ -65,7 +65,7 @@ describe("the scopes of incremental compilation in a server", () => {
       .map(({ incrementalHits }) => Number(incrementalHits) > 0);
   }
 
-  it("are OCI repositories, HTTP locations and all local files", async () => {
+  it("reuses compiled code only within one OCI repository, one HTTP location, or among local files", async () => {
     const steps: [Source, boolean][] = [
       [oci("team-a/fn"), false],
       [oci("team-b/fn"), false],
@@ -82,7 +82,7 @@ describe("the scopes of incremental compilation in a server", () => {
     );
   });
 
-  it("do not exist with --incremental-compile=off", async () => {
+  it("reuses no code with --incremental-compile=off", async () => {
     const sources = [file("one.wasm"), file("two.wasm")];
 
     expect(await reuses(sources, "--incremental-compile=off")).toEqual([

@@ -11,40 +11,40 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect } from "vitest";
 import { readLogLine } from "../../support/log-lines.js";
 import { connect, type Caller } from "./caller.js";
 
-/** A line of the program's log; fields of other types are left out. */
+/** A line of the server's log. Only string and number fields are declared. */
 export interface LogLine {
   readonly msg: string;
   readonly [field: string]: string | number;
 }
 
-/** The built program in a process of its own, and a caller of it. */
+/** The built server in a child process, with a gRPC client for it. */
 export interface Program extends Caller {
   readonly pid: number;
-  /** `http://host:port` of /livez and /readyz. */
+  /** The base URL, `http://host:port`, of /livez and /readyz. */
   readonly healthUrl: string;
-  /** The lines with that message so far. Complete only when it has ended. */
+  /** The log lines with this message so far. Complete only after the process has exited. */
   lines(msg: string): readonly LogLine[];
-  /** Waits until there is a line with that message. */
+  /** Waits for a log line with this message. */
   logged(msg: string): Promise<LogLine>;
-  /** SIGTERM; returns when it has ended and all it said was read. */
+  /** Sends SIGTERM, and resolves once the process has exited and all its output is read. */
   stop(): Promise<void>;
-  /** SIGKILL; returns when it has ended. */
+  /** Sends SIGKILL, and resolves once the process has exited. */
   kill(): Promise<void>;
 }
 
-/** What {@link usePrograms} gives to the tests of a file. */
+/** The helpers returned by {@link usePrograms}. */
 export interface Programs {
-  /** A directory; `cache` in it is where programs have their --cache-dir. */
+  /** A temporary directory. Its `cache` subdirectory is the default --cache-dir. */
   dir(): string;
   /**
-   * Starts `serve`, and waits until it listens. A later --cache-dir in `flags` wins.
-   * @param through a command that becomes the program that its arguments name, as `env` does
+   * Starts `serve` and waits until it listens. A --cache-dir in `flags` overrides the default.
+   * @param wrapper a command, such as `env`, that execs its remaining arguments
    */
   start(
     flags?: readonly string[],
-    through?: readonly string[],
+    wrapper?: readonly string[],
   ): Promise<Program>;
-  /** Runs `serve` until it ends by itself, as it should. */
+  /** Runs `serve` with flags that should make it exit, and returns its exit code and stderr. */
   startInVain(
     flags: readonly string[],
   ): Promise<{ readonly code: number | null; readonly stderr: string }>;
@@ -57,8 +57,8 @@ const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 10;
 
 /**
- * Has programs ended and their files removed after each test, or after all tests of the suite. That
- * fails when one of them has written a secret to its log.
+ * Registers hooks that stop the servers and remove their files after each test or after the suite.
+ * The hook fails if a server logged one of `secrets`.
  */
 export function usePrograms(
   lifetime: "test" | "suite",
@@ -86,10 +86,10 @@ export function usePrograms(
 
   function run(
     flags: readonly string[],
-    through: readonly string[] = [],
+    wrapper: readonly string[] = [],
   ): Child {
     const child = spawnProgram([
-      ...[...through, process.execPath, PROGRAM, "serve"],
+      ...[...wrapper, process.execPath, PROGRAM, "serve"],
       ...["--insecure", "--address", "127.0.0.1:0"],
       ...["--metrics-address", "127.0.0.1:0"],
       ...["--health-address", "127.0.0.1:0"],
@@ -102,8 +102,8 @@ export function usePrograms(
 
   return {
     dir: () => dir,
-    async start(flags = [], through = []) {
-      const child = run(flags, through);
+    async start(flags = [], wrapper = []) {
+      const child = run(flags, wrapper);
       const listening = await logged(child, "listening");
       const caller = connect(String(listening["address"]));
       callers.push(caller);
@@ -128,7 +128,7 @@ interface Child {
   readonly pid: number;
   readonly stderr: () => string;
   readonly hasEnded: () => boolean;
-  /** Waits for the end. */
+  /** Waits for the process to exit. */
   exitCode(): Promise<number | null>;
   end(signal: "SIGKILL" | "SIGTERM"): Promise<void>;
 }
@@ -136,7 +136,7 @@ interface Child {
 function spawnProgram([command = "", ...args]: readonly string[]): Child {
   const child: ChildProcess = spawn(command, args, {
     stdio: ["ignore", "ignore", "pipe"],
-    // Neither flags from variables nor a Docker config of whoever runs the tests.
+    // Do not inherit flag variables or a Docker config from the user who runs the tests.
     env: { PATH: process.env["PATH"] },
   });
   let stderr = "";
@@ -144,7 +144,7 @@ function spawnProgram([command = "", ...args]: readonly string[]): Child {
     stderr += chunk;
   });
   let hasEnded = false;
-  // Not "exit": then there may be more to read.
+  // Wait for "close", because output may still be unread at "exit".
   const closed = once(child, "close").then(() => (hasEnded = true));
   const kill = () => child.kill("SIGKILL");
   process.once("exit", kill);
@@ -179,7 +179,7 @@ function linesOf({ stderr }: Child, msg: string): LogLine[] {
   return (
     stderr()
       .split("\n")
-      // The last one has not ended.
+      // Drop the last line, which may be incomplete.
       .slice(0, -1)
       .map((text) => readLogLine(text) as LogLine | null)
       .filter((line) => line !== null)

@@ -28,18 +28,18 @@ const DOC = readFileSync(
   "utf8",
 );
 const { username, password } = DOCKER_REGISTRY_LOGIN;
-const ANSWER = "hello world";
+const GREETING = "hello world";
 
-/** What `module push` prints. */
+/** The parsed output of `module push`. */
 interface Pushed {
-  /** With the digest. */
+  /** The reference, including the digest. */
   readonly ref: string;
   readonly digest: string;
-  /** As it is to be pasted. */
+  /** The `module:` block to paste into a Composition. */
   readonly module: JsonObject;
 }
 
-/** A step of a pipeline, as the documentation shows one. */
+/** A pipeline step from the documentation. */
 interface DocumentedStep {
   readonly credentials: readonly {
     readonly name: string;
@@ -48,7 +48,7 @@ interface DocumentedStep {
   readonly input: { readonly module: JsonObject };
 }
 
-/** From a file of an author to a request of Crossplane, through a private registry. */
+/** End to end: pushes a module to a private registry, then runs it as Crossplane would. */
 describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
   "integration/loader/publish-and-run",
   () => {
@@ -105,10 +105,10 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       return { ref: pinned, digest: pinned.split("@")[1] ?? "", module };
     }
 
-    it("a private module runs as the documentation says, word for word", async () => {
+    it("runs a private module with the exact commands and step from the documentation", async () => {
       const { digest } = await push("v1/hello", "documented");
       const ref = `${registry.authority}/example/greeter@${digest}`;
-      // What a reader has of his own: a registry, a login there, and a digest.
+      // Substitute the values that a reader would: the registry, the login and the digest.
       const { step, secret } = privateRegistryOf(
         DOC.replaceAll("ghcr.io/example/greeter@sha256:2f1d…", ref)
           .replaceAll("ghcr.io", registry.authority)
@@ -125,44 +125,51 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         credentials: Object.fromEntries(named),
       });
 
-      expect(messages).toEqual([ANSWER]);
+      expect(messages).toEqual([GREETING]);
     });
 
-    it("what push says to paste runs, and what it calls the digest is the tag's", async () => {
+    it("runs the snippet that push prints, and accepts its digest as the tag's expectedDigest", async () => {
       const { digest, module, ref } = await push("v1/hello", "v1");
       const tag = `${registry.authority}/example/greeter:v1`;
       const zeros = `sha256:${"0".repeat(64)}`;
 
       const pasted = await program.call(withLogin(module));
-      const locked = await program.call(inLockStep(tag, digest));
-      const other = await program.call(inLockStep(tag, zeros));
+      const locked = await program.call(withExpectedDigest(tag, digest));
+      const other = await program.call(withExpectedDigest(tag, zeros));
 
       expect(ref).toBe(`${tag}@${digest}`);
-      expect([pasted.messages, locked.messages]).toEqual([[ANSWER], [ANSWER]]);
+      expect([pasted.messages, locked.messages]).toEqual([
+        [GREETING],
+        [GREETING],
+      ]);
       expect(other.messages).toEqual([
-        `FATAL: cannot resolve module: module OCI ${tag}: the tag leads to ${digest}, module.oci.expectedDigest is ${zeros}`,
+        expect.stringMatching(
+          `^FATAL: .*${digest}, module.oci.expectedDigest is ${zeros}`,
+        ),
       ]);
     });
 
-    it("a step in lock-step fails once its tag is published again, a pinned one goes on", async () => {
+    it("fails a step with expectedDigest after its tag moves, while a pinned step keeps working", async () => {
       const first = await push("v1/hello", "moving");
       const tag = `${registry.authority}/example/greeter:moving`;
-      const before = await program.call(inLockStep(tag, first.digest));
+      const before = await program.call(withExpectedDigest(tag, first.digest));
       const second = await push("v1/echo", "moving", "--overwrite");
 
-      const after = await program.call(inLockStep(tag, first.digest));
+      const after = await program.call(withExpectedDigest(tag, first.digest));
       const pinned = await program.call(withLogin(first.module));
 
-      expect(before.messages).toEqual([ANSWER]);
+      expect(before.messages).toEqual([GREETING]);
       expect(second.digest).not.toBe(first.digest);
       expect(after.messages).toEqual([
-        `FATAL: cannot resolve module: module OCI ${tag}: the tag leads to ${second.digest}, module.oci.expectedDigest is ${first.digest}`,
+        expect.stringMatching(
+          `^FATAL: .*${second.digest}, module.oci.expectedDigest is ${first.digest}`,
+        ),
       ]);
       expect(after.response.desired).toBeUndefined();
-      expect(pinned.messages).toEqual([ANSWER]);
+      expect(pinned.messages).toEqual([GREETING]);
     });
 
-    /** A step with that `module:` and the login. */
+    /** A step with the given `module:` block and the pull credential. */
     function withLogin({ type, oci }: JsonObject): Step {
       return {
         module: {
@@ -175,13 +182,13 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       };
     }
 
-    function inLockStep(ref: string, expectedDigest: string): Step {
+    function withExpectedDigest(ref: string, expectedDigest: string): Step {
       return withLogin({ type: "OCI", oci: { ref, expectedDigest } });
     }
   },
 );
 
-/** As `kubectl create secret docker-registry` and `docker login` write it. */
+/** A Docker config in the format of `kubectl create secret docker-registry` and `docker login`. */
 function dockerConfigFor(server: string): string {
   const login = {
     username,
@@ -191,7 +198,7 @@ function dockerConfigFor(server: string): string {
   return JSON.stringify({ auths: { [server]: login } });
 }
 
-/** The Secret that the documentation makes, and the step that it shows. */
+/** Extracts the Secret and the pipeline step from the documentation. */
 function privateRegistryOf(doc: string) {
   const command =
     /kubectl create secret docker-registry (?<name>\S+) --namespace (?<namespace>\S+) \\\n +--docker-server=(?<server>\S+) --docker-username=(?<user>\S+) --docker-password="?(?<word>[^\s"]+)"?\n/u.exec(

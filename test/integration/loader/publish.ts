@@ -14,7 +14,10 @@ import {
 const { username, password } = DOCKER_REGISTRY_LOGIN;
 const AUTHORIZATION = `Basic ${btoa(`${username}:${password}`)}`;
 
-/** Publishes modules in a registry with TLS and the login, as the distribution specification says. */
+/**
+ * Publishes modules to a registry with TLS and authentication, following the OCI distribution
+ * specification.
+ */
 export interface Publisher {
   module(repository: string, module: ModuleContent): Promise<PublishedModule>;
   manifest(
@@ -25,7 +28,7 @@ export interface Publisher {
   close(): Promise<void>;
 }
 
-/** @throws Error for whatever the registry refuses */
+/** Its methods reject if the registry returns an error status. */
 export function createPublisher({
   authority,
   caPem,

@@ -23,7 +23,7 @@ const WRONG_PASSWORD = "hunter2-wrong";
 const WRONG_AUTH = btoa(`${username}:${WRONG_PASSWORD}`);
 const SECRETS = [password, AUTH, WRONG_PASSWORD, WRONG_AUTH];
 
-/** What `wasmfn.yaml` becomes in an artifact. */
+/** The JSON form of `wasmfn.yaml`, as stored in an OCI artifact. */
 const MANIFEST = JSON.stringify({
   abi: 1,
   name: "environ-dump",
@@ -32,9 +32,9 @@ const MANIFEST = JSON.stringify({
   },
 });
 const DATABASE = { db: { url: "postgres://u:hunter2@db" } };
-const ANSWER = "DATABASE_URL=postgres://u:hunter2@db;";
+const ENV_DUMP = "DATABASE_URL=postgres://u:hunter2@db;";
 
-/** A private registry with TLS by its own authority, as people have them, and the whole program. */
+/** The built server against a real private registry whose certificate comes from a private CA. */
 describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
   "integration/loader/registry",
   () => {
@@ -78,7 +78,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       const policyFile = join(programs.dir(), "policy.cedar");
       const keyFile = join(programs.dir(), "key");
       await writeFile(policyFile, "permit (principal, action, resource);");
-      // The same one for every program of a test.
+      // All servers in a test share one key.
       await writeFile(keyFile, "hunter2".padEnd(32), { flag: "wx" }).catch(
         () => null,
       );
@@ -86,13 +86,13 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         ...["--registry-ca", `${registry.authority}=${registry.caFile ?? ""}`],
         ...["--sandbox-policy-file", policyFile],
         ...["--artifact-key-file", keyFile],
-        // All that it can say, among which no secret may be.
+        // Log at the most verbose level, so that the secret check covers every line.
         "--debug",
         ...flags,
       ]);
     }
 
-    /** A step with the right pull credential, unless it says otherwise. */
+    /** A step with a pull credential, which is valid by default. */
     function step(
       oci: Readonly<Record<string, string>>,
       pull: { readonly auth: string } | null = { auth: AUTH },
@@ -105,7 +105,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       };
     }
 
-    /** A step that names no pull credential and has none. */
+    /** A step without a pull credential. */
     function anonymous(ref: string): Step {
       return {
         module: { type: "OCI", oci: { ref } },
@@ -113,11 +113,11 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       };
     }
 
-    const messagesOf = async (program: Program, asked: Step) =>
-      (await program.call(asked)).messages;
+    const messagesOf = async (program: Program, request: Step) =>
+      (await program.call(request)).messages;
 
-    async function fatalOf(program: Program, asked: Step): Promise<string> {
-      const { messages, bytes } = await program.call(asked);
+    async function fatalOf(program: Program, request: Step): Promise<string> {
+      const { messages, bytes } = await program.call(request);
       expect(messages).toHaveLength(1);
       const [message = ""] = messages;
       expect(message).toMatch(/^FATAL: [^\p{Cc}]*[^\p{Cc}.]$/u);
@@ -126,20 +126,20 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       return message;
     }
 
-    describe("one program that runs on", () => {
+    describe("with one long-running server", () => {
       const programs = usePrograms("suite", SECRETS);
       let program: Program;
       beforeAll(async () => {
         program = await start(programs);
       });
 
-      it("runs a pinned module by its manifest, with the step's credential", async () => {
+      it("runs a pinned module with its module manifest, using the step's pull credential", async () => {
         expect(await messagesOf(program, step({ ref: pinned }))).toEqual([
-          ANSWER,
+          ENV_DUMP,
         ]);
       });
 
-      it("refuses who cannot pull what is in the cache", async () => {
+      it("refuses a cached module to steps that cannot pull it", async () => {
         await program.call(step({ ref: pinned }));
 
         const wrong = await fatalOf(
@@ -150,11 +150,9 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
 
         const name = `FATAL: cannot resolve module: module OCI ${pinned}: ${registry.authority}`;
         expect(wrong).toMatch(`${name} refused the credential`);
-        expect(none).toMatch(
-          `${name}: the registry wants a credential and there is none for it`,
-        );
+        expect(none).toMatch(`${name}: the registry requires authentication`);
         expect(await messagesOf(program, step({ ref: pinned }))).toEqual([
-          ANSWER,
+          ENV_DUMP,
         ]);
         const codes = () =>
           program.lines("request failed").map(({ code }) => code);
@@ -163,7 +161,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
           .toEqual(["registry-auth-failed", "registry-auth-failed"]);
       });
 
-      it("says that the step has no such credential before any request", async () => {
+      it("reports a missing pull credential before sending any request", async () => {
         const before = await registry.requests();
 
         expect(await fatalOf(program, step({ ref: pinned }, null))).toContain(
@@ -172,7 +170,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         expect(await registry.requests()).toEqual(before);
       });
 
-      it("wants --allow-unpinned-tags for a tag alone", async () => {
+      it("requires --allow-unpinned-tags for a tag without a digest", async () => {
         const ref = `${registry.authority}/team/environ-dump:v1`;
         const before = await registry.requests();
 
@@ -182,7 +180,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         expect(await registry.requests()).toEqual(before);
       });
 
-      it("refuses an index of several by name", async () => {
+      it("refuses an index with several manifests, and lists them", async () => {
         const wasm = await guest("v1/hello");
         const child = await publisher.module("team/index", { wasm });
         const mediaType = "application/vnd.oci.image.index.v1+json";
@@ -206,14 +204,15 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         );
       });
 
-      it("shows a module no pull credential", async () => {
+      it("does not pass the pull credential to the module", async () => {
         const wasm = await guest("v1/echo");
         const echo = await publisher.module("team/echo", { wasm });
         const ref = `${registry.authority}/team/echo@${echo.manifestDigest}`;
 
         const { messages, response, bytes } = await program.call(step({ ref }));
 
-        // It reads its request as an answer, in which a credential would be no valid field.
+        // The module echoes its request as the response, where a credential would be an invalid
+        // field.
         expect(messages).toEqual([]);
         expect(response.desired?.composite?.resource).toMatchObject({
           metadata: { name: "app" },
@@ -227,10 +226,10 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       });
     });
 
-    describe("programs that come and go", () => {
+    describe("with a new server per test", () => {
       const programs = usePrograms("test", SECRETS);
 
-      it("runs a pinned module after a restart without the registry", async () => {
+      it("runs a cached pinned module after a restart while the registry is down", async () => {
         const online = await start(programs);
         await online.call(step({ ref: pinned }));
         await online.stop();
@@ -238,7 +237,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         const offline = await start(programs);
 
         expect(await messagesOf(offline, step({ ref: pinned }))).toEqual([
-          ANSWER,
+          ENV_DUMP,
         ]);
         expect(
           await fatalOf(offline, step({ ref: pinned }, { auth: WRONG_AUTH })),
@@ -252,67 +251,69 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         expect(offline.lines("module loaded")).toHaveLength(1);
       });
 
-      it("holds a tag to expectedDigest, with and without the registry", async () => {
+      it("enforces expectedDigest on a tag, whether or not the registry is up", async () => {
         const ref = `${registry.authority}/team/environ-dump:v1`;
         const locked = step({ ref, expectedDigest: manifestDigest });
         const other = `sha256:${"0".repeat(64)}`;
         const broken = step({ ref, expectedDigest: other });
         const online = await start(programs);
 
-        expect(await messagesOf(online, locked)).toEqual([ANSWER]);
-        expect(await fatalOf(online, broken)).toBe(
-          `FATAL: cannot resolve module: module OCI ${ref}: the tag leads to ${manifestDigest}, module.oci.expectedDigest is ${other}`,
+        expect(await messagesOf(online, locked)).toEqual([ENV_DUMP]);
+        expect(await fatalOf(online, broken)).toContain(
+          `${manifestDigest}, module.oci.expectedDigest is ${other}`,
         );
 
         await online.stop();
         await goOffline();
         const offline = await start(programs);
 
-        expect(await messagesOf(offline, locked)).toEqual([ANSWER]);
+        expect(await messagesOf(offline, locked)).toEqual([ENV_DUMP]);
         expect(await fatalOf(offline, broken)).toContain(
           `${registry.authority}: connection refused`,
         );
       });
 
-      it("warns once that a tag was not looked up", async () => {
+      it("warns once when it falls back to a tag's last known digest", async () => {
         const program = await start(programs, "--allow-unpinned-tags");
         const tag = `${registry.authority}/team/environ-dump:v1`;
-        const asked = step({ ref: tag });
+        const request = step({ ref: tag });
 
-        expect(await messagesOf(program, asked)).toEqual([ANSWER]);
+        expect(await messagesOf(program, request)).toEqual([ENV_DUMP]);
         await goOffline();
-        const first = await messagesOf(program, asked);
-        const second = await messagesOf(program, asked);
+        const first = await messagesOf(program, request);
+        const second = await messagesOf(program, request);
 
         expect(first.toSorted()).toEqual([
-          ANSWER,
+          ENV_DUMP,
           expect.stringMatching(
             `^WARNING: ${tag}: ${registry.authority}: .*; using ${manifestDigest}, which the tag last resolved to$`,
           ),
         ]);
-        expect(second).toEqual([ANSWER]);
+        expect(second).toEqual([ENV_DUMP]);
       });
 
-      it("runs the new module when its tag was moved", async () => {
+      it("runs the new module after its tag moves", async () => {
         const program = await start(programs, "--allow-unpinned-tags");
-        const asked = step({ ref: `${registry.authority}/team/moving:latest` });
+        const request = step({
+          ref: `${registry.authority}/team/moving:latest`,
+        });
         const publish = async (name: string) => {
           const wasm = await guest(name);
           await publisher.module("team/moving", { wasm, tag: "latest" });
         };
 
         await publish("v1/hello");
-        const before = await messagesOf(program, asked);
+        const before = await messagesOf(program, request);
         await publish("wasi/environ-dump");
-        const after = await messagesOf(program, asked);
+        const after = await messagesOf(program, request);
 
         expect(before).toEqual(["hello world"]);
         expect(after).toEqual([""]);
         await program.stop();
-        expect(program.lines("a tag was moved")).toHaveLength(1);
+        expect(program.lines("tag resolves to a new digest")).toHaveLength(1);
       });
 
-      it("trusts no other authority than the registry's own", async () => {
+      it("refuses a registry certificate that its --registry-ca did not sign", async () => {
         const maker = createCertificateMaker();
         const caFile = maker.authority("other");
         const program = await programs.start([

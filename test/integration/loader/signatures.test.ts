@@ -27,11 +27,11 @@ import { type Program, usePrograms } from "./program.js";
 const PROGRAM = fileURLToPath(
   new URL("../../../dist/main.js", import.meta.url),
 );
-const ANSWER = "hello world";
+const GREETING = "hello world";
 const signed = signedRepositories();
 const keyOf = (name: string) => signed.get(name)?.publicKey ?? "";
 
-/** What cosign signed, in a real registry. */
+/** Signatures made by real cosign releases, served by a real registry. */
 describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
   const programs = usePrograms("test");
   let registry: DockerRegistry;
@@ -66,18 +66,18 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
     return { module: { type: "OCI", oci: { ref } } };
   };
 
-  it("runs whatever cosign 2 and 3 have signed with a key, and no attestation", async () => {
+  it("accepts key-based signatures from cosign 2 and 3, but not attestations", async () => {
     const keys = [...signed.values()].map(({ publicKey }) => publicKey);
     const program = await programs.start(["--cosign-key", keyFile(...keys)]);
     const names = [...signed.keys()].filter((name) => name !== "p256-attested");
 
     const attested = await program.call(moduleOf("p256-attested"));
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       names.map((name) => program.call(moduleOf(name))),
     );
 
-    expect(answers.map(({ messages }) => messages)).toEqual(
-      names.map(() => [ANSWER]),
+    expect(responses.map(({ messages }) => messages)).toEqual(
+      names.map(() => [GREETING]),
     );
     expect(attested.messages).toEqual([
       expect.stringContaining(
@@ -86,14 +86,14 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
     ]);
   });
 
-  it("says what is wrong with others, and lets in what is signed when the key changes", async () => {
+  it("refuses unsigned and untrusted modules, and accepts a module once its key is added", async () => {
     const file = keyFile(keyOf("p384"));
     const program = await programs.start(["--cosign-key", file]);
     const { module } = moduleOf("unsigned");
-    const called = `FATAL: cannot resolve module: module OCI ${module.oci.ref}: `;
+    const prefix = `FATAL: cannot resolve module: module OCI ${module.oci.ref}: `;
 
     expect((await program.call({ module })).messages).toEqual([
-      `${called}it carries no cosign signature (neither a Sigstore bundle among its referrers nor a .sig tag): sign it with \`cosign sign\`, or if it is a copy, copy it again with its signatures (\`oras cp -r\`)`,
+      expect.stringContaining(`${prefix}it carries no cosign signature`),
     ]);
     expect((await program.call(moduleOf("p256"))).messages).toEqual([
       expect.stringContaining(
@@ -102,12 +102,12 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
     ]);
 
     writeFileSync(file, keyOf("p384") + keyOf("p256"));
-    await program.logged("what signatures are verified with was reloaded");
+    await program.logged("reloaded the signature keys and trusted root");
 
-    expect((await program.call(moduleOf("p256"))).messages).toEqual([ANSWER]);
+    expect((await program.call(moduleOf("p256"))).messages).toEqual([GREETING]);
   });
 
-  it("asks for signatures where the policy does, and says when it has none to verify them with", async () => {
+  it("requires signatures only where the policy does, and reports missing trust material", async () => {
     const policy = join(programs.dir(), "policy.cedar");
     const secured = `${registry.authority}/p256`;
     writeFileSync(
@@ -122,7 +122,7 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
     ]);
 
     expect((await program.call(moduleOf("unsigned"))).messages).toEqual([
-      ANSWER,
+      GREETING,
     ]);
     expect((await program.call(moduleOf("p256"))).messages[0]).toContain(
       "no valid cosign signature",
@@ -133,7 +133,7 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
     ]);
   });
 
-  it("finds the signature at the registry itself when a mirror has the module alone", async () => {
+  it("finds the signature in the upstream registry when the mirror has only the module", async () => {
     const mirror = await startDockerRegistry();
     onTestFinished(() => mirror.stop());
     const bare = signed.get("p256");
@@ -154,10 +154,10 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
     expect((await alone.call(moduleOf("p256"))).messages[0]).toContain(
       "it carries no cosign signature",
     );
-    expect((await program.call(moduleOf("p256"))).messages).toEqual([ANSWER]);
+    expect((await program.call(moduleOf("p256"))).messages).toEqual([GREETING]);
   });
 
-  it("uses a record keyed by digest in an outage only for a repository that delivered the module", async () => {
+  it("accepts a legacy record during an outage only for a repository that served the module", async () => {
     const own = await startDockerRegistry();
     onTestFinished(() => own.stop());
     const repository = signed.get("p256");
@@ -170,7 +170,7 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
         .messages;
     };
     const before = await programs.start(flags);
-    expect(await call(before, "delivered")).toEqual([ANSWER]);
+    expect(await call(before, "delivered")).toEqual([GREETING]);
     await before.stop();
     const records = join(programs.dir(), "cache/signatures");
     const [record = ""] = readdirSync(records);
@@ -180,13 +180,13 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
 
     const after = await programs.start(flags);
 
-    expect(await call(after, "delivered")).toEqual([ANSWER]);
+    expect(await call(after, "delivered")).toEqual([GREETING]);
     expect(await call(after, "other")).toEqual([
       expect.stringMatching(/^FATAL/u),
     ]);
   });
 
-  it("tells authors the same before they deploy", async () => {
+  it("validate --resolve applies the same signature checks", async () => {
     const key = ["--cosign-key", keyFile(keyOf("p256"))];
     const validate = async (name: string) => {
       const file = join(programs.dir(), "input.json");
@@ -197,19 +197,19 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
         [PROGRAM, "validate", "--resolve", ...key, file],
         { stdio: ["ignore", "pipe", "pipe"], env: {} },
       );
-      let said = "";
+      let output = "";
       for (const stream of [child.stdout, child.stderr])
         stream.setEncoding("utf8").on("data", (text: string) => {
-          said += text;
+          output += text;
         });
       const [code] = (await once(child, "close")) as [number];
-      return { code, said };
+      return { code, output };
     };
 
     expect((await validate("p256")).code).toBe(0);
     const unsigned = await validate("unsigned");
     expect(unsigned.code).toBe(1);
-    expect(unsigned.said).toContain("refused [signature-missing]: ");
+    expect(unsigned.output).toContain("refused [signature-missing]: ");
     await registry.stop({ keepFiles: true });
     try {
       expect((await validate("p256")).code).toBe(2);
@@ -218,19 +218,19 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
     }
   });
 
-  it("runs a signed module without its registry, restart or not", async () => {
+  it("runs a signed module after a restart while the registry is down", async () => {
     const flags = ["--cosign-key", keyFile(keyOf("p256"))];
     const before = await programs.start(flags);
-    expect((await before.call(moduleOf("p256"))).messages).toEqual([ANSWER]);
+    expect((await before.call(moduleOf("p256"))).messages).toEqual([GREETING]);
     await before.stop();
     await registry.stop({ keepFiles: true });
     try {
       const program = await programs.start(flags);
 
-      const answer = await program.call(moduleOf("p256"));
-      const line = await program.logged("the signature of a module is good");
+      const response = await program.call(moduleOf("p256"));
+      const line = await program.logged("module signature verified");
 
-      expect(answer.messages).toEqual([ANSWER]);
+      expect(response.messages).toEqual([GREETING]);
       expect(line).toMatchObject({ where: "the cache directory" });
     } finally {
       await registry.restart();

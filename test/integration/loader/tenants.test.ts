@@ -1,4 +1,7 @@
-/** One tenant cannot stall the others: the built server, a registry and real modules. */
+/**
+ * Checks that one tenant cannot stall the others, using the built server, a registry and real
+ * modules.
+ */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 
@@ -43,7 +46,7 @@ describe("tenants", () => {
       }),
     );
 
-  it("a burst of 300 quick XRs in one namespace succeeds, from a cold start", async () => {
+  it("serves a burst of 300 fast XRs in one namespace from a cold start", async () => {
     const program = await programs.start([
       "--max-total-run-memory=1536",
       "--max-concurrent-runs=64",
@@ -57,10 +60,10 @@ describe("tenants", () => {
     expect(results).toEqual(Array(300).fill(HELLO));
   });
 
-  it("a slow download holds four calls; the rest get a stable, retryable result", async () => {
-    const { gate, letGo } = createGate();
+  it("lets four calls wait for a slow download, and gives the rest a stable, retryable result", async () => {
+    const { gate, release } = createGate();
     const wasm = await guest("v1/hello");
-    // The first byte comes at once, so that the registry does not count as unreachable.
+    // Send the first byte immediately, so that the registry is not treated as unreachable.
     async function* trickle() {
       yield wasm.subarray(0, 1);
       await gate;
@@ -84,7 +87,7 @@ describe("tenants", () => {
       program,
       hook("team-b", publish("b", await guest("v2/hello"))),
     );
-    letGo();
+    release();
     await Promise.all(calls);
 
     expect(victim).toEqual(HELLO);
@@ -107,7 +110,7 @@ describe("tenants", () => {
     });
   });
 
-  it("a tenant whose runs time out fails fast, and the platform's step does not", async () => {
+  it("throttles a tenant whose runs time out, but not a platform step", async () => {
     const program = await programs.start();
     const ref = publish("loop", await guest("hostile/loop-run"));
     const limits = { timeout: "50ms" };
@@ -129,7 +132,7 @@ describe("tenants", () => {
     ).toHaveLength(1);
   });
 
-  it("large modules in turn stay within --max-cache-size, and evict no other tenant's", async () => {
+  it("stays within --max-cache-size when a tenant cycles through large modules, without evicting another tenant's", async () => {
     const program = await programs.start([
       "--max-cache-size=32",
       "--no-enable-memory-cache",
@@ -156,7 +159,7 @@ describe("tenants", () => {
     { stage: "download", sizeMiB: 9, downloads: 0 },
     { stage: "compile", sizeMiB: 3, downloads: 1 },
   ])(
-    "a module that cannot fit is refused before its $stage",
+    "refuses a module that cannot fit in the cache before its $stage",
     async ({ sizeMiB, downloads }) => {
       const program = await programs.start(["--max-cache-size=8"]);
 

@@ -11,25 +11,28 @@ import { missingTool } from "../../support/tools.js";
 import { usePrograms, type Program } from "./program.js";
 
 const run = promisify(execFile);
-/** User and `fsGroup` of the pod. */
+/** The pod's user ID and `fsGroup`. */
 const ID = 31_337;
 const STEP = { module: { type: "Path", path: "hello.wasm" } };
 
 const UNTRUSTED =
-  "--trust-cache-dir does not apply, each start compiles again: set --artifact-key-file, or give --cache-dir a directory below this one";
+  "--trust-cache-dir is ignored, so every restart recompiles: set --artifact-key-file, or point --cache-dir at a subdirectory";
 const COPIED =
-  "compiled modules are copied to memory, each as a whole: give --cache-dir a place that is not mounted noexec";
-const USELESS = "a compiled module in the cache is of no use and is made anew";
-const ELSEWHERE =
+  "compiled modules are copied to memory instead of mapped: put --cache-dir on a volume that is not mounted noexec";
+const RECOMPILED = "cached artifact is unusable; recompiling";
+const FALLBACK_USED =
   "cannot write to the cache directory, artifacts go to a temporary one";
 
-/** As that user. It may read all files, since those of the clone and of Node may be root's alone. */
+/**
+ * Runs as the pod's user. It keeps read access to all files, because the checkout and Node may be
+ * readable only by root.
+ */
 const AS_POD = [
   ...["setpriv", `--reuid=${ID}`, `--regid=${ID}`, `--groups=${ID}`],
   ...["--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search"],
 ];
 
-/** `mount` in a mount namespace of the program's own. */
+/** A wrapper command that runs `mount` in a private mount namespace before starting the server. */
 function mounted(...mount: readonly string[]): readonly string[] {
   const script = `mount ${mount.join(" ")} && exec "$@"`;
   return [
@@ -38,7 +41,7 @@ function mounted(...mount: readonly string[]): readonly string[] {
   ];
 }
 
-/** The cache directory on volumes as pods get them. */
+/** The cache directory on volumes configured as in Kubernetes pods. */
 describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
   "integration/loader/volume",
   () => {
@@ -60,7 +63,10 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       flags = ["--module-dir", join(dir, "modules"), "--cache-dir", volume];
     });
 
-    /** What the kubelet does to a volume with an `fsGroup` before each start of a pod. */
+    /**
+     * Applies the ownership and mode changes that the kubelet makes for `fsGroup` before each pod
+     * start.
+     */
     async function applyFsGroup(): Promise<void> {
       await run("chgrp", ["-R", String(ID), volume]);
       const find = ["find", volume, "-type"];
@@ -71,29 +77,29 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
         await run("env", [...find, type, "-exec", "chmod", mode, "{}", "+"]);
     }
 
-    /** One process's life. */
-    async function life(
+    /** Starts a server, runs the module once and stops the server. */
+    async function runOnce(
       more: readonly string[],
-      through: readonly string[],
+      wrapper: readonly string[],
     ): Promise<Program> {
-      const program = await programs.start([...flags, ...more], through);
+      const program = await programs.start([...flags, ...more], wrapper);
       expect((await program.call(STEP)).messages).toEqual(["hello world"]);
       await program.stop();
       return program;
     }
 
-    /** How often each of two pods compiled. */
+    /** Returns the number of compiles in each of two consecutive pods. */
     async function compilesOfPods(...more: string[]): Promise<number[]> {
       const compiles: number[] = [];
       for (let start = 1; start <= 2; start += 1) {
         await applyFsGroup();
-        const program = await life(more, AS_POD);
+        const program = await runOnce(more, AS_POD);
         compiles.push(program.lines("compiled").length);
       }
       return compiles;
     }
 
-    it("compiles once for all pods with a key", async () => {
+    it("compiles once across pod restarts with an artifact key", async () => {
       const keyFile = join(programs.dir(), "key");
 
       expect(await compilesOfPods("--artifact-key-file", keyFile)).toEqual([
@@ -103,9 +109,9 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
 
     it.each([
       { name: "the volume's root", below: "." },
-      { name: "a directory below it", below: "function-wasm" },
+      { name: "a subdirectory of the volume", below: "function-wasm" },
     ])(
-      "compiles once for all pods that trust $name with --trust-cache-dir",
+      "compiles once across pod restarts with --trust-cache-dir on $name",
       async ({ below }) => {
         const cacheDir = join(volume, below);
 
@@ -115,12 +121,12 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       },
     );
 
-    it("does not trust a volume that everybody can write to, says so, and runs", async () => {
+    it("warns about a world-writable volume, and compiles again instead of trusting it", async () => {
       await chmod(volume, 0o777);
       await chown(volume, 0, ID);
 
       for (let start = 1; start <= 2; start += 1) {
-        const program = await life(["--trust-cache-dir"], AS_POD);
+        const program = await runOnce(["--trust-cache-dir"], AS_POD);
 
         expect(program.lines("compiled")).toHaveLength(1);
         expect(program.lines(UNTRUSTED)).toMatchObject([
@@ -129,20 +135,20 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       }
     });
 
-    it("says why it makes a compiled module anew", async () => {
-      await life([], []);
+    it("logs why it recompiles a cached module", async () => {
+      await runOnce([], []);
 
-      const program = await life([], []);
+      const program = await runOnce([], []);
 
-      const [line] = program.lines(USELESS);
+      const [line] = program.lines(RECOMPILED);
       expect(line?.["reason"]).toContain("--artifact-key-file");
     });
 
-    it("runs modules where the cache is mounted noexec, and compiles them once", async () => {
+    it("runs modules from a noexec cache volume, and compiles them once", async () => {
       const noexec = mounted(
         ...["-t tmpfs -o noexec,nosuid,nodev tmpfs", volume],
       );
-      // Each run loads what is on the disk.
+      // Without the memory cache, each run loads the module from disk.
       const program = await programs.start(
         [...flags, "--no-enable-memory-cache"],
         noexec,
@@ -158,7 +164,7 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       ]);
     });
 
-    it("compiles once where the incremental cache does not fit", async () => {
+    it("compiles once when the incremental cache does not fit on the volume", async () => {
       const full = mounted("-t tmpfs -o size=16k tmpfs", volume);
       const file = join(programs.dir(), "modules", "large.wasm");
       await writeFile(file, await interpreterModule("one"));
@@ -173,13 +179,13 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       expect(program.lines("compiled")).toMatchObject([{ incrementalHits: 0 }]);
     });
 
-    it("compiles once where the cache is full", async () => {
+    it("compiles once into a temporary directory when the volume is full", async () => {
       const full = mounted("-t tmpfs -o size=16k tmpfs", volume);
 
-      const program = await life([], full);
+      const program = await runOnce([], full);
 
       expect(program.lines("compiled")).toHaveLength(1);
-      const [line] = program.lines(ELSEWHERE);
+      const [line] = program.lines(FALLBACK_USED);
       expect(line?.["reason"]).toContain("No space left on device");
       await expect(readdir(String(line?.["fallback"]))).rejects.toThrow(
         "ENOENT",

@@ -14,7 +14,7 @@ import { usePrograms, type Program } from "./program.js";
 
 const DIGEST = `sha256:${"a".repeat(64)}`;
 
-/** Modules that are in memory before the first request. */
+/** --warm-modules loads modules into memory before the first request. */
 describe("integration/loader/warm", () => {
   const programs = usePrograms("test");
   let registry: ScriptedRegistry;
@@ -43,46 +43,46 @@ describe("integration/loader/warm", () => {
     ]);
   }
 
-  it("is alive at once, and ready when they are loaded", async () => {
-    const { gate, letGo } = createGate();
+  it("is live immediately, and ready only after the modules are loaded", async () => {
+    const { gate, release } = createGate();
     registry.intercept(async () => {
       await gate;
       return "pass" as const;
     });
     const program = await start(pinned, "path:hello.wasm");
 
-    const before = await pages(program);
-    letGo();
+    const before = await probeStatuses(program);
+    release();
     await program.logged("ready");
-    const after = await pages(program);
-    const asked = registry.requests.length;
-    const answers = [
+    const after = await probeStatuses(program);
+    const requestCount = registry.requests.length;
+    const responses = [
       await program.call({ module: { type: "OCI", oci: { ref: pinned } } }),
       await program.call({ module: { type: "Path", path: "hello.wasm" } }),
     ];
 
     expect(before).toEqual({ livez: 200, readyz: 503 });
     expect(after).toEqual({ livez: 200, readyz: 200 });
-    expect(answers.map(({ messages }) => messages.join())).toEqual([
+    expect(responses.map(({ messages }) => messages.join())).toEqual([
       "hello world",
       "hello world",
     ]);
-    expect(registry.requests).toHaveLength(asked);
+    expect(registry.requests).toHaveLength(requestCount);
     await program.stop();
     const warm = program.lines("module is warm").map(({ module }) => module);
-    // In whatever order they were ready.
+    // The modules can finish loading in any order.
     expect(warm.sort()).toEqual([`OCI ${pinned}`, "Path hello.wasm"]);
-    // Both of them before anybody asked.
+    // Both were loaded during warm-up, and not again for the calls.
     expect(program.lines("module loaded")).toHaveLength(2);
   });
 
-  it("becomes ready without a module whose registry is down, and says so", async () => {
+  it("logs the failure and becomes ready when a module's registry is down", async () => {
     await registry.stop();
     const program = await start(pinned, "path:hello.wasm");
 
     await program.logged("ready");
 
-    expect(await pages(program)).toEqual({ livez: 200, readyz: 200 });
+    expect(await probeStatuses(program)).toEqual({ livez: 200, readyz: 200 });
     await program.stop();
     expect(
       program
@@ -96,7 +96,7 @@ describe("integration/loader/warm", () => {
 
   it.each([
     {
-      name: "what is no reference",
+      name: "an invalid reference",
       entry: "ghcr.io//greeter",
       want: "ghcr.io//greeter",
     },
@@ -105,20 +105,25 @@ describe("integration/loader/warm", () => {
       entry: "path:greeter.wasm",
       want: "a file needs --module-dir (MODULE_DIR)",
     },
-  ])("does not start with $name among them", async ({ entry, want }) => {
-    const good = `ghcr.io/example/greeter@${DIGEST}`;
-    const { code, stderr } = await programs.startInVain([
-      ...["--warm-modules", `${good},${entry}`],
-    ]);
+  ])(
+    "refuses to start when --warm-modules contains $name",
+    async ({ entry, want }) => {
+      const good = `ghcr.io/example/greeter@${DIGEST}`;
+      const { code, stderr } = await programs.startInVain([
+        ...["--warm-modules", `${good},${entry}`],
+      ]);
 
-    expect(code).toBe(2);
-    expect(stderr).toMatch(/^function-wasm: --warm-modules "[^\n]+[^.\n]\n$/u);
-    expect(stderr).toContain(`--warm-modules "${entry}": `);
-    expect(stderr).toContain(want);
-  });
+      expect(code).toBe(2);
+      expect(stderr).toMatch(
+        /^function-wasm: --warm-modules "[^\n]+[^.\n]\n$/u,
+      );
+      expect(stderr).toContain(`--warm-modules "${entry}": `);
+      expect(stderr).toContain(want);
+    },
+  );
 });
 
-async function pages({ healthUrl }: Program) {
+async function probeStatuses({ healthUrl }: Program) {
   const statusOf = async (path: string) => {
     const response = await fetch(new URL(path, healthUrl));
     recordOutput("page", await response.text());

@@ -17,11 +17,13 @@ import { usePrograms, type Program } from "./program.js";
 const MIB = 1024 * 1024;
 const REPOSITORY = "example/module";
 const FETCH_MIB = 256;
-/** Room for garbage that is not collected yet, but not for the whole module. */
+/** Allows for uncollected garbage, but not for buffering the whole module. */
 const MAX_FETCH_RSS_BYTES = 160 * MIB;
 
-/** What loading costs, counted and measured from outside. */
-describe("integration/loader/numbers", () => {
+/**
+ * The requests, reads and memory that loading a module takes, measured from outside the process.
+ */
+describe("integration/loader/resource-usage", () => {
   const programs = usePrograms("test");
   let registry: ScriptedRegistry;
 
@@ -37,7 +39,7 @@ describe("integration/loader/numbers", () => {
     const keyFile = join(programs.dir(), "key");
     await mkdir(moduleDir, { recursive: true });
     await writeFile(join(moduleDir, "hello.wasm"), await guest("v1/hello"));
-    // The same one for every program of a test.
+    // All servers in a test share one key.
     await writeFile(keyFile, "hunter2".padEnd(32), { flag: "wx" }).catch(
       () => null,
     );
@@ -53,10 +55,10 @@ describe("integration/loader/numbers", () => {
     return { module: { type: "OCI", oci: { ref } } };
   }
 
-  const asked = () =>
+  const requestLines = () =>
     registry.requests.map(({ method, path }) => `${method} ${path}`);
 
-  it("pulls and compiles once for a hundred calls at once, and never again", async () => {
+  it("pulls and compiles once for 100 concurrent calls, and not again after a restart", async () => {
     const wasm = await guest("v1/hello");
     const { manifestDigest, layerDigest } = registry.addModule(REPOSITORY, {
       wasm,
@@ -64,11 +66,11 @@ describe("integration/loader/numbers", () => {
     const step = pinned(manifestDigest);
     const first = await start();
 
-    const answers = await Promise.all(
+    const responses = await Promise.all(
       Array.from({ length: 100 }, () => first.call(step)),
     );
 
-    expect(new Set(answers.flatMap(({ messages }) => messages))).toEqual(
+    expect(new Set(responses.flatMap(({ messages }) => messages))).toEqual(
       new Set(["hello world"]),
     );
     const at = `/v2/${REPOSITORY}`;
@@ -76,7 +78,7 @@ describe("integration/loader/numbers", () => {
       `GET ${at}/manifests/${manifestDigest}`,
       `GET ${at}/blobs/${layerDigest}`,
     ];
-    expect(asked()).toEqual(once);
+    expect(requestLines()).toEqual(once);
     await first.stop();
     expect(first.lines("compiled")).toHaveLength(1);
     expect(first.lines("module loaded")).toHaveLength(1);
@@ -85,14 +87,14 @@ describe("integration/loader/numbers", () => {
     const { messages } = await second.call(step);
 
     expect(messages).toEqual(["hello world"]);
-    // It listens, and nobody came.
-    expect(asked()).toEqual(once);
+    // The registry is still running, but received no new requests.
+    expect(requestLines()).toEqual(once);
     await second.stop();
     expect(second.lines("compiled")).toEqual([]);
   });
 
-  it("loads a module after a restart without reading it again", async () => {
-    // Large, so that reading it again, let alone hashing or compiling it, would show.
+  it("loads a compiled module after a restart without reading its WebAssembly file", async () => {
+    // The module is large, so that reading, hashing or compiling it again would be measurable.
     const wasm = assembleCoreModule({ customBytes: 64 * MIB });
     const { manifestDigest, moduleDigest } = registry.addModule(REPOSITORY, {
       wasm,
@@ -104,7 +106,7 @@ describe("integration/loader/numbers", () => {
     await registry.stop();
 
     const program = await start();
-    // Reads the files that every call needs.
+    // Warm up, so that files that every call needs are already read.
     await program.call({ module: { type: "Path", path: "hello.wasm" } });
     const before = bytesReadBy(program.pid);
     const { messages } = await program.call(step);
@@ -119,10 +121,10 @@ describe("integration/loader/numbers", () => {
     expect(ofModule("compiled")).toEqual([]);
   });
 
-  it("fetches a module of 256 MB in little memory", async () => {
+  it("streams a 256 MiB module to disk without buffering it in memory", async () => {
     const chunk = randomBytes(MIB);
     const sizeBytes = FETCH_MIB * MIB;
-    const digest = digestOfMany(chunk, FETCH_MIB);
+    const digest = digestOfRepeated(chunk, FETCH_MIB);
     const manifestDigest = registry.addManifest(REPOSITORY, {
       schemaVersion: 2,
       mediaType: "application/vnd.oci.image.manifest.v1+json",
@@ -138,7 +140,7 @@ describe("integration/loader/numbers", () => {
         ? {
             status: 200,
             headers: { "content-length": sizeBytes },
-            body: many(chunk, FETCH_MIB),
+            body: repeated(chunk, FETCH_MIB),
           }
         : "pass",
     );
@@ -146,7 +148,7 @@ describe("integration/loader/numbers", () => {
       wasm: await guest("v1/hello"),
     });
     const program = await start("--max-module-size", "300");
-    // What fetching needs is in memory before.
+    // Warm up, so that the download code is already in memory.
     await program.call(pinned(small.manifestDigest));
     const idleBytes = rssOf(program.pid);
 
@@ -167,24 +169,24 @@ function bytesReadBy(pid: number): number {
   return Number(/^rchar: (?<bytes>\d+)$/mu.exec(text)?.groups?.["bytes"]);
 }
 
-function digestOfMany(chunk: Uint8Array, count: number): string {
+function digestOfRepeated(chunk: Uint8Array, count: number): string {
   const hash = createHash("sha256");
   for (let i = 0; i < count; i++) hash.update(chunk);
   return `sha256:${hash.digest("hex")}`;
 }
 
-async function* many(
+async function* repeated(
   chunk: Uint8Array,
   count: number,
 ): AsyncGenerator<Uint8Array> {
   for (let i = 0; i < count; i++) yield await Promise.resolve(chunk);
 }
 
-/** Looks at something every few milliseconds. */
-function sampleMax(look: () => number): { stop(): number } {
-  let max = look();
+/** Samples a value every 5 ms and keeps the maximum. */
+function sampleMax(sample: () => number): { stop(): number } {
+  let max = sample();
   const timer = setInterval(() => {
-    max = Math.max(max, look());
+    max = Math.max(max, sample());
   }, 5);
   return {
     stop() {
