@@ -1,21 +1,22 @@
 import { defineConfig } from "vitest/config";
 
 /**
- * Unit tests that need a process to themselves: they replace modules, trap Cedar's WebAssembly (one
- * instance serves a process) or count what the whole process has done. The others share two.
+ * Unit tests that need their own process: they mock modules, trap Cedar's WebAssembly instance (one
+ * per process) or read process-wide counters. The others share two processes.
  */
 const unitAlone = [
-  "test/unit/admission/cedar/{cedar,folded,judge,literals,structure,validation}.test.ts",
+  "test/unit/admission/cedar/{cedar,folded,evaluator,literals,structure,validation}.test.ts",
   "test/unit/admission/cedar/worker/policy-engine.test.ts",
-  "test/unit/engine/{compiler,compiler-process,engine,native}.test.ts",
+  "test/unit/engine/{engine,native}.test.ts",
+  "test/unit/engine/compile/{compiler,compiler-process}.test.ts",
   "test/unit/function/metrics/metrics-server.test.ts",
-  "test/unit/loader/loader-asked-once.test.ts",
+  "test/unit/loader/loader-concurrent-pulls.test.ts",
   "test/unit/loader/loader-full-disk.test.ts",
   "test/unit/loader/oci/archives/unzstd-process.test.ts",
   "test/unit/loader/store/temporary-file.test.ts",
 ];
 
-/** These have the machine to themselves. */
+/** These run after all others, one at a time. */
 const integrationAlone = [
   // It measures the whole machine.
   "test/integration/soak.test.ts",
@@ -24,25 +25,28 @@ const integrationAlone = [
 ];
 const integration = { testTimeout: 300_000, hookTimeout: 600_000 };
 
-/** A file for a report in JSON, as .ci/run wants it. */
+/** The JSON report that .ci/run reads. */
 const report = process.env["VITEST_REPORT"];
 
 export default defineConfig({
   test: {
-    // A process for each test file: the addon's signal handlers are not made for worker threads.
+    // Processes, not worker threads: the addon installs signal handlers.
     pool: "forks",
     // Timeouts only end a test that hangs, so they leave room for a busy machine.
     testTimeout: 60_000,
     hookTimeout: 120_000,
     expect: { poll: { timeout: 30_000 } },
     passWithNoTests: false,
-    // What the programs under test write is kept, and searched for secrets at the end.
+    // Program output is recorded, and searched for secrets at the end.
     setupFiles: [
       "test/support/record-output.ts",
       "test/support/property-runs.ts",
       "test/support/wait-timeouts.ts",
     ],
-    globalSetup: ["test/support/output-check.ts"],
+    globalSetup: [
+      "test/support/output-check.ts",
+      "test/support/shared-cache.ts",
+    ],
     reporters:
       report === undefined
         ? ["default"]

@@ -1,12 +1,12 @@
 /**
- * Signs modules with the `cosign` on the PATH and writes what a registry then holds to
- * test/fixtures/cosign/, for tests, which have no cosign. Needs docker-registry and the built program,
- * and no network:
+ * Signs modules with the `cosign` on the PATH, and dumps the registry to test/fixtures/cosign/,
+ * because the tests run without cosign. Needs docker-registry and the built program, but no
+ * network:
  *
- *     npx tsx scripts/sign-fixtures.ts [name…]
+ * `npx tsx scripts/sign-fixtures.ts [name…]`
  *
- * A file is called by how its module was signed; cosign 2 and 3 make different ones. The keys are new
- * on every run, and the private ones are thrown away.
+ * Each file is named after its signing method; cosign 2 and 3 produce different formats. Every run
+ * generates new keys and discards the private ones.
  */
 import { spawnSync } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";
@@ -19,7 +19,7 @@ import { startDockerRegistry } from "../test/support/docker-registry.js";
 import { guest } from "../test/support/guests.js";
 import type { SignedRepository } from "../test/support/signed-repository.js";
 
-/** What is read of a manifest: everything that it names. */
+/** The references in an OCI manifest or index. */
 interface Manifest {
   readonly manifests?: readonly { readonly digest: string }[];
   readonly config?: { readonly digest: string };
@@ -150,7 +150,7 @@ function cosign(
   );
 }
 
-/** @returns the public ones, in PEM */
+/** @returns the public keys, in PEM */
 function makeKeys(): ReadonlyMap<string, string> {
   const pairs = {
     p256: generateKeyPairSync("ec", { namedCurve: "P-256" }),

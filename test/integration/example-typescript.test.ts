@@ -22,6 +22,7 @@ import {
 } from "vitest";
 import { parseAllDocuments } from "yaml";
 
+import { SHARED_CACHE } from "../support/shared-cache.js";
 import {
   importFromTemplate,
   linkInstalled,
@@ -60,7 +61,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
   ): Promise<CommandResult> {
     return await execute(command, args, {
       cwd: folder,
-      env: { ...process.env, XDG_CACHE_HOME: join(dir, "cache") },
+      env: { ...process.env, ...SHARED_CACHE },
     });
   }
 
@@ -148,7 +149,7 @@ describe(
       onTestFinished(() => rm(dir, { recursive: true }));
       const options = {
         cwd: dir,
-        env: { ...process.env, XDG_CACHE_HOME: join(dir, "cache") },
+        env: { ...process.env, ...SHARED_CACHE },
       };
       await writeLegacyProject(dir);
 

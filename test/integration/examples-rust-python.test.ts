@@ -28,11 +28,13 @@ import {
   Severity,
   StateSchema,
 } from "../../src/gen/run_function_pb.js";
+import { WORKLOADS } from "../../src/runtime/profiles.js";
 import { committedFiles, root, textOf } from "../repo/committed-files.js";
 import { MiB, startEngine } from "../support/engine.js";
 import {
   missingPythonTools,
   PYTHON_EXTENSIONS,
+  skipBytecodePass,
 } from "../support/python-project.js";
 import { missingTool } from "../support/tools.js";
 
@@ -88,6 +90,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
 
       beforeAll(async () => {
         await copyExample(language, at(""));
+        if (language === "python") await skipBytecodePass(at(""), ".venv", env);
         const { code, output } = await run("./build 2>&1");
         expect(code, output).toBe(0);
       }, TIMEOUT_MS);
@@ -134,7 +137,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
       });
 
       it("preserves unknown fields, and keeps the desired state on failure", async () => {
-        const engine = await startEngine({ fastFirstCompile: true });
+        const engine = await startEngine(WORKLOADS.fewRuns);
         try {
           const bytes = await readFile(at(`out/${NAME}.wasm`));
           const module = await engine.load(bytes);

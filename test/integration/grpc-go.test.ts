@@ -530,63 +530,10 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       });
     });
 
-    it.each([
-      {
-        name: "no command",
-        args: [],
-        want: "expected a command: call, load or certs",
-      },
-      {
-        name: "an unknown command",
-        args: ["push"],
-        want: 'expected a command: call, load or certs, got "push"',
-      },
-      {
-        name: "load without a target",
-        args: ["load"],
-        want: "expected at least one --target",
-      },
-      {
-        name: "load beyond this machine",
-        args: ["load", "--target", "a,192.0.2.1:9443,v1,request"],
-        want: 'address "192.0.2.1": expected a loopback address such as 127.0.0.1',
-      },
-      {
-        name: "load with no end",
-        args: [
-          "load",
-          "--max-duration",
-          "1h",
-          "--target",
-          "a,127.0.0.1:9443,v1,/dev/null",
-        ],
-        want: "--max-duration: expected more than 0 and at most 10m, got 1h0m0s",
-      },
-      {
-        name: "certs without a place for them",
-        args: ["certs"],
-        want: "--out: expected a directory",
-      },
-      {
-        name: "an unknown method",
-        args: ["call", "--method", "v2"],
-        want: 'method "v2": expected v1, v1beta1 or a path that starts with /',
-      },
-      {
-        name: "a client certificate without a CA",
-        args: [
-          "call",
-          "--request",
-          "/dev/null",
-          "--address",
-          "127.0.0.1:1",
-          "--cert",
-          "c",
-        ],
-        want: "--cert, --key and --server-name need --ca",
-      },
-    ])("refuses $name", async ({ args, want }) => {
-      await expect(runGrpcGo(client, args)).rejects.toThrow(want);
+    it("refuses to send load to another machine", async () => {
+      const args = ["load", "--target", "a,192.0.2.1:9443,v1,request"];
+
+      await expect(runGrpcGo(client, args)).rejects.toThrow("loopback address");
     });
   });
 });

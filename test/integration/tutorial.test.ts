@@ -19,6 +19,7 @@ import {
   startDockerRegistry,
   type DockerRegistry,
 } from "../support/docker-registry.js";
+import { SHARED_CACHE } from "../support/shared-cache.js";
 import { linkInstalled } from "../support/typescript-example.js";
 
 /** Matches the tutorial's steps: code blocks and edit instructions. */
@@ -71,7 +72,7 @@ describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
             env: {
               ...process.env,
               PATH: `${join(dir, "bin")}:${process.env["PATH"] ?? ""}`,
-              XDG_CACHE_HOME: join(dir, "cache"),
+              ...SHARED_CACHE,
               DOCKER_CONFIG: dir,
               INSECURE_REGISTRY: registry.authority,
             },

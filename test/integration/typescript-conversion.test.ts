@@ -40,6 +40,7 @@ import {
   type TestEngine,
 } from "../support/engine.js";
 import { moduleRun } from "../support/module-run.js";
+import { SHARED_CACHE } from "../support/shared-cache.js";
 import { linkInstalled } from "../support/typescript-example.js";
 
 const SDK = "@crossplane-org/function-sdk-typescript";
@@ -276,7 +277,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
       const grant = ["--manifest", servers.manifestFile(2), ...servers.flags];
       return await moduleRun(
         [wasm, "--config", config, ...(isGranted ? grant : [])],
-        { ...servers.env, XDG_CACHE_HOME: join(dir, "cache") },
+        { ...servers.env, ...SHARED_CACHE },
       );
     }
 

@@ -1,6 +1,9 @@
 import { homedir } from "node:os";
 import { join } from "node:path";
 
+import { expect } from "vitest";
+
+import { shell } from "./shell.js";
 import { missingTool } from "./tools.js";
 
 /** The user's cache of native extensions. Tests share it, because building them takes minutes. */
@@ -14,4 +17,22 @@ export const PYTHON_EXTENSIONS =
 /** Whether to skip the tests that need the Python template's native extensions. */
 export function missingPythonTools(): boolean {
   return (["python3", "clang", "wasm32-wasip2"] as const).some(missingTool);
+}
+
+/**
+ * Installs a project's dependencies, and marks their bytecode as compiled. The first `./build` then
+ * runs componentize-py once instead of twice, which saves half a minute and only enlarges the module.
+ */
+export async function skipBytecodePass(
+  dir: string,
+  venv: string,
+  env: NodeJS.ProcessEnv = {},
+): Promise<void> {
+  const script = [
+    "from pathlib import Path",
+    "from wasmfn.builder.environment import prepare",
+    `prepare(Path("${venv}").absolute()).bytecode_stamp.touch()`,
+  ].join("; ");
+  const { code, output } = await shell(`python3 -B -c '${script}'`, dir, env);
+  expect(code, output).toBe(0);
 }

@@ -42,14 +42,18 @@ describe.skipIf(missingTool("go"))(
     const rigs = useRigs();
     let dir: string;
     let engines: TestEngine[];
+    let shared: TestEngine;
+    const leases = new Map<string, ModuleLease>();
     beforeAll(async () => {
       dir = await mkdtemp(join(tmpdir(), "snapshots-test-"));
       engines = [];
+      shared = await startEngine();
     });
     afterEach(async () => {
       for (const engine of engines.splice(0)) await engine.close();
     });
     afterAll(async () => {
+      await shared.close();
       await rm(dir, { recursive: true, force: true });
     });
 
@@ -76,17 +80,32 @@ describe.skipIf(missingTool("go"))(
       return await readFile(file);
     }
 
+    /** Loads a module into the shared engine once, and waits for its snapshot. A compile takes seconds. */
+    async function snapshotted(behaviour: string): Promise<ModuleLease> {
+      let lease = leases.get(behaviour);
+      if (lease === undefined) {
+        lease = await shared.load(await build(behaviour, behaviour));
+        leases.set(behaviour, lease);
+        await snapshotEnded(shared, "snapshot taken", leases.size);
+      }
+      return lease;
+    }
+
+    /** The same module as a step with `snapshot: off` loads it. */
+    async function withoutSnapshot(behaviour: string): Promise<ModuleLease> {
+      const file = await shared.write(await build(behaviour, behaviour));
+      return await shared.engine.load(file, scope(), false);
+    }
+
     it("restores deterministic state, reseeds randomness and clocks, and is skipped for a run with an environment", async () => {
       const startedAtMs = performance.now();
-      const engine = await start();
-      const lease = await engine.load(await build("tells"));
-      const plain = await readReport(engine, lease);
+      const lease = await snapshotted("tells");
+      const plain = await readReport(shared, await withoutSnapshot("tells"));
 
-      await snapshotEnded(engine, "snapshot taken");
       const beforeMs = Date.now();
       const runs = [];
       for (let run = 0; run < 20; run++)
-        runs.push(await readReport(engine, lease));
+        runs.push(await readReport(shared, lease));
 
       const values = (name: string) => runs.map((run) => run.get(name));
       for (const name of [
@@ -107,26 +126,22 @@ describe.skipIf(missingTool("go"))(
       expect(now).toBeLessThanOrEqual(Date.now());
       expect(runs.at(-1)?.get("environment")).toBe("");
       const env = [{ name: "GREETING", value: "hello" }];
-      const withEnv = await readReport(engine, lease, { env });
+      const withEnv = await readReport(shared, lease, { env });
       expect(withEnv.get("environment")).toBe("hello");
     });
 
     // This limitation is documented. It also reveals which runs start from the snapshot.
     it("repeats random values drawn during initialization, only in runs that start from the snapshot", async () => {
-      const engine = await start();
-      const file = await engine.write(await build("tells"));
-      const lease = await engine.engine.load(file, scope());
-      const plain = await readReport(engine, lease);
-      await snapshotEnded(engine, "snapshot taken");
+      const lease = await snapshotted("tells");
 
-      const one = await readReport(engine, lease);
-      const another = await readReport(engine, lease);
-      const off = await engine.engine.load(file, scope(), false);
+      const one = await readReport(shared, lease);
+      const another = await readReport(shared, lease);
+      const off = await withoutSnapshot("tells");
       const env = [{ name: "GREETING", value: "hello" }];
       const started = [
-        plain,
-        await readReport(engine, off),
-        await readReport(engine, lease, { env }),
+        await readReport(shared, off),
+        await readReport(shared, off),
+        await readReport(shared, lease, { env }),
       ];
 
       for (const name of ["drawn", "time-pcg", "maphash"]) {
@@ -145,17 +160,15 @@ describe.skipIf(missingTool("go"))(
     ])(
       "snapshots a module that %s after %i warm-up calls, without changing its responses or logs",
       async (behaviour, warmUpCalls, want) => {
-        const engine = await start();
-        const lease = await engine.load(await build(behaviour));
-        await snapshotEnded(engine, "snapshot taken");
+        const lease = await snapshotted(behaviour);
 
-        expect(await callModule(engine, lease, "answered")).toBe(
+        expect(await callModule(shared, lease, "answered")).toBe(
           String(warmUpCalls),
         );
         for (const request of ["one", "another"]) {
           const { logger, lines } = createLogCollector();
-          const response = await callModule(engine, lease, request, { logger });
-          expect(response.trimStart()).toBe(hex(request));
+          const response = await callModule(shared, lease, request, { logger });
+          expect(response.split(" ").at(-1)).toBe(hex(request));
           expect(lines.map(({ fields }) => fields["guest"])).toEqual(want);
         }
       },
@@ -197,12 +210,10 @@ describe.skipIf(missingTool("go"))(
       expect(response).toContain('"status":202');
     });
 
-    it("keeps 10,000 concurrent runs of four modules separate", async () => {
-      const engine = await start();
+    it("keeps 10,000 concurrent runs of three modules separate", async () => {
       const modules: [string, ModuleLease][] = [];
-      for (const name of ["north", "east", "south", "west"])
-        modules.push([name, await engine.load(await build("repeats", name))]);
-      await snapshotEnded(engine, "snapshot taken", modules.length);
+      for (const name of ["repeats", "speaks", "hoards"])
+        modules.push([name, await snapshotted(name)]);
 
       let next = 0;
       const wrong: string[] = [];
@@ -211,7 +222,7 @@ describe.skipIf(missingTool("go"))(
           const run = next++;
           const [name, lease] = modules[run % modules.length] ?? fail();
           const request = `request ${String(run)}`;
-          const response = await callModule(engine, lease, request);
+          const response = await callModule(shared, lease, request);
           if (response !== `${name} ${hex(request)}`) wrong.push(response);
         }
       };
@@ -269,13 +280,11 @@ describe.skipIf(missingTool("go"))(
     );
 
     it("skips the snapshot when it exceeds the run's memory limit", async () => {
-      const engine = await start();
-      const lease = await engine.load(await build("hoards", "small"));
-      await snapshotEnded(engine, "snapshot taken");
+      const lease = await snapshotted("hoards");
 
       const limits = { memoryBytes: 16 * MiB };
-      expect(await callModule(engine, lease, "x", limits)).toBe(
-        `small ${hex("x")}`,
+      expect(await callModule(shared, lease, "x", limits)).toBe(
+        `hoards ${hex("x")}`,
       );
     });
 

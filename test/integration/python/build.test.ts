@@ -16,7 +16,10 @@ import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { root } from "../../repo/committed-files.js";
-import { missingPythonTools } from "../../support/python-project.js";
+import {
+  missingPythonTools,
+  skipBytecodePass,
+} from "../../support/python-project.js";
 import { shell } from "../../support/shell.js";
 import { missingTool } from "../../support/tools.js";
 
@@ -237,6 +240,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
 
   describe.skipIf(missingPythonTools())("other layouts", () => {
     async function buildAndRun(dir: string) {
+      await skipBytecodePass(dir, ".venv-module");
       const built = await shell("./build", dir);
       expect(built.code, built.output).toBe(0);
       const { output } = await shell(

@@ -30,6 +30,7 @@ import {
   type RunFunctionResponse,
   RunFunctionResponseSchema,
 } from "../../../src/gen/run_function_pb.js";
+import { WORKLOADS } from "../../../src/runtime/profiles.js";
 import { root } from "../../repo/committed-files.js";
 import {
   type CallOptions,
@@ -70,7 +71,10 @@ describe.skipIf(missingPythonTools())(
       await writeFile(join(project, "crossplane/secret.yaml"), "hunter2");
       await succeed(`node "${root}/dist/main.js" module init . --lang python`);
       buildOutput = await succeed("./build", await onlyTheReleasePackage());
-      engine = await startEngine({ fastFirstCompile: true });
+      engine = await startEngine({
+        ...WORKLOADS.fewRuns,
+        timeoutLimitMs: HOUR_MS,
+      });
       module = await engine.load(
         await readFile(join(project, "out/function-buckets.wasm")),
       );
