@@ -94,7 +94,7 @@ async function startBlockedRuns(
   let requestCount = 0;
   return await new Promise((resolve) => {
     const egress: RunEgress = {
-      ask: () => {
+      send: () => {
         requestCount += 1;
         if (requestCount === count) resolve(runs);
         return new Promise(() => undefined);

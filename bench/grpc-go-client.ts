@@ -85,7 +85,7 @@ export function createGrpcGoClient(binary: string): LoadClient {
         return await Promise.all(
           targets.map(async (target): Promise<TargetResult> => ({
             ...target,
-            firstAnswer: await readIfExists(
+            firstResponse: await readIfExists(
               join(responsesDir, `${target.name}.bin`),
             ),
           })),

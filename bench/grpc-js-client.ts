@@ -69,7 +69,7 @@ async function createDriver(
   let codes: Record<string, number> = {};
   let samplesUs: number[] = [];
   let firstError = "";
-  let firstAnswer: Buffer | null = null;
+  let firstResponse: Buffer | null = null;
   let differentAnswers = 0;
   let differentSizes = 0;
   let wallMs = 0;
@@ -83,10 +83,10 @@ async function createDriver(
     const code = error === null ? "OK" : status[error.code];
     codes[code] = (codes[code] ?? 0) + 1;
     if (error !== null) firstError ||= error.details;
-    else if (firstAnswer === null) firstAnswer = response;
-    else if (!firstAnswer.equals(response)) {
+    else if (firstResponse === null) firstResponse = response;
+    else if (!firstResponse.equals(response)) {
       differentAnswers++;
-      if (firstAnswer.length !== response.length) differentSizes++;
+      if (firstResponse.length !== response.length) differentSizes++;
     }
   }
 
@@ -128,7 +128,7 @@ async function createDriver(
       name: target.name,
       codes,
       firstError,
-      firstAnswer,
+      firstResponse,
       differentAnswers,
       differentSizes,
       requestsPerSecond: wallMs > 0 ? (samplesUs.length * 1000) / wallMs : 0,

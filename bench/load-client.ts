@@ -43,7 +43,7 @@ export interface TargetStats {
 /** The statistics and the first response of one target. */
 export interface TargetResult extends TargetStats {
   /** `null` if no call got a response. */
-  readonly firstAnswer: Uint8Array | null;
+  readonly firstResponse: Uint8Array | null;
 }
 
 /** Makes calls from a process that is not under test. */
@@ -65,15 +65,15 @@ export function requireAllOk(
     name,
     codes,
     firstError,
-    firstAnswer,
+    firstResponse,
     differentSizes,
   } of results) {
     const others = Object.entries(codes).filter(([code]) => code !== "OK");
     if (others.length > 0)
       throw new Error(`${name}: ${JSON.stringify(codes)}: ${firstError}`);
-    if (firstAnswer === null)
+    if (firstResponse === null)
       throw new Error(`${name}: no call got a response`);
-    const fatal = fatalIn(firstAnswer);
+    const fatal = fatalIn(firstResponse);
     if (fatal !== null) throw new Error(`${name}: ${fatal}`);
     if (differentSizes > 0)
       throw new Error(

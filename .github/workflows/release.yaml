@@ -1,4 +1,4 @@
-# Makes the release of a tag. The steps are those of docs/releasing.md, which says why.
+# Makes the release of a tag. The steps are those of docs/contributing/releasing.md, which says why.
 name: release
 
 on:

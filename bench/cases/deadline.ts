@@ -53,7 +53,7 @@ async function spin(
     deadlineMs: 10_000,
     maxDurationMs: 60_000,
   });
-  const response = result?.firstAnswer ?? null;
+  const response = result?.firstResponse ?? null;
   if (response === null || fatalIn(response) === null) {
     const { codes, firstError } = result ?? {};
     throw new Error(

@@ -70,7 +70,7 @@ async function measure(bench: Bench, port: number): Promise<Row> {
   const throughEgress = async (): Promise<void> => {
     const response = await client
       .open(run)
-      .ask(
+      .send(
         { method: "GET", url, headers: [], body: new Uint8Array() },
         new AbortController().signal,
         () => true,

@@ -228,8 +228,8 @@ function checkOutcome(
   { what, fails }: Scenario,
   result: TargetResult | undefined,
 ): void {
-  if (!result?.firstAnswer) throw new Error(`${what}: no response`);
-  const fatal = fatalIn(result.firstAnswer);
+  if (!result?.firstResponse) throw new Error(`${what}: no response`);
+  const fatal = fatalIn(result.firstResponse);
   const isExpected = fails ? fatal?.includes("out of memory") : fatal === null;
   if (isExpected !== true || result.differentSizes > 0)
     throw new Error(

@@ -99,10 +99,10 @@ async function measure(bench: Bench, edit: Edit): Promise<Row[]> {
   ] as const) {
     const before = await costOf(() => start(first));
     const after = await costOf(() => start(second));
-    const what = `second version of a ${edit.language} module, ${command}`;
+    const measurement = `second version of a ${edit.language} module, ${command}`;
     rows.push(
-      row(`${what}, cold start`, after.wallUs, before.wallUs, true),
-      row(`${what}, CPU`, after.cpuUs, before.cpuUs, false),
+      row(`${measurement}, cold start`, after.wallUs, before.wallUs, true),
+      row(`${measurement}, CPU`, after.cpuUs, before.cpuUs, false),
     );
   }
   return rows;
@@ -160,14 +160,14 @@ async function childrenCpuUs(): Promise<number> {
 }
 
 function row(
-  what: string,
+  measurement: string,
   secondUs: number,
   firstUs: number,
   hasTarget: boolean,
 ): Row {
   const ratio = secondUs / firstUs;
   return {
-    measurement: what,
+    measurement,
     result: formatUs(secondUs),
     baseline: `first version ${formatUs(firstUs)}`,
     comparison: formatRatio(ratio),

@@ -95,7 +95,7 @@ async function resolveUs(
   ]);
   const context: PullContext = {
     credentialOf: () => data,
-    redirectFence: null,
+    redirectPolicy: null,
   };
   const scope = createRequestScope({ deadlineAtMs: Infinity });
   const once = async (): Promise<void> => {

@@ -63,10 +63,10 @@ const parsers = createSourceParsers({
   tokenServers: new Map(),
 });
 
-function row(what: string, us: number, limit: number): Row {
+function row(measurement: string, us: number, limit: number): Row {
   const target = checkTarget(us, { kind: "at-most", limit, unit: "µs" });
   return {
-    measurement: what,
+    measurement,
     result: formatUs(us),
     baseline: "",
     comparison: "",

@@ -3,10 +3,10 @@ import {
   createPolicyEngine,
   type PolicyEngine,
 } from "../../src/admission/index.js";
-import { createAnswerFence } from "../../src/admission/policy/response-policy.js";
+import { createResponsePolicy } from "../../src/admission/policy/response-policy.js";
 import { createLayer } from "../../src/admission/policy/layer.js";
 import { silentLogger } from "../../src/runtime/noop.js";
-import { holdToFence } from "../../src/function/response-policy/index.js";
+import { enforceResponsePolicy } from "../../src/function/response-policy/index.js";
 import { generatedName, scanRequest } from "../../src/function/index.js";
 import { bytesField } from "../../src/function/protobuf/wire.js";
 import type { Case } from "../bench.js";
@@ -116,7 +116,7 @@ async function row(
     principal,
     evaluator,
   );
-  const enforcer = createAnswerFence(
+  const enforcer = createResponsePolicy(
     "Path a.wasm",
     { composition: layer, operator: layer, isDefaultDeny: false },
     { isTenantStep: false, profile: null, namespace: () => "team-a" },
@@ -132,7 +132,7 @@ async function row(
   const times: number[] = [];
   for (let call = 0; call < 2 * CALLS; call++) {
     const startedAtMs = performance.now();
-    await holdToFence(response, enforcer);
+    await enforceResponsePolicy(response, enforcer);
     if (call >= CALLS) times.push((performance.now() - startedAtMs) * 1_000);
   }
   const us = percentile(ascending(times), 50);

@@ -44,9 +44,9 @@ export const restarts: readonly Case[] = [
       const template = { language: "go", overlay: "go-large" };
       const rows = await measure(bench, [template]);
       const us = await coldStartUs(bench, fileOf(template));
-      const what = "go-large: cold start with precompiled code";
+      const measurement = "go-large: cold start with precompiled code";
       const blank = { baseline: "", comparison: "", target: "" };
-      return [...rows, { measurement: what, result: formatUs(us), ...blank }];
+      return [...rows, { measurement, result: formatUs(us), ...blank }];
     },
   },
 ];
@@ -142,9 +142,14 @@ async function callUs(
   }
 }
 
-function row(what: string, us: number, coldUs: number, limit: number): Row {
+function row(
+  measurement: string,
+  us: number,
+  coldUs: number,
+  limit: number,
+): Row {
   return {
-    measurement: what,
+    measurement,
     result: formatUs(us),
     baseline: `compiling ${formatUs(coldUs)}`,
     comparison: formatRatio(us / coldUs),

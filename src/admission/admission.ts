@@ -2,9 +2,9 @@ import type {
   Logger,
   ModuleManifestBytes,
   ModuleSource,
-  RedirectFence,
+  RedirectPolicy,
   RequestScope,
-  SignatureDemand,
+  SignatureRequirement,
   SourceParsers,
 } from "../common/ports.js";
 import type { PolicyLayer, ResourceKind } from "./cedar/actions.js";
@@ -37,8 +37,8 @@ import {
   type ResponseLayers,
 } from "./policy/response-layer.js";
 import {
-  type AnswerFence,
-  createAnswerFence,
+  type ResponsePolicy,
+  createResponsePolicy,
 } from "./policy/response-policy.js";
 import { declaredRefusals } from "./policy/declared-refusals.js";
 import {
@@ -86,9 +86,9 @@ export type ChosenSource =
        * Checks redirect targets. Null when the Input names the module, because its author is
        * trusted.
        */
-      readonly redirectFence: RedirectFence | null;
+      readonly redirectPolicy: RedirectPolicy | null;
       /** Null = no signature is required. */
-      readonly signature: SignatureDemand | null;
+      readonly signature: SignatureRequirement | null;
     };
 
 /** A request for the capabilities that a module manifest requires. */
@@ -126,7 +126,7 @@ export interface Admission {
    * Returns every validation error of an Input, starting with the one that {@link readInput}
    * throws.
    */
-  mistakes(input: JsonObject): Promise<readonly AdmissionError[]>;
+  validationErrors(input: JsonObject): Promise<readonly AdmissionError[]>;
   /**
    * Compiles the compositionPolicy, reads the source from the Input or the XR, and checks an
    * XR-chosen source against the policy. Refuses a module whose required signature cannot be
@@ -144,21 +144,21 @@ export interface Admission {
    * Returns the signature requirement for a module that is loaded outside a request; null = none.
    * @throws AdmissionError signature-unverifiable
    */
-  demandSignature(
+  signatureRequirement(
     source: ModuleSource,
     logger: Logger,
-  ): Promise<SignatureDemand | null>;
+  ): Promise<SignatureRequirement | null>;
   /**
    * Returns warnings about the compositionPolicy, one line each.
    * @throws AdmissionError policy-invalid, policy-unavailable
    */
-  remarks(input: AdmittedInput): Promise<readonly string[]>;
+  policyWarnings(input: AdmittedInput): Promise<readonly string[]>;
   /**
    * Lists the effects of an XR-chosen module that neither policy layer restricts. Empty for a step
    * without `module.from` or with the restricted profile.
    * @throws AdmissionError policy-invalid, policy-unavailable
    */
-  unrestricted(input: AdmittedInput): Promise<readonly Exposure[]>;
+  unrestrictedExposures(input: AdmittedInput): Promise<readonly Exposure[]>;
   /**
    * Parses a module manifest, cached by digest.
    * @throws AdmissionError manifest-invalid
@@ -180,11 +180,11 @@ export interface Admission {
    * Returns the checks for the module's response. Null for a static module without the restricted
    * profile, if no policy has a rule about responses.
    */
-  fenceAnswer(
+  responsePolicy(
     request: ResponsePolicyRequest,
     logger: Logger,
     scope?: RequestScope,
-  ): AnswerFence | null;
+  ): ResponsePolicy | null;
   /** Lists the manifest declarations that a policy layer would refuse, one line each. */
   declaredRefusals(
     request: ResponsePolicyRequest & Pick<GrantRequest, "manifest">,
@@ -214,7 +214,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     policy: CompiledPolicy | null,
     xr: CompositeResource,
     context: EvaluationContext,
-  ): Promise<RedirectFence | null> {
+  ): Promise<RedirectPolicy | null> {
     if (source.type === "Path") return null;
     // INVARIANT: admitInput refuses an XR-chosen OCI or HTTP source without a compositionPolicy.
     if (policy === null)
@@ -268,7 +268,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
   return {
     readInput,
 
-    async mistakes(input) {
+    async validationErrors(input) {
       const { errors, repaired } = findValidationErrors(input, readInput);
       const policy = repaired?.compositionPolicy ?? null;
       const isRefused = errors.some(
@@ -298,7 +298,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
           : readModuleFrom(module, xr, parsers, ceilings);
       if (chosen.kind === "empty") return chosen;
       const { source } = chosen;
-      scope?.witness?.chose(source);
+      scope?.observer?.sourceSelected(source);
       const redirectPolicy =
         module.kind === "from"
           ? await authorizeSource(module, source, policy, xr, context)
@@ -309,15 +309,15 @@ export function createAdmission(options: AdmissionOptions): Admission {
         kind: "module",
         source,
         policy,
-        redirectFence: redirectPolicy,
+        redirectPolicy,
         signature,
       };
     },
 
-    demandSignature: (source, logger) =>
+    signatureRequirement: (source, logger) =>
       signatureRequirementOf(source, { engine, logger, scope: null }),
 
-    async remarks({ compositionPolicy: text }) {
+    async policyWarnings({ compositionPolicy: text }) {
       if (text === null) return [];
       return policyWarnings(
         await compileComposition(text, { engine, scope: null }),
@@ -325,7 +325,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
       );
     },
 
-    async unrestricted({ module, compositionPolicy: text, profile }) {
+    async unrestrictedExposures({ module, compositionPolicy: text, profile }) {
       if (module.kind !== "from" || profile) return [];
       const composition =
         text === null
@@ -373,12 +373,12 @@ export function createAdmission(options: AdmissionOptions): Admission {
       );
     },
 
-    fenceAnswer(request, logger, scope) {
+    responsePolicy(request, logger, scope) {
       const context = { engine, logger, scope: scope ?? null };
       const layers = responseLayers(request, context);
       if (layers === null) return null;
       const { input, module, xr } = request;
-      return createAnswerFence(module, layers, {
+      return createResponsePolicy(module, layers, {
         isTenantStep: isTenantStep(input),
         profile: input.profile ?? null,
         namespace: () => tenantNamespaceOf(xr),

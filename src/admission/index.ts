@@ -44,12 +44,15 @@ export type { ProfileName, RestrictedProfile } from "./profile.js";
 export { profileRefusal, type ResourceBodies } from "./policy/fixed-rules.js";
 export { compileConfigSchema } from "./manifest/config-schema.js";
 export { configSchemaOf } from "./manifest/config-schema-of.js";
-export { layerOfFile, type LayerOfFile } from "./manifest/manifest-layer.js";
+export {
+  toManifestLayer,
+  type ManifestLayer,
+} from "./manifest/manifest-layer.js";
 export type { EnvBinding, ModuleManifest } from "./manifest/manifest.js";
 export { readModuleManifest as readManifest } from "./manifest/read-manifest.js";
 export {
   responseRefusalCodes,
-  type AnswerFence,
+  type ResponsePolicy,
   type ConditionChange,
   type ContextChange,
 } from "./policy/response-policy.js";
@@ -68,7 +71,10 @@ export {
 export type { SignatureFlags } from "./policy/signature.js";
 export { requirementsOf } from "./policy/requirements.js";
 export { resourceKindOf } from "./policy/resource-kind.js";
-export { checkAbi, checkSuitability } from "./policy/compatibility-checks.js";
+export {
+  checkAbi,
+  checkRuntimeAndConfig,
+} from "./policy/compatibility-checks.js";
 export { parseQuantity, type QuantityResult } from "../util/quantity.js";
 export { guestfnConfigWarning, guestfnHint } from "./guestfn-input.js";
 export { ANY_CREDENTIAL } from "./manifest/manifest.js";

@@ -20,7 +20,7 @@ import {
   resolveTags,
   tagText,
 } from "./pin/resolve-tags.js";
-import { hasTag, type NamedModule, placeText } from "./pin/named-modules.js";
+import { hasTag, type NamedModule, locationText } from "./pin/named-modules.js";
 import {
   conflictText,
   findPatchedModules,
@@ -157,13 +157,13 @@ function printFailures(
   resolutions: ReadonlyMap<string, TagResolution>,
 ): number {
   const failures = new Map<string, string>();
-  for (const { place: location, ref } of modules) {
+  for (const { location, ref } of modules) {
     const text = hasTag(ref) ? tagText(ref) : "";
     const resolution = resolutions.get(text);
     if (resolution?.kind !== "failure" || failures.has(text)) continue;
     failures.set(
       text,
-      `${placeText(location)}: ${failureText(resolution.thrown)}`,
+      `${locationText(location)}: ${failureText(resolution.thrown)}`,
     );
   }
   for (const line of failures.values()) printError(line);
@@ -192,21 +192,21 @@ function printPatches(
   return conflicts.length;
 }
 
-function printSkipped({ modules, others, passedOver }: Compositions): void {
+function printSkipped({ modules, others, skipped }: Compositions): void {
   const pinned = modules
     .filter(({ ref }) => !hasTag(ref))
-    .map(({ place: location }) => ({
-      place: location,
+    .map(({ location }) => ({
+      location,
       reason: "it is pinned and has no tag",
     }));
-  for (const { place: location, reason } of [...others, ...pinned])
-    printError(`${placeText(location)}: skipped: ${reason}`);
-  if (passedOver !== "") printError(`skipped: ${passedOver}`);
+  for (const { location, reason } of [...others, ...pinned])
+    printError(`${locationText(location)}: skipped: ${reason}`);
+  if (skipped !== "") printError(`skipped: ${skipped}`);
 }
 
 /** Finding no Input is an error, so that a wrong path cannot pass a CI check. */
-function noInputError({ passedOver }: Compositions): FileError {
-  const others = passedOver === "" ? "" : `; skipped: ${passedOver}`;
+function noInputError({ skipped }: Compositions): FileError {
+  const others = skipped === "" ? "" : `; skipped: ${skipped}`;
   return new FileError(
     "file-invalid",
     `nothing to pin: found no pipeline step with an Input of wasm.fn.crossplane.io, and no Input${others}`,

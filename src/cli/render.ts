@@ -34,7 +34,7 @@ import {
 import { createRoutedClient, type Timeout } from "./pipeline/routed-client.js";
 import { idleXr } from "./pipeline/xr/stored-xr.js";
 import { declare } from "./outline.js";
-import type { Say } from "./common/exit-code.js";
+import type { Print } from "./common/exit-code.js";
 import { appendPair, type Pair } from "./common/options.js";
 
 /** The process dependencies of `render`. */
@@ -167,7 +167,7 @@ async function render(
   command: Command,
   host: RenderHost,
 ): Promise<void> {
-  const print: Say = options.quiet ? () => undefined : printError;
+  const print: Print = options.quiet ? () => undefined : printError;
   const { inputs, functions } = await readRender(files, options, print);
   checkFunctionModules(inputs.steps, options.functionModule);
   const routes = findRoutes(inputs.steps, { ...options, functions }, print);
@@ -201,7 +201,7 @@ async function openLocal(
   { functionModule = [] }: Options,
   command: Command,
   { openLocalHost }: RenderHost,
-  print: Say,
+  print: Print,
 ): Promise<LocalClient | null> {
   if ([...routes.values()].every(({ kind }) => kind === "remote")) return null;
   const { openLocalClient } = await import("./render/local-client.js");

@@ -11,7 +11,7 @@ import {
 import type { RuntimeHost } from "../runtime/create.js";
 import { openRuntime } from "./common/open-runtime.js";
 import { append, outputOption } from "./common/options.js";
-import { namingFlag } from "./files/naming-flag.js";
+import { withFlagPrefix } from "./files/flag-prefix.js";
 import { readRecordings } from "./files/recorded-requests.js";
 import { refuseSecondStdin } from "./files/text.js";
 import { printOnce } from "./common/print-once.js";
@@ -146,7 +146,7 @@ async function validate(
     const { requests, resolve: resolves = requests !== undefined } = options;
     if (resolves) requireModuleDir(config);
     const recordings = requests
-      ? await namingFlag("--requests", () => readRecordings(requests))
+      ? await withFlagPrefix("--requests", () => readRecordings(requests))
       : null;
     const audited: AdmissionError[] = [];
     const runtime = await openRuntime(config, host, {
@@ -190,8 +190,8 @@ async function readObservedXr(options: Options): Promise<ObservedXr | null> {
   const print = (line: string): void => {
     process.stderr.write(`validate: ${line}\n`);
   };
-  const found = await namingFlag("--xr", () =>
-    readXr(file, xrName, { definition, observed: [], pool: { say: print } }),
+  const found = await withFlagPrefix("--xr", () =>
+    readXr(file, xrName, { definition, observed: [], pool: { print } }),
   );
   const { apiVersion, kind } = found.xr;
   const object = observedXr({

@@ -48,7 +48,7 @@ export interface ModuleFile {
 export type ModuleKind = "core" | "component" | "inner";
 
 /** A module's precompiled (AOT) code, signed with a key that the operator trusts. */
-export interface PublishedCode {
+export interface PrecompiledCode {
   readonly kind: ModuleKind;
   /** Fingerprint of the public key that verified the signature. */
   readonly signedBy: string;
@@ -62,12 +62,12 @@ export interface PublishedCode {
 }
 
 /** The result of looking up precompiled code. */
-export type CodeSearch =
+export type PrecompiledLookup =
   | {
       readonly kind: "found";
-      readonly plain: PublishedCode;
+      readonly plain: PrecompiledCode;
       /** Code with a snapshot of the initialized module, or null if none was published. */
-      readonly snapshot: PublishedCode | null;
+      readonly snapshot: PrecompiledCode | null;
     }
   /** No code is compatible with this runtime. */
   | { readonly kind: "none"; readonly reason: string }
@@ -75,7 +75,7 @@ export type CodeSearch =
   | { readonly kind: "refused"; readonly reason: string };
 
 /** A module resolved to a digest. Its bytes may not have been downloaded yet. */
-export interface FoundModule {
+export interface ModuleHandle {
   readonly digest: Digest;
   /** See {@link ModuleFile.description}. */
   readonly description: string;
@@ -95,13 +95,13 @@ export interface FoundModule {
    */
   readonly findCode?: (
     compatibilityHashes: readonly string[],
-  ) => Promise<CodeSearch>;
+  ) => Promise<PrecompiledLookup>;
 }
 
 /** One policy's decision on one authorization request. */
 export interface PolicyDecision {
   readonly layer: "composition" | "operator";
-  readonly question: { readonly action: string };
+  readonly request: { readonly action: string };
   readonly allowed: boolean;
   /** IDs of the determining rules; empty if no rule matched. */
   readonly rules: readonly string[];
@@ -114,10 +114,10 @@ export interface PolicyDecision {
 export type CacheTier = "memory" | "disk" | "published" | "compiled";
 
 /** Receives the decisions made for a request that is being explained. */
-export interface Witness {
+export interface RequestObserver {
   /** Called with the selected source, before any policy check. */
-  chose(source: ModuleSource): void;
-  decided(decision: PolicyDecision): void;
+  sourceSelected(source: ModuleSource): void;
+  policyEvaluated(decision: PolicyDecision): void;
   loaded(from: CacheTier): void;
 }
 
@@ -160,7 +160,7 @@ export interface RequestScope {
   /** Fields that identify the request in every log line about it. */
   readonly logFields: LogFields;
   /** Set only when the request is being explained. */
-  readonly witness?: Witness | undefined;
+  readonly observer?: RequestObserver | undefined;
   /** Absent for CLI commands and the server's own tasks. */
   readonly demand?: Demand | undefined;
   /** On `Clock.monotonicMs`; `Infinity` when the caller set no deadline. */
@@ -255,7 +255,7 @@ export interface SourceParsers {
 }
 
 /** Restricts the redirect targets of a module URL that the XR chose. */
-export interface RedirectFence {
+export interface RedirectPolicy {
   /** Cache key: policies with the same key make the same decisions. */
   readonly key: string;
   /** Throws if the redirect target is not allowed. */
@@ -269,7 +269,7 @@ export interface Signer {
 }
 
 /** The operator's requirement that a module is signed. */
-export interface SignatureDemand {
+export interface SignatureRequirement {
   /** Cache key: requirements with the same key make the same decisions. */
   readonly key: string;
   /** The canonical repository that the signature must cover, even if a mirror serves the module. */
@@ -285,7 +285,7 @@ export interface Warning {
   /** Variable details, such as an age. Shown by the CLI, never included in a result. */
   readonly detail?: string;
   /** Call this after reporting the warning. Until then, later callers receive it too. */
-  said(): void;
+  markReported(): void;
 }
 
 /** The raw bytes of a module manifest, as fetched from its source. */
@@ -359,9 +359,9 @@ export interface PhaseTimeouts {
 export type ChargeMemory = (bytes: number) => boolean;
 
 /** The result of an HTTP request, as returned to the module. */
-export type EgressAnswer =
+export type EgressResult =
   | {
-      readonly kind: "answer";
+      readonly kind: "response";
       readonly status: number;
       readonly headers: readonly (readonly [name: string, value: string])[];
       readonly body: Uint8Array;
@@ -388,11 +388,11 @@ export interface RequestFailure {
 /** The HTTP client of one run. All of its requests share the run's budgets. */
 export interface RunEgress {
   /** Never rejects. `signal` is aborted when the run ends, which closes the connection. */
-  ask(
+  send(
     request: EgressRequest,
     signal: AbortSignal,
     charge: ChargeMemory,
-  ): Promise<EgressAnswer>;
+  ): Promise<EgressResult>;
 }
 
 /**

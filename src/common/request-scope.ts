@@ -3,7 +3,7 @@ import type {
   Demand,
   LogFields,
   RequestScope,
-  Witness,
+  RequestObserver,
 } from "./ports.js";
 
 /** A request scope that its creator can cancel. */
@@ -34,7 +34,7 @@ export function createRequestScope(options: {
 export function withLogFields(
   scope: RequestScope,
   logFields: () => LogFields,
-  witness?: Witness,
+  witness?: RequestObserver,
   demand?: Demand,
 ): RequestScope {
   return new AnnotatedScope(scope, logFields, witness, demand);
@@ -90,7 +90,7 @@ type RequestEnd = "deadline" | "cancelled";
  * Calls `onEnd` once, when the request's deadline passes or it is cancelled. Returns an unsubscribe
  * function. If the request has already ended, `onEnd` is called asynchronously.
  */
-export function whenOver(
+export function onRequestEnd(
   scope: RequestScope,
   clock: Pick<Clock, "monotonicMs">,
   onEnd: (why: RequestEnd) => void,
@@ -121,14 +121,14 @@ export function whenOver(
  * Waits for `work`, which other requests may share, until this request ends.
  * @param onEnd supplies the result, or throws, if the request ends first
  */
-export function untilOver<T>(
+export function awaitInScope<T>(
   work: Promise<T>,
   scope: RequestScope,
   clock: Pick<Clock, "monotonicMs">,
   onEnd: (why: RequestEnd) => T,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
-    const stopWatching = whenOver(scope, clock, (why) => {
+    const stopWatching = onRequestEnd(scope, clock, (why) => {
       unsubscribe();
       // The inner promise turns an exception from `onEnd` into a rejection.
       resolve(new Promise((settle) => settle(onEnd(why))));
@@ -168,7 +168,7 @@ function listenTo(work: Promise<unknown>): Set<() => void> {
  * microsecond to create.
  */
 class AnnotatedScope implements RequestScope {
-  readonly witness: Witness | undefined;
+  readonly observer: RequestObserver | undefined;
   readonly demand: Demand | undefined;
   readonly #scope: RequestScope;
   readonly #logFields: () => LogFields;
@@ -176,11 +176,11 @@ class AnnotatedScope implements RequestScope {
   constructor(
     scope: RequestScope,
     logFields: () => LogFields,
-    witness?: Witness,
+    witness?: RequestObserver,
     demand?: Demand,
   ) {
     this.demand = demand;
-    this.witness = witness;
+    this.observer = witness;
     this.#scope = scope;
     this.#logFields = logFields;
   }

@@ -10,7 +10,7 @@ import {
   type FailureText,
   refused,
 } from "./failure.js";
-import type { FindAddresses } from "./names.js";
+import type { FindAddresses } from "./dns.js";
 import { type EgressProxy, openTunnel } from "./proxy.js";
 import { aboutHost, parseTarget, type Target } from "./target.js";
 
@@ -64,7 +64,7 @@ export async function dial(
   );
   signal.throwIfAborted();
   for (const address of addresses) {
-    const { decidedBy, isAllowed: isAllowed } = addressFilter(address);
+    const { decidedBy, isAllowed } = addressFilter(address);
     if (isAllowed) continue;
     onDialled({ address, decidedBy, proxy: null });
     throw refused(

@@ -6,7 +6,7 @@ import { createTrustContext } from "../util/trusted-cas.js";
 import { type AddressFilter, createAddressFilter } from "./addresses.js";
 import { createConnectionPool } from "./connections.js";
 import type { OpenSocket } from "./dial.js";
-import { createNames, type FindAddresses } from "./names.js";
+import { createEgressResolver, type FindAddresses } from "./dns.js";
 import type { EgressProxy } from "./proxy.js";
 import { createRateLimit } from "./rate-limit.js";
 import { type EgressRun, openRun, type SharedEgress } from "./run.js";
@@ -53,7 +53,7 @@ export function createEgress(options: EgressOptions): Egress {
     calls,
     connections,
     dialler: {
-      findAddresses: options.findAddresses ?? createNames(clock),
+      findAddresses: options.findAddresses ?? createEgressResolver(clock),
       openSocket:
         options.openSocket ?? ((host, port) => connect({ host, port })),
       // Created lazily, because loading the CAs takes milliseconds and many processes never need

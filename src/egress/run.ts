@@ -4,7 +4,7 @@ import type {
   Clock,
   DialRules,
   Digest,
-  EgressAnswer,
+  EgressResult,
   EgressRequest,
   EgressRule,
   LogFields,
@@ -189,7 +189,7 @@ export function openRun(
   }
 
   return {
-    async ask(request, signal, charge): Promise<EgressAnswer> {
+    async send(request, signal, charge): Promise<EgressResult> {
       const startedAtMs = clock.monotonicMs();
       const trace: Trace = {
         method: request.method.toUpperCase(),
@@ -218,7 +218,7 @@ export function openRun(
         );
         metrics.egressEnded("ok");
         log({ status: response.status, bytes: response.body.length });
-        return { kind: "answer", ...response, release: () => body.release() };
+        return { kind: "response", ...response, release: () => body.release() };
       } catch (thrown) {
         body.release();
         const failure = failureOf(thrown, "the request failed");

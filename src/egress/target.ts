@@ -1,6 +1,6 @@
 import { isIP } from "node:net";
 
-import { hasDotSegment, hidesStructure } from "../util/ambiguous-path.js";
+import { hasDotSegment, hasEncodedSeparator } from "../util/ambiguous-path.js";
 import { quoted } from "../common/errors.js";
 import { type FailureText, refused } from "./failure.js";
 
@@ -46,7 +46,8 @@ export function parseTarget(text: string, base?: URL): Target {
     host,
     isAddress: isIP(host) !== 0,
     port: url.port === "" ? defaultPorts[scheme] : Number(url.port),
-    isAmbiguous: hidesStructure(url.pathname) || hasDotSegment(url.pathname),
+    isAmbiguous:
+      hasEncodedSeparator(url.pathname) || hasDotSegment(url.pathname),
   };
 }
 

@@ -5,7 +5,7 @@ import type {
   CacheQuota,
   Clock,
   Digest,
-  FoundModule,
+  ModuleHandle,
   Logger,
   Metrics,
   RequestHashes,
@@ -16,7 +16,7 @@ import {
   createArtifactFiles,
 } from "./artifacts/artifact-files.js";
 import { openArtifactStore, whyUntrusted } from "./artifacts/artifact-store.js";
-import { createCompiler } from "./compiler.js";
+import { createCompiler } from "./compile/compiler.js";
 import { EngineError } from "./error.js";
 import { createCompiledModules } from "./load/compiled-modules.js";
 import type { QuickCodeOnDisk } from "./load/load-job.js";
@@ -113,7 +113,7 @@ const NO_KEYS: ReadonlySet<string> = new Set();
 /** A compiled module held in memory until released. */
 export interface ModuleLease {
   readonly digest: Digest;
-  /** See {@link FoundModule.description}. */
+  /** See {@link ModuleHandle.description}. */
   readonly description: string;
   /** 1 = WASI preview 1 core module, 2 = component. */
   readonly abi: 1 | 2;
@@ -131,7 +131,7 @@ export interface Engine {
    * load-failed, run-cancelled
    */
   load(
-    module: FoundModule,
+    module: ModuleHandle,
     scope: RequestScope,
     maySnapshot?: boolean,
   ): Promise<ModuleLease>;
@@ -435,7 +435,7 @@ class EngineLease implements ModuleLease {
 
   constructor(
     native: NativeEngine,
-    module: FoundModule,
+    module: ModuleHandle,
     stored: StoredLease,
     maySnapshot: boolean,
   ) {

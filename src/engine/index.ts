@@ -10,12 +10,12 @@ export {
   digestOfArtifact,
 } from "./artifacts/artifact-files.js";
 export {
-  type CodeForOthers,
-  codeKinds,
+  type PrecompiledVariant,
+  cpuTargets,
   type AotCompiler,
-  createCodeMaker,
+  createAotCompiler,
 } from "./compile/aot-compiler.js";
-export type { CpuCode } from "./native.js";
+export type { CpuTarget } from "./native.js";
 export { egressDetail, egressNote } from "./run/egress-failures.js";
 export { EngineError, type EngineErrorCode } from "./error.js";
 export type { Engine, EngineOptions, ModuleLease } from "./engine.js";

@@ -211,7 +211,7 @@ export interface NativeAddon {
     onEgress: EgressCallback,
   ) => NativeEngine;
   /** The CPU targets for precompiled code on this architecture, fastest first. */
-  publishedCode(stackLimitBytes: number): CpuCode[];
+  publishedCode(stackLimitBytes: number): CpuTarget[];
   /** The Wasmtime version, which compiled code depends on. */
   wasmtimeVersion(): string;
   /** Host memory that a run with an egress grant may use beyond its limit. */
@@ -221,7 +221,7 @@ export interface NativeAddon {
 }
 
 /** A CPU target for precompiled code. */
-export interface CpuCode {
+export interface CpuTarget {
   /** The name accepted by `--cpu`. */
   cpu: string;
   compatibilityHash: string;

@@ -157,7 +157,7 @@ function isKnown(thrown: unknown): thrown is WasmFunctionError<ErrorCode> {
  * Prefixes an EngineError's message with the module, unless it already names it. Returns other
  * errors unchanged.
  */
-export function namingModule(
+export function withModuleName(
   thrown: unknown,
   moduleDescription: string,
 ): unknown {

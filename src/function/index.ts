@@ -9,8 +9,8 @@
  */
 export { withheldNames } from "./credentials.js";
 export { createExplainLog } from "./explain/explainer.js";
-export type { Explanation, Ruling } from "./explain/explanation.js";
-export { fatalFrom, namingModule, type Fatal } from "./fatal.js";
+export type { Explanation, ExplainedDecision } from "./explain/explanation.js";
+export { fatalFrom, withModuleName, type Fatal } from "./fatal.js";
 export { COMPOSITE_LABEL, generatedName } from "./generated-name.js";
 export {
   createLogger,

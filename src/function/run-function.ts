@@ -1,6 +1,6 @@
 import {
   AdmissionError,
-  checkSuitability,
+  checkRuntimeAndConfig,
   isTenantStep,
   tenantNamespaceOf,
   textOf,
@@ -38,9 +38,9 @@ import { readCredentials, withholdCredentials } from "./credentials.js";
 import { FunctionError } from "./error.js";
 import type { Explainer } from "./explain/explainer.js";
 import { RequestTrace } from "./explain/explanation.js";
-import { fatalFrom, type Fatal, namingModule } from "./fatal.js";
+import { fatalFrom, type Fatal, withModuleName } from "./fatal.js";
 import type { ResponseCache } from "./response-cache/response-cache.js";
-import { holdToFence } from "./response-policy/index.js";
+import { enforceResponsePolicy } from "./response-policy/index.js";
 import { createInputCache, type AdmittedStep } from "./input-cache.js";
 import { type ChosenModule, prepareModule } from "./prepare-module.js";
 import type { Recorder } from "./recording/recorder.js";
@@ -119,7 +119,8 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       request = scanRequest(bytes);
       const xr = readComposite(request);
       logFields = requestFields(request, xr);
-      if (explainer?.wants(request, xr)) trace = new RequestTrace(clock);
+      if (explainer?.shouldExplain(request, xr))
+        trace = new RequestTrace(clock);
       logger = logger.child(logFields);
       const step = readStep(request);
       trace?.admitted(step.input);
@@ -140,7 +141,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       tenantCall?.end();
       metrics.requestEnded(outcome);
       if (trace)
-        explainer?.tell(
+        explainer?.report(
           trace.end({ outcome, code: null, reason }),
           logFields(),
         );
@@ -156,7 +157,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       const elapsedMs = Math.round(clock.monotonicMs() - startedAtMs);
       logFatal(fatal, thrown, elapsedMs, logger);
       if (trace)
-        explainer?.tell(
+        explainer?.report(
           trace.end({ ...fatal, reason: fatal.message }),
           logFields(),
         );
@@ -303,7 +304,7 @@ async function runModule(
     const forwarded = () =>
       config.injectInto(withholdCredentials(request, grants.carried));
     const openResponsePolicy = () =>
-      options.admission.fenceAnswer(
+      options.admission.responsePolicy(
         {
           module: description,
           compositionPolicy: chosen.policy,
@@ -369,7 +370,7 @@ async function runModule(
       outcome = reason === null ? "ok" : "fatal";
       const responsePolicy = openResponsePolicy();
       if (responsePolicy !== null)
-        await holdToFence(
+        await enforceResponsePolicy(
           {
             bytes: response,
             isFatal: reason !== null,
@@ -378,7 +379,7 @@ async function runModule(
           },
           responsePolicy,
         );
-      found.warning?.said();
+      found.warning?.markReported();
       if (reason === null) return { outcome, reason, bytes };
       const fatal = { reason, description, egressFailures, hasSecrets };
       return {
@@ -396,7 +397,7 @@ async function runModule(
       lease.release();
     }
   } catch (thrown) {
-    throw namingModule(thrown, description);
+    throw withModuleName(thrown, description);
   } finally {
     options.recorder?.record({
       source: chosen.source,
@@ -463,7 +464,7 @@ function openEgress(
 
 /** The pull credential, redirect policy and signature requirement for pulling the module. */
 function pullContext(
-  { redirectFence, signature, source }: ChosenModule,
+  { redirectPolicy, signature, source }: ChosenModule,
   { request }: StepCall,
 ): PullContext {
   const name = source.type === "OCI" ? source.credentials : null;
@@ -475,7 +476,7 @@ function pullContext(
     new Map(Array.from(data, ([key, value]) => [key, Buffer.from(value)]));
   return {
     credentialOf: (requested) => (requested === name ? (copy ?? null) : null),
-    redirectFence,
+    redirectPolicy,
     signature,
   };
 }
@@ -491,7 +492,7 @@ function checkCompatibility(
   config: StepConfig,
 ): readonly string[] {
   const check = () =>
-    checkSuitability(manifest, description, () => config.read());
+    checkRuntimeAndConfig(manifest, description, () => config.read());
   // With `configFrom`, each XR has its own configuration, so the result cannot be cached per step.
   if (input.configFrom !== null) return check();
   const known = compatibleManifests.get(manifest);

@@ -33,7 +33,7 @@ export interface StepWarnings {
 const MAX_LOGGED_NAMES = 10;
 
 export function createStepWarnings(
-  admission: Pick<Admission, "unrestricted">,
+  admission: Pick<Admission, "unrestrictedExposures">,
 ): StepWarnings {
   const checked = createLogOnce();
   const withheld = createLogOnce();
@@ -42,7 +42,7 @@ export function createStepWarnings(
       const { module } = step.input;
       if (module.kind !== "from" || !checked.shouldLog(stepId(step.input)))
         return;
-      const unrestricted = await admission.unrestricted(step.input);
+      const unrestricted = await admission.unrestrictedExposures(step.input);
       if (unrestricted.length === 0) return;
       logger.warn(
         { from: module.pathText, unrestricted },

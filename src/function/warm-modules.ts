@@ -24,7 +24,7 @@ export async function warmModules(
     engine,
     loader,
   }: {
-    readonly admission: Pick<Admission, "demandSignature">;
+    readonly admission: Pick<Admission, "signatureRequirement">;
     readonly loader: Loader;
     readonly engine: Engine;
   },
@@ -36,10 +36,10 @@ export async function warmModules(
     const scopeWithTimeout = (timeoutMs: number) =>
       createRequestScope({ deadlineAtMs: startedAtMs + timeoutMs });
     try {
-      const signature = await admission.demandSignature(source, logger);
+      const signature = await admission.signatureRequirement(source, logger);
       const { module } = await loader.resolve(
         source,
-        { credentialOf: () => null, redirectFence: null, signature },
+        { credentialOf: () => null, redirectPolicy: null, signature },
         scopeWithTimeout(RESOLVE_TIMEOUT_MS),
       );
       const lease = await engine.load(

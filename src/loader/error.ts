@@ -115,7 +115,7 @@ export function isRefusal(thrown: unknown): thrown is LoaderError {
 }
 
 /** Whether the digest identifies an artifact without a runnable module. Retrying cannot help. */
-export function isWithoutModule(thrown: unknown): thrown is LoaderError {
+export function isInvalidArtifact(thrown: unknown): thrown is LoaderError {
   return thrown instanceof LoaderError && thrown.code === "artifact-invalid";
 }
 

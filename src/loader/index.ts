@@ -18,10 +18,7 @@ export {
   type ResolvedModule,
 } from "./loader.js";
 export { COMMAND_BUDGET_MS } from "./limits.js";
-export {
-  findModuleFile,
-  lookAtModuleFile,
-} from "./sources/path/module-file.js";
+export { findModuleFile, statModuleFile } from "./sources/path/module-file.js";
 export type { ListedCode } from "./precompiled/find-code.js";
 export type { CodeSubject } from "./precompiled/push-code.js";
 export {
@@ -39,14 +36,14 @@ export type { SchemeOptions } from "./reference/registry-scheme.js";
 export {
   codeKeyOf,
   fingerprintsOf,
-  followCodeKeys,
+  watchCodeKeys,
   readCodeKeys,
   readSigningKey,
 } from "./precompiled/code-keys.js";
 export type { CodeKey, CodeStatement } from "./precompiled/statement.js";
 export type { FlagFile } from "./signatures/key-file.js";
 export type { Trust } from "./signatures/evidence.js";
-export { followTrust, readTrust, type TrustFiles } from "./signatures/trust.js";
+export { watchTrust, readTrust, type TrustFiles } from "./signatures/trust.js";
 export type { DigestUse } from "./cache/use-log.js";
 export {
   KEEP_MS,

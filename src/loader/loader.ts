@@ -2,19 +2,19 @@ import type {
   CacheQuota,
   Clock,
   Digest,
-  FoundModule,
+  ModuleHandle,
   Logger,
   ModuleManifestBytes,
   Metrics,
   ModuleSource,
-  RedirectFence,
+  RedirectPolicy,
   RemoteSource,
   RequestScope,
-  SignatureDemand,
+  SignatureRequirement,
   Warning,
 } from "../common/ports.js";
-import type { Followed } from "../util/watched-file.js";
-import { createProofs } from "./cache/access-checks.js";
+import type { WatchedValue } from "../util/watched-file.js";
+import { createAccessProofs } from "./cache/access-checks.js";
 import { createBlobs } from "./cache/blobs.js";
 import { createDownloads } from "./cache/downloads.js";
 import { createHttpModules } from "./sources/http.js";
@@ -27,7 +27,7 @@ import type { MirrorOptions } from "./sources/mirror-lookup.js";
 import { createMirroredModules } from "./sources/mirrors.js";
 import { createNetwork } from "./transport/network.js";
 import { createCredentials } from "./oci/credentials/credentials.js";
-import { credentialPlaces } from "./oci/credentials/docker-config-file.js";
+import { credentialFileLocations } from "./oci/credentials/docker-config-file.js";
 import { createImages } from "./oci/images/images.js";
 import { createLayerAccess } from "./oci/images/layer-access.js";
 import { createOciModules, type CredentialReader } from "./sources/oci.js";
@@ -87,11 +87,11 @@ export interface LoaderDeps {
    * Keys and trusted root for signature verification. If null, requests must not require a
    * signature.
    */
-  readonly trust?: Pick<Followed<Trust>, "current"> | null;
+  readonly trust?: Pick<WatchedValue<Trust>, "current"> | null;
   /**
    * Public keys trusted for precompiled code. If null (the default), precompiled code is not used.
    */
-  readonly codeKeys?: Pick<Followed<readonly CodeKey[]>, "current"> | null;
+  readonly codeKeys?: Pick<WatchedValue<readonly CodeKey[]>, "current"> | null;
   /** If null (the default), the cache can grow without limit between sweeps. */
   readonly quota?: CacheQuota | null;
 }
@@ -101,14 +101,14 @@ export interface PullContext {
   /** Returns a step credential's data, or null if the step has no credential of that name. */
   readonly credentialOf: CredentialReader;
   /** Restricts redirect targets. Null if the Input, rather than the XR, chose the module. */
-  readonly redirectFence: RedirectFence | null;
+  readonly redirectPolicy: RedirectPolicy | null;
   /** If null (the default), the module may run unsigned. */
-  readonly signature?: SignatureDemand | null;
+  readonly signature?: SignatureRequirement | null;
 }
 
 /** A resolved module and its metadata. */
 export interface ResolvedModule {
-  readonly module: FoundModule;
+  readonly module: ModuleHandle;
   /** The digest of the module's OCI manifest; null for other source types. */
   readonly imageDigest: Digest | null;
   /** A warning to show to users, or null. */
@@ -169,7 +169,9 @@ export function createLoader(
     clock,
     logger,
   );
-  const credentialFiles = credentialPlaces(options).map((at) => at.filePath);
+  const credentialFiles = credentialFileLocations(options).map(
+    (at) => at.filePath,
+  );
   const proxies = readProxies(options.env);
   logProxies(proxies, logger);
   const resolveBudgetMs = options.resolveBudgetMs ?? RESOLVE_BUDGET_MS;
@@ -177,7 +179,7 @@ export function createLoader(
     { ...options, credentialFiles, proxies, resolveBudgetMs },
     clock,
   );
-  const proofs = createProofs(
+  const proofs = createAccessProofs(
     createAccessStore(cacheDir, clock, logger),
     options.accessRecheckIntervalMs,
     clock,
@@ -240,7 +242,7 @@ export function createLoader(
     logger,
     metrics,
   };
-  const freshTags: TagOptions = { ...options.tags, usesEarlier: false };
+  const freshTags: TagOptions = { ...options.tags, fallsBackToCache: false };
   const ociModules = createMirroredModules(options, {
     modules: createOciModules({
       ...ociParts,
@@ -304,7 +306,7 @@ export function createLoader(
 
   async function resolveRemote(
     source: RemoteSource,
-    { credentialOf, redirectFence, signature = null }: PullContext,
+    { credentialOf, redirectPolicy, signature = null }: PullContext,
     scope: RequestScope,
   ): Promise<ResolvedModule> {
     switch (source.type) {
@@ -318,7 +320,7 @@ export function createLoader(
         const description = describeSource(source);
         const found = await httpModules.resolve(
           source,
-          redirectFence,
+          redirectPolicy,
           description,
           scope,
         );

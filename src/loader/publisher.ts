@@ -7,18 +7,21 @@ import type {
   OciReference,
   RequestScope,
 } from "../common/ports.js";
-import { answeringWithin } from "./transport/answer-timeout.js";
+import { withResponseTimeout } from "./transport/response-timeout.js";
 import { readProxies } from "../util/proxies.js";
-import { following } from "./transport/redirects.js";
-import { retrying, sleep } from "./transport/retries.js";
+import { withRedirects } from "./transport/redirects.js";
+import { withRetries, sleep } from "./transport/retries.js";
 import type { HttpResponse, Send } from "./transport/transport.js";
 import { createTransport } from "./transport/undici-transport.js";
 import { COMMAND_BUDGET_MS } from "./limits.js";
 import { type LoaderError, withErrorPrefix } from "./error.js";
 import { buildArtifact, type PublishedModule } from "./oci/images/artifact.js";
-import { createAuthorizer, type Authorized } from "./oci/auth/authorizer.js";
+import {
+  createAuthorizer,
+  type AuthorizedResponse,
+} from "./oci/auth/authorizer.js";
 import { createCredentials } from "./oci/credentials/credentials.js";
-import { credentialPlaces } from "./oci/credentials/docker-config-file.js";
+import { credentialFileLocations } from "./oci/credentials/docker-config-file.js";
 import { identityOf } from "./oci/credentials/identity.js";
 import {
   digestOfTag,
@@ -27,10 +30,10 @@ import {
 } from "./oci/images/inspect-artifact.js";
 import { createRegistry } from "./oci/registry.js";
 import type { Credential } from "./oci/credentials/credential.js";
-import type { Place } from "./oci/referrers.js";
+import type { RepositoryContext } from "./oci/referrers.js";
 import {
   pushArtifact,
-  type PushParts,
+  type PushDependencies,
   type PushProgress,
   pushRepository,
 } from "./oci/push/upload.js";
@@ -167,15 +170,17 @@ export function createPublisher(
   const proxies = readProxies(options.env);
   const transport = createTransport({ ...options, proxies }, clock);
   const retry = { clock, sleep, random: Math.random };
-  const send = retrying(withCommandTimeout(transport.send, clock), retry);
+  const send = withRetries(withCommandTimeout(transport.send, clock), retry);
   const authorizer = createAuthorizer(
-    following(send, () => undefined),
+    withRedirects(send, () => undefined),
     {
       clock,
       allowsPlainHttp: isPlainHttp,
       tokenServers: options.tokenServers,
-      credentialFiles: credentialPlaces(options).map((at) => at.filePath),
-      answerBudgetMs: COMMAND_BUDGET_MS,
+      credentialFiles: credentialFileLocations(options).map(
+        (at) => at.filePath,
+      ),
+      responseTimeoutMs: COMMAND_BUDGET_MS,
     },
   );
   const registry = createRegistry(authorizer, isPlainHttp);
@@ -187,16 +192,20 @@ export function createPublisher(
   function partsFor(
     ref: OciReference,
     credential: Credential | null,
-  ): Omit<PushParts, "onProgress"> {
+  ): Omit<PushDependencies, "onProgress"> {
     const access = { ...ref, actions: "pull,push", credential } as const;
-    const errorReaders = new WeakMap<HttpResponse, Authorized["wordsOf"]>();
+    const errorReaders = new WeakMap<
+      HttpResponse,
+      AuthorizedResponse["errorTextOf"]
+    >();
     return {
       async send(request, requestScope) {
         const sent = await authorizer.send(request, access, requestScope);
-        errorReaders.set(sent.response, sent.wordsOf);
+        errorReaders.set(sent.response, sent.errorTextOf);
         return sent.response;
       },
-      wordsOf: (response, start) => errorReaders.get(response)?.(start) ?? "",
+      errorTextOf: (response, start) =>
+        errorReaders.get(response)?.(start) ?? "",
       sendElsewhere: send,
       retry,
       plainHttp: isPlainHttp(ref.registry),
@@ -206,7 +215,7 @@ export function createPublisher(
   async function openRepository(
     ref: OciReference,
     scope: RequestScope,
-  ): Promise<Place & { readonly credential: Credential | null }> {
+  ): Promise<RepositoryContext & { readonly credential: Credential | null }> {
     const credential = await credentialFor(ref, scope);
     const identity = identityOf(credential);
     const puller = { at: ref, credential, identity };
@@ -219,7 +228,7 @@ export function createPublisher(
   async function readMirrored<T>(
     ref: OciReference,
     scope: RequestScope,
-    read: (repo: Place) => Promise<T>,
+    read: (repo: RepositoryContext) => Promise<T>,
     isEnough: (result: T) => boolean = () => true,
   ): Promise<T> {
     const mirror = mirrorRefOf(ref);
@@ -308,7 +317,7 @@ export function createPublisher(
  * depends on bandwidth; the transport aborts them when they stall.
  */
 function withCommandTimeout(send: Send, clock: Clock): Send {
-  const bounded = answeringWithin(send, COMMAND_BUDGET_MS, clock);
+  const bounded = withResponseTimeout(send, COMMAND_BUDGET_MS, clock);
   return (request, scope) =>
     request.body?.kind === "file"
       ? send(request, scope)

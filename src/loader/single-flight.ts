@@ -1,7 +1,7 @@
 import { demandOf, SharedDemand } from "../common/demand.js";
 import { WasmFunctionError } from "../common/errors.js";
 import type { Clock, RequestScope } from "../common/ports.js";
-import { createRequestScope, untilOver } from "../common/request-scope.js";
+import { createRequestScope, awaitInScope } from "../common/request-scope.js";
 import { refuse, withDetail } from "./error.js";
 
 /** Single-flight: concurrent calls with the same key share one execution. */
@@ -22,9 +22,9 @@ export interface SingleFlight<T> {
 /** The timeout for the work, and which failures are cached for how long. */
 export interface SingleFlightOptions {
   readonly budgetMs: number;
-  readonly failureHoldsMs: number;
+  readonly failureTtlMs: number;
   /** Whether to cache a failure. By default, every WasmFunctionError is cached. */
-  readonly isRemembered?: (thrown: unknown) => boolean;
+  readonly shouldCacheFailure?: (thrown: unknown) => boolean;
 }
 
 interface Flight<T> {
@@ -38,15 +38,19 @@ interface Flight<T> {
 /**
  * Long enough to reduce load on a failing server, and short enough to notice its recovery quickly.
  */
-export const FAILURE_HOLDS_MS = 5_000;
+export const FAILURE_TTL_MS = 5_000;
 const MAX_ENTRIES = 1_000;
 
-export function createFlights<T>(
+export function createSingleFlight<T>(
   options: SingleFlightOptions,
   clock: Clock,
 ): SingleFlight<T> {
   // Unexpected errors are bugs, so they are not cached for later callers.
-  const { budgetMs, failureHoldsMs, isRemembered = isExpectedError } = options;
+  const {
+    budgetMs,
+    failureTtlMs,
+    shouldCacheFailure = isExpectedError,
+  } = options;
   const flights = new Map<string, Flight<T>>();
 
   function start(
@@ -71,11 +75,11 @@ export function createFlights<T>(
     flight.done.then(
       () => flights.delete(key),
       (thrown: unknown) => {
-        if (!isRemembered(thrown)) {
+        if (!shouldCacheFailure(thrown)) {
           flights.delete(key);
           return;
         }
-        flight.failedUntilMs = clock.monotonicMs() + failureHoldsMs;
+        flight.failedUntilMs = clock.monotonicMs() + failureTtlMs;
         evictFailures();
       },
     );
@@ -107,7 +111,7 @@ export function createFlights<T>(
       const { demand, done, startedAtMs } =
         find(key) ?? start(key, work, scope);
       demand.join(demandOf(scope));
-      return await untilOver(done, scope, clock, (why) => {
+      return await awaitInScope(done, scope, clock, (why) => {
         const seconds = Math.round((clock.monotonicMs() - startedAtMs) / 1000);
         throw why === "cancelled"
           ? refuse(

@@ -13,13 +13,13 @@ import {
 import type { SourceParsers } from "../common/ports.js";
 import {
   type CodeKey,
-  followCodeKeys,
-  followTrust,
+  watchCodeKeys,
+  watchTrust,
   readCodeKeys,
   readTrust,
   type Trust,
 } from "../loader/index.js";
-import type { Followed } from "../util/watched-file.js";
+import type { WatchedValue } from "../util/watched-file.js";
 import type { Profile, Watcher } from "./profiles.js";
 import {
   codeKeysFile,
@@ -30,8 +30,8 @@ import {
   trustFiles,
 } from "./settings.js";
 
-type Current<T> = Pick<Followed<T>, "current">;
-type Watched = Omit<Followed<unknown>, "current">;
+type Current<T> = Pick<WatchedValue<T>, "current">;
+type Watched = Omit<WatchedValue<unknown>, "current">;
 
 /** The admission component, and the verification keys for the loader and the engine. */
 interface OpenAdmission {
@@ -60,7 +60,7 @@ export async function openAdmission(
   async function open<F, T>(
     file: F | null,
     read: (file: F) => Promise<T>,
-    follow: (file: F, watch: Watcher["watchFile"]) => Promise<Followed<T>>,
+    follow: (file: F, watch: Watcher["watchFile"]) => Promise<WatchedValue<T>>,
   ): Promise<Current<T> | null> {
     if (file === null) return null;
     if (watcher === null) {
@@ -86,12 +86,12 @@ export async function openAdmission(
       }),
   );
   const trust = await open(trustFiles(settings), readTrust, (files, watch) =>
-    followTrust(files, watch, logger),
+    watchTrust(files, watch, logger),
   );
   const codeKeys = await open(
     codeKeysFile(settings),
     readCodeKeys,
-    (file, watch) => followCodeKeys(file, watch, onCodeKeysChange, logger),
+    (file, watch) => watchCodeKeys(file, watch, onCodeKeysChange, logger),
   );
   const presence =
     signed &&

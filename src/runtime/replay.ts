@@ -21,7 +21,7 @@ export interface ReplayOptions extends Replay {
     readonly source: JsonObject;
   };
   /** Whether to initialize the module on every run, even if it has a snapshot. */
-  readonly startsAnew?: boolean;
+  readonly skipsSnapshot?: boolean;
   /** Keeps crash text in the result even if the request has secrets, to distinguish failures. */
   readonly keepsCrashText?: boolean;
 }
@@ -51,7 +51,7 @@ export async function replay(
     atUnixMs,
     module,
     seed,
-    startsAnew: skipsSnapshot = false,
+    skipsSnapshot: skipsSnapshot = false,
     keepsCrashText = false,
   } = options;
   const calls = new Set<string>();
@@ -94,7 +94,10 @@ export async function replay(
         ),
     },
     egress: { open: () => egress },
-    explainer: { wants: () => true, tell: (one) => explanations.push(one) },
+    explainer: {
+      shouldExplain: () => true,
+      report: (one) => explanations.push(one),
+    },
     ...{ clock, logger, metrics: noMetrics, recorder: null, ttlNanos: 0n },
   });
   const response = await callFunction(run, request);
@@ -110,7 +113,7 @@ export async function replay(
  * @param completed the request plus resources found in local files; a resource missing from those
  * files may still exist in the cluster
  */
-export function unmetBy(
+export function unmetRequirements(
   request: RunFunctionRequest,
   { requirements }: RunFunctionResponse,
   completed = request,
@@ -158,7 +161,7 @@ function hasModuleFrom({ module }: JsonObject): boolean {
 /** An egress client that refuses every request and records its host. */
 function refusingEgress(calls: Set<string>): RunEgress {
   return {
-    ask({ url }) {
+    send({ url }) {
       const host = URL.canParse(url) ? new URL(url).host : "";
       if (calls.size < MAX_CALLS) calls.add(printable(host, 300) || "a server");
       return Promise.resolve({

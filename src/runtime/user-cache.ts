@@ -63,7 +63,7 @@ export async function openUserCache(
   clock: Clock,
 ): Promise<CommandCache> {
   const cache = await findUserCache(env);
-  if (cache === null) return await openPassingCache();
+  if (cache === null) return await openTemporaryCache();
   return {
     ...cache,
     async close(use) {
@@ -76,7 +76,7 @@ export async function openUserCache(
 }
 
 /** Opens a cache that is deleted when it is closed. */
-export async function openPassingCache(): Promise<CommandCache> {
+export async function openTemporaryCache(): Promise<CommandCache> {
   const cacheDir = await mkdtemp(join(tmpdir(), "function-wasm-"));
   return {
     ...{ cacheDir, artifactKey: randomBytes(KEY_BYTES) },

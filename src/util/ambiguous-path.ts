@@ -10,7 +10,7 @@ const ENCODED_SEPARATOR = /%(?:2f|5c|2e)/iu;
 const DOT_SEGMENT = /^\.{1,2}(?:;|%3b|$)/iu;
 
 /** Whether a URL path contains escapes that some servers treat as separators or dot segments. */
-export function hidesStructure(path: string): boolean {
+export function hasEncodedSeparator(path: string): boolean {
   return ENCODED_SEPARATOR.test(path);
 }
 

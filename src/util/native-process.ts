@@ -16,7 +16,7 @@ export const compilerPath: string = fileURLToPath(
 );
 
 /** A process's exit code or terminating signal. */
-export interface Ending {
+export interface ExitStatus {
   readonly code: number | null;
   readonly signal: string | null;
 }
@@ -26,7 +26,7 @@ export interface NativeProcess {
   /** Its streams may be missing if it could not start. */
   readonly child: ChildProcess;
   /** Resolves once it has exited and its streams are closed. Rejects if it could not start. */
-  readonly ended: Promise<Ending>;
+  readonly ended: Promise<ExitStatus>;
 }
 
 /**
@@ -42,7 +42,7 @@ export function startNativeProcess(
     env: { MALLOC_ARENA_MAX: String(HEAP_ARENAS) },
     stdio: [stdin, "pipe", "pipe"],
   });
-  const ended = new Promise<Ending>((resolve, reject) => {
+  const ended = new Promise<ExitStatus>((resolve, reject) => {
     child.once("error", reject);
     child.once("close", (code, signal) => {
       resolve({ code, signal });

@@ -24,7 +24,7 @@ export interface Proxies {
   readonly forHttp: ProxyRoute;
   /** The raw value of NO_PROXY. If it is empty, only loopback hosts bypass the proxy. */
   readonly noProxy: string;
-  wayTo(url: URL): ProxyRoute;
+  routeTo(url: URL): ProxyRoute;
 }
 
 const DIRECT = { kind: "direct" } as const;
@@ -46,7 +46,7 @@ export function readProxies(
     forHttps,
     forHttp,
     noProxy,
-    wayTo(url) {
+    routeTo(url) {
       if (isBypassed(url)) return DIRECT;
       return url.protocol === "http:" ? forHttp : forHttps;
     },
@@ -83,7 +83,7 @@ export function parseProxy(text: string): Proxy | null {
  * The error message for an invalid proxy variable. It omits the value, which may contain a
  * password.
  */
-export function unusableText(variable: string): string {
+export function invalidProxyMessage(variable: string): string {
   return `${variable} is not a valid proxy URL, expected http://host:port or https://host:port`;
 }
 

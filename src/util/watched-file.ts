@@ -1,5 +1,5 @@
 /** A value loaded from files and reloaded when they change. */
-export interface Followed<T> {
+export interface WatchedValue<T> {
   /** The last valid value. */
   current(): T;
   /**
@@ -30,9 +30,9 @@ const MAX_RETRY_MS = 300_000;
  * Loads a value from files, then reloads it whenever they change.
  * @throws any error from the first `read`
  */
-export async function follow<T>(
+export async function loadAndWatch<T>(
   options: WatchOptions<T>,
-): Promise<Followed<T>> {
+): Promise<WatchedValue<T>> {
   const { isSame, onFailure, onNext, read, retryAfterMs = 5_000 } = options;
   let last = await read();
   let failures = 0;

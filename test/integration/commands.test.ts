@@ -18,7 +18,7 @@ import {
 } from "../unit/admission/signed-manifests/signing.js";
 import { newKey, signedPayload } from "../unit/loader/signatures/signing.js";
 import { usePrograms } from "./loader/program.js";
-import { inputOf, useDesk, xr } from "./rolling-out/desk.js";
+import { inputOf, useWorkspace, xr } from "./rolling-out/workspace.js";
 
 const REGISTRY_FLAGS = [
   "--insecure-registry",
@@ -84,7 +84,7 @@ const admitting = COMMANDS.filter(({ admits }) => admits);
 const named = (...names: string[]) =>
   COMMANDS.filter(({ name }) => names.includes(name));
 
-const desk = useDesk();
+const desk = useWorkspace();
 const programs = usePrograms("suite");
 const key = newKey();
 let origin: ScriptedRegistry;

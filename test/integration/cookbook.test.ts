@@ -12,7 +12,7 @@ import {
   RunFunctionResponseSchema,
 } from "../../src/gen/run_function_pb.js";
 import { root, textOf } from "../repo/committed-files.js";
-import { moduleAnswering } from "../support/fixed-response.js";
+import { moduleWithResponse } from "../support/fixed-response.js";
 import { guest } from "../support/guests.js";
 import { importFromTemplate } from "../support/typescript-example.js";
 
@@ -148,7 +148,7 @@ describe.concurrent("integration/cookbook", () => {
     };
     const composition = parse(hook.composition) as Composition;
     composition.spec.pipeline = [{ ...composition.spec.pipeline[1], input }];
-    const module = await moduleAnswering(create(RunFunctionResponseSchema));
+    const module = await moduleWithResponse(create(RunFunctionResponseSchema));
     const properties: unknown = parse(hook.otherYaml.join(""));
 
     const result = await run(
@@ -168,7 +168,7 @@ describe.concurrent("integration/cookbook", () => {
 
   it("has a --context option that module run accepts", async () => {
     const [, value = ""] = /`--context '(.+?)'`/u.exec(sections.join("")) ?? [];
-    const module = await moduleAnswering(create(RunFunctionResponseSchema));
+    const module = await moduleWithResponse(create(RunFunctionResponseSchema));
 
     const result = await run(
       ["module", "run", "out/0.wasm", "--xr", "xr.yaml", "--context", value],
@@ -273,8 +273,8 @@ describe.concurrent("integration/cookbook", () => {
       stringify(rendered),
       xr,
       {
-        "out/0.wasm": await moduleAnswering(bucket),
-        "out/1.wasm": await moduleAnswering(response),
+        "out/0.wasm": await moduleWithResponse(bucket),
+        "out/1.wasm": await moduleWithResponse(response),
       },
     );
   }

@@ -140,7 +140,7 @@ describe.skipIf(missingTool("openssl"))("integration/egress failures", () => {
 
     const { fatal, log } = await report(module, 1);
 
-    expect(fatal).toContain(`; ${FAILED} the answer is larger than 4194304`);
+    expect(fatal).toContain(`; ${FAILED} the response is larger than 4194304`);
     expect(log).toHaveLength(1);
     expect(log[0].message.split("; ").slice(0, 4)).toEqual([
       `${FAILED} no rule for an IP address admits PATCH /echo`,
@@ -172,7 +172,7 @@ describe.skipIf(missingTool("openssl"))("integration/egress failures", () => {
     );
 
     expect(fatal).toBe(
-      `${MODULE} failed: run returned an error; ${FAILED} no rule for the host; what it said is in the runtime's log`,
+      `${MODULE} failed: run returned an error; ${FAILED} no rule for the host; its output is in the runtime's log`,
     );
   });
 

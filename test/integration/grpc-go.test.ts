@@ -142,7 +142,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       });
 
       expect(result).toMatchObject({ codes: { OK: 100 }, differentAnswers: 0 });
-      const response = readResponse(result?.firstAnswer ?? Buffer.alloc(0));
+      const response = readResponse(result?.firstResponse ?? Buffer.alloc(0));
       expect(hex(response.desired)).toBe(hex(treeState(100_000)));
     });
 

@@ -97,12 +97,12 @@ describe("integration/guestfn", () => {
     const { results } = fromBinary(RunFunctionResponseSchema, outcome.bytes);
     return {
       refusal: results[0]?.message.replace(ref, "<ref>"),
-      said: lines.map(({ message }) => message),
+      logged: lines.map(({ message }) => message),
     };
   }
 
   it("runs a module that was published for guestfn", async () => {
-    const { refusal, said: logged } = await run(MANIFEST, { greeting: "hi" });
+    const { refusal, logged } = await run(MANIFEST, { greeting: "hi" });
 
     expect(refusal).toBeUndefined();
     expect(logged).toContain("guest log");
@@ -111,7 +111,7 @@ describe("integration/guestfn", () => {
   });
 
   it("validates the step's config against the module manifest", async () => {
-    const { refusal, said: logged } = await run(MANIFEST, {});
+    const { refusal, logged } = await run(MANIFEST, {});
 
     expect(refusal).toBe(
       'module OCI <ref>: config does not match the module\'s schema: /: missing property "greeting"',
@@ -120,7 +120,7 @@ describe("integration/guestfn", () => {
   });
 
   it("refuses a module with an unknown contract", async () => {
-    const { refusal, said: logged } = await run(
+    const { refusal, logged } = await run(
       { ...MANIFEST, contract: "wasm@2.0" },
       { greeting: "hi" },
     );

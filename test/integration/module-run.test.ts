@@ -54,7 +54,7 @@ describe("integration/module run", () => {
       child[name].setEncoding("utf8").on("data", (text: string) => {
         output[name] += text;
       });
-    return { child, said: output };
+    return { child, output };
   }
 
   async function run(...args: readonly string[]) {
@@ -63,7 +63,7 @@ describe("integration/module run", () => {
 
   async function waitForExit({
     child,
-    said: output,
+    output,
   }: ReturnType<typeof startProgram>) {
     const [code] = (await once(child, "close")) as [number];
     return { code, ...output };
@@ -232,7 +232,7 @@ spec:
 
   it("runs again when the module changes", async () => {
     writeFileSync(at("watched.wasm"), await guest("v1/log"));
-    const { child, said: output } = start(at("watched.wasm"), "--watch");
+    const { child, output } = start(at("watched.wasm"), "--watch");
     const closed = once(child, "close");
     try {
       await expect.poll(() => output.stderr).not.toBe("");

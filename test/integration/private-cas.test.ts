@@ -9,7 +9,7 @@ import { createTransport } from "../../src/loader/transport/undici-transport.js"
 import { clock } from "../support/engine.js";
 import { missingTool } from "../support/tools.js";
 import { createCertificateAuthorities } from "../unit/loader/transport/certificates.js";
-import { endless, get } from "../unit/loader/transport/doubles.js";
+import { scopeWithoutDeadline, get } from "../unit/loader/transport/doubles.js";
 import { createServers } from "../unit/loader/transport/servers.js";
 
 const UNTRUSTED = "does not lead to a CA in --registry-ca";
@@ -64,7 +64,10 @@ describe.skipIf(missingTool("openssl"))("integration/private CAs", () => {
       clock,
     );
     try {
-      await transport.send(get(`https://127.0.0.1:${port}/`), endless());
+      await transport.send(
+        get(`https://127.0.0.1:${port}/`),
+        scopeWithoutDeadline(),
+      );
       return "ok";
     } catch (error) {
       return String(error);

@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, it } from "vitest";
 
 import { cannedModule } from "../support/canned-module.js";
-import { composition, useDesk, xr } from "./rolling-out/desk.js";
+import { composition, useWorkspace, xr } from "./rolling-out/workspace.js";
 
 const FLAG = "--module-from-profile restricted";
 const POLICY = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
@@ -13,7 +13,7 @@ const HOOK = {
 };
 const resource = { apiVersion: "v1", kind: "ConfigMap" };
 
-const { record, run, write } = useDesk();
+const { record, run, write } = useWorkspace();
 beforeAll(async () => {
   const adding = (name: string) => ({
     desired: { resources: { [name]: { resource } } },

@@ -129,7 +129,10 @@ describe("integration/signed-manifests", () => {
       want: "--signed-manifest-keys /nowhere: ENOENT",
     },
   ])("does not start with $name", async ({ more, want }) => {
-    const { code, stderr } = await programs.startInVain([...flags, ...more]);
+    const { code, stderr } = await programs.startExpectingExit([
+      ...flags,
+      ...more,
+    ]);
 
     expect(code).toBeGreaterThan(0);
     expect(stderr).toMatch(/^function-wasm: [^\n]*\n$/);

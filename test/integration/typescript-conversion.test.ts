@@ -172,7 +172,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     const request = { ...realisticRequest(1), observed: {} };
 
     await expect(callModule(request, { hasSecrets: true })).rejects.toThrow(
-      /run returned an error; what it said is in the runtime's log$/u,
+      /run returned an error; its output is in the runtime's log$/u,
     );
   });
 

@@ -47,7 +47,7 @@ describe("integration/validate", () => {
       code: 0,
       stderr: "",
       stdout: `\
-${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s memory 512Mi, compositionPolicy, module not looked at: add --resolve)
+${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s memory 512Mi, compositionPolicy, module not loaded: add --resolve)
   warning: module.type Path names a file under the --module-dir of each runtime, and nothing pins what is in it: use OCI or HTTP
 1 admitted, 0 refused, 1 warning
 `,
@@ -112,7 +112,7 @@ ${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s 
       name: "a duplicate key",
       argv: ["-"],
       stdin: "a: 1\r\nb: 2\r\na: 3\r\n",
-      want: /^validate: <stdin>, line 3: the key "a" comes twice\n$/,
+      want: /^validate: <stdin>, line 3: duplicate key "a"\n$/,
     },
   ])("exits with 2 for $name", async ({ argv, stdin = "", want }) => {
     const { code, stdout, stderr } = await validate(argv, stdin);

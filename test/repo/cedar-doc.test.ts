@@ -2,7 +2,7 @@ import { afterAll, describe, expect, it } from "vitest";
 
 import {
   actionNames,
-  type Question,
+  type AuthorizationRequest,
 } from "../../src/admission/cedar/actions.js";
 import { type Principal } from "../../src/admission/cedar/policy.js";
 import { policySchema } from "../../src/admission/cedar/schema.js";
@@ -108,7 +108,7 @@ function examples(): Example[] {
 }
 
 /** Parses a table cell such as `` `spendCredential registry` from `ghcr.io/x` for `team-a` ``. */
-function parseRequest(text: string): [Principal, Question] {
+function parseRequest(text: string): [Principal, AuthorizationRequest] {
   const match =
     /^`(?<action>\w+)(?<rest>[^`]*)`(?: from `(?<from>[^`]+)`)?(?: for `(?<namespace>[^`]+)`)?$/.exec(
       text,
@@ -203,7 +203,7 @@ function parseRequest(text: string): [Principal, Question] {
   }
 }
 
-function egress(method: string, url: string): Question {
+function egress(method: string, url: string): AuthorizationRequest {
   const {
     scheme = "",
     host = "",

@@ -6,7 +6,7 @@ import { flags } from "../../src/config/flags.js";
 import {
   compileMemoryBytes,
   SMALL_MODULE_BYTES,
-} from "../../src/engine/compiler.js";
+} from "../../src/engine/compile/compiler.js";
 import { textOf } from "./committed-files.js";
 
 const MIB = 2 ** 20;

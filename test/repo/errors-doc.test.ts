@@ -169,8 +169,8 @@ function documentedRows(markdown: string): Row[] {
     const cells = line.split("|").map((cell) => cell.trim());
     const code = /^`([^`]+)`$/.exec(cells[1] ?? "")?.[1];
     if (code === undefined) continue;
-    const [, , meaning = "", whatToDo = "", transient = ""] = cells;
-    rows.push({ section, code, cause: meaning, fix: whatToDo, transient });
+    const [, , cause = "", fix = "", transient = ""] = cells;
+    rows.push({ section, code, cause, fix, transient });
   }
   return rows;
 }

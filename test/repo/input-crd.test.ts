@@ -9,7 +9,7 @@ import {
 } from "../../src/admission/index.js";
 import { sourceParsers } from "../support/source-parsers.js";
 import {
-  createCrdJudge,
+  createCrdValidator,
   readCrd,
   type StructuralSchema,
 } from "../support/crd.js";
@@ -70,7 +70,7 @@ const REDUNDANT = new Set([
   "module.http.manifestDigest maxLength",
 ]);
 
-const validate = createCrdJudge(CRD);
+const validate = createCrdValidator(CRD);
 
 describe(FILE, () => {
   it("defines the Input kind, and serves both of its versions", () => {
@@ -309,7 +309,7 @@ function textOfParts(from: {
 function admittedWithout({ remove }: Constraint): string[] {
   const crd = structuredClone(CRD);
   for (const { schema } of crd.spec.versions) remove(schema.openAPIV3Schema);
-  const validateWithout = createCrdJudge(crd);
+  const validateWithout = createCrdValidator(crd);
   return REFUSED.filter(
     ({ fields }) => validateWithout(inputOf("v1", fields)).kind === "admitted",
   ).map(({ name }) => name);

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 
 import { createTestPolicyEngine } from "../support/policy-engine.js";
 import { addValidateCommand } from "../../src/cli/validate.js";
-import { rememberLines } from "../../src/cli/files/written-lines.js";
+import { createLineIndex } from "../../src/cli/files/line-index.js";
 import { jsonReport } from "../../src/cli/validate/report.js";
 import { createEngine } from "../../src/engine/index.js";
 import { textOf } from "./committed-files.js";
@@ -26,8 +26,8 @@ describe("docs/validate.md", () => {
     const subject = { file: "f", document: 0, step: null, name: "", input: {} };
     const line = jsonReport.verdict(
       {
-        subject: { ...subject, written: {}, recorded: { name: "X/a" } },
-        mistakes: [],
+        target: { ...subject, written: {}, recorded: { name: "X/a" } },
+        errors: [],
         module: null,
         from: null,
         limits: null,
@@ -36,7 +36,7 @@ describe("docs/validate.md", () => {
         grants: null,
         warnings: [],
       },
-      rememberLines(),
+      createLineIndex(),
     );
 
     expect(Object.keys(JSON.parse(line) as object).sort()).toEqual(

@@ -97,11 +97,11 @@ describe.each(["p2", "p3"] as const)(
 
     it("stops a run at the host call that exceeds the budget", async () => {
       const body = repeat(200, steps.holdFields) + steps.get;
-      const ask = vi.fn<RunEgress["ask"]>();
+      const send = vi.fn<RunEgress["send"]>();
 
-      await refusal(call(body, { ask }));
+      await refusal(call(body, { send }));
 
-      expect(ask).not.toHaveBeenCalled();
+      expect(send).not.toHaveBeenCalled();
     });
 
     it("releases the charge for resources that the guest drops", async () => {

@@ -62,7 +62,7 @@ export function readCrd(yaml: string): Crd {
  * - CEL rules run after the schema passes. A rule that fails to evaluate refuses the object.
  * - `metadata` is not validated: the API server has its own schema for it.
  */
-export function createCrdJudge(crd: Crd): (object: JsonObject) => Verdict {
+export function createCrdValidator(crd: Crd): (object: JsonObject) => Verdict {
   const { group, names, versions } = crd.spec;
   const validators = new Map(
     versions.map(({ name, schema }) => [

@@ -24,7 +24,7 @@ import type {
   Clock,
   EnvVariable,
   Logger,
-  FoundModule,
+  ModuleHandle,
   Metrics,
   ModuleFile,
   RequestScope,
@@ -226,7 +226,7 @@ export async function snapshotEnded(
 }
 
 /** A module on the local disk. */
-export type LocalModule = FoundModule & ModuleFile;
+export type LocalModule = ModuleHandle & ModuleFile;
 
 /** Wraps a local file as the loader would. */
 export function localModule(file: ModuleFile): LocalModule {

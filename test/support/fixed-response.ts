@@ -7,7 +7,7 @@ import {
 import { assembleText } from "./guests.js";
 
 /** A module that returns the same response to every request. */
-export async function moduleAnswering(
+export async function moduleWithResponse(
   response: RunFunctionResponse,
 ): Promise<Uint8Array> {
   const bytes = toBinary(RunFunctionResponseSchema, response);

@@ -44,7 +44,7 @@ export async function buildGoComponent(dir: string): Promise<Uint8Array> {
  * Appends an unused core module. The engine then no longer recognises `wit-component`'s layout, and
  * runs the whole component over WASI 0.2.
  */
-export function wiredOtherwise(component: Uint8Array): Uint8Array {
+export function withNonstandardLayout(component: Uint8Array): Uint8Array {
   const unused = Buffer.from("\x01\x08\0asm\x01\0\0\0", "latin1");
   return Buffer.concat([component, unused]);
 }

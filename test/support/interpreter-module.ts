@@ -1,6 +1,6 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 
-import { SMALL_MODULE_BYTES } from "../../src/engine/compiler.js";
+import { SMALL_MODULE_BYTES } from "../../src/engine/compile/compiler.js";
 import {
   RunFunctionResponseSchema,
   Severity,

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 
 import { PLANTED_SECRET } from "./planted-secret.js";
-import type { Answer, RegistryRequest } from "./registry-exchange.js";
+import type { ScriptedResponse, RegistryRequest } from "./registry-exchange.js";
 
 export interface Login {
   readonly username: string;
@@ -21,7 +21,7 @@ export interface Tokens {
 }
 
 /** Returns a response, or "pass" to let the request through. */
-export type Guard = (request: RegistryRequest) => Answer | "pass";
+export type Guard = (request: RegistryRequest) => ScriptedResponse | "pass";
 
 /** Requires Basic authentication for every request. */
 export function basicGuard(login: Login): Guard {
@@ -44,13 +44,21 @@ export function bearerGuard(
 ): { guard: Guard; tokens: Tokens } {
   const issued = new Map<string, ReadonlySet<string>>();
 
-  function issueToken(key: "token" | "access_token", scopes: string[]): Answer {
+  function issueToken(
+    key: "token" | "access_token",
+    scopes: string[],
+  ): ScriptedResponse {
     const token = `${PLANTED_SECRET}-${randomUUID()}`;
     issued.set(token, permissionsIn(scopes));
     return json(200, { [key]: token, expires_in: tokenTtlSeconds });
   }
 
-  function tokenFor({ method, query, headers, body }: RegistryRequest): Answer {
+  function tokenFor({
+    method,
+    query,
+    headers,
+    body,
+  }: RegistryRequest): ScriptedResponse {
     if (method === "GET") {
       return login === null || headers.authorization === basic(login)
         ? issueToken("token", query.getAll("scope"))
@@ -62,7 +70,7 @@ export function bearerGuard(
       : json(401, { error: "invalid_grant" });
   }
 
-  function guard(request: RegistryRequest): Answer | "pass" {
+  function guard(request: RegistryRequest): ScriptedResponse | "pass" {
     if (request.path === "/token") return tokenFor(request);
     const needed = permissionFor(request);
     const challenge = `Bearer realm="${url}/token",service="scripted registry"${
@@ -123,7 +131,7 @@ function basic({ username, password }: Login): string {
   return `Basic ${Buffer.from(`${username}:${password}`).toString("base64")}`;
 }
 
-function refused(challenge: string): Answer {
+function refused(challenge: string): ScriptedResponse {
   const response = registryError(401, "UNAUTHORIZED");
   return {
     ...response,
@@ -132,11 +140,11 @@ function refused(challenge: string): Answer {
 }
 
 /** An error response in the format of the distribution specification. */
-export function registryError(status: number, code: string): Answer {
+export function registryError(status: number, code: string): ScriptedResponse {
   return json(status, { errors: [{ code, message: code.toLowerCase() }] });
 }
 
-function json(status: number, value: object): Answer {
+function json(status: number, value: object): ScriptedResponse {
   return {
     status,
     headers: { "content-type": "application/json" },

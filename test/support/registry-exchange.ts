@@ -17,7 +17,7 @@ export interface RegistryRequest {
   readonly body: Uint8Array;
 }
 
-export interface Answer {
+export interface ScriptedResponse {
   readonly status: number;
   /**
    * A given Content-Length is sent even if it is wrong. Otherwise a complete byte body gets its
@@ -33,7 +33,7 @@ export interface Answer {
 }
 
 /** Respond, pass to the next handler, drop the connection, or hang. */
-export type Reaction = Answer | "pass" | "drop" | "hang";
+export type Reaction = ScriptedResponse | "pass" | "drop" | "hang";
 
 /** @throws the stream's error if the client disconnects */
 export async function readRequest(
@@ -53,7 +53,7 @@ export async function readRequest(
 
 /** Sends a response. A client disconnect is not an error. */
 export async function sendResponse(
-  { status, headers = {}, body = "", ending = "end" }: Answer,
+  { status, headers = {}, body = "", ending = "end" }: ScriptedResponse,
   response: ServerResponse,
 ): Promise<void> {
   const bytes = typeof body === "string" ? Buffer.from(body) : body;

@@ -19,7 +19,7 @@ import {
 import {
   readRequest,
   sendResponse,
-  type Answer,
+  type ScriptedResponse,
   type Reaction,
   type RegistryRequest,
 } from "./registry-exchange.js";
@@ -119,7 +119,7 @@ export async function startScriptedRegistry(
 function serve(
   content: RegistryContent,
   { method, path }: RegistryRequest,
-): Answer {
+): ScriptedResponse {
   if (method !== "GET" && method !== "HEAD") {
     return registryError(405, "UNSUPPORTED");
   }

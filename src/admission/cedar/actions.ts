@@ -12,7 +12,7 @@ import type {
   ActionTable,
   EvaluatedAction,
 } from "./actions/definition.js";
-import type { Question } from "./actions/requests.js";
+import type { AuthorizationRequest } from "./actions/requests.js";
 import { responseActionTable } from "./actions/responses.js";
 import { sourceActionTable } from "./actions/sources.js";
 
@@ -24,7 +24,7 @@ export type {
 export {
   type ComposeResourceRequest,
   identityAttributes,
-  type Question,
+  type AuthorizationRequest,
   type RequireResourceRequest,
   type ResourceKind,
   type SetConditionRequest,
@@ -47,9 +47,10 @@ export const actions = {
     layers: ["operator"],
     sampleRequests: [],
   },
-} satisfies Record<ActionName, Action> & ActionTable<Question["action"]>;
+} satisfies Record<ActionName, Action> &
+  ActionTable<AuthorizationRequest["action"]>;
 
-export type ActionName = Question["action"] | "dialAddress";
+export type ActionName = AuthorizationRequest["action"] | "dialAddress";
 
 /** The action names that a policy may use. */
 export const actionNames = Object.keys(actions) as readonly ActionName[];
@@ -59,6 +60,6 @@ export function actionNamed(name: ActionName): Action {
 }
 
 /** Returns the table entry for a request's action. */
-export function actionOf({ action }: Question): EvaluatedAction {
+export function actionOf({ action }: AuthorizationRequest): EvaluatedAction {
   return actions[action];
 }

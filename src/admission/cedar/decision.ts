@@ -1,4 +1,4 @@
-import { actionOf, type Question } from "./actions.js";
+import { actionOf, type AuthorizationRequest } from "./actions.js";
 import type { Verdict } from "./worker/messages.js";
 import type { PolicyRule } from "./structure.js";
 import type {
@@ -28,7 +28,7 @@ export const signatureRequired: Decision = Object.freeze({
 export function decisionOf(
   { allowed, deciding, failed }: Verdict,
   rules: readonly PolicyRule[],
-  { action }: Question,
+  { action }: AuthorizationRequest,
 ): Decision {
   const mayBeForbidden = failed.some(
     (position) => rules[position]?.effect !== "permit",
@@ -69,7 +69,7 @@ export function applyDenyList(
 export function decisionKey(
   { hash }: CompiledPolicy,
   principal: Principal,
-  request: Question,
+  request: AuthorizationRequest,
   mode: DecisionMode = "allow-list",
 ): string {
   const parts: unknown[] = Object.values(actionOf(request).keyFields(request));

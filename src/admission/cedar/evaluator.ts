@@ -11,7 +11,7 @@ import {
   actionNamed,
   actionNames,
   type PolicyLayer,
-  type Question,
+  type AuthorizationRequest,
 } from "./actions.js";
 import type { Principal } from "./policy.js";
 import { createPreparsedPolicies } from "./preparsed.js";
@@ -70,7 +70,11 @@ export function createEvaluator(cedar: Cedar): Evaluator {
    * Returns Cedar's ID for the policy set that evaluates a request; undefined if it was evicted and
    * `text` is null.
    */
-  function idFor(hash: string, text: string | null, request: Question) {
+  function idFor(
+    hash: string,
+    text: string | null,
+    request: AuthorizationRequest,
+  ) {
     const { action } = request;
     const isSignatureRequest = isSignatureAction(action);
     const key = isSignatureRequest ? `${hash} ${action}` : hash;
@@ -85,7 +89,7 @@ export function createEvaluator(cedar: Cedar): Evaluator {
   function decideBy(
     id: string | undefined,
     principal: Principal,
-    request: Question,
+    request: AuthorizationRequest,
   ): JobReply {
     if (id === undefined) return { kind: "unknown" };
     const call = cedarRequest(principal, request);
@@ -110,7 +114,7 @@ type JobOf<K extends PolicyJob["kind"]> = Extract<PolicyJob, { kind: K }>;
 const failedVerdict: Verdict = { allowed: false, deciding: [], failed: [NaN] };
 
 /** The sample requests that every new policy of a layer is test-evaluated with. */
-function sampleRequests(layer: PolicyLayer): readonly Question[] {
+function sampleRequests(layer: PolicyLayer): readonly AuthorizationRequest[] {
   return actionNames
     .map(actionNamed)
     .filter(({ layers }) => layers.includes(layer))

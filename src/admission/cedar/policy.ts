@@ -1,5 +1,9 @@
 import type { DialRules, RequestScope } from "../../common/ports.js";
-import type { ActionName, PolicyLayer, Question } from "./actions.js";
+import type {
+  ActionName,
+  PolicyLayer,
+  AuthorizationRequest,
+} from "./actions.js";
 import type { ResponseRules } from "./response-rules.js";
 
 /** The maximum size of a policy, in UTF-8 bytes. */
@@ -79,7 +83,7 @@ export interface PolicyEngine {
   decide(
     policy: CompiledPolicy,
     principal: Principal,
-    request: Question,
+    request: AuthorizationRequest,
     waiter?: RequestScope | null,
     mode?: DecisionMode,
   ): Promise<Decision>;

@@ -1,6 +1,6 @@
 import type { StatefulAuthorizationCall } from "@cedar-policy/cedar-wasm";
 
-import { actionOf, type Question } from "./actions.js";
+import { actionOf, type AuthorizationRequest } from "./actions.js";
 import type { Principal } from "./policy.js";
 
 /** An authorization request in Cedar's format, independent of any policy. */
@@ -15,7 +15,7 @@ export type CedarRequest = Omit<
  */
 export function cedarRequest(
   principal: Principal,
-  request: Question,
+  request: AuthorizationRequest,
 ): CedarRequest | null {
   const action = actionOf(request);
   const parts = action.toCedar(request);

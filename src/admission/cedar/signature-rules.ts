@@ -1,6 +1,6 @@
 import type { PolicyJson } from "@cedar-policy/cedar-wasm";
 
-import type { Question } from "./actions.js";
+import type { AuthorizationRequest } from "./actions.js";
 import type { Cedar } from "./cedar.js";
 import { jsonOf, objectsIn } from "./rule-parts.js";
 import { actionsNamedBy, inTextOrder, isForEveryAction } from "./structure.js";
@@ -11,7 +11,7 @@ export type SignatureAction = (typeof signatureActions)[number];
 const signatureActions = [
   "requireSignature",
   "trustSigner",
-] as const satisfies readonly Question["action"][];
+] as const satisfies readonly AuthorizationRequest["action"][];
 
 export function isSignatureAction(action: string): action is SignatureAction {
   return (signatureActions as readonly string[]).includes(action);

@@ -6,7 +6,7 @@ import type { ModuleManifest } from "./manifest.js";
 import { readModuleManifest } from "./read-manifest.js";
 
 /** A module manifest and its OCI layer encoding. */
-export interface LayerOfFile {
+export interface ManifestLayer {
   readonly manifest: ModuleManifest;
   /** The manifest's `description`; null when it has none. */
   readonly description: string | null;
@@ -18,7 +18,7 @@ export interface LayerOfFile {
  * Validates a `wasmfn.yaml` for publishing and converts it to the JSON of an OCI layer. Validates
  * that JSON too, because it is what the runtime reads.
  */
-export function layerOfFile(fileBytes: Uint8Array): Parsed<LayerOfFile> {
+export function toManifestLayer(fileBytes: Uint8Array): Parsed<ManifestLayer> {
   const read = readModuleManifest("file", fileBytes, "publish");
   if (read.kind === "error") return read;
   const document = readDocument("file", fileBytes);

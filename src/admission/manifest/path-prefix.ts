@@ -1,4 +1,7 @@
-import { hasDotSegment, hidesStructure } from "../../util/ambiguous-path.js";
+import {
+  hasDotSegment,
+  hasEncodedSeparator,
+} from "../../util/ambiguous-path.js";
 import { quoted } from "../../common/errors.js";
 import type { Parsed } from "../../common/ports.js";
 
@@ -24,7 +27,8 @@ function problemOf(text: string): string | undefined {
   if (/[?#]/u.test(text)) return "it has a query or a fragment";
   if (text.includes("\\")) return "it has a backslash";
   if (hasDotSegment(text)) return 'it has a segment "." or ".."';
-  if (hidesStructure(text)) return "it has an escaped slash, backslash or dot";
+  if (hasEncodedSeparator(text))
+    return "it has an escaped slash, backslash or dot";
   if (!PATH.test(text) || new URL(`http://h${text}`).pathname !== text)
     return "it has characters that a URL escapes";
   return undefined;

@@ -15,7 +15,7 @@ import type { ModuleManifest } from "../manifest/manifest.js";
  * @returns warnings, one line each
  * @throws AdmissionError runtime-too-old, config-invalid
  */
-export function checkSuitability(
+export function checkRuntimeAndConfig(
   manifest: ModuleManifest,
   module: string,
   config: () => JsonValue | undefined,

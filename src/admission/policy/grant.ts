@@ -1,7 +1,7 @@
 import { quoted } from "../../common/errors.js";
 import type { DialRules, EgressRule } from "../../common/ports.js";
 import { AdmissionError } from "../error.js";
-import type { Question } from "../cedar/actions.js";
+import type { AuthorizationRequest } from "../cedar/actions.js";
 import {
   ANY_CREDENTIAL,
   type EnvBinding,
@@ -96,7 +96,7 @@ export async function grantRequirements(
 }
 
 async function compositionPermits(
-  request: Question,
+  request: AuthorizationRequest,
   composition: Layer | null,
 ): Promise<boolean> {
   if (composition === null) return true;
@@ -105,7 +105,7 @@ async function compositionPermits(
 }
 
 async function bothPermit(
-  request: Question,
+  request: AuthorizationRequest,
   { composition, operator }: Layers,
 ): Promise<boolean> {
   return (
@@ -120,11 +120,7 @@ async function authorizeAll(
   module: string,
   { composition, operator }: Layers,
 ): Promise<void> {
-  for (const {
-    question: request,
-    sentence: description,
-    refusalSuffix,
-  } of requirements) {
+  for (const { request, description, refusalSuffix } of requirements) {
     if (await compositionPermits(request, composition)) continue;
     throw new AdmissionError(
       "composition-refused",
@@ -132,15 +128,15 @@ async function authorizeAll(
     );
   }
   for (const {
-    question: request,
-    sentence: description,
+    request,
+    description,
     refusalSuffix,
     withoutPolicy,
   } of requirements) {
     if (operator === null) {
       throw new AdmissionError(
         "operator-policy-missing",
-        `module ${module} requires ${withoutPolicy.sentence}, but the runtime has no --sandbox-policy-file, which is required to grant ${withoutPolicy.purpose}`,
+        `module ${module} requires ${withoutPolicy.description}, but the runtime has no --sandbox-policy-file, which is required to grant ${withoutPolicy.purpose}`,
       );
     }
     if (await operator.permits(request)) continue;

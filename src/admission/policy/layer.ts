@@ -1,5 +1,5 @@
 import type { DialRules, Logger, RequestScope } from "../../common/ports.js";
-import type { ActionName, Question } from "../cedar/actions.js";
+import type { ActionName, AuthorizationRequest } from "../cedar/actions.js";
 import type {
   CompiledPolicy,
   DecisionMode,
@@ -10,7 +10,7 @@ import type {
 /** One policy, bound to the principal of one function request. */
 export interface Layer {
   /** Evaluates a request. The default mode allows it if a `permit` matches and no `forbid` does. */
-  permits(request: Question, mode?: DecisionMode): Promise<boolean>;
+  permits(request: AuthorizationRequest, mode?: DecisionMode): Promise<boolean>;
   /** Whether some rule names the action: `action == …` or `action in […]`. */
   scopes(action: ActionName): boolean;
   /** The IP ranges that the policy allows or blocks. */
@@ -42,9 +42,9 @@ export function createLayer(
         scope,
         mode,
       );
-      const decision = { layer: name, question: request, allowed, rules };
+      const decision = { layer: name, request, allowed, rules };
       logger.debug(decision, "policy decision");
-      scope?.witness?.decided(decision);
+      scope?.observer?.policyEvaluated(decision);
       return allowed;
     },
     scopes: (action) => policy.scopedActions.has(action),

@@ -1,6 +1,6 @@
 import { readBoundedFile } from "../../util/bounded-file.js";
 import { errorText } from "../../common/errors.js";
-import { follow, type Followed } from "../../util/watched-file.js";
+import { loadAndWatch, type WatchedValue } from "../../util/watched-file.js";
 import type { Logger } from "../../common/ports.js";
 import { asUtf8, whyNotUtf8 } from "../../util/utf8.js";
 import {
@@ -13,7 +13,7 @@ import { operatorPolicyWarnings } from "./warnings.js";
 import type { SignatureFlags } from "./signature.js";
 
 /** The operator policy. A reload may replace it while requests are in flight. */
-export type OperatorPolicy = Followed<CompiledPolicy>;
+export type OperatorPolicy = WatchedValue<CompiledPolicy>;
 
 export interface OperatorPolicyOptions {
   /** An absolute path. */
@@ -47,7 +47,7 @@ export async function openOperatorPolicy(
       logger.warn({ file, remark: warning }, "operator policy warning");
   };
   let isFirst = true;
-  return await follow({
+  return await loadAndWatch({
     async read() {
       const policy = await compileOperatorPolicy(file, engine);
       if (isFirst) logWarnings(policy);

@@ -1,15 +1,15 @@
 import { quoted } from "../../common/errors.js";
-import { actions, type Question } from "../cedar/actions.js";
+import { actions, type AuthorizationRequest } from "../cedar/actions.js";
 import { ANY_CREDENTIAL, type Requirements } from "../manifest/manifest.js";
 
 /** One capability that a manifest requires, with the text for its refusal. */
 export interface Requirement {
-  readonly question: Question;
+  readonly request: AuthorizationRequest;
   /** The text after `module <type> <location> requires `. */
-  readonly sentence: string;
+  readonly description: string;
   /** The message parts used when the runtime has no operator policy. */
   readonly withoutPolicy: {
-    readonly sentence: string;
+    readonly description: string;
     readonly purpose: string;
   };
   /** The text after `does not permit`. */
@@ -34,10 +34,10 @@ const buildersByField = {
     const description = actions.usePrivateTmp.describe();
     return [
       {
-        question: { action: "usePrivateTmp" },
-        sentence: description,
+        request: { action: "usePrivateTmp" },
+        description,
         withoutPolicy: {
-          sentence: description,
+          description,
           purpose: "sandbox capabilities",
         },
         refusalSuffix: " for this request",
@@ -52,13 +52,13 @@ const buildersByField = {
         const action = "grantEgress";
         const request = { action, host, method, path, scheme, port } as const;
         return {
-          question: request,
-          sentence: actions.grantEgress.describe(
+          request,
+          description: actions.grantEgress.describe(
             request,
             `requires.egress.http[${at}]`,
           ),
           withoutPolicy: {
-            sentence: "egress (requires.egress.http)",
+            description: "egress (requires.egress.http)",
             purpose: "egress (grantEgress)",
           },
           refusalSuffix: "",
@@ -73,19 +73,19 @@ const buildersByField = {
     const request = { action: "setEnv", keys } as const;
     const description = actions.setEnv.describe(request);
     const withoutPolicy: Requirement["withoutPolicy"] = {
-      sentence: description,
+      description,
       purpose: "sandbox capabilities",
     };
     return [
       {
-        question: request,
-        sentence: description,
+        request,
+        description,
         withoutPolicy,
         refusalSuffix: " (setEnv)",
       },
       ...env.map(({ name, credential }): Requirement => ({
-        question: spendCredentialRequest(credential),
-        sentence: `env ${name} from credential ${quoted(credential)}`,
+        request: spendCredentialRequest(credential),
+        description: `env ${name} from credential ${quoted(credential)}`,
         withoutPolicy,
         refusalSuffix: " (spendCredential)",
       })),
@@ -101,10 +101,10 @@ const buildersByField = {
         `requires.credentials[${at}]`,
       );
       return {
-        question: request,
-        sentence: description,
+        request,
+        description,
         withoutPolicy: {
-          sentence: description,
+          description,
           purpose: "step credentials (spendCredential)",
         },
         refusalSuffix: "",

@@ -1,4 +1,4 @@
-import type { Question } from "../cedar/actions.js";
+import type { AuthorizationRequest } from "../cedar/actions.js";
 import type { CompiledPolicy, DecisionMode } from "../cedar/policy.js";
 import {
   type ResponseAction,
@@ -10,7 +10,7 @@ import { spellingsOf } from "./resource-kind.js";
 
 /** An authorization request about a module's response. */
 export type ResponseActionRequest = Extract<
-  Question,
+  AuthorizationRequest,
   { action: ResponseAction }
 >;
 

@@ -44,9 +44,9 @@ export interface CheckedStep {
 }
 
 /** The policy checks for one module's response. Actions that no rule targets are not evaluated. */
-export interface AnswerFence {
+export interface ResponsePolicy {
   /** Whether any layer evaluates the action. */
-  judges(action: ResponseAction): boolean;
+  evaluates(action: ResponseAction): boolean;
   /** Whether {@link admitRequired} has anything to check. */
   readonly checksSelectors: boolean;
   /** Whether the policies permit some selector that matches an object. */
@@ -96,11 +96,11 @@ interface Check<Part> {
  * evaluates all parts first, because its author can most easily fix a refusal.
  * @param module the module's description in messages
  */
-export function createAnswerFence(
+export function createResponsePolicy(
   module: string,
   layers: ResponseLayers,
   step: CheckedStep,
-): AnswerFence {
+): ResponsePolicy {
   const { isTenantStep, profile } = step;
   const evaluates = (action: ResponseAction) =>
     evaluatingLayers(layers, action).length > 0;
@@ -139,7 +139,7 @@ export function createAnswerFence(
   }
 
   return {
-    judges: evaluates,
+    evaluates,
     checksSelectors: isTenantStep || evaluates("requireResource"),
     mayRequire: (object) => mayRequire(object, step.namespace(), layers),
 

@@ -1,5 +1,5 @@
 import { describeSource } from "../../common/describe-source.js";
-import type { ModuleSource, SignatureDemand } from "../../common/ports.js";
+import type { ModuleSource, SignatureRequirement } from "../../common/ports.js";
 import type { CompiledPolicy, Principal } from "../cedar/policy.js";
 import { AdmissionError } from "../error.js";
 import { type EvaluationContext, createLayer } from "./layer.js";
@@ -29,7 +29,7 @@ export async function signatureRequirementFor(
   policy: CompiledPolicy | null,
   { hasKey, hasTrustedRoot }: SignatureFlags,
   context: EvaluationContext,
-): Promise<SignatureDemand | null> {
+): Promise<SignatureRequirement | null> {
   if (policy === null) {
     if (!hasKey && !hasTrustedRoot) return null;
     const flag = hasKey ? "--cosign-key" : "--cosign-trusted-root";

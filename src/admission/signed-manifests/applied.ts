@@ -48,7 +48,7 @@ export interface Applied {
    * @throws PresenceError if the manifest is refused; Error if it cannot be recorded, in which case
    * only a withdrawal takes effect, and only in this process
    */
-  take(
+  apply(
     candidate: VerifiedManifest,
     carrier: Uint8Array,
   ): Promise<"accept" | "replay">;
@@ -148,7 +148,7 @@ export function createApplied(options: AppliedOptions): Applied {
 
   return {
     refresh,
-    async take(candidate, carrier) {
+    async apply(candidate, carrier) {
       const outcome = decide(candidate);
       const { binding, generation, removed } = candidate.manifest;
       if (outcome === "replay" && !unrecorded.has(binding)) {

@@ -66,7 +66,7 @@ export function createDeliveries(
       delivered.sort((a, b) => (generationOf(a) < generationOf(b) ? -1 : 1));
       for (const { candidate, carrier, file } of delivered) {
         try {
-          await applied.take(candidate, carrier);
+          await applied.apply(candidate, carrier);
           refused.delete(file);
         } catch (thrown) {
           refuse(file, thrown, candidate);

@@ -1,7 +1,11 @@
 import { describeSource } from "../../common/describe-source.js";
 import { escaped, quoted } from "../../common/errors.js";
 import type { Clock, Logger, ModuleSource } from "../../common/ports.js";
-import { actionOf, type Authority, type Question } from "../cedar/actions.js";
+import {
+  actionOf,
+  type Authority,
+  type AuthorizationRequest,
+} from "../cedar/actions.js";
 import { AdmissionError, type AdmissionErrorCode } from "../error.js";
 import type { Requirements } from "../manifest/manifest.js";
 import { requirementsOf } from "../policy/requirements.js";
@@ -26,7 +30,7 @@ export interface Gate {
     logger: Logger,
   ): void;
   /** Whether the signed manifest covers an optional capability. Always true in audit mode. */
-  allows(source: ModuleSource, request: Question): boolean;
+  allows(source: ModuleSource, request: AuthorizationRequest): boolean;
 }
 
 /** The outcome of a gate check. */
@@ -115,7 +119,7 @@ export function createGate({ audit, onDecided, presence }: GateOptions): Gate {
       if (requirements.length === 0) return;
       const manifest = find(source, module, logger);
       if (manifest === null) return;
-      for (const { question: request, sentence: description } of requirements) {
+      for (const { request, description } of requirements) {
         const need = actionOf(request).authority(request);
         if (need === null || listsAuthority(manifest, need)) continue;
         refuse(

@@ -14,7 +14,7 @@ import { createDeliveries } from "./deliveries.js";
 import { createInbox } from "./inbox.js";
 import { followKeys } from "./keys-file.js";
 import type { SignedManifest } from "./manifest.js";
-import { createPlaces, declaredPlaces } from "./locations.js";
+import { createModuleLocations, declaredLocations } from "./locations.js";
 import { openRecords, recordsIn } from "./records.js";
 
 /** The modules that signed manifests allow on this host. */
@@ -67,7 +67,7 @@ export async function openPresence(
 ): Promise<Presence> {
   const { coordinate, inboxDir, keysFile, logger, onStates, stateDir } =
     options;
-  const locations = createPlaces(options.parsers, options.moduleDir);
+  const locations = createModuleLocations(options.parsers, options.moduleDir);
   const keys = await followKeys(keysFile, logger);
   const records =
     stateDir === null
@@ -139,7 +139,7 @@ export async function openPresence(
       // The manifest was applied when this host had a different coordinate.
       if (manifest.host.coordinate !== coordinate) continue;
       for (const location of new Set(
-        declaredPlaces(manifest.endpoints, locations),
+        declaredLocations(manifest.endpoints, locations),
       )) {
         const others = found.get(location);
         if (others === undefined) found.set(location, [manifest]);

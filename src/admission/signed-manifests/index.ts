@@ -20,6 +20,10 @@ export { openPresence, type Presence, type PresenceState } from "./host.js";
 export { readKeysFile } from "./keys-file.js";
 export { isSupported as isSupportedKey } from "./keys.js";
 export type { SignedManifest } from "./manifest.js";
-export { createPlaces, declaredPlaces, type Places } from "./locations.js";
+export {
+  createModuleLocations,
+  declaredLocations,
+  type ModuleLocations,
+} from "./locations.js";
 export { readFrontendFile, readSignedManifest } from "./read-manifest.js";
 export { openRecords, recordsIn } from "./records.js";

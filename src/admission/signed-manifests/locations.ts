@@ -3,17 +3,17 @@ import path from "node:path";
 import type { ModuleSource, SourceParsers } from "../../common/ports.js";
 
 /** Normalizes module locations for comparison. Tags, digests and query strings are ignored. */
-export interface Places {
+export interface ModuleLocations {
   ofSource(source: ModuleSource): string;
   /** Returns null if an endpoint's address is not a valid module location. */
   ofAddress(address: string): string | null;
 }
 
 /** @param moduleDir the value of --module-dir; null = unset */
-export function createPlaces(
+export function createModuleLocations(
   parsers: Pick<SourceParsers, "parseHttpUrl" | "parseReference">,
   moduleDir: string | null,
-): Places {
+): ModuleLocations {
   const root = moduleDir ?? "/";
   const ofPath = (file: string) =>
     `path:${path.relative(root, path.resolve(root, file))}`;
@@ -56,9 +56,9 @@ export function createPlaces(
 }
 
 /** Lists the module locations that a manifest's `wasm` endpoints declare. */
-export function declaredPlaces(
+export function declaredLocations(
   addresses: readonly { readonly api: string; readonly address: string }[],
-  locations: Places,
+  locations: ModuleLocations,
 ): string[] {
   return addresses
     .filter(({ api }) => api === "wasm")

@@ -5,7 +5,7 @@ import type { Command } from "commander";
  * silently keep only the last one.
  * @param name an option that the command declares in both forms, without dashes
  */
-export function refuseOptionWithItsNo(command: Command, name: string): void {
+export function refuseOptionWithNegation(command: Command, name: string): void {
   const forms = [name, `no-${name}`];
   const given = new Set<string>();
   for (const form of forms)

@@ -7,17 +7,17 @@ import { failureText } from "./error-text.js";
 export type ExitCode = 0 | 1 | 2;
 
 /** Prints one line of progress or diagnostics to stderr. */
-export type Say = (line: string) => void;
+export type Print = (line: string) => void;
 
 /**
  * Runs a command's work and prints any error as one line on stderr. Never throws.
  * @param command the prefix of each line, such as `module push`
  */
-export async function attempt(
+export async function withExitCode(
   command: string,
-  work: (print: Say) => Promise<void>,
+  work: (print: Print) => Promise<void>,
 ): Promise<ExitCode> {
-  const print: Say = (line) => {
+  const print: Print = (line) => {
     process.stderr.write(`${command}: ${line}\n`);
   };
   try {
@@ -32,12 +32,12 @@ export async function attempt(
 /**
  * Like {@link withExitCode}, but `work` returns the exit code. Any thrown error gives exit code 2.
  */
-export async function attemptVerdict(
+export async function runCommandWithExitCode(
   command: string,
-  work: (print: Say) => Promise<ExitCode>,
+  work: (print: Print) => Promise<ExitCode>,
 ): Promise<ExitCode> {
   let code: ExitCode = 2;
-  await attempt(command, async (print) => {
+  await withExitCode(command, async (print) => {
     code = await work(print);
   });
   return code;

@@ -17,7 +17,7 @@ import {
 import type {
   ModuleManifestBytes,
   OciReference,
-  SignatureDemand,
+  SignatureRequirement,
 } from "../../common/ports.js";
 import { createRequestScope } from "../../common/request-scope.js";
 import { readFileText } from "../files/text.js";
@@ -25,7 +25,7 @@ import type { Runtime } from "../../runtime/create.js";
 import { warningText } from "./error-text.js";
 import type { Settings } from "../../runtime/settings.js";
 import { exists, MANIFEST_NAME } from "../module/shared/manifest-file.js";
-import { isFile, pinnedText, readSubject } from "./references.js";
+import { isFile, pinnedText, readReferenceArgument } from "./references.js";
 
 /** A module that the command line names. */
 export interface FoundModule {
@@ -38,7 +38,7 @@ export interface FoundModule {
   readonly source: JsonObject;
   readonly manifest: ModuleManifest | null;
   /** Warnings: the tag's digest may be stale, or the signature was not verified. */
-  readonly remarks: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 interface ModuleArgument {
@@ -67,7 +67,11 @@ export async function findModule(
   const { admission, loader } = runtime;
   const ref = (await isFile(text))
     ? null
-    : await pinIfRequired(readSubject(text, settings), settings, runtime);
+    : await pinIfRequired(
+        readReferenceArgument(text, settings),
+        settings,
+        runtime,
+      );
   if (ref !== null && option?.file !== undefined)
     throw new ConfigError(
       "flag-invalid",
@@ -78,11 +82,8 @@ export async function findModule(
       "flag-invalid",
       `--signed-manifests=enforce: expected ${label} to be a reference, got the file ${escaped(text, 1_000)}`,
     );
-  const {
-    remarks: warnings,
-    signature,
-    source,
-  } = ref === null ? UNCHECKED : await admitReference(ref, settings, runtime);
+  const { warnings, signature, source } =
+    ref === null ? UNCHECKED : await admitReference(ref, settings, runtime);
   const found = await (ref === null
     ? findFile(text, option?.file, settings)
     : resolve(ref, signature, loader()));
@@ -91,7 +92,7 @@ export async function findModule(
     name: ref?.text ?? escaped(text, 1_000),
     ref,
     source,
-    remarks:
+    warnings:
       found.warning === null
         ? warnings
         : [...warnings, warningText(found.warning)],
@@ -118,30 +119,30 @@ async function pinIfRequired(
   const { imageDigest } = await resolve(ref, null, loader());
   return imageDigest === null
     ? ref
-    : readSubject(pinnedText(ref, imageDigest), settings);
+    : readReferenceArgument(pinnedText(ref, imageDigest), settings);
 }
 
 function resolve(
   ref: OciReference,
-  signature: SignatureDemand | null,
+  signature: SignatureRequirement | null,
   loader: Loader,
 ): Promise<ResolvedModule> {
   return loader.resolve(
     { type: "OCI", ref, expectedDigest: null, credentials: null },
-    { credentialOf: () => null, redirectFence: null, signature },
+    { credentialOf: () => null, redirectPolicy: null, signature },
     scope,
   );
 }
 
-type Admitted = Pick<FoundModule, "remarks" | "source"> & {
-  readonly signature: SignatureDemand | null;
+type Admitted = Pick<FoundModule, "source" | "warnings"> & {
+  readonly signature: SignatureRequirement | null;
 };
 
 /** A placeholder source that needs no signature. It is never resolved. */
 const UNCHECKED: Admitted = {
   source: { type: "Path", path: "module.wasm" },
   signature: null,
-  remarks: [],
+  warnings: [],
 };
 
 /**
@@ -163,14 +164,14 @@ async function admitReference(
     const noXr = compositeFromJson(undefined);
     const chosen = await admission.chooseSource(input, noXr, logger);
     const signature = chosen.kind === "module" ? chosen.signature : null;
-    return { source, signature, remarks: [] };
+    return { source, signature, warnings: [] };
   } catch (thrown) {
     const lacksKey =
       thrown instanceof AdmissionError &&
       thrown.code === "signature-unverifiable";
     if (!lacksKey || signedManifests === "enforce") throw thrown;
     const warning = `the signature of ${ref.text} was not verified: the operator policy requires one; set --cosign-key or --cosign-trusted-root`;
-    return { ...UNCHECKED, remarks: [warning] };
+    return { ...UNCHECKED, warnings: [warning] };
   }
 }
 

@@ -1,6 +1,6 @@
 import { printable } from "../../common/errors.js";
 import type { LogFields, Logger } from "../../common/ports.js";
-import type { Say } from "./exit-code.js";
+import type { Print } from "./exit-code.js";
 
 /** A log line from the module, or from the runtime about the module. */
 export interface LoggedLine {
@@ -20,13 +20,13 @@ const FORWARDED_MESSAGES: ReadonlyMap<string, string> = new Map([
 const MAX_SHOWN_CHARS = 100_000;
 
 /** Escapes module output for a terminal, so that it cannot move the cursor or hide text. */
-export function shown(text: string): string {
+export function escapeForTerminal(text: string): string {
   return printable(text, MAX_SHOWN_CHARS);
 }
 
 /** Prints log lines as text. Debug lines need `--debug`, because functions log whole requests at that level. */
 export function logPrinter(
-  print: Say,
+  print: Print,
   { debug }: { readonly debug: boolean },
 ): (line: LoggedLine) => void {
   return ({ fields, level, message }) => {
@@ -34,15 +34,15 @@ export function logPrinter(
     const pairs = Object.entries(fields).map(
       ([key, value]) => ` ${key}=${String(value)}`,
     );
-    print(shown(`${level}: ${message}${pairs.join("")}`));
+    print(escapeForTerminal(`${level}: ${message}${pairs.join("")}`));
   };
 }
 
 const PROGRESS_INTERVAL_S = 5;
 
 /** Prints a progress line every 5 s until `work` settles. */
-export async function sayingSo<T>(
-  print: Say,
+export async function withProgress<T>(
+  print: Print,
   work: Promise<T>,
   describe = () => "a new module is compiled first",
 ): Promise<T> {

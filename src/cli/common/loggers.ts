@@ -1,12 +1,12 @@
 import { escaped } from "../../common/errors.js";
 import type { Logger } from "../../common/ports.js";
 import { silentLogger } from "../../runtime/noop.js";
-import type { Say } from "./exit-code.js";
+import type { Print } from "./exit-code.js";
 
 const MAX_FIELDS_CHARS = 500;
 
 /** Prints only the progress of a long compile. */
-export function compileLogger(print: Say): Logger {
+export function compileLogger(print: Print): Logger {
   return loggerWith({
     info({ elapsedMs }, message) {
       if (message === "still compiling")
@@ -18,7 +18,7 @@ export function compileLogger(print: Say): Logger {
 }
 
 /** Prints only warnings, such as those about the Docker config. */
-export function warningLogger(print: Say): Logger {
+export function warningLogger(print: Print): Logger {
   return loggerWith({
     warn(fields, message) {
       const text = Object.entries(fields)

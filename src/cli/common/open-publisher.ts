@@ -5,7 +5,7 @@ import {
 } from "../../loader/index.js";
 import { schemeOptions, type Settings } from "../../runtime/settings.js";
 import type { ModuleHost } from "./host.js";
-import type { Say } from "./exit-code.js";
+import type { Print } from "./exit-code.js";
 import { warningLogger } from "./loggers.js";
 
 /**
@@ -15,7 +15,7 @@ import { warningLogger } from "./loggers.js";
 export function openPublisher(
   config: Settings,
   { clock, env }: Pick<ModuleHost, "clock" | "env">,
-  print: Say,
+  print: Print,
 ): Publisher {
   return createPublisher(
     {

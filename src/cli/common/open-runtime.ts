@@ -9,9 +9,9 @@ import {
   WORKLOADS,
 } from "../../runtime/profiles.js";
 import type { Settings } from "../../runtime/settings.js";
-import { openPassingCache, openUserCache } from "../../runtime/user-cache.js";
+import { openTemporaryCache, openUserCache } from "../../runtime/user-cache.js";
 import { printOnce } from "./print-once.js";
-import type { Say } from "./exit-code.js";
+import type { Print } from "./exit-code.js";
 import { logPrinter, moduleLogger } from "./guest-log.js";
 
 interface CommandOptions extends Omit<CliOptions, "cache"> {
@@ -30,7 +30,7 @@ export async function openRuntime(
       ? null
       : options.cache === "user"
         ? await openUserCache(host.env, host.clock)
-        : await openPassingCache();
+        : await openTemporaryCache();
   const profile = cliProfile(settings, { ...options, cache });
   return await createRuntime(settings, profile, host);
 }
@@ -39,7 +39,7 @@ export async function openRuntime(
 export function openRunRuntime(
   settings: Settings,
   host: RuntimeHost,
-  print: Say,
+  print: Print,
   options: Omit<CliOptions, "cache"> = {},
 ): Promise<Runtime> {
   const printNew = printOnce(print);

@@ -69,7 +69,10 @@ export async function isFile(argument: string): Promise<boolean> {
  * Parses an argument that is not a file as a reference. The error mentions files too, in case a
  * file name is misspelled.
  */
-export function readSubject(argument: string, config: Settings): OciReference {
+export function readReferenceArgument(
+  argument: string,
+  config: Settings,
+): OciReference {
   if (argument === "")
     throw new ConfigError(
       "flag-invalid",

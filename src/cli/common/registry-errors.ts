@@ -6,7 +6,7 @@ import type { OciReference } from "../../common/ports.js";
  * contains the reference, and its reason usually repeats the registry for the server's log.
  * @throws the error of `work`, shortened if it is a LoaderError
  */
-export async function namingPlaceOnce<T>(
+export async function withShortRegistryErrors<T>(
   ref: OciReference,
   work: () => Promise<T>,
 ): Promise<T> {

@@ -157,13 +157,13 @@ export async function readRecordings(
  * Filters requests by `--module`.
  * @throws FileError file-invalid if none matches
  */
-export function ofModule(
+export function filterByModule(
   requests: readonly Recording[],
   location: string,
 ): Recording[] {
   const found = requests.filter((one) => isOfModule(one, location));
   if (found.length > 0) return found;
-  throw noSuchModule(
+  throw unknownModuleError(
     location,
     requests.map(({ module }) => module.location),
   );
@@ -173,7 +173,7 @@ export function ofModule(
  * Filters entries by `--step`, if it is set.
  * @throws FileError file-invalid if none matches
  */
-export function ofStep<T extends Pick<RecordingGap, "step">>(
+export function filterByStep<T extends Pick<RecordingGap, "step">>(
   all: readonly T[],
   step: string | undefined,
 ): readonly T[] {
@@ -187,7 +187,7 @@ export function ofStep<T extends Pick<RecordingGap, "step">>(
 }
 
 /** The error for a `--module` that matches no recorded request. */
-export function noSuchModule(
+export function unknownModuleError(
   location: string,
   recorded: readonly string[],
 ): FileError {
@@ -202,7 +202,7 @@ export function noSuchModule(
  * is for kinds.
  * @throws FileError file-invalid if a name matches no entry
  */
-export function onlyOf<T extends { readonly name: string }>(
+export function filterByXr<T extends { readonly name: string }>(
   all: readonly T[],
   only: readonly string[],
 ): readonly T[] {
@@ -223,7 +223,7 @@ export function onlyOf<T extends { readonly name: string }>(
  * Returns the redacted paths in the Input or the XR's spec. They were redacted because they
  * contained a secret's value.
  */
-export function leftOutOfSettings(redacted: readonly string[]): string[] {
+export function redactedSettings(redacted: readonly string[]): string[] {
   return redacted.filter(
     (path) =>
       /^(?:input|observed\.composite\.resource\.spec)\b/u.test(path) &&

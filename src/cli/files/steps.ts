@@ -94,7 +94,7 @@ export function findContainers(
     [...unpackLists(root)].flatMap((object): InputContainer[] => {
       const type = typeOf(object);
       const pipeline = findPipeline(object, type);
-      if (pipeline !== null || isOurs(object.value))
+      if (pipeline !== null || isWasmInput(object.value))
         return [{ location: { file, document }, object, pipeline }];
       skipped.document(type);
       return [];
@@ -115,7 +115,7 @@ export function selectByInput(
     // A pipeline that is not a list is refused later, when its steps are read.
     for (const step of Array.isArray(steps) ? steps : []) {
       const name = functionOf(step);
-      if (name !== "" && isOurs(objectOrEmpty(step)["input"]))
+      if (name !== "" && isWasmInput(objectOrEmpty(step)["input"]))
         functionNames.add(name);
     }
   }
@@ -165,7 +165,7 @@ function stepsOf(
     const functionName = functionOf(step.value);
     const isSelected =
       selector.functionNames.has(functionName) ||
-      (selector.byInput && isOurs(input.value));
+      (selector.byInput && isWasmInput(input.value));
     if (!isSelected) {
       if (selector.byInput) skipped.stepWithInput(typeOf(input));
       else skipped.stepThatCalls(functionName);
@@ -207,7 +207,7 @@ function functionOf(step: JsonValue | undefined): string {
  * Whether an input is in this function's API group. Version and kind are ignored, so that a wrong
  * one is reported instead of skipped.
  */
-export function isOurs(input: JsonValue | undefined): boolean {
+export function isWasmInput(input: JsonValue | undefined): boolean {
   const { apiVersion } = objectOrEmpty(input);
   return textOrEmpty(apiVersion).split("/")[0] === INPUT_GROUP;
 }

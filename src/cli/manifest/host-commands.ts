@@ -3,10 +3,10 @@ import type { Command } from "commander";
 import {
   type AppliedBinding,
   createApplied,
-  createPlaces,
-  declaredPlaces,
+  createModuleLocations,
+  declaredLocations,
   openRecords,
-  type Places,
+  type ModuleLocations,
   readKeysFile,
   recordsIn,
   verifyCarrier,
@@ -87,7 +87,7 @@ export function addAdmit(command: Command, { env, stdin }: HostCommandsHost) {
           async (bytes) => {
             const candidate = verifyCarrier(bytes, keys);
             const { digest, keyId, manifest } = candidate;
-            const verdict = await applied.take(candidate, bytes);
+            const verdict = await applied.apply(candidate, bytes);
             const { binding, generation } = manifest;
             return { verdict, binding, generation, digest, keyId };
           },
@@ -120,7 +120,7 @@ export function addShow(command: Command, { env }: HostCommandsHost) {
         registryCas: new Map(),
         tokenServers: new Map(),
       });
-      const locations = createPlaces(parsers, null);
+      const locations = createModuleLocations(parsers, null);
       const bindings = [...applied.all()].sort((a, b) =>
         a.binding < b.binding ? -1 : 1,
       );
@@ -135,12 +135,12 @@ export function addShow(command: Command, { env }: HostCommandsHost) {
 
 function bindingLines(
   { manifest, ...applied }: AppliedBinding,
-  locations: Places,
+  locations: ModuleLocations,
   format: Format,
 ): string {
   const { binding, digest, generation, keyId, message, state } = applied;
   const alias = manifest?.alias ?? null;
-  const sources = declaredPlaces(manifest?.endpoints ?? [], locations);
+  const sources = declaredLocations(manifest?.endpoints ?? [], locations);
   if (format === "json") {
     const fields = { alias, digest, keyId, sources, message, state };
     return jsonLine({ binding, generation: String(generation), ...fields });

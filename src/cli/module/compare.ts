@@ -34,11 +34,11 @@ import {
   type Side,
 } from "./compare/versions.js";
 import {
-  attemptVerdict,
+  runCommandWithExitCode,
   type ExitCode,
-  type Say,
+  type Print,
 } from "../common/exit-code.js";
-import { sayingSo } from "../common/guest-log.js";
+import { withProgress } from "../common/guest-log.js";
 import { findFunctionModules } from "../pipeline/function-modules.js";
 import {
   readRequestFiles,
@@ -130,8 +130,9 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
   addFlags(command, commandFlags["module compare"])
     .addHelpText("after", HELP)
     .action(async (old: string, next: string, options: Options) => {
-      process.exitCode = await attemptVerdict("module compare", (print) =>
-        compare([old, next], options, command, host, print),
+      process.exitCode = await runCommandWithExitCode(
+        "module compare",
+        (print) => compare([old, next], options, command, host, print),
       );
     });
 }
@@ -164,7 +165,7 @@ async function compare(
   options: Options,
   command: Command,
   host: RuntimeHost,
-  print: Say,
+  print: Print,
 ): Promise<ExitCode> {
   const readSamples = chooseSampleReader(options);
   const given = readSettings(command, host.env);
@@ -202,11 +203,11 @@ async function compare(
       findVersion("new", newText, options.newManifest),
     ]);
     const compareContext = { versions: { old, new: next }, parts, pool };
-    const { notes, samples, unaffected, unusable } = await sayingSo(
+    const { notes, samples, unaffected, unusable } = await withProgress(
       print,
       readSamples(compareContext, files, settings),
     );
-    await sayingSo(print, compileVersions(compareContext.versions, parts));
+    await withProgress(print, compileVersions(compareContext.versions, parts));
     const findings = [
       ...(await compareAll(
         samples,
@@ -225,8 +226,8 @@ async function compare(
         findings,
         unaffected,
         notes: [
-          ...old.remarks,
-          ...next.remarks,
+          ...old.warnings,
+          ...next.warnings,
           ...notes,
           ...withheldCredentials(compareContext.versions, samples),
           ...(settings.sandboxPolicyFile === null
@@ -279,13 +280,13 @@ async function compareAll(
   samples: readonly Sample[],
   compareContext: CompareContext,
   allowRedacted: boolean,
-  print: Say,
+  print: Print,
 ): Promise<Finding[]> {
   const compareSample = createComparer(compareContext);
   const limit = pLimit(CONCURRENCY);
   const remaining = () => limit.activeCount + limit.pendingCount;
   try {
-    return await sayingSo(
+    return await withProgress(
       print,
       limit.map(samples, async (sample) => ({
         ...unlessInconclusive(

@@ -4,7 +4,7 @@ import { addFlags, ConfigError } from "../../config/config.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import type { OciReference } from "../../common/ports.js";
 import { createRequestScope } from "../../common/request-scope.js";
-import type { CpuCode } from "../../engine/index.js";
+import type { CpuTarget } from "../../engine/index.js";
 import {
   type CodeKey,
   codeKeyOf,
@@ -35,10 +35,10 @@ import { failureText } from "../common/error-text.js";
 import type { ModuleHost } from "../common/host.js";
 import { openPublisher } from "../common/open-publisher.js";
 import {
-  attemptVerdict,
+  runCommandWithExitCode,
   type ExitCode,
   exitCodeOf,
-  type Say,
+  type Print,
 } from "../common/exit-code.js";
 import { withTemporaryDir } from "../files/temporary-dir.js";
 
@@ -66,8 +66,9 @@ export function addCompileCommand(group: Command, host: ModuleHost): void {
   addFlags(command, commandFlags["module compile"])
     .addHelpText("after", HELP)
     .action(async (args: string[], options: Options) => {
-      process.exitCode = await attemptVerdict("module compile", (print) =>
-        compileAll(args, options, command, host, print),
+      process.exitCode = await runCommandWithExitCode(
+        "module compile",
+        (print) => compileAll(args, options, command, host, print),
       );
     });
 }
@@ -95,7 +96,7 @@ Exit codes:
   2  any other error`;
 
 interface Job extends CodeParts {
-  readonly cpus: readonly CpuCode[];
+  readonly cpus: readonly CpuTarget[];
   /** Existing code counts as published only if one of these keys signed it. */
   readonly keys: readonly CodeKey[];
   /** Null with `--check`. */
@@ -107,7 +108,7 @@ async function compileAll(
   options: Options,
   command: Command,
   host: ModuleHost,
-  print: Say,
+  print: Print,
 ): Promise<ExitCode> {
   const config = readSettings(command, host.env);
   const targets = await readTargets(args, config, host.stdin, print);
@@ -206,7 +207,7 @@ async function check(
   ref: OciReference,
   subject: CodeSubject,
   { precompiler, cpus, keys, publisher, print }: Job,
-): Promise<Result & { readonly missing: readonly CpuCode[] }> {
+): Promise<Result & { readonly missing: readonly CpuTarget[] }> {
   const missing = await publisher.missingCode(
     ...[ref, subject, cpus, keys, unbounded()],
   );

@@ -8,9 +8,9 @@ import { isRecordedRequest } from "../../function/recording/index.js";
 import { byXrAndModule, currentOf } from "../files/current-requests.js";
 import { FileError } from "../files/error.js";
 import {
-  ofModule,
-  ofStep,
-  onlyOf,
+  filterByModule,
+  filterByStep,
+  filterByXr,
   readRecordings,
   type Recording,
   requestOf,
@@ -23,14 +23,14 @@ import { outputOption } from "../common/options.js";
 import { replay } from "../../runtime/replay.js";
 import { readSettings, requireModuleDir } from "../../runtime/settings.js";
 import { openRunRuntime } from "../common/open-runtime.js";
-import { TOOL_FAILURES } from "../validate/mistakes.js";
+import { TOOL_FAILURES } from "../validate/validation-errors.js";
 import { type Explained, explainedText } from "./explain/report.js";
 import {
-  attemptVerdict,
+  runCommandWithExitCode,
   type ExitCode,
-  type Say,
+  type Print,
 } from "../common/exit-code.js";
-import { sayingSo } from "../common/guest-log.js";
+import { withProgress } from "../common/guest-log.js";
 import { requestIn } from "./run/request.js";
 
 /** Adds `module explain`, which prints the trace of one request through the runtime. */
@@ -61,8 +61,9 @@ export function addExplainCommand(group: Command, host: RuntimeHost): void {
   addFlags(command, commandFlags["module explain"])
     .addHelpText("after", HELP)
     .action(async (location: string, options: Options) => {
-      process.exitCode = await attemptVerdict("module explain", (print) =>
-        explain(location, options, command, host, print),
+      process.exitCode = await runCommandWithExitCode(
+        "module explain",
+        (print) => explain(location, options, command, host, print),
       );
     });
 }
@@ -94,7 +95,7 @@ async function explain(
   options: Options,
   command: Command,
   host: RuntimeHost,
-  print: Say,
+  print: Print,
 ): Promise<ExitCode> {
   const settings = readSettings(command, host.env);
   requireModuleDir(settings);
@@ -105,7 +106,7 @@ async function explain(
       ? Date.parse(recording.time)
       : host.clock.nowMs();
     const bytes = toBinary(RunFunctionRequestSchema, request);
-    const { calls, explanation } = await sayingSo(
+    const { calls, explanation } = await withProgress(
       print,
       replay(bytes, { atUnixMs, seed: 0 }, local),
     );
@@ -130,7 +131,7 @@ async function explain(
   }
 }
 
-async function findRequest(location: string, options: Options, print: Say) {
+async function findRequest(location: string, options: Options, print: Print) {
   const where = escaped(location, 4096);
   const found = await readRecordings([location]).catch(
     async (thrown: unknown) => {
@@ -158,10 +159,10 @@ function choose(
   where: string,
   { module, only, step }: Options,
 ): Recording {
-  const found = ofStep(
+  const found = filterByStep(
     currentOf(
-      onlyOf(
-        module === undefined ? all : ofModule(all, module),
+      filterByXr(
+        module === undefined ? all : filterByModule(all, module),
         only === undefined ? [] : [only],
       ),
       byXrAndModule,

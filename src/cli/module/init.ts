@@ -11,7 +11,7 @@ import LANGUAGES from "./init/languages.json" with { type: "json" };
 import { pythonFunction } from "./init/python-function.js";
 import { type NewFile, readTemplate } from "./init/template.js";
 import { typeScriptConversion } from "./init/typescript-function.js";
-import { attempt, type Say } from "../common/exit-code.js";
+import { withExitCode, type Print } from "../common/exit-code.js";
 
 /** Adds `module init`, which scaffolds a module project. */
 export function addInitCommand(group: Command): void {
@@ -32,7 +32,7 @@ export function addInitCommand(group: Command): void {
     )
     .addHelpText("after", HELP)
     .action(async (path: string, { lang }: { lang: string }) => {
-      process.exitCode = await attempt("module init", (print) =>
+      process.exitCode = await withExitCode("module init", (print) =>
         init(path, lang, print),
       );
     });
@@ -56,7 +56,7 @@ const CONVERSIONS: Readonly<Record<string, Conversion>> = {
   typescript: typeScriptConversion,
 };
 
-async function init(path: string, lang: string, print: Say): Promise<void> {
+async function init(path: string, lang: string, print: Print): Promise<void> {
   // `resolve` would turn an unset shell variable into the current directory.
   if (path === "") requireName(path);
   const folder = resolve(path);
@@ -85,7 +85,7 @@ async function addToFunction(
   { files, name, notes = [] }: Additions,
   folder: string,
   path: string,
-  print: Say,
+  print: Print,
 ): Promise<void> {
   await write(files, folder, path, []);
   for (const file of files) print(`added ${file.path}`);

@@ -3,14 +3,14 @@ import { type Command } from "commander";
 import { outputOption } from "../common/options.js";
 import { configSchemaOf, type JsonValue } from "../../admission/index.js";
 import { addFlags, ConfigError } from "../../config/config.js";
-import { codeKinds } from "../../engine/index.js";
+import { cpuTargets } from "../../engine/index.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import { LoaderError } from "../../loader/index.js";
 import type { OciReference } from "../../common/ports.js";
 import { createRequestScope } from "../../common/request-scope.js";
 import { failureText } from "../common/error-text.js";
 import { readSettings, type Settings } from "../../runtime/settings.js";
-import { refuseOptionWithItsNo } from "../common/exclusive-options.js";
+import { refuseOptionWithNegation } from "../common/exclusive-options.js";
 import type { ModuleHost } from "../common/host.js";
 import {
   artifactReport,
@@ -21,9 +21,9 @@ import {
 import { checkModule, compileModule } from "./shared/local-module.js";
 import type { ManifestOption } from "./shared/manifest-file.js";
 import { openPublisher } from "../common/open-publisher.js";
-import { attempt, type Say } from "../common/exit-code.js";
+import { withExitCode, type Print } from "../common/exit-code.js";
 import { readArtifact } from "./shared/read-artifact.js";
-import { isFile, readSubject } from "../common/references.js";
+import { isFile, readReferenceArgument } from "../common/references.js";
 
 /** Adds `module inspect`, which describes a module without running it. */
 export function addInspectCommand(group: Command, host: ModuleHost): void {
@@ -51,11 +51,11 @@ export function addInspectCommand(group: Command, host: ModuleHost): void {
       "also compile a module file, to find errors that only the compiler detects",
     )
     .addOption(outputOption("output format; json prints one object"));
-  refuseOptionWithItsNo(command, "manifest");
+  refuseOptionWithNegation(command, "manifest");
   addFlags(command, commandFlags["module inspect"])
     .addHelpText("after", HELP)
     .action(async (subject: string, options: Options) => {
-      process.exitCode = await attempt("module inspect", (print) =>
+      process.exitCode = await withExitCode("module inspect", (print) =>
         inspect(subject, options, command, host, print),
       );
     });
@@ -83,7 +83,7 @@ async function inspect(
   options: Options,
   command: Command,
   host: ModuleHost,
-  print: Say,
+  print: Print,
 ): Promise<void> {
   const { compile, manifest, output, schema } = options;
   const config = readSettings(command, host.env);
@@ -122,7 +122,7 @@ async function inspect(
       "flag-invalid",
       "--compile applies only to a file: download the module with `module pull` first",
     );
-  const ref = readSubject(subject, config);
+  const ref = readReferenceArgument(subject, config);
   await inspectReference(ref, config, options, host, print);
 }
 
@@ -133,7 +133,7 @@ const FULL_COMPILE = { compileForOthers: null, acceptsBaselineCode: false };
 function schemaText(
   schema: JsonValue | null,
   output: Options["output"],
-  print: Say,
+  print: Print,
 ): string {
   if (schema === null)
     print("the module has no config schema, so it accepts any object");
@@ -145,7 +145,7 @@ async function inspectReference(
   config: Settings,
   { output, schema }: Options,
   host: ModuleHost,
-  print: Say,
+  print: Print,
 ): Promise<void> {
   const publisher = openPublisher(config, host, print);
   try {
@@ -165,7 +165,7 @@ async function inspectReference(
         print(`cannot check for precompiled code: ${failureText(thrown)}`);
         return [];
       });
-    const kinds = code.length === 0 ? [] : codeKinds(config.moduleStackBytes);
+    const kinds = code.length === 0 ? [] : cpuTargets(config.moduleStackBytes);
     process.stdout.write(
       artifactReport(
         ...[ref, artifact, manifest],

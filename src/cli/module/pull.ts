@@ -23,11 +23,11 @@ import {
   type FetchedModule,
   withFetchedModule,
 } from "./shared/fetched-module.js";
-import { refuseOptionWithItsNo } from "../common/exclusive-options.js";
+import { refuseOptionWithNegation } from "../common/exclusive-options.js";
 import type { ModuleHost } from "../common/host.js";
 import { jsonLine } from "../common/json-line.js";
 import { MANIFEST_NAME, type ManifestOption } from "./shared/manifest-file.js";
-import { attempt, type Say } from "../common/exit-code.js";
+import { withExitCode, type Print } from "../common/exit-code.js";
 import {
   isSameOutputFile,
   type OutputContent,
@@ -58,11 +58,11 @@ export function addPullCommand(group: Command, host: ModuleHost): void {
     .option("--no-manifest-file", "do not write the manifest")
     .option("--force", "overwrite existing files")
     .addOption(outputOption("output format; json prints one object"));
-  refuseOptionWithItsNo(command, "manifest-file");
+  refuseOptionWithNegation(command, "manifest-file");
   addFlags(command, commandFlags["module pull"])
     .addHelpText("after", HELP)
     .action(async (refText: string, options: Options) => {
-      process.exitCode = await attempt("module pull", (print) =>
+      process.exitCode = await withExitCode("module pull", (print) =>
         pull(refText, options, command, host, print),
       );
     });
@@ -100,7 +100,7 @@ async function pull(
   options: Options,
   command: Command,
   host: ModuleHost,
-  print: Say,
+  print: Print,
 ): Promise<void> {
   const config = readSettings(command, host.env);
   const ref = readFullReference(refText, schemeOptions(config));
@@ -168,7 +168,7 @@ async function requireDistinctFiles(
 async function writeFiles(
   pulled: FetchedModule,
   to: Destination,
-  print: Say,
+  print: Print,
 ): Promise<void> {
   const contents: OutputContent[] = [
     { file: to.wasm, chunks: contentOf(pulled.file) },

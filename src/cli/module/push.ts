@@ -19,14 +19,14 @@ import {
   requiresBlock,
   requiresObject,
 } from "./shared/yaml-snippets.js";
-import type { CodeForOthers } from "../../engine/index.js";
+import type { PrecompiledVariant } from "../../engine/index.js";
 import {
   addCodeOptions,
   type CodeOptions,
   openPrecompiler,
   publishCode,
 } from "./compile/precompile.js";
-import { refuseOptionWithItsNo } from "../common/exclusive-options.js";
+import { refuseOptionWithNegation } from "../common/exclusive-options.js";
 import type { ModuleHost } from "../common/host.js";
 import { jsonLine } from "../common/json-line.js";
 import {
@@ -34,11 +34,11 @@ import {
   compileModule,
   type LocalModule,
 } from "./shared/local-module.js";
-import { pinPublished, requireNaming } from "../pin/published.js";
+import { pinPublished, requirePinnable } from "../pin/published.js";
 import { openPublisher } from "../common/open-publisher.js";
 import { append, outputOption } from "../common/options.js";
-import { attempt, type Say } from "../common/exit-code.js";
-import { namingPlaceOnce } from "../common/registry-errors.js";
+import { withExitCode, type Print } from "../common/exit-code.js";
+import { withShortRegistryErrors } from "../common/registry-errors.js";
 import { pinnedText, readReference } from "../common/references.js";
 import { progressText } from "./shared/progress-text.js";
 import { createdDate } from "./push/reproducible-date.js";
@@ -77,12 +77,12 @@ export function addPushCommand(group: Command, host: ModuleHost): void {
       append,
     )
     .addOption(outputOption("output format; json prints one object"));
-  refuseOptionWithItsNo(command, "manifest");
+  refuseOptionWithNegation(command, "manifest");
   addCodeOptions(command);
   addFlags(command, commandFlags["module push"])
     .addHelpText("after", HELP)
     .action(async (wasmFile: string, refText: string, options: Options) => {
-      process.exitCode = await attempt("module push", (print) =>
+      process.exitCode = await withExitCode("module push", (print) =>
         push(wasmFile, refText, options, command, host, print),
       );
     });
@@ -117,7 +117,7 @@ async function push(
   options: Options,
   command: Command,
   host: ModuleHost,
-  print: Say,
+  print: Print,
 ): Promise<void> {
   const { env } = host;
   const config = readSettings(command, env);
@@ -127,7 +127,7 @@ async function push(
   const created = required(createdDate(env));
   const parsers = createSourceParsers(scheme, TARGET_FORM);
   const { pin } = options;
-  if (pin !== undefined) await requireNaming(pin, ref, parsers);
+  if (pin !== undefined) await requirePinnable(pin, ref, parsers);
   const scope = createRequestScope({ deadlineAtMs: Infinity });
   const { compiledCodeKey: keyFile, cpu } = options;
   if (keyFile === undefined && cpu !== undefined)
@@ -139,7 +139,7 @@ async function push(
       : await openPrecompiler(keyFile, cpu, { config, host, publisher, print });
   try {
     await withTemporaryDir(async (directory) => {
-      const compiled: CodeForOthers[] = [];
+      const compiled: PrecompiledVariant[] = [];
       const local = await compileModule(
         ...[wasmFile, options.manifest, config, host, print, scope],
         {
@@ -175,7 +175,7 @@ async function push(
         overwrite: options.overwrite ?? false,
         onProgress: (event: PushProgress) => print(progressText(event)),
       };
-      const digest = await namingPlaceOnce(ref, () =>
+      const digest = await withShortRegistryErrors(ref, () =>
         publisher.push(publication, scope),
       );
       // Print the reference now: the module is published even if pushing its code fails.

@@ -13,11 +13,11 @@ import {
 } from "../files/current-requests.js";
 import {
   isOfModule,
-  noSuchModule,
+  unknownModuleError,
   readRecordedRequests,
 } from "../files/recorded-requests.js";
 import { jsonLine } from "../common/json-line.js";
-import { attempt, type Say } from "../common/exit-code.js";
+import { withExitCode, type Print } from "../common/exit-code.js";
 
 /** Adds `module recorded`, which prints the requests that a server stored in `--record-dir`. */
 export function addRecordedCommand(group: Command): void {
@@ -37,7 +37,7 @@ export function addRecordedCommand(group: Command): void {
     )
     .addHelpText("after", HELP)
     .action(async (dir: string, { module }: { readonly module?: string }) => {
-      process.exitCode = await attempt("module recorded", (print) =>
+      process.exitCode = await withExitCode("module recorded", (print) =>
         printRecorded(dir, module ?? null, print),
       );
     });
@@ -58,7 +58,7 @@ Exit codes:
 async function printRecorded(
   dir: string,
   module: string | null,
-  print: Say,
+  print: Print,
 ): Promise<void> {
   const others = new Set<string>();
   const entries: Entry[] = [];
@@ -85,10 +85,10 @@ async function printRecorded(
     print(`no request is recorded in ${escaped(dir, 4096)} yet`);
     return;
   }
-  throw noSuchModule(module, [...others]);
+  throw unknownModuleError(module, [...others]);
 }
 
-function printGaps(gaps: readonly Gap[], print: Say): void {
+function printGaps(gaps: readonly Gap[], print: Print): void {
   for (const gap of gaps)
     process.stdout.write(jsonLine({ ...gap, name: undefined }));
   for (const text of new Set(gaps.map(gapText))) {

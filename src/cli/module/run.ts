@@ -22,20 +22,24 @@ import {
 import { outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
 import { openRunRuntime } from "../common/open-runtime.js";
-import { refuseOptionWithItsNo } from "../common/exclusive-options.js";
+import { refuseOptionWithNegation } from "../common/exclusive-options.js";
 import { requireModuleFile } from "./shared/local-module.js";
 import {
   exists,
   MANIFEST_NAME,
   type ManifestOption,
 } from "./shared/manifest-file.js";
-import { attempt, type ExitCode, type Say } from "../common/exit-code.js";
+import {
+  withExitCode,
+  type ExitCode,
+  type Print,
+} from "../common/exit-code.js";
 import {
   type LoggedLine,
   logPrinter,
   moduleLogger,
-  sayingSo,
-  shown,
+  withProgress,
+  escapeForTerminal,
 } from "../common/guest-log.js";
 import {
   isInline,
@@ -94,7 +98,7 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
         "output format; text prints a YAML stream, json prints one object",
       ),
     );
-  refuseOptionWithItsNo(command, "manifest");
+  refuseOptionWithNegation(command, "manifest");
   addFlags(command, commandFlags["module run"])
     .addHelpText("after", HELP)
     .action(async (wasmFile: string, options: Options) => {
@@ -130,7 +134,7 @@ async function runCommand(
   host: RuntimeHost,
 ): Promise<ExitCode> {
   const last = { hasEndedPipeline: false };
-  const code = await attempt("module run", async (print) => {
+  const code = await withExitCode("module run", async (print) => {
     const settings = readSettings(command, host.env);
     const log: LoggedLine[] = [];
     const printLog = logPrinter(print, settings);
@@ -148,7 +152,7 @@ async function runCommand(
     );
     const once = async (local: RunFunction): Promise<void> => {
       log.length = 0;
-      const response = await sayingSo(
+      const response = await withProgress(
         print,
         run(found.module, options, local, print),
       );
@@ -159,7 +163,7 @@ async function runCommand(
           ? jsonReport(response, log)
           : textReport(response),
       );
-      if (fatal !== null) print(shown(fatal));
+      if (fatal !== null) print(escapeForTerminal(fatal));
       if (fatal?.includes("declare it on the pipeline step"))
         print(
           "pass a Secret with the credential's name in --function-credentials",
@@ -183,7 +187,7 @@ async function run(
   module: JsonObject,
   options: Options,
   local: RunFunction,
-  print: Say,
+  print: Print,
 ): Promise<RunFunctionResponse> {
   const { request, pool } = await readRequest(module, options, print);
   return await callUntilStable(
@@ -242,7 +246,7 @@ const POLL_INTERVAL_MS = 300;
 async function runOnChange(
   files: readonly string[],
   work: () => Promise<void>,
-  print: Say,
+  print: Print,
 ): Promise<void> {
   for (;;) {
     const changed = new Promise<string>((resolve) => {
@@ -252,7 +256,7 @@ async function runOnChange(
           if (now.size > 0 && now.mtimeMs !== before.mtimeMs) resolve(file);
         });
     });
-    await attempt("module run", work);
+    await withExitCode("module run", work);
     const file = await changed;
     for (const one of files) unwatchFile(one);
     print(`${escaped(file, 1_000)} changed`);

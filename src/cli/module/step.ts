@@ -11,7 +11,7 @@ import { parseGoDuration } from "../../util/duration.js";
 import type { ModuleHost } from "../common/host.js";
 import { requireRuntime } from "./shared/manifest-file.js";
 import { openPublisher } from "../common/open-publisher.js";
-import { attempt, type Say } from "../common/exit-code.js";
+import { withExitCode, type Print } from "../common/exit-code.js";
 import { readArtifact } from "./shared/read-artifact.js";
 import { readFullReference } from "../common/references.js";
 import {
@@ -59,7 +59,7 @@ export function addStepCommand(group: Command, host: ModuleHost): void {
   addFlags(command, commandFlags["module step"])
     .addHelpText("after", HELP)
     .action(async (refText: string, options: Options) => {
-      process.exitCode = await attempt("module step", (print) =>
+      process.exitCode = await withExitCode("module step", (print) =>
         step(refText, options, command, host, print),
       );
     });
@@ -110,7 +110,7 @@ async function step(
   { from, functionName, output, responseCache }: Options,
   command: Command,
   host: ModuleHost,
-  print: Say,
+  print: Print,
 ): Promise<void> {
   const config = readSettings(command, host.env);
   const ref = readFullReference(refText, schemeOptions(config));

@@ -8,7 +8,7 @@ import {
   findModules,
   type FoundModules,
   type NamedModule,
-  placeText,
+  locationText,
   readCompositionText,
   type ParsedFile,
 } from "./named-modules.js";
@@ -27,7 +27,7 @@ export interface Compositions extends FoundModules {
   readonly files: readonly CompositionFile[];
   readonly selector: StepSelector;
   /** A summary of the skipped documents and steps, or "" if there are none. */
-  readonly passedOver: string;
+  readonly skipped: string;
   /** Errors for the files that could not be read. */
   readonly problems: readonly FileError[];
 }
@@ -96,7 +96,7 @@ export async function readCompositions(
     modules: found.flatMap(({ modules }) => modules),
     others: found.flatMap(({ others }) => others),
     ...{ selector, problems },
-    passedOver: skipped.text(),
+    skipped: skipped.text(),
   };
 }
 
@@ -154,7 +154,7 @@ export function withDigests(
       continue;
     throw new FileError(
       "file-invalid",
-      `${placeText(module.place)}: cannot change this digest alone, because an anchor or a merge key (<<) shares it: give the step its own module.oci with a ref`,
+      `${locationText(module.location)}: cannot change this digest alone, because an anchor or a merge key (<<) shares it: give the step its own module.oci with a ref`,
     );
   }
   return result;

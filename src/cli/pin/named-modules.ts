@@ -23,7 +23,7 @@ export interface ParsedFile {
 
 /** The OCI module of a step or standalone Input. */
 export interface NamedModule {
-  readonly place: StepLocation;
+  readonly location: StepLocation;
   readonly ref: OciReference;
   /** The digests currently in `ref` and `expectedDigest`, as written. */
   readonly digests: readonly string[];
@@ -48,7 +48,7 @@ export interface StepLocation {
 export interface FoundModules {
   readonly modules: readonly NamedModule[];
   readonly others: readonly {
-    readonly place: StepLocation;
+    readonly location: StepLocation;
     readonly reason: string;
   }[];
 }
@@ -81,7 +81,7 @@ export function findModules(
   parsers: Pick<SourceParsers, "parseReference">,
 ): FoundModules {
   const modules: NamedModule[] = [];
-  const others: { place: StepLocation; reason: string }[] = [];
+  const others: { location: StepLocation; reason: string }[] = [];
   for (const container of parsedFile.containers)
     for (const found of findInputs(container, selector, skipped)) {
       const module = objectOrEmpty(found.input?.["module"]);
@@ -91,13 +91,13 @@ export function findModules(
       const reason = skipReason(module, written);
       if (reason !== null || written === undefined)
         others.push({
-          place: location,
+          location,
           reason: reason ?? "it names no module",
         });
       else
         modules.push({
           ...readOci(oci, location, parsers),
-          place: location,
+          location,
           oci: written,
           position: found.step,
         });
@@ -110,7 +110,12 @@ export function hasTag(ref: OciReference): ref is TaggedReference {
 }
 
 /** Formats a location as a message prefix. */
-export function placeText({ file, line, input, step }: StepLocation): string {
+export function locationText({
+  file,
+  line,
+  input,
+  step,
+}: StepLocation): string {
   const at = `${escaped(file, 4096)}${line === null ? "" : `:${line}`}`;
   if (step !== null) return `${at}: step ${escaped(step)}`;
   return `${at}: Input${input ? `/${escaped(input)}` : ""}`;
@@ -134,7 +139,7 @@ function readOci(
   parsers: Pick<SourceParsers, "parseReference">,
 ): Pick<NamedModule, "digests" | "hasExpectedDigest" | "ref"> {
   const refuse = (problem: string) =>
-    new FileError("file-invalid", `${placeText(location)}: ${problem}`);
+    new FileError("file-invalid", `${locationText(location)}: ${problem}`);
   if (typeof text !== "string" || text === "")
     throw refuse(
       "module.oci.ref is missing or not a string: set it to registry/repository:tag",

@@ -8,7 +8,7 @@ import { RE2JS } from "re2js";
 import { textOrEmpty } from "../files/fields.js";
 import type { Compositions } from "./compositions.js";
 import { findPatches, type Patch } from "./kustomizations.js";
-import { type NamedModule, placeText } from "./named-modules.js";
+import { type NamedModule, locationText } from "./named-modules.js";
 
 /** A module whose `ref` a patch replaces without its `expectedDigest`. */
 export interface PatchedModule {
@@ -67,7 +67,7 @@ export function conflictText(
   { module, patch }: PatchedModule,
   digest: string,
 ): string {
-  const { hasExpectedDigest, place: location, ref } = module;
+  const { hasExpectedDigest, location, ref } = module;
   const pinned = `${ref.location}${ref.tag === null ? "" : `:${ref.tag}`}@${digest}`;
   const [problem, remedy] = hasExpectedDigest
     ? [
@@ -78,7 +78,7 @@ export function conflictText(
         "would keep a new expectedDigest and be refused",
         "run pin --in-ref, or write",
       ];
-  return `${placeText(location)}: the Kustomize patch ${patch} replaces module.oci.ref; the overlay ${problem}: ${remedy} the tag@digest form, ref: ${pinned}`;
+  return `${locationText(location)}: the Kustomize patch ${patch} replaces module.oci.ref; the overlay ${problem}: ${remedy} the tag@digest form, ref: ${pinned}`;
 }
 
 function refOperations(

@@ -23,7 +23,7 @@ export function pinsOf(
 ): ReadonlyMap<NamedModule, Pin> {
   const pins = new Map<NamedModule, Pin>();
   for (const module of modules) {
-    const { digests, place: location, ref } = module;
+    const { digests, location, ref } = module;
     const resolution = hasTag(ref) ? resolutions.get(tagText(ref)) : undefined;
     if (!hasTag(ref) || resolution?.kind !== "digest") continue;
     const newDigest = resolution.digest;

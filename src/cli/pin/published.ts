@@ -10,7 +10,7 @@ import {
   readCompositions,
   writeDigests,
 } from "./compositions.js";
-import { type NamedModule, placeText } from "./named-modules.js";
+import { type NamedModule, locationText } from "./named-modules.js";
 import {
   conflictText,
   findPatchedModules,
@@ -28,7 +28,7 @@ const FLAG = "--pin";
  * @param ref without a digest
  * @throws FileError file-unreadable, file-invalid
  */
-export async function requireNaming(
+export async function requirePinnable(
   locations: readonly string[],
   ref: OciReference,
   parsers: Parsers,
@@ -70,7 +70,7 @@ export async function pinPublished(
   await writeDigests(found, digestOf, parsers, FLAG);
   return found.modules
     .filter((module) => references(module, ref))
-    .map((module) => placeText(module.place));
+    .map((module) => locationText(module.location));
 }
 
 async function readAll(
@@ -97,7 +97,7 @@ function notReferencedError(
   const advice =
     other === undefined
       ? "set module.oci.ref of a step to that reference first"
-      : `${placeText(other.place)} has ${quoted(other.ref.text, 1000)}: ${tag === null ? "publish it under that tag" : `write the tag ${tag} there first`}`;
+      : `${locationText(other.location)} has ${quoted(other.ref.text, 1000)}: ${tag === null ? "publish it under that tag" : `write the tag ${tag} there first`}`;
   return new FileError(
     "file-invalid",
     `${FLAG}: no step names ${text}, and nothing was published; ${advice}`,

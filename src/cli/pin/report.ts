@@ -1,6 +1,6 @@
 import { escaped } from "../../common/errors.js";
 import { jsonLine } from "../common/json-line.js";
-import { placeText } from "./named-modules.js";
+import { locationText } from "./named-modules.js";
 import type { Pin } from "./pins.js";
 
 /** Formats one report line as text or JSON. */
@@ -14,7 +14,7 @@ export function reportLine(
     const { file, line, step } = location;
     return jsonLine({ file, line, step, ref, oldDigest, newDigest });
   }
-  return `${placeText(location)}: ${ref} ${outcome(pin, isCheck)}\n`;
+  return `${locationText(location)}: ${ref} ${outcome(pin, isCheck)}\n`;
 }
 
 function outcome({ newDigest, oldDigest }: Pin, isCheck: boolean): string {

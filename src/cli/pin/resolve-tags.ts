@@ -2,7 +2,7 @@ import pLimit from "p-limit";
 
 import type { Publisher, TaggedReference } from "../../loader/index.js";
 import type { Digest, RequestScope } from "../../common/ports.js";
-import { namingPlaceOnce } from "../common/registry-errors.js";
+import { withShortRegistryErrors } from "../common/registry-errors.js";
 
 /** Enough for a directory of Compositions, and low enough to avoid registry rate limits. */
 const MAX_CONCURRENT_LOOKUPS = 4;
@@ -26,7 +26,7 @@ export async function resolveTags(
   const resolutions = [...byText].map(([text, ref]) =>
     limit(async (): Promise<[string, TagResolution]> => {
       try {
-        const digest = await namingPlaceOnce({ ...ref, text }, () =>
+        const digest = await withShortRegistryErrors({ ...ref, text }, () =>
           publisher.digestOf(ref, scope),
         );
         return [text, { kind: "digest", digest }];

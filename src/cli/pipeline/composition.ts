@@ -78,7 +78,7 @@ export function chooseComposition(
       `${escaped(location, 4096)}: expected a Composition, got ${found}`,
     );
   }
-  const matching = compositions.filter((each) => fits(each, xr));
+  const matching = compositions.filter((each) => matchesXr(each, xr));
   const [chosen] = matching;
   if (chosen !== undefined && matching.length === 1) return chosen;
   const found = matching.length === 0 ? compositions : matching;
@@ -89,7 +89,7 @@ export function chooseComposition(
 }
 
 /** Whether a Composition matches an XR's kind, compositionRef and label selector. */
-export function fits(
+export function matchesXr(
   composition: KubernetesObject,
   xr: KubernetesObject,
 ): boolean {

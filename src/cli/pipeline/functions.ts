@@ -1,13 +1,13 @@
 /** Decides where each function of a pipeline runs. */
 import { guestfnHint } from "../../admission/index.js";
 import { listed, quoted } from "../../common/errors.js";
-import type { Say } from "../common/exit-code.js";
+import type { Print } from "../common/exit-code.js";
 import type { Pair } from "../common/options.js";
 import { FileError } from "../files/error.js";
 import { optionalText, path } from "../files/fields.js";
 import { type KubernetesObject, namesOf } from "../files/kubernetes-object.js";
 import { packageName } from "../files/package-name.js";
-import { isOurs } from "../files/steps.js";
+import { isWasmInput } from "../files/steps.js";
 import type { Step } from "./composition.js";
 
 const RUNTIME = "render.crossplane.io/runtime";
@@ -70,7 +70,7 @@ export function functionsFile(
 export function findRoutes(
   steps: readonly Step[],
   options: RouteOptions,
-  print: Say,
+  print: Print,
 ): ReadonlyMap<string, Route> {
   const routes = new Map<string, Route>();
   for (const { functionName: name } of steps) {
@@ -113,7 +113,7 @@ function routeOf(
   name: string,
   steps: readonly Step[],
   { functions, functionModule = [], target }: RouteOptions,
-  print: Say,
+  print: Print,
 ): Route {
   const module = functionModule.find(([given]) => matchesFunction(given, name));
   if (module !== undefined) return { kind: "module", name: module[0] };
@@ -154,7 +154,7 @@ function routeOf(
 }
 
 function hasWasmInput({ input }: Step): boolean {
-  return isOurs(input ?? undefined);
+  return isWasmInput(input ?? undefined);
 }
 
 /**

@@ -38,13 +38,13 @@ export function inputsOf(
   composed: readonly KubernetesObject[] = observedBy(
     xr,
     composedOnly(files.observed, [xr]),
-    files.pool.say,
+    files.pool.print,
   ),
 ): RenderInputs {
   const { context, definition, pool, secrets } = files;
   for (const { name, root } of composed)
     if (name === "")
-      pool.say(
+      pool.print(
         `warning: ${root.where}: an observed resource in a cluster always has metadata.name, and crossplane render ignores one without it`,
       );
   const state = {

@@ -1,7 +1,7 @@
 /** Merges the objects of all input files, as a cluster would store them. */
 import { isDeepStrictEqual } from "node:util";
 
-import type { Say } from "../common/exit-code.js";
+import type { Print } from "../common/exit-code.js";
 import { objectOrEmpty, without } from "../files/fields.js";
 import { type KubernetesObject, namesOf } from "../files/kubernetes-object.js";
 import { isSecret } from "./secrets.js";
@@ -12,7 +12,7 @@ import { isSecret } from "./secrets.js";
  */
 export function withoutDuplicates(
   objects: readonly KubernetesObject[],
-  print: Say,
+  print: Print,
 ): KubernetesObject[] {
   const stored = new Map<string, KubernetesObject>();
   for (const [index, object] of objects.entries()) {

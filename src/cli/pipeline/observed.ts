@@ -1,5 +1,5 @@
 import { escaped, quoted } from "../../common/errors.js";
-import type { Say } from "../common/exit-code.js";
+import type { Print } from "../common/exit-code.js";
 import { FileError } from "../files/error.js";
 import { optionalText, path, text } from "../files/fields.js";
 import {
@@ -51,7 +51,7 @@ export function composedOnly(
 export function observedBy(
   xr: KubernetesObject,
   composed: readonly KubernetesObject[],
-  print: Say,
+  print: Print,
 ): KubernetesObject[] {
   return composed.flatMap((object) => {
     const reason = ignoreReason(object, xr);

@@ -122,7 +122,7 @@ export function firstRequest(
 function observedState(inputs: RenderInputs): State | undefined {
   const { composition, isOperation, observed, pool, secrets, xr } = inputs;
   for (const object of [xr, composition, ...observed.values()])
-    if (object !== null) warnAboutRounding(object, pool.say);
+    if (object !== null) warnAboutRounding(object, pool.print);
   if (isOperation) return undefined;
   const detailsOf = (
     object: Pick<KubernetesObject, "namespace" | "object">,

@@ -1,7 +1,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { escaped } from "../../common/errors.js";
-import type { Say } from "../common/exit-code.js";
+import type { Print } from "../common/exit-code.js";
 import { printOnce } from "../common/print-once.js";
 import { FileError } from "../files/error.js";
 import {
@@ -9,7 +9,7 @@ import {
   readFiles,
   readObject,
 } from "../files/kubernetes-object.js";
-import { namingFlag } from "../files/naming-flag.js";
+import { withFlagPrefix } from "../files/flag-prefix.js";
 import { readFileText, yamlFiles } from "../files/text.js";
 import { readYaml } from "../files/yaml.js";
 import { asStored, withoutDuplicates } from "./object-store.js";
@@ -39,11 +39,11 @@ export interface RequestFiles {
  */
 export async function readRequestFiles(
   options: RequestOptions,
-  print: Say,
+  print: Print,
 ): Promise<RequestFiles> {
   const printNew = printOnce(print);
   const read = (flag: string, locations: readonly string[] = []) =>
-    namingFlag(flag, () => readAll(flag, locations, printNew));
+    withFlagPrefix(flag, () => readAll(flag, locations, printNew));
   const definition = await readDefinition(options);
   const observed = withoutDuplicates(
     [
@@ -68,7 +68,7 @@ export async function readRequestFiles(
   );
   return {
     ...{ definition, observed, context, credentials },
-    pool: { resources, findSchema, say: printNew },
+    pool: { resources, findSchema, print: printNew },
     secrets: secretsByName(resources),
   };
 }
@@ -78,13 +78,13 @@ export async function readDefinition({
   xrd,
 }: XrOptions): Promise<KubernetesObject | null> {
   if (xrd === undefined) return null;
-  return await namingFlag("--xrd", () => readObject(xrd));
+  return await withFlagPrefix("--xrd", () => readObject(xrd));
 }
 
 async function readAll(
   flag: string,
   locations: readonly string[],
-  print: Say,
+  print: Print,
 ): Promise<KubernetesObject[]> {
   const files = (await Promise.all(locations.map(yamlFiles))).flat();
   const contents = await readFiles(files);
@@ -94,14 +94,14 @@ async function readAll(
 }
 
 /** An empty file usually means that an export failed. */
-function warnEmpty(flag: string, file: string, print: Say): void {
+function warnEmpty(flag: string, file: string, print: Print): void {
   print(`warning: ${flag}: ${escaped(file, 4096)} is empty`);
 }
 
 /** For a repeated key, the last value takes precedence, and values take precedence over files. */
 async function readContext(
   { context = [], contextFiles = [], contextValues = [] }: RequestOptions,
-  print: Say,
+  print: Print,
 ): Promise<JsonObject> {
   const entries: [string, JsonValue][] = [];
   for (const [key, file] of contextFiles) {

@@ -19,7 +19,7 @@ import type { Selector } from "./composition.js";
 import { RenderError } from "./error.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { withExactIntegers } from "../files/rounded.js";
-import type { Say } from "../common/exit-code.js";
+import type { Print } from "../common/exit-code.js";
 import { groupOf } from "./kinds.js";
 import { upsert } from "./object-store.js";
 import type { FindSchema, SchemaSelector } from "./schemas.js";
@@ -47,7 +47,7 @@ export interface Pool {
    */
   readonly keepsGiven?: boolean;
   /** Receives warnings about requirements. */
-  readonly say: Say;
+  readonly print: Print;
 }
 
 /**
@@ -125,8 +125,8 @@ export function find(selector: Selector, pool: Pool): Resources {
     .filter((object) => object.apiVersion === apiVersion)
     .filter((object) => matchesNamespace(selector, object))
     .toSorted((a, b) => compare(sortKey(a), sortKey(b)));
-  if (found.length === 0) warnAboutNearMatch(selector, similar, pool.say);
-  for (const object of found) warnAboutRounding(object, pool.say);
+  if (found.length === 0) warnAboutNearMatch(selector, similar, pool.print);
+  for (const object of found) warnAboutRounding(object, pool.print);
   return create(ResourcesSchema, {
     items: found.map(({ object }) => ({ resource: object })),
   });
@@ -136,7 +136,7 @@ export function find(selector: Selector, pool: Pool): Resources {
 function warnAboutNearMatch(
   selector: Selector,
   similar: readonly KubernetesObject[],
-  print: Say,
+  print: Print,
 ): void {
   const { apiVersion, kind, match, namespace } = selector;
   const other = similar.find((object) => matchesNamespace(selector, object));
@@ -155,7 +155,10 @@ function warnAboutNearMatch(
 }
 
 /** Warns about integers that functions see rounded, because the protocol has only 64-bit floats. */
-export function warnAboutRounding(object: KubernetesObject, print: Say): void {
+export function warnAboutRounding(
+  object: KubernetesObject,
+  print: Print,
+): void {
   const numbers: string[] = [];
   withExactIntegers(object, (where, written) => {
     numbers.push(

@@ -1,6 +1,6 @@
 /** Warns about an XR or a pipeline that renders, but that a cluster would reject or not use. */
 import { escaped, quoted } from "../../common/errors.js";
-import type { Say } from "../common/exit-code.js";
+import type { Print } from "../common/exit-code.js";
 import {
   type Field,
   list,
@@ -33,17 +33,17 @@ export function warnAboutXr(inputs: RenderInputs): void {
       `metadata.name: expected at most ${MAX_XR_NAME_CHARS} characters, got ${xr.name.length}`,
     );
   for (const error of errors)
-    pool.say(`warning: ${xr.root.where}: the API server rejects ${error}`);
+    pool.print(`warning: ${xr.root.where}: the API server rejects ${error}`);
   const { compositionRef } = ownFieldsOf(xr.object["spec"], isLegacy);
   const wanted = textOrEmpty(objectOrEmpty(compositionRef)["name"]);
   if (composition !== null && wanted !== "" && wanted !== composition.name)
-    pool.say(
+    pool.print(
       `warning: a cluster would use the Composition ${quoted(wanted)} for this XR, not ${quoted(composition.name)}`,
     );
 }
 
 /** @param spec has the `pipeline` of a Composition or Operation */
-export function warnAboutSteps(spec: Field, print: Say): void {
+export function warnAboutSteps(spec: Field, print: Print): void {
   const rejects = ({ where }: Field, reason: string): void => {
     print(`warning: ${escaped(where, 4096)}: a cluster rejects ${reason}`);
   };

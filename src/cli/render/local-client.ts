@@ -3,8 +3,8 @@ import type { Command } from "commander";
 import { callFunction } from "../../runtime/call.js";
 import type { RuntimeHost } from "../../runtime/create.js";
 import { readSettings } from "../../runtime/settings.js";
-import type { Say } from "../common/exit-code.js";
-import { sayingSo } from "../common/guest-log.js";
+import type { Print } from "../common/exit-code.js";
+import { withProgress } from "../common/guest-log.js";
 import { openRunRuntime } from "../common/open-runtime.js";
 import type { Pair } from "../common/options.js";
 import type { Step } from "../pipeline/composition.js";
@@ -28,7 +28,7 @@ export async function openLocalClient(
   functionModules: readonly Pair[],
   command: Command,
   host: RuntimeHost,
-  print: Say,
+  print: Print,
 ): Promise<LocalClient> {
   const given = readSettings(command, host.env);
   // A file is admitted as a Path module, which needs a directory.
@@ -43,7 +43,7 @@ export async function openLocalClient(
       settings,
       runtime,
     );
-    for (const { remarks: warnings } of modules.values())
+    for (const { warnings } of modules.values())
       warnings.forEach((line) => print(line));
     const run = runtime.createFunction();
     return {
@@ -54,7 +54,7 @@ export async function openLocalClient(
         const loader = module && {
           resolve: () => Promise.resolve(module.found),
         };
-        return sayingSo(
+        return withProgress(
           print,
           callFunction(
             loader ? runtime.createFunction({ loader }) : run,

@@ -1,7 +1,7 @@
 /** Reads the arguments of `render`. */
 import { guestfnConfigWarning } from "../../admission/index.js";
 import { escaped, quoted } from "../../common/errors.js";
-import type { Say } from "../common/exit-code.js";
+import type { Print } from "../common/exit-code.js";
 import { FileError } from "../files/error.js";
 import { path, text } from "../files/fields.js";
 import {
@@ -10,7 +10,7 @@ import {
   readObjects,
 } from "../files/kubernetes-object.js";
 import { findPipeline } from "../files/pipeline.js";
-import { isOurs } from "../files/steps.js";
+import { isWasmInput } from "../files/steps.js";
 import {
   chooseComposition,
   readOperation,
@@ -45,7 +45,7 @@ export interface RenderFileOptions extends RequestOptions {
 export async function readRender(
   [first, second, third]: RenderArguments,
   options: RenderFileOptions,
-  print: Say,
+  print: Print,
 ): Promise<{ inputs: RenderInputs; functions: FunctionsFile | null }> {
   // Read it only once, because it may be a pipe.
   const objects = second === undefined ? [] : await readObjects(second);
@@ -86,7 +86,7 @@ export async function readRender(
   requireCredentials(inputs.steps, inputs.credentialData);
   for (const { input, name } of inputs.steps) {
     const warning = guestfnConfigWarning(input?.["config"]);
-    if (warning !== null && isOurs(input))
+    if (warning !== null && isWasmInput(input))
       print(`warning: step ${quoted(name)}: ${warning}`);
   }
 

@@ -3,7 +3,7 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import { escaped, printable, quoted } from "../../common/errors.js";
 import type { State } from "../../gen/run_function_pb.js";
-import type { Say } from "../common/exit-code.js";
+import type { Print } from "../common/exit-code.js";
 import { fieldList, objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import { checkStatus } from "../pipeline/xr/definition.js";
 import type { Checked } from "../pipeline/xr/structural-schema.js";
@@ -15,7 +15,7 @@ import { compare } from "../pipeline/requirements.js";
 /** @param resources as Crossplane would apply them, by their names in the pipeline */
 export function warnAboutResources(
   resources: ReadonlyMap<string, JsonObject>,
-  { definition, isOperation, pool: { say: print } }: RenderInputs,
+  { definition, isOperation, pool: { print } }: RenderInputs,
 ): void {
   const firstNames = new Map<string, string>();
   for (const [name, resource] of resources) {
@@ -66,17 +66,17 @@ export function warnAboutComposite(
     warnAboutComposed(name, resources[name]?.resource ?? {}, inputs);
   const status = objectOrEmpty(composite?.resource?.["status"]);
   if (definition !== null)
-    warnAboutStatus(checkStatus(status, xr, definition), pool.say);
+    warnAboutStatus(checkStatus(status, xr, definition), pool.print);
   const keys = Object.keys(composite?.connectionDetails ?? {}).toSorted(
     compare,
   );
   if (keys.length > 0)
-    pool.say(
+    pool.print(
       `the XR's connection details are not printed; their keys are ${fieldList(keys)}`,
     );
 }
 
-function warnAboutStatus({ errors, unknown }: Checked, print: Say): void {
+function warnAboutStatus({ errors, unknown }: Checked, print: Print): void {
   if (unknown.length > 0)
     print(
       `warning: the XRD does not declare ${fieldList(unknown)}, so the API server rejects the XR's status: add the missing fields to its schema`,
@@ -95,11 +95,11 @@ function warnAboutComposed(
   const { managedFields, namespace } = metadata;
   for (const field of ["labels", "annotations"])
     for (const key of nonStringKeys(metadata[field]))
-      pool.say(
+      pool.print(
         `warning: Crossplane discards all ${field} of the resource ${quoted(name)}, because the value of ${quoted(key)} is not a string`,
       );
   if (managedFields !== undefined) {
-    pool.say(
+    pool.print(
       `the composed resource ${quoted(name)} has metadata.managedFields, which the API server rejects: do not copy them from the observed resource`,
     );
   }
@@ -107,11 +107,11 @@ function warnAboutComposed(
   const kind = textOrEmpty(desired["kind"]);
   const wanted = textOrEmpty(namespace);
   if (scopeOfKind(textOrEmpty(desired["apiVersion"]), kind) === "cluster")
-    pool.say(
+    pool.print(
       `warning: the resource ${quoted(name)} is a cluster-scoped ${escaped(kind)}, which a namespaced XR cannot compose`,
     );
   else if (wanted !== "" && wanted !== xr.namespace)
-    pool.say(
+    pool.print(
       `the composed resource ${quoted(name)} is desired in the namespace ${quoted(wanted)}, but is created in the namespace of the composite resource, ${quoted(xr.namespace)}`,
     );
 }

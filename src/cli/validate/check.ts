@@ -21,9 +21,9 @@ import {
 } from "../../function/index.js";
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import type { Logger, ModuleSource } from "../../common/ports.js";
-import { leftOutOfSettings, pathsText } from "../files/recorded-requests.js";
+import { redactedSettings, pathsText } from "../files/recorded-requests.js";
 import type { Findings, ModuleFinding, Verdict } from "./finding.js";
-import { validationErrorsFrom, thrownBy } from "./mistakes.js";
+import { validationErrorsFrom, thrownBy } from "./validation-errors.js";
 import { compositeOf, credentialsOf } from "./recorded.js";
 import { resolveModule, type ResolveParts } from "./resolve.js";
 import type { CompositeType, FoundInput } from "../files/steps.js";
@@ -73,7 +73,7 @@ export async function checkInput(
     grants: null,
     warnings: [],
   };
-  const redacted = leftOutOfSettings(target.recorded?.leftOut ?? []);
+  const redacted = redactedSettings(target.recorded?.leftOut ?? []);
   if (redacted.length > 0)
     findings.warnings.push({
       code: "left-out",
@@ -88,13 +88,13 @@ export async function checkInput(
         message: `--signed-manifests=enforce would refuse it: ${message}`,
       })),
     );
-    return { subject: target, mistakes: [], ...findings };
+    return { target, errors: [], ...findings };
   } catch (thrown) {
     // Discard this step's audited refusals, so that they are not reported for the next step.
     parts.takeAudited();
     return {
-      subject: target,
-      mistakes: validationErrorsFrom(thrown),
+      target,
+      errors: validationErrorsFrom(thrown),
       ...findings,
     };
   }
@@ -122,8 +122,8 @@ async function admit(
   const xr = matchingXr(target, findings, parts);
   let chosen: Choice;
   try {
-    const lintWarnings = await admission.remarks(input);
-    const unrestricted = await admission.unrestricted(input);
+    const lintWarnings = await admission.policyWarnings(input);
+    const unrestricted = await admission.unrestrictedExposures(input);
     findings.warnings.push(
       ...policyWarnings(lintWarnings, unrestricted, input),
     );
@@ -189,7 +189,7 @@ async function readWholeInput(
     return admission.readInput(input);
   } catch (thrown) {
     if (!(thrown instanceof AdmissionError)) throw thrown;
-    const errors = await admission.mistakes(input);
+    const errors = await admission.validationErrors(input);
     throw new AggregateError(errors, "", { cause: thrown });
   }
 }

@@ -4,7 +4,7 @@ import {
   type JsonValue,
 } from "../../admission/index.js";
 import { objectOrEmpty } from "../files/fields.js";
-import type { LineIndex } from "../files/written-lines.js";
+import type { LineIndex } from "../files/line-index.js";
 import type { ValidationError } from "./finding.js";
 import type { FoundInput } from "../files/steps.js";
 import type { Warning } from "./warning.js";

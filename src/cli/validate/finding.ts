@@ -5,9 +5,9 @@ import type { Warning } from "./warning.js";
 
 /** The result of checking one Input. */
 export interface Verdict extends Findings {
-  readonly subject: FoundInput;
+  readonly target: FoundInput;
   /** Empty if the Input is admitted. The first error is the one that the server would return. */
-  readonly mistakes: readonly ValidationError[];
+  readonly errors: readonly ValidationError[];
 }
 
 /** A reason to refuse a step. */

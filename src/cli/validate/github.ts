@@ -17,7 +17,7 @@ export function githubReport(workspace: string | undefined): Report {
     return escaped(path.startsWith("..") ? file : path, 4096);
   };
   return {
-    verdict({ subject: target, mistakes: errors, warnings }, lines) {
+    verdict({ target, errors, warnings }, lines) {
       const annotate = (
         level: "error" | "warning",
         finding: ValidationError | Warning,

@@ -1,5 +1,5 @@
 import { appendDetail, escaped } from "../../common/errors.js";
-import type { LineIndex } from "../files/written-lines.js";
+import type { LineIndex } from "../files/line-index.js";
 import { jsonLine } from "../common/json-line.js";
 import type { RunLimits } from "../../common/ports.js";
 import type { ValidationError, Verdict } from "./finding.js";
@@ -39,7 +39,7 @@ const errorLine = (text: string) => `validate: ${text}\n`;
  */
 export const textReport: Report = {
   verdict(verdict, lines) {
-    const { subject: target, mistakes: errors, grants, warnings } = verdict;
+    const { target, errors, grants, warnings } = verdict;
     const refusals = errors.map((error) => {
       const { line } = locateFinding(error, target, lines);
       return `${locationOf(target, line)}: ${refusalText(error)}`;
@@ -68,7 +68,7 @@ export const textReport: Report = {
  */
 export const jsonReport: Report = {
   verdict(verdict, lines) {
-    const { subject: target, module, from, limits } = verdict;
+    const { target, module, from, limits } = verdict;
     const { compositionPolicy, grants, profile } = verdict;
     const located = (finding: ValidationError | Warning) => ({
       code: finding.code,
@@ -76,7 +76,7 @@ export const jsonReport: Report = {
       ...("detail" in finding && { detail: finding.detail }),
       ...locateFinding(finding, target, lines),
     });
-    const errors = verdict.mistakes.map(located);
+    const errors = verdict.errors.map(located);
     const [refusal] = errors;
     const { file, document, step } = target;
     return jsonLine({

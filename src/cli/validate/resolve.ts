@@ -3,7 +3,7 @@ import { toBinary } from "@bufbuild/protobuf";
 import {
   AdmissionError,
   type AdmittedInput,
-  checkSuitability,
+  checkRuntimeAndConfig,
   type CompositeResource,
   type JsonValue,
   type ModuleManifest,
@@ -11,7 +11,7 @@ import {
 } from "../../admission/index.js";
 import {
   type ChosenModule,
-  namingModule,
+  withModuleName,
   prepareModule,
   type ScannedRequest,
 } from "../../function/index.js";
@@ -23,7 +23,7 @@ import { createRequestScope } from "../../common/request-scope.js";
 import type { Runtime } from "../../runtime/create.js";
 import { type Recording, requestOf } from "../files/recorded-requests.js";
 import { reasonText, warningText } from "../common/error-text.js";
-import { replay, unmetBy } from "../../runtime/replay.js";
+import { replay, unmetRequirements } from "../../runtime/replay.js";
 import type { Findings } from "./finding.js";
 import { withheldWarnings } from "./warning.js";
 
@@ -63,13 +63,13 @@ export async function resolveModule(
   parts: ResolveParts,
 ): Promise<void> {
   const { chosen, credentials } = step;
-  const { redirectFence, signature, source } = chosen;
+  const { redirectPolicy, signature, source } = chosen;
   const loader = parts.runtime.loader();
   let found: ResolvedModule;
   try {
     found = await loader.resolve(
       withoutCredentials(source, credentials),
-      { credentialOf: () => null, redirectFence, signature },
+      { credentialOf: () => null, redirectPolicy, signature },
       scope,
     );
   } catch (thrown) {
@@ -89,7 +89,7 @@ export async function resolveModule(
   try {
     await checkModule(found, step, findings, parts);
   } catch (thrown) {
-    throw namingModule(thrown, module.description);
+    throw withModuleName(thrown, module.description);
   }
 }
 
@@ -181,7 +181,7 @@ async function checkModule(
   );
   lease.release();
   if (
-    admission.fenceAnswer(policyRequest, logger) !== null &&
+    admission.responsePolicy(policyRequest, logger) !== null &&
     step.recorded !== null
   )
     await checkResponse(step.recorded, findings, parts.runtime);
@@ -204,7 +204,9 @@ async function checkResponse(
   const { code, reason } = explanation;
   const refusal = responseRefusalCodes.find((each) => each === code);
   if (refusal !== undefined) throw new AdmissionError(refusal, reason ?? "");
-  const unmet = unmetBy(message, response).map((name) => quoted(name));
+  const unmet = unmetRequirements(message, response).map((name) =>
+    quoted(name),
+  );
   const unmetReason =
     unmet.length > 0
       ? `it requires ${listed(unmet)}, which the recorded request does not have`
@@ -230,7 +232,7 @@ function checkCompatibility(
     ? { ...manifest, configSchema: null }
     : manifest;
   try {
-    const formatWarnings = checkSuitability(known, description, () =>
+    const formatWarnings = checkRuntimeAndConfig(known, description, () =>
       config?.(),
     );
     for (const message of formatWarnings)

@@ -9,7 +9,7 @@ import { FileError } from "../files/error.js";
 import { packageName } from "../files/package-name.js";
 import type { Recordings } from "../files/recorded-requests.js";
 import { readFileText, readStreamText, yamlFilesBelow } from "../files/text.js";
-import { rememberLines, type LineIndex } from "../files/written-lines.js";
+import { createLineIndex, type LineIndex } from "../files/line-index.js";
 import { readYaml } from "../files/yaml.js";
 import { failureText } from "../common/error-text.js";
 import { type CheckParts, checkInput } from "./check.js";
@@ -59,7 +59,7 @@ export async function validateFiles(
     failures: 0,
   };
   const skipped = createSkipCounter();
-  const lines = rememberLines();
+  const lines = createLineIndex();
   // An unreadable file is reported and does not stop the others.
   const reportErrors = async <T>(
     file: string,
@@ -94,7 +94,7 @@ export async function validateFiles(
     for (const target of targets) {
       try {
         const verdict = await checkInput(target, parts);
-        const { mistakes: errors } = verdict;
+        const { errors } = verdict;
         const warnings = [...verdict.warnings, ...more].filter(isNew);
         for (const { message } of warnings) printed.add(message);
         count[errors.length === 0 ? "admitted" : "refused"] += 1;

@@ -3,15 +3,15 @@ import { join } from "node:path";
 
 import { errorText } from "../../common/errors.js";
 import type {
-  CodeSearch,
+  PrecompiledLookup,
   Digest,
   LogFields,
   Logger,
   Metrics,
-  PublishedCode,
+  PrecompiledCode,
 } from "../../common/ports.js";
 import type { ArtifactStore } from "./artifact-store.js";
-import type { Compiler } from "../compiler.js";
+import type { Compiler } from "../compile/compiler.js";
 import { SNAPSHOT_SUFFIX } from "../compile/compiler-process.js";
 import type { ModuleStore } from "../load/module-store.js";
 import {
@@ -37,7 +37,7 @@ export interface PrecompiledModules {
    * @param isWanted called once the code has arrived
    */
   fetch(
-    search: CodeSearch,
+    search: PrecompiledLookup,
     digest: Digest,
     logFields: LogFields,
     isWanted: () => boolean,
@@ -51,7 +51,7 @@ export interface PrecompiledModules {
   attachSnapshot(
     ref: PrecompiledRef,
     module: NativeModule,
-    snapshot: PublishedCode | null,
+    snapshot: PrecompiledCode | null,
   ): Promise<void>;
   /** Removes code whose signing key is no longer trusted from memory and disk. Never rejects. */
   forgetUntrusted(): Promise<void>;
@@ -66,7 +66,7 @@ export interface PrecompiledRef extends ArtifactRef {
 export interface FetchedModule {
   readonly ref: PrecompiledRef;
   readonly module: NativeModule;
-  readonly snapshot: PublishedCode | null;
+  readonly snapshot: PrecompiledCode | null;
 }
 
 export interface PrecompiledModulesParts {
@@ -108,7 +108,7 @@ export function createPrecompiledModules(
 
   /** Downloads, decompresses and seals the code, and returns its location. */
   async function download(
-    code: PublishedCode,
+    code: PrecompiledCode,
     digest: Digest,
     suffix = "",
   ): Promise<PrecompiledRef> {

@@ -15,7 +15,7 @@ import type {
 import { writeFileAtomic } from "../../util/atomic-file.js";
 import { createArtifactBuilder } from "../compile/artifact-builder.js";
 import type { ArtifactStore } from "./artifact-store.js";
-import type { Compiler, SnapshotResult } from "../compiler.js";
+import type { Compiler, SnapshotResult } from "../compile/compiler.js";
 import { SNAPSHOT_SUFFIX } from "../compile/compiler-process.js";
 import type { ModuleStore } from "../load/module-store.js";
 import {

@@ -8,7 +8,7 @@ import type {
   ModuleFile,
   ModuleKind,
 } from "../../common/ports.js";
-import { type CompilerOptions, createCompiler } from "../compiler.js";
+import { type CompilerOptions, createCompiler } from "./compiler.js";
 import { SNAPSHOT_SUFFIX } from "./compiler-process.js";
 import type { EngineError } from "../error.js";
 import {
@@ -17,10 +17,10 @@ import {
   loadError,
   type ModuleFailure,
 } from "../load/load-failure.js";
-import { type CpuCode, loadAddon } from "../native.js";
+import { type CpuTarget, loadAddon } from "../native.js";
 
 /** Precompiled (AOT) code for a CPU target. */
-export interface CodeForOthers {
+export interface PrecompiledVariant {
   readonly kind: ModuleKind;
   /** The `snapshot` variant also contains the module's state after initialization. */
   readonly variant: "plain" | "snapshot";
@@ -42,23 +42,23 @@ export interface AotCompiler {
    * @param maySnapshot whether the module manifest allows a snapshot
    * @throws EngineError module-invalid, module-changed, compile-failed, load-failed
    */
-  make(
+  compile(
     module: ModuleFile,
-    cpu: CpuCode,
+    cpu: CpuTarget,
     directory: string,
     maySnapshot: boolean,
-  ): Promise<readonly CodeForOthers[]>;
+  ): Promise<readonly PrecompiledVariant[]>;
   /** Kills running compiles. */
   close(): void;
 }
 
 /** The CPU targets that this program can compile for and load, fastest first. */
-export function codeKinds(stackLimitBytes: number): readonly CpuCode[] {
+export function cpuTargets(stackLimitBytes: number): readonly CpuTarget[] {
   return loadAddon().publishedCode(stackLimitBytes);
 }
 
 /** No child process starts before the first compile. */
-export function createCodeMaker(
+export function createAotCompiler(
   options: CompilerOptions,
   clock: Clock,
   logger: Logger,
@@ -68,7 +68,7 @@ export function createCodeMaker(
   const wasmtime = addon.wasmtimeVersion();
   const compiler = createCompiler(options, clock, logger, metrics);
   return {
-    async make(module, { compatibilityHash, cpu }, directory, maySnapshot) {
+    async compile(module, { compatibilityHash, cpu }, directory, maySnapshot) {
       const refusal = (failure: ModuleFailure): EngineError =>
         loadError(module, failure);
       const checked = await compiler.check(module);

@@ -6,7 +6,7 @@ import type {
   ModuleKind,
 } from "../../common/ports.js";
 import type { ArtifactStore } from "../artifacts/artifact-store.js";
-import type { CompileExtras, Compiler, SnapshotResult } from "../compiler.js";
+import type { CompileExtras, Compiler, SnapshotResult } from "./compiler.js";
 import type { CompileFailure } from "./compiler-process.js";
 import { type IncrementalCompile, scopedRef } from "./incremental-cache.js";
 import { type ArtifactRef, nativeError, type NativeEngine } from "../native.js";

@@ -5,7 +5,7 @@ import { errnoOf, errorText, escaped, printable } from "../../common/errors.js";
 import type { Digest, ModuleKind } from "../../common/ports.js";
 import {
   collectText,
-  type Ending,
+  type ExitStatus,
   startNativeProcess,
 } from "../../util/native-process.js";
 import { compilerPath } from "../native.js";
@@ -184,7 +184,7 @@ async function waitForExit(
   onOutput: (text: string) => void,
 ): Promise<CompileFailure> {
   let child: ChildProcess;
-  let ended: Promise<Ending>;
+  let ended: Promise<ExitStatus>;
   try {
     const args = [JSON.stringify(job)];
     ({ child, ended } = startNativeProcess(compilerPath, args, "ignore"));
@@ -359,7 +359,7 @@ const CRASHES: readonly (string | null)[] = ["SIGSEGV", "SIGBUS", "SIGILL"];
  */
 function classifyExit(
   job: CompilerJob,
-  { code, signal }: Ending,
+  { code, signal }: ExitStatus,
   stderr: string,
 ): CompileFailure {
   if (signal === "SIGKILL") {

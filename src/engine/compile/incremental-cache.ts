@@ -9,7 +9,7 @@ import { lutimes, open, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 
 import { errnoOf, errorText } from "../../common/errors.js";
-import type { Clock, FoundModule, Logger } from "../../common/ports.js";
+import type { Clock, ModuleHandle, Logger } from "../../common/ports.js";
 import { INCREMENTAL_SUFFIX } from "../../common/cache-names.js";
 import type { ArtifactStore } from "../artifacts/artifact-store.js";
 import type { CompilerOutcome, IncrementalTask } from "./compiler-process.js";
@@ -24,7 +24,7 @@ const FILES_PER_SCOPE = 3;
 const SAFE_OPEN = constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
 /** The modules that may share compiled code: those of one repository, or all local files. */
-export type CompileScope = Pick<FoundModule, "repository">;
+export type CompileScope = Pick<ModuleHandle, "repository">;
 
 /** Starts a compile that reads and updates the cache files of one scope. */
 export type IncrementalCache = (

@@ -1,5 +1,5 @@
 import type { Clock, Logger, Metrics, ModuleFile } from "../../common/ports.js";
-import { type CompilerOptions, createCompiler } from "../compiler.js";
+import { type CompilerOptions, createCompiler } from "./compiler.js";
 import { checkError, loadError } from "../load/load-failure.js";
 
 /** Validates a module's structure without compiling it or starting a sandbox. */

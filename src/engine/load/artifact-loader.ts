@@ -3,7 +3,7 @@ import { statSync } from "node:fs";
 import type {
   Demand,
   Digest,
-  FoundModule,
+  ModuleHandle,
   ModuleFile,
   RequestScope,
 } from "../../common/ports.js";
@@ -33,7 +33,7 @@ export interface ArtifactLoader {
   /** Attaches the snapshot of a module that was first loaded by a step with `snapshot: off`. */
   attachDeferredSnapshot(
     module: NativeModule,
-    found: FoundModule,
+    found: ModuleHandle,
     scope: RequestScope,
   ): void;
 }
@@ -61,7 +61,7 @@ export function createArtifactLoader(
   const { native, store, published = null, clock, logger, metrics } = parts;
   const deferredSnapshots = new WeakMap<
     NativeModule,
-    (found: FoundModule, scope: RequestScope) => void
+    (found: ModuleHandle, scope: RequestScope) => void
   >();
   const copyWarning = createLogOnce();
 

@@ -1,8 +1,8 @@
 import { LRUCache } from "lru-cache";
 
 import { demandOf, SharedDemand } from "../../common/demand.js";
-import type { Digest, FoundModule, RequestScope } from "../../common/ports.js";
-import { untilOver } from "../../common/request-scope.js";
+import type { Digest, ModuleHandle, RequestScope } from "../../common/ports.js";
+import { awaitInScope } from "../../common/request-scope.js";
 import { createArtifactLoader } from "./artifact-loader.js";
 import { createArtifactBuilder } from "../compile/artifact-builder.js";
 import { withDiskCache } from "./disk-lookup.js";
@@ -37,7 +37,7 @@ export interface CompiledModules {
    * @throws EngineError as {@link Engine.load}
    */
   load(
-    module: FoundModule,
+    module: ModuleHandle,
     scope: RequestScope,
     maySnapshot: boolean,
   ): Promise<StoredLease>;
@@ -79,7 +79,7 @@ export function createCompiledModules(
     async load(module, scope, maySnapshot) {
       const inMemory = leaseFor(module, scope);
       metrics.compiledLookedUp(inMemory === null ? "miss" : "hit");
-      if (inMemory !== null) scope.witness?.loaded("memory");
+      if (inMemory !== null) scope.observer?.loaded("memory");
       const lease = inMemory ?? (await joinFlight(module, scope, maySnapshot));
       if (maySnapshot)
         loader.attachDeferredSnapshot(lease.module, module, scope);
@@ -89,7 +89,7 @@ export function createCompiledModules(
 
   /** Prefers scoped code, because the shared code may be another scope's baseline code. */
   function leaseFor(
-    module: FoundModule,
+    module: ModuleHandle,
     scope: RequestScope,
   ): StoredLease | null {
     const { tenant } = demandOf(scope);
@@ -100,7 +100,7 @@ export function createCompiledModules(
   }
 
   async function joinFlight(
-    module: FoundModule,
+    module: ModuleHandle,
     scope: RequestScope,
     maySnapshot: boolean,
   ): Promise<StoredLease> {
@@ -121,14 +121,14 @@ export function createCompiledModules(
     const own = flight.race.failureOf(module);
     if (failure?.kind === "unfetched" && own !== undefined) throw own.thrown;
     if (failure === null && applies)
-      scope.witness?.loaded(flight.progress.tier);
+      scope.observer?.loaded(flight.progress.tier);
     return (
       leaseFor(module, scope) ?? (await joinFlight(module, scope, maySnapshot))
     );
   }
 
   function startFlight(
-    module: FoundModule,
+    module: ModuleHandle,
     scope: RequestScope,
     maySnapshot: boolean,
   ): Flight {
@@ -166,10 +166,10 @@ export function createCompiledModules(
 
   async function waitFor(
     { done, progress }: Flight,
-    module: FoundModule,
+    module: ModuleHandle,
     scope: RequestScope,
   ): Promise<LoadFailure | null> {
-    return await untilOver(done, scope, clock, (why) => {
+    return await awaitInScope(done, scope, clock, (why) => {
       throw why === "cancelled"
         ? new EngineError(
             "run-cancelled",

@@ -1,4 +1,4 @@
-import type { FoundModule, ModuleFile } from "../../common/ports.js";
+import type { ModuleHandle, ModuleFile } from "../../common/ports.js";
 
 /**
  * Races the downloads of one digest. Each caller has its own location and credential, so a slow or
@@ -9,25 +9,25 @@ export interface FileRace {
    * Adds a caller. Its download starts immediately if the race is running, and never if the race is
    * over.
    */
-  join(module: FoundModule): void;
+  join(module: ModuleHandle): void;
   /**
    * Starts every caller's download. Resolves to the first file that arrives, or `null` if all fail.
    */
   run(): Promise<ModuleFile | null>;
   /** Whether a module from this repository has supplied the file. */
-  isDeliveredBy(repository: FoundModule["repository"]): boolean;
+  isDeliveredBy(repository: ModuleHandle["repository"]): boolean;
   /** The error from this caller's download, or `undefined` if it has not failed. */
-  failureOf(module: FoundModule): { readonly thrown: unknown } | undefined;
+  failureOf(module: ModuleHandle): { readonly thrown: unknown } | undefined;
 }
 
 export function createFileRace(): FileRace {
-  const joined = new Set<FoundModule>();
-  const failures = new Map<FoundModule, { readonly thrown: unknown }>();
-  const delivered = new Set<FoundModule["repository"]>();
+  const joined = new Set<ModuleHandle>();
+  const failures = new Map<ModuleHandle, { readonly thrown: unknown }>();
+  const delivered = new Set<ModuleHandle["repository"]>();
   let end: ((file: ModuleFile | null) => void) | undefined;
   let isOver = false;
 
-  function download(module: FoundModule): void {
+  function download(module: ModuleHandle): void {
     const deliver = (file: ModuleFile): void => {
       delivered.add(module.repository);
       finish(file);

@@ -1,4 +1,4 @@
-import type { FoundModule } from "../../common/ports.js";
+import type { ModuleHandle } from "../../common/ports.js";
 import type { CompileFailure } from "../compile/compiler-process.js";
 import { EngineError, type EngineErrorCode } from "../error.js";
 import { nativeError } from "../native.js";
@@ -98,7 +98,7 @@ export function compileError(failure: CompileFailure): ModuleFailure {
 
 /** Builds the error for one caller, using that caller's name for the module. */
 export function loadError(
-  module: Pick<FoundModule, "description">,
+  module: Pick<ModuleHandle, "description">,
   { code, reason, detail }: ModuleFailure,
 ): EngineError {
   return new EngineError(
@@ -111,6 +111,6 @@ export function loadError(
 /** The module's name in load errors. */
 export function describeModule({
   description,
-}: Pick<FoundModule, "description">): string {
+}: Pick<ModuleHandle, "description">): string {
   return `module ${description}`;
 }

@@ -4,13 +4,13 @@ import type {
   Clock,
   Demand,
   Digest,
-  FoundModule,
+  ModuleHandle,
   LogFields,
   Logger,
   Metrics,
 } from "../../common/ports.js";
 import type { ArtifactStore } from "../artifacts/artifact-store.js";
-import type { Compiler } from "../compiler.js";
+import type { Compiler } from "../compile/compiler.js";
 import type { FileRace } from "./file-race.js";
 import type {
   CompileScope,
@@ -56,7 +56,7 @@ export interface CompiledModulesParts {
 /** One load of a digest, shared by all callers that wait for it. */
 export interface LoadJob {
   /** The module as resolved by the first caller. */
-  readonly module: FoundModule;
+  readonly module: ModuleHandle;
   readonly digest: Digest;
   readonly race: FileRace;
   readonly progress: LoadProgress;

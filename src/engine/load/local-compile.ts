@@ -9,7 +9,7 @@ import type {
   BuildOptions,
   BuiltArtifact,
 } from "../compile/artifact-builder.js";
-import { SMALL_MODULE_BYTES } from "../compiler.js";
+import { SMALL_MODULE_BYTES } from "../compile/compiler.js";
 import type { CompilerOutcome } from "../compile/compiler-process.js";
 import type { IncrementalCompile } from "../compile/incremental-cache.js";
 import {

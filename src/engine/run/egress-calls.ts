@@ -1,4 +1,4 @@
-import type { EgressAnswer, RunEgress } from "../../common/ports.js";
+import type { EgressResult, RunEgress } from "../../common/ports.js";
 import type {
   NativeResponse,
   NativeEngine,
@@ -25,7 +25,7 @@ interface OpenRun {
 }
 
 const RUNTIME_FAILED = "sandbox.egress: the runtime failed";
-const FAILED: EgressAnswer = {
+const FAILED: EgressResult = {
   kind: "refused",
   error: RUNTIME_FAILED,
   summary: RUNTIME_FAILED,
@@ -52,7 +52,7 @@ export function createEgressCalls(
       });
     const request = { ...head, body: hasBody ? readBody : NO_BYTES };
     const result = await egress
-      .ask(request, abortController.signal, (bytes) =>
+      .send(request, abortController.signal, (bytes) =>
         native.charge(requestId, bytes),
       )
       .catch((thrown: unknown) => {
@@ -61,7 +61,7 @@ export function createEgressCalls(
       });
     // The addon copies the body.
     native.answer(requestId, toNativeResponse(result));
-    if (result.kind === "answer") result.release?.();
+    if (result.kind === "response") result.release?.();
   }
 
   return {
@@ -93,9 +93,9 @@ export function createEgressCalls(
   };
 }
 
-function toNativeResponse(respond: EgressAnswer): NativeResponse {
-  if (respond.kind === "refused")
-    return { failure: respond, status: 0, headers: [], body: NO_BYTES };
-  const { status, headers, body } = respond;
+function toNativeResponse(result: EgressResult): NativeResponse {
+  if (result.kind === "refused")
+    return { failure: result, status: 0, headers: [], body: NO_BYTES };
+  const { status, headers, body } = result;
   return { status, headers, body };
 }

@@ -8,7 +8,7 @@ import type {
 import { type Admittance, FairQueue } from "../../util/fair-queue.js";
 import { type RunResources, TenantShare } from "./tenant-share.js";
 import { EngineError } from "../error.js";
-import { whenOver } from "../../common/request-scope.js";
+import { onRequestEnd } from "../../common/request-scope.js";
 
 /** The resources that a run needs before it can start. */
 export interface SlotRequest {
@@ -197,7 +197,7 @@ export function createSlots(
         // This waiter may have been blocking others while it waited for memory.
         startWaiters();
       };
-      const stopWatching = whenOver(scope, clock, (why) => {
+      const stopWatching = onRequestEnd(scope, clock, (why) => {
         if (why === "cancelled") {
           abandon(
             new EngineError(

@@ -5,9 +5,9 @@ import type { Explanation } from "./explanation.js";
 
 /** Selects the requests to trace, and receives their explanations. Never throws. */
 export interface Explainer {
-  wants(request: ScannedRequest, xr: CompositeResource): boolean;
+  shouldExplain(request: ScannedRequest, xr: CompositeResource): boolean;
   /** @param logFields identify the request */
-  tell(explanation: Explanation, logFields: LogFields): void;
+  report(explanation: Explanation, logFields: LogFields): void;
 }
 
 const ANNOTATION = "wasm.fn.crossplane.io/explain";
@@ -45,8 +45,8 @@ export function createExplainLog(logger: Logger): Explainer {
   }
 
   return {
-    wants: isAnnotated,
-    tell(explanation, logFields) {
+    shouldExplain: isAnnotated,
+    report(explanation, logFields) {
       const { xr } = logFields;
       const { source } = explanation;
       current ??= { xr, sources: new Set() };

@@ -15,7 +15,7 @@ import type {
   PolicyDecision,
   RequestOutcome,
   RunLimits,
-  Witness,
+  RequestObserver,
 } from "../../common/ports.js";
 import type { Fatal } from "../fatal.js";
 import type { CacheOutcome } from "../response-cache/response-cache.js";
@@ -30,7 +30,7 @@ export interface Explanation extends RequestResult {
   /** The XR field path that names the module; null = the Input names it. */
   readonly from: string | null;
   /** The policy decisions about the module source. */
-  readonly fence: readonly Ruling[];
+  readonly fence: readonly ExplainedDecision[];
   /** The digests of the module's bytes and of its OCI manifest. */
   readonly digest: Digest | null;
   readonly artifact: Digest | null;
@@ -42,10 +42,10 @@ export interface Explanation extends RequestResult {
    */
   readonly asks: readonly {
     readonly what: string;
-    readonly rulings: readonly Ruling[];
+    readonly rulings: readonly ExplainedDecision[];
   }[];
   /** The policy decisions about the response's changes and required resources. */
-  readonly answer: readonly Ruling[];
+  readonly answer: readonly ExplainedDecision[];
   /** The number of entries dropped from `asks` and `answer` because of the length limit. */
   readonly omitted: number;
   readonly limits: RunLimits | null;
@@ -68,7 +68,7 @@ export interface RequestResult {
 }
 
 /** A human-readable policy decision. */
-export interface Ruling extends Omit<PolicyDecision, "question"> {
+export interface ExplainedDecision extends Omit<PolicyDecision, "request"> {
   readonly action: string;
   /** The attributes of the authorization request, such as `location=ghcr.io/acme/greeter`. */
   readonly about: string;
@@ -82,7 +82,7 @@ const MAX_LISTED = 32;
 const MAX_ABOUT_CHARS = 300;
 
 /** Collects the stages and policy decisions of one request. */
-export class RequestTrace implements Witness {
+export class RequestTrace implements RequestObserver {
   readonly #clock: Clock;
   readonly #stagesMs: Partial<Record<Stage, number>> = {};
   readonly #decisions: (readonly [Stage, PolicyDecision])[] = [];
@@ -106,11 +106,11 @@ export class RequestTrace implements Witness {
     this.begin("source");
   }
 
-  chose(source: ModuleSource): void {
+  sourceSelected(source: ModuleSource): void {
     this.#source = source;
   }
 
-  decided(decision: PolicyDecision): void {
+  policyEvaluated(decision: PolicyDecision): void {
     this.#decisions.push([this.#stage, decision]);
   }
 
@@ -190,16 +190,16 @@ export class RequestTrace implements Witness {
     if (this.#manifest === null) return [];
     const decided = new Map(
       this.#decisionsIn("grant").map((one) => [
-        JSON.stringify([one.layer, one.question]),
+        JSON.stringify([one.layer, one.request]),
         one,
       ]),
     );
     return requirementsOf(this.#manifest.requires).map(
-      ({ question, sentence }) => ({
-        what: sentence,
+      ({ request, description }) => ({
+        what: description,
         rulings: ["composition", "operator"]
           .flatMap(
-            (layer) => decided.get(JSON.stringify([layer, question])) ?? [],
+            (layer) => decided.get(JSON.stringify([layer, request])) ?? [],
           )
           .map(explainDecision),
       }),
@@ -209,11 +209,11 @@ export class RequestTrace implements Witness {
 
 function explainDecision({
   layer,
-  question,
+  request,
   allowed,
   rules,
-}: PolicyDecision): Ruling {
-  const { action, ...parts } = question;
+}: PolicyDecision): ExplainedDecision {
+  const { action, ...parts } = request;
   const about = Object.entries(parts)
     .filter(([, value]) => (value ?? "") !== "")
     .map(([name, value]) => `${name}=${String(value)}`)

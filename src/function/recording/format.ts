@@ -9,8 +9,9 @@ const GAP_KIND = "UnrecordedRequest";
 const VERSION = 1;
 
 /** The markers that replace a redacted value, as plain text and for base64 fields. */
-export const LEFT_OUT = "(left out)";
-export const LEFT_OUT_BASE64 = Buffer.from(LEFT_OUT).toString("base64");
+export const REDACTED_MARKER = "(left out)";
+export const REDACTED_MARKER_BASE64 =
+  Buffer.from(REDACTED_MARKER).toString("base64");
 
 /** This annotation contains a copy of the whole object, so it is always redacted. */
 export const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
@@ -108,7 +109,7 @@ const TYPES = ["OCI", "HTTP", "Path"] as const;
 const DIGEST = /^sha256:[0-9a-f]{64}$/u;
 
 /** Serializes a recorded request as file content. */
-export function recordedText(
+export function serializeRecording(
   recorded: Omit<RecordedRequest, "kind" | "version">,
 ): string {
   const { outcome, leftOut, request } = recorded;

@@ -5,7 +5,7 @@
 import { parentPort, workerData } from "node:worker_threads";
 
 import { errnoOf, errorText } from "../../common/errors.js";
-import { recordedText, type RequestHeader } from "./format.js";
+import { serializeRecording, type RequestHeader } from "./format.js";
 import { redactSecrets } from "./redact.js";
 import { createRecordStore, type RecordStoreOptions } from "./record-store.js";
 import type { RecordJob, RecordReply, RecordResult } from "./record-thread.js";
@@ -34,7 +34,7 @@ function record(
   try {
     const request = requestJson(bytes);
     const leftOut = redactSecrets(request);
-    content = recordedText({ ...header, outcome, leftOut, request });
+    content = serializeRecording({ ...header, outcome, leftOut, request });
     if (Buffer.byteLength(content) > maxContentBytes)
       throw new Error(`it has more than ${maxContentBytes} bytes as JSON`);
   } catch (thrown) {

@@ -1,7 +1,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { appendFieldPath } from "../../util/field-path.js";
-import { LEFT_OUT, LEFT_OUT_BASE64 } from "./format.js";
+import { REDACTED_MARKER, REDACTED_MARKER_BASE64 } from "./format.js";
 import {
   forEachSecret,
   isSecret,
@@ -102,7 +102,9 @@ function redactValue(
 }
 
 function markerFor(shape: SecretShape): string {
-  return shape === "base64" || shape === "details" ? LEFT_OUT_BASE64 : LEFT_OUT;
+  return shape === "base64" || shape === "details"
+    ? REDACTED_MARKER_BASE64
+    : REDACTED_MARKER;
 }
 
 /** Whether a shape is a protobuf message, whose field names are never redacted. */

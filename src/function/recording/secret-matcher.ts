@@ -1,4 +1,4 @@
-import { LEFT_OUT, LEFT_OUT_BASE64 } from "./format.js";
+import { REDACTED_MARKER, REDACTED_MARKER_BASE64 } from "./format.js";
 import { normalize, sourceRanges } from "./normalized-text.js";
 import type { SecretValue } from "./secret-fields.js";
 import { type Form, formsOf, minSecretChars } from "./secret-forms.js";
@@ -107,7 +107,7 @@ export function createSecretMatcher(maxForms = 100_000): SecretMatcher {
       let copied = 0;
       for (const { start, end, isBase64 } of allSpansIn(text)) {
         redacted += text.slice(copied, start);
-        redacted += isBase64 ? LEFT_OUT_BASE64 : LEFT_OUT;
+        redacted += isBase64 ? REDACTED_MARKER_BASE64 : REDACTED_MARKER;
         copied = end;
       }
       return copied === 0 ? text : redacted + text.slice(copied);

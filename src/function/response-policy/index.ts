@@ -6,7 +6,7 @@
  * Never: makes a decision or formats a refusal. The policy layers do that
  * (src/admission/policy/response-policy.ts).
  */
-import type { AnswerFence } from "../../admission/index.js";
+import type { ResponsePolicy } from "../../admission/index.js";
 import { readComposite } from "../composite.js";
 import { piecesOf } from "../protobuf/wire.js";
 import type { ScannedRequest } from "../request.js";
@@ -36,32 +36,32 @@ export interface ModuleResponse {
  * profile-refused, policy-unavailable
  * @throws FunctionError response-malformed; wire-malformed when the request is malformed
  */
-export async function holdToFence(
+export async function enforceResponsePolicy(
   response: ModuleResponse,
-  policy: AnswerFence,
+  policy: ResponsePolicy,
 ): Promise<void> {
   if (policy.checksSelectors)
     await policy.admitRequired(
       readResponse(response, (bytes) => readSelectors(bytes, response.request)),
     );
-  if (policy.judges("setCondition"))
+  if (policy.evaluates("setCondition"))
     await policy.admitConditions(readResponse(response, readConditions));
   if (response.isFatal) return;
-  if (policy.judges("composeResource") || policy.judges("setCondition"))
+  if (policy.evaluates("composeResource") || policy.evaluates("setCondition"))
     await checkDesired(response, policy);
-  if (policy.judges("setContext")) await checkContext(response, policy);
+  if (policy.evaluates("setContext")) await checkContext(response, policy);
 }
 
 async function checkDesired(
   response: ModuleResponse,
-  policy: AnswerFence,
+  policy: ResponsePolicy,
 ): Promise<void> {
   const { request } = response;
   const before = stateOf(request, "desired");
   const after = readResponse(response, (bytes) =>
     readState(fieldOf(bytes, "desired"), maxScannedFields),
   );
-  if (policy.judges("composeResource")) {
+  if (policy.evaluates("composeResource")) {
     const observed = stateOf(request, "observed");
     const identities = new IdentityResolver(
       request,
@@ -77,7 +77,7 @@ async function checkDesired(
       (name) => ({ before: bodyIn(before, name), after: bodyIn(after, name) }),
     );
   }
-  if (policy.judges("setCondition")) {
+  if (policy.evaluates("setCondition")) {
     await policy.admitConditions(
       readResponse(response, () =>
         statusConditionChanges(before.composite, after.composite),
@@ -88,7 +88,7 @@ async function checkDesired(
 
 async function checkContext(
   response: ModuleResponse,
-  policy: AnswerFence,
+  policy: ResponsePolicy,
 ): Promise<void> {
   const { request } = response;
   const before = readContext({ bytes: request.bytes, pieces: request.context });

@@ -1,5 +1,5 @@
 import {
-  type AnswerFence,
+  type ResponsePolicy,
   formatFieldPath,
   isJsonObject,
   type PathSegment,
@@ -31,7 +31,7 @@ import { encodeResource, readResource } from "../response-policy/resource.js";
 import { chunksOf, type Part } from "../response-policy/same-struct.js";
 import { hideInStruct, mayHaveSecrets } from "./secrets.js";
 
-type RequirePolicy = Pick<AnswerFence, "mayRequire">;
+type RequirePolicy = Pick<ResponsePolicy, "mayRequire">;
 
 /** Receives the path of each part of the request from which something is hidden. */
 type OnHidden = (path: string) => void;

@@ -79,7 +79,7 @@ export function createHandshakes(
     const waiting = [...queuedChunks];
     const next =
       waiting.find(
-        ([{ receivedBytes: saidBytes }]) => saidBytes <= usualHandshakeBytes,
+        ([{ receivedBytes }]) => receivedBytes <= usualHandshakeBytes,
       ) ?? waiting[0];
     if (next === undefined) return;
     const [handshake, chunk] = next;
@@ -126,10 +126,10 @@ export function createHandshakes(
 }
 
 function feedTls(handshake: PendingHandshake, chunk: Buffer): void {
-  const { server, stream, receivedBytes: saidBytes } = handshake;
+  const { server, stream, receivedBytes } = handshake;
   // Create TLS state only on the first chunk, so that silent connections stay cheap.
-  if (saidBytes === chunk.length) server.emit("connection", stream);
-  const excessBytes = Math.max(0, saidBytes - maxHandshakeBytes);
+  if (receivedBytes === chunk.length) server.emit("connection", stream);
+  const excessBytes = Math.max(0, receivedBytes - maxHandshakeBytes);
   const end = chunk.length - excessBytes;
   stream.push(chunk.subarray(0, end));
   if (excessBytes === 0) return;

@@ -41,13 +41,15 @@ export function createExpiryWarning(
   };
 
   function warn(
-    { key, file, expiresAtMs: endsAtMs, notAfter }: CertificateExpiry,
+    { key, file, expiresAtMs, notAfter }: CertificateExpiry,
     nowMs: number,
   ) {
     if (!logOnce.shouldLog(key)) return;
     logger.warn(
       { file, notAfter },
-      endsAtMs < nowMs ? "certificate has expired" : "certificate expires soon",
+      expiresAtMs < nowMs
+        ? "certificate has expired"
+        : "certificate expires soon",
     );
   }
 }

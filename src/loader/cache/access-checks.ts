@@ -3,9 +3,9 @@ import type { Clock, Digest } from "../../common/ports.js";
 import type { AccessStore } from "../store/access-store.js";
 
 /** An identity's request for a digest at a location. */
-export interface Claim {
+export interface AccessRequest {
   /** A canonical repository location or a URL. The same digest may exist at several locations. */
-  readonly place: string;
+  readonly location: string;
   readonly digest: Digest;
   /** `anonymous`, or the hash of a credential. */
   readonly identity: string;
@@ -26,26 +26,26 @@ export type ProofStatus =
  * a module only because another step cached it. Proofs are per location, because policies allow
  * locations, and per identity, because private repositories serve only some clients.
  */
-export interface Proofs {
-  standing(access: Claim): Promise<ProofStatus>;
+export interface AccessProofs {
+  statusOf(access: AccessRequest): Promise<ProofStatus>;
   /** Whether access was ever proved, regardless of the proof's age. */
-  wasProved(access: Claim): Promise<boolean>;
+  wasProved(access: AccessRequest): Promise<boolean>;
   /**
    * Records a successful pull.
    * @param isPublic whether the location served the content without a credential
    */
-  prove(access: Claim, isPublic: boolean): Promise<void>;
+  prove(access: AccessRequest, isPublic: boolean): Promise<void>;
   /** Deletes the proof, after the location denied access. */
-  disprove(access: Claim): Promise<void>;
+  disprove(access: AccessRequest): Promise<void>;
   /**
    * Whether the location's last response to this identity was a refusal. Persists across restarts.
    */
-  wasRefused(request: Refusable): Promise<boolean>;
-  setRefused(request: Refusable, isRefused: boolean): Promise<void>;
+  wasRefused(request: TagAccessRequest): Promise<boolean>;
+  setRefused(request: TagAccessRequest, isRefused: boolean): Promise<void>;
 }
 
 /** An access request without a digest, as used for tags. */
-export type Refusable = Omit<Claim, "digest">;
+export type TagAccessRequest = Omit<AccessRequest, "digest">;
 
 export const ANONYMOUS = "anonymous";
 /** The maximum age of a stale proof that is still accepted while its location is unreachable. */
@@ -63,18 +63,18 @@ interface CachedProof {
  * Anonymous proofs never expire, because content that was public cannot become secret again. A
  * proof for a credential is valid for `recheckIntervalMs`.
  */
-export function createProofs(
+export function createAccessProofs(
   store: AccessStore,
   recheckIntervalMs: number,
   clock: Clock,
-): Proofs {
+): AccessProofs {
   /** In-memory cache, so that most requests do not access the store. */
   const known = new LRUCache<string, CachedProof>({ max: MAX_CACHED });
 
   let changes = 0;
 
-  async function provedAt(access: Claim): Promise<number | null> {
-    const key = claimKey(access);
+  async function provedAt(access: AccessRequest): Promise<number | null> {
+    const key = accessKey(access);
     const cached = known.get(key);
     const accessedAtMs = clock.monotonicMs();
     if (cached !== undefined && accessedAtMs - cached.accessedAtMs < DAY_MS)
@@ -87,21 +87,21 @@ export function createProofs(
     return stored;
   }
 
-  async function record(access: Claim): Promise<void> {
+  async function record(access: AccessRequest): Promise<void> {
     const nowMs = clock.nowMs();
     const accessedAtMs = clock.monotonicMs();
-    known.set(claimKey(access), { provedAtMs: nowMs, accessedAtMs });
+    known.set(accessKey(access), { provedAtMs: nowMs, accessedAtMs });
     await store.record(access, nowMs);
   }
 
-  async function forget(access: Claim): Promise<void> {
+  async function forget(access: AccessRequest): Promise<void> {
     changes += 1;
-    known.delete(claimKey(access));
+    known.delete(accessKey(access));
     await store.forget(access);
   }
 
   return {
-    async standing(access) {
+    async statusOf(access) {
       const anonymous = { ...access, identity: ANONYMOUS };
       if (access.identity === ANONYMOUS)
         return (await provedAt(anonymous)) === null ? "unproved" : "proved";
@@ -142,13 +142,17 @@ export function createProofs(
 }
 
 /** A string key for in-memory maps. */
-export function claimKey({ place, digest, identity }: Claim): string {
-  return `${identity} ${digest} ${place}`;
+export function accessKey({
+  location,
+  digest,
+  identity,
+}: AccessRequest): string {
+  return `${identity} ${digest} ${location}`;
 }
 
 const NO_DIGEST: Digest = `sha256:${"0".repeat(64)}`;
 
 /** Stores a refusal as an ordinary record, under a prefix that no real location can have. */
-function refusalOf({ place, identity }: Refusable): Claim {
-  return { place: `refused ${place}`, digest: NO_DIGEST, identity };
+function refusalOf({ location, identity }: TagAccessRequest): AccessRequest {
+  return { location: `refused ${location}`, digest: NO_DIGEST, identity };
 }

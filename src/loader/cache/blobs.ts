@@ -16,10 +16,10 @@ import {
   withDetail,
   withRedirect,
 } from "../error.js";
-import { createFlights, FAILURE_HOLDS_MS } from "../single-flight.js";
+import { createSingleFlight, FAILURE_TTL_MS } from "../single-flight.js";
 import type { BlobStore, StoredBlob } from "../store/blob-store.js";
 import type { Downloads, WithinQuota } from "./downloads.js";
-import type { Received } from "../transport/delivered-bytes.js";
+import type { Received } from "../transport/content-sniffing.js";
 
 /** The source from which an uncached blob can be downloaded. */
 export interface BlobOrigin {
@@ -35,20 +35,20 @@ export interface BlobOrigin {
    * Whether the blob must be downloaded even if it is cached, because access to this origin is not
    * yet proved. Checked again inside the shared download.
    */
-  mustDeliver(): Promise<boolean>;
+  mustDownload(): Promise<boolean>;
   /**
    * Starts the download. Throws LoaderError without a module prefix, or any error from a redirect
    * policy.
    */
-  fetch(scope: RequestScope): Promise<Delivery>;
+  fetch(scope: RequestScope): Promise<Download>;
 }
 
 /** A download in progress. */
-export interface Delivery {
+export interface Download {
   /** The content from its first byte. Iteration throws LoaderError without a module prefix. */
   readonly chunks: AsyncIterable<Uint8Array>;
   /** The escaped host that the request was redirected to, or null. */
-  readonly sentOnTo: string | null;
+  readonly redirectedTo: string | null;
   /** Describes the received content, for digest mismatch errors. */
   readonly describe?: () => Received;
   /** Call this once the content has matched the digest. */
@@ -80,8 +80,8 @@ export function createBlobs(
   logger: Logger,
   metrics: Metrics,
 ): Blobs {
-  const flights = createFlights<StoredBlob>(
-    { budgetMs: FETCH_BUDGET_MS, failureHoldsMs: FAILURE_HOLDS_MS },
+  const flights = createSingleFlight<StoredBlob>(
+    { budgetMs: FETCH_BUDGET_MS, failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
 
@@ -91,7 +91,7 @@ export function createBlobs(
     scope: RequestScope,
   ): Promise<StoredBlob> {
     // A required download is treated as a cache miss.
-    const found = (await origin.mustDeliver())
+    const found = (await origin.mustDownload())
       ? null
       : await store.find(digest, scope.signal);
     metrics.blobLookedUp(found === null ? "miss" : "hit");
@@ -154,7 +154,7 @@ export function createBlobs(
 
   async function storeDownload(
     digest: Digest,
-    response: Delivery,
+    response: Download,
     withinQuota: WithinQuota,
   ): Promise<StoredBlob> {
     let blob: StoredBlob;
@@ -200,13 +200,13 @@ export function manifestOrigin(
  * Converts a download error into one that is safe to show to the requester, adding a hint about the
  * received content if one is available.
  */
-export function toDownloadError(thrown: unknown, response: Delivery): unknown {
+export function toDownloadError(thrown: unknown, response: Download): unknown {
   if (
     response.describe === undefined ||
     !(thrown instanceof LoaderError) ||
     thrown.code !== "digest-mismatch"
   )
-    return withoutContent(thrown, response);
+    return hideRedirectedContent(thrown, response);
   const { kind, size } = response.describe();
   const hint = kind === null ? "" : `: received ${kind}`;
   return withDetail(refuse(thrown.code, thrown.message + hint, thrown), size);
@@ -216,11 +216,11 @@ export function toDownloadError(thrown: unknown, response: Delivery): unknown {
  * Removes the digest and size of content served by a redirect target, so that a registry cannot use
  * redirects to probe other servers.
  */
-export function withoutContent(
+export function hideRedirectedContent(
   thrown: unknown,
-  { sentOnTo }: Pick<Delivery, "sentOnTo">,
+  { redirectedTo }: Pick<Download, "redirectedTo">,
 ): unknown {
-  if (sentOnTo === null || !(thrown instanceof LoaderError)) return thrown;
+  if (redirectedTo === null || !(thrown instanceof LoaderError)) return thrown;
   if (thrown.code !== "digest-mismatch" && thrown.code !== "answer-too-large")
     return thrown;
   return withRedirect(
@@ -228,6 +228,6 @@ export function withoutContent(
       thrown.code,
       "the registry redirected to another server, whose content does not match the digest",
     ),
-    sentOnTo,
+    redirectedTo,
   );
 }

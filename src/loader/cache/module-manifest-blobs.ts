@@ -6,9 +6,9 @@ import type {
   ModuleManifestBytes,
   RequestScope,
 } from "../../common/ports.js";
-import { type BlobOrigin, type Delivery, toDownloadError } from "./blobs.js";
+import { type BlobOrigin, type Download, toDownloadError } from "./blobs.js";
 import { chunksOf, collect, digestOf } from "../chunks.js";
-import { createFlights, FAILURE_HOLDS_MS } from "../single-flight.js";
+import { createSingleFlight, FAILURE_TTL_MS } from "../single-flight.js";
 import { MAX_MODULE_MANIFEST_BYTES } from "../limits.js";
 import { refuse, withDetail } from "../error.js";
 import { type BlobStore, storeIfPossible } from "../store/blob-store.js";
@@ -44,8 +44,8 @@ export function createModuleManifestBlobs(
     maxSize: MAX_CACHED_BYTES,
     sizeCalculation: (bytes) => bytes.length + 1,
   });
-  const flights = createFlights<Uint8Array>(
-    { budgetMs: 2 * responseTimeoutMs, failureHoldsMs: FAILURE_HOLDS_MS },
+  const flights = createSingleFlight<Uint8Array>(
+    { budgetMs: 2 * responseTimeoutMs, failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
 
@@ -54,7 +54,7 @@ export function createModuleManifestBlobs(
     origin: BlobOrigin,
     scope: RequestScope,
   ): Promise<Uint8Array> {
-    const stored = (await origin.mustDeliver())
+    const stored = (await origin.mustDownload())
       ? null
       : await store.read(digest, MAX_MODULE_MANIFEST_BYTES);
     const bytes = stored ?? (await fetch(digest, origin, scope));
@@ -76,7 +76,7 @@ export function createModuleManifestBlobs(
 
   async function collectVerified(
     digest: Digest,
-    download: Delivery,
+    download: Download,
   ): Promise<Uint8Array> {
     try {
       const bytes = await collect(download.chunks);
@@ -96,7 +96,7 @@ export function createModuleManifestBlobs(
 
   return {
     async obtain(digest, form, origin, scope) {
-      const cached = (await origin.mustDeliver())
+      const cached = (await origin.mustDownload())
         ? undefined
         : known.get(digest);
       const bytes =

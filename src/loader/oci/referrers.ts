@@ -10,7 +10,7 @@ import { withDigest } from "./images/images.js";
 import type { Puller, Registry } from "./registry.js";
 
 /** The repository to query, with the caller's credential and request scope. */
-export interface Place {
+export interface RepositoryContext {
   readonly registry: Registry;
   readonly puller: Puller;
   readonly scope: RequestScope;
@@ -33,7 +33,7 @@ const MAX_PAGES = 10;
  * @throws LoaderError, including when there are more than 10 pages
  */
 export async function* listReferrers(
-  { puller, registry, scope }: Place,
+  { puller, registry, scope }: RepositoryContext,
   digest: Digest,
 ): AsyncGenerator<readonly Referrer[], void, undefined> {
   let next: string | null = null;
@@ -54,17 +54,17 @@ export async function* listReferrers(
  * Lists referrers using the tag schema, the fallback for registries without the referrers API.
  * @throws LoaderError
  */
-export async function* listTagged(
-  { puller, registry, scope }: Place,
+export async function* listReferrersByTag(
+  { puller, registry, scope }: RepositoryContext,
   digest: Digest,
 ): AsyncGenerator<readonly Referrer[], void, undefined> {
-  const tag = tagFor(digest);
+  const tag = referrersTag(digest);
   yield parseReferrers((await registry.manifest(tag, puller, scope)).bytes);
 }
 
 /** Fetches a referrer's manifest. Returns null if its content does not match `digest`. */
 export async function readReferrer(
-  { puller, registry, scope }: Place,
+  { puller, registry, scope }: RepositoryContext,
   digest: Digest,
 ): Promise<ImageManifest | null> {
   const delivered = await registry.manifest(digest, puller, scope);
@@ -77,7 +77,7 @@ export async function readReferrer(
  * Whether an error means "not found". Registries without the referrers API report that with various
  * statuses.
  */
-export function isNothingThere(thrown: unknown): boolean {
+export function isNotFound(thrown: unknown): boolean {
   return (
     thrown instanceof LoaderError &&
     (thrown.code === "module-not-found" || thrown.code === "registry-refused")
@@ -85,7 +85,7 @@ export function isNothingThere(thrown: unknown): boolean {
 }
 
 /** The tag that holds a manifest's referrers list in the fallback tag schema. */
-export function tagFor(digest: Digest): string {
+export function referrersTag(digest: Digest): string {
   return digest.replace(":", "-");
 }
 

@@ -1,10 +1,10 @@
 import { escaped } from "../../common/errors.js";
 import type { Digest, OciReference, RequestScope } from "../../common/ports.js";
-import { withoutContent } from "../cache/blobs.js";
+import { hideRedirectedContent } from "../cache/blobs.js";
 import { readBounded, streamBounded } from "../transport/bounded-body.js";
-import { refusalAfterRedirects } from "../transport/status.js";
+import { statusErrorAfterRedirects } from "../transport/status.js";
 import type { HttpResponse } from "../transport/transport.js";
-import { sniffContent } from "../transport/delivered-bytes.js";
+import { sniffContent } from "../transport/content-sniffing.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../limits.js";
 import { refuse, withDetail, withRedirect } from "../error.js";
 import type { Authorizer } from "./auth/authorizer.js";
@@ -143,10 +143,10 @@ export function createRegistry(
       await response.discard();
       throw refuse("registry-refused", "the registry has no referrers API");
     }
-    throw await refusalAfterRedirects(
+    throw await statusErrorAfterRedirects(
       response,
       url,
-      (start) => result.wordsOf(start) || htmlPageHint(response, start),
+      (start) => result.errorTextOf(start) || htmlPageHint(response, start),
     );
   }
 
@@ -262,7 +262,7 @@ async function readManifestBytes(
   try {
     return await readBounded(response, MAX_IMAGE_MANIFEST_BYTES, subject);
   } catch (thrown) {
-    throw withoutContent(thrown, { sentOnTo: redirectedTo });
+    throw hideRedirectedContent(thrown, { redirectedTo });
   }
 }
 

@@ -11,16 +11,16 @@ import type {
 import {
   isRefusal,
   isUnreachable,
-  isWithoutModule,
+  isInvalidArtifact,
   type LoaderError,
   refuse,
   textWithDetail,
   withDetail,
   withRedirect,
 } from "../error.js";
-import { createFlights, FAILURE_HOLDS_MS } from "../single-flight.js";
-import type { Proofs, Refusable } from "../cache/access-checks.js";
-import { sniffContent } from "../transport/delivered-bytes.js";
+import { createSingleFlight, FAILURE_TTL_MS } from "../single-flight.js";
+import type { AccessProofs, TagAccessRequest } from "../cache/access-checks.js";
+import { sniffContent } from "../transport/content-sniffing.js";
 import type { PointerStore } from "../store/pointer-store.js";
 import { createLogOnce } from "../../util/log-once.js";
 import type { Image } from "./images/image.js";
@@ -79,7 +79,7 @@ export interface TagOptions {
   /**
    * Whether to fall back to the cache at all while the registry is unreachable. Defaults to true.
    */
-  readonly usesEarlier?: boolean;
+  readonly fallsBackToCache?: boolean;
   /**
    * Whether `maxStalenessMs` comes from --max-tag-staleness, so that messages name the flag.
    * Defaults to true.
@@ -91,7 +91,7 @@ export interface TagsDependencies {
   readonly registry: Registry;
   readonly images: Images;
   readonly packed: Pick<PackedModules, "isFileOf">;
-  readonly proofs: Proofs;
+  readonly proofs: AccessProofs;
   readonly pointers: PointerStore;
   /** Timeout for one tag lookup. */
   readonly budgetMs: number;
@@ -130,12 +130,12 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
   const resolver = createTagResolver(parts);
   const flightsOptions = {
     budgetMs: parts.budgetMs,
-    failureHoldsMs: FAILURE_HOLDS_MS,
+    failureTtlMs: FAILURE_TTL_MS,
     // Cache only outages. Whenever the registry is reachable, callers need the tag's current state.
-    isRemembered: isUnreachable,
+    shouldCacheFailure: isUnreachable,
   };
-  const lookups = createFlights<Timed<TagLookup>>(flightsOptions, clock);
-  const manifestFetches = createFlights<Resolution>(flightsOptions, clock);
+  const lookups = createSingleFlight<Timed<TagLookup>>(flightsOptions, clock);
+  const manifestFetches = createSingleFlight<Resolution>(flightsOptions, clock);
   const reusable = new LRUCache<string, Reusable>({ max: MAX_CACHE_ENTRIES });
   /** Keyed by tag. */
   const outages = new LRUCache<string, Outage>({ max: MAX_CACHE_ENTRIES });
@@ -252,8 +252,8 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
     const { digest } = known;
     const { at, identity } = puller;
     // Access must be re-verified periodically, and a tag lookup does that.
-    const access = { place: at.location, digest, identity };
-    if ((await proofs.standing(access)) !== "proved") return null;
+    const access = { location: at.location, digest, identity };
+    if ((await proofs.statusOf(access)) !== "proved") return null;
     const image = await images.cached(digest, puller);
     if (image === null) return null;
     metrics.tagResolved("cache");
@@ -275,7 +275,7 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
         try {
           return await images.add(result.manifest, puller, scope);
         } catch (thrown) {
-          if (isWithoutModule(thrown))
+          if (isInvalidArtifact(thrown))
             resolver.setRefusal(ref, result.digest, puller, thrown);
           throw thrown;
         }
@@ -403,7 +403,7 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
       warning: {
         text,
         detail,
-        said() {
+        markReported() {
           outage.isReported = true;
         },
       },
@@ -454,7 +454,7 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
             await revokeAccess(ref, expected, puller, thrown);
           throw thrown;
         }
-        if (options.usesEarlier === false) throw thrown;
+        if (options.fallsBackToCache === false) throw thrown;
         // During an outage, the cache must not serve a tag that the registry last refused.
         if (await proofs.wasRefused(tagAccessKey(ref, puller)))
           throw withDetail(
@@ -473,6 +473,9 @@ function mispinnedPartHint({ name, whole }: ManifestPart): string {
   return `that is the digest of ${name} in that ${whole}: expected the digest of the ${whole} itself`;
 }
 
-function tagAccessKey(ref: TagReference, { identity }: Puller): Refusable {
-  return { place: pointerKey(ref), identity };
+function tagAccessKey(
+  ref: TagReference,
+  { identity }: Puller,
+): TagAccessRequest {
+  return { location: pointerKey(ref), identity };
 }

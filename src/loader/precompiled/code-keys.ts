@@ -1,7 +1,7 @@
 import { createPrivateKey, createPublicKey, type KeyObject } from "node:crypto";
 
 import { errorText } from "../../common/errors.js";
-import { follow, type Followed } from "../../util/watched-file.js";
+import { loadAndWatch, type WatchedValue } from "../../util/watched-file.js";
 import type { Logger } from "../../common/ports.js";
 import {
   fingerprintOf,
@@ -35,16 +35,16 @@ export async function readCodeKeys(
  * @param onChange called after the set of keys has changed
  * @throws LoaderError signature-trust-invalid
  */
-export async function followCodeKeys(
+export async function watchCodeKeys(
   flagFile: FlagFile,
   watch: (file: string, listener: () => void) => () => void,
   onChange: () => void,
   logger: Logger,
-): Promise<Followed<readonly CodeKey[]>> {
+): Promise<WatchedValue<readonly CodeKey[]>> {
   const { file } = flagFile;
   const namesOf = (keys: readonly CodeKey[]) =>
     keys.map(({ fingerprint }) => fingerprint).join();
-  return await follow({
+  return await loadAndWatch({
     read: () => readCodeKeys(flagFile),
     watch: (listener) => watch(file, listener),
     isSame: (next, last) => namesOf(next) === namesOf(last),

@@ -4,19 +4,19 @@ import { pipeline } from "node:stream/promises";
 import { escaped } from "../../common/errors.js";
 import type {
   Clock,
-  CodeSearch,
+  PrecompiledLookup,
   Digest,
-  PublishedCode,
+  PrecompiledCode,
   RequestScope,
 } from "../../common/ports.js";
 import { createRequestScope } from "../../common/request-scope.js";
 import { isRefusal, LoaderError, textWithDetail } from "../error.js";
 import type { Descriptor } from "../oci/images/descriptor.js";
 import {
-  isNothingThere,
+  isNotFound,
   listReferrers,
-  listTagged,
-  type Place,
+  listReferrersByTag,
+  type RepositoryContext,
   readReferrer,
   type Referrer,
 } from "../oci/referrers.js";
@@ -42,7 +42,7 @@ export interface CodeFinder {
     repositories: readonly (() => Promise<Puller>)[],
     compatibilityHashes: readonly string[],
     scope: RequestScope,
-  ): Promise<CodeSearch>;
+  ): Promise<PrecompiledLookup>;
 }
 
 /** One build of precompiled code in a repository. */
@@ -70,11 +70,11 @@ export function createCodeFinder(
     });
 
   async function findAt(
-    repo: Place,
+    repo: RepositoryContext,
     subject: Digest,
     module: Digest,
     compatibilityHashes: readonly string[],
-  ): Promise<CodeSearch> {
+  ): Promise<PrecompiledLookup> {
     const all = await listCode(repo, subject, keys(), compatibilityHashes);
     const listed = all.filter(({ statement }) => statement.module === module);
     if (listed.length === 0) return none("none was published");
@@ -105,7 +105,10 @@ export function createCodeFinder(
     };
   }
 
-  function codeAt(repo: Place, { layer, signedBy, statement }: ListedCode) {
+  function codeAt(
+    repo: RepositoryContext,
+    { layer, signedBy, statement }: ListedCode,
+  ) {
     const { digest, kind, sizeBytes } = statement;
     return {
       ...{ digest, kind, sizeBytes, signedBy: signedBy ?? "" },
@@ -123,7 +126,7 @@ export function createCodeFinder(
         const file = createWriteStream(filePath, { flags: "wx", mode: 0o600 });
         await pipeline(blob.chunks, file);
       },
-    } satisfies PublishedCode;
+    } satisfies PrecompiledCode;
   }
 
   return {
@@ -157,13 +160,13 @@ export function createCodeFinder(
  * @throws LoaderError if the registry is unavailable
  */
 export async function listCode(
-  repo: Place,
+  repo: RepositoryContext,
   subject: Digest,
   keys: readonly CodeKey[],
   wanted: readonly string[] = [],
 ): Promise<readonly ListedCode[]> {
   const artifacts = new Map<Digest, Referrer>();
-  for (const list of [listReferrers, listTagged]) {
+  for (const list of [listReferrers, listReferrersByTag]) {
     let hasCode = false;
     try {
       for await (const page of list(repo, subject))
@@ -176,7 +179,7 @@ export async function listCode(
         }
     } catch (thrown) {
       // Harbor 2.7 responds to the referrers API with 401, whatever the credential.
-      const isAbsent = list === listReferrers ? isRefusal : isNothingThere;
+      const isAbsent = list === listReferrers ? isRefusal : isNotFound;
       if (!isAbsent(thrown)) throw thrown;
     }
     // A registry with the referrers API does not need the fallback tag.
@@ -204,7 +207,7 @@ export async function listCode(
 }
 
 async function codeIn(
-  repo: Place,
+  repo: RepositoryContext,
   digest: Digest,
   keys: readonly CodeKey[],
 ): Promise<readonly ListedCode[]> {
@@ -218,7 +221,7 @@ async function codeIn(
   } catch (thrown) {
     if (thrown instanceof LoaderError && thrown.code === "artifact-invalid")
       return [];
-    if (isNothingThere(thrown)) return [];
+    if (isNotFound(thrown)) return [];
     throw thrown;
   }
 }
@@ -230,6 +233,6 @@ function incompatibleReason(listed: readonly ListedCode[]): string {
   return `the published code is for another runtime or processor: ${[...new Set(names)].slice(0, 5).join(", ")}`;
 }
 
-function none(reason: string): CodeSearch {
+function none(reason: string): PrecompiledLookup {
   return { kind: "none", reason };
 }

@@ -12,7 +12,11 @@ import {
 import type { PushProgress } from "../oci/push/upload.js";
 import { uploadBlob } from "../oci/push/upload-blob.js";
 import { findTag, uploadManifest } from "../oci/push/upload-manifest.js";
-import { listReferrers, type Place, tagFor } from "../oci/referrers.js";
+import {
+  listReferrers,
+  type RepositoryContext,
+  referrersTag,
+} from "../oci/referrers.js";
 import {
   isJsonObject,
   type JsonObject,
@@ -57,7 +61,7 @@ export async function missingCode<
   wanted: readonly T[],
   { digest, module }: CodeSubject,
   keys: readonly CodeKey[],
-  repo: Place,
+  repo: RepositoryContext,
 ): Promise<readonly T[]> {
   const hashes = wanted.map(({ compatibilityHash }) => compatibilityHash);
   const listed = await listCode(repo, digest, keys, hashes);
@@ -82,7 +86,7 @@ export async function pushCode(
   files: readonly CodeFile[],
   subject: CodeSubject,
   signingKey: KeyObject,
-  repo: Place,
+  repo: RepositoryContext,
   repository: PushRepository,
   onProgress: (event: PushProgress) => void,
 ): Promise<Digest> {
@@ -140,7 +144,7 @@ export async function pushCode(
 
 /** Whether the registry's referrers API lists `digest` for `subject`. */
 async function isListed(
-  repo: Place,
+  repo: RepositoryContext,
   subject: Digest,
   digest: Digest,
 ): Promise<boolean> {
@@ -161,9 +165,9 @@ async function addToReferrersTag(
   subject: Digest,
   entry: JsonObject & { readonly digest: Digest },
   repository: PushRepository,
-  { scope }: Place,
+  { scope }: RepositoryContext,
 ): Promise<void> {
-  const tag = tagFor(subject);
+  const tag = referrersTag(subject);
   const readEntries = async (): Promise<readonly JsonValue[]> => {
     const found = await findTag(tag, repository, scope);
     return found === null ? [] : entriesIn(found.bytes);
@@ -191,7 +195,7 @@ async function addToReferrersTag(
   }
   throw refuse(
     "registry-refused",
-    `${repository.who}: other clients keep overwriting the referrers tag ${tag}: try again`,
+    `${repository.name}: other clients keep overwriting the referrers tag ${tag}: try again`,
   );
 }
 

@@ -4,13 +4,13 @@ import { LoaderError, type LoaderErrorCode, refuse } from "../error.js";
 import type { Descriptor } from "../oci/images/descriptor.js";
 import { readImageManifest } from "../oci/images/image-manifest.js";
 import {
-  isNothingThere,
+  isNotFound,
   listReferrers,
-  listTagged,
-  type Place,
+  listReferrersByTag,
+  type RepositoryContext,
   readReferrer,
   type Referrer,
-  tagFor,
+  referrersTag,
 } from "../oci/referrers.js";
 import {
   type Evidence,
@@ -52,11 +52,11 @@ const SIMPLE_SIGNING = "application/vnd.dev.cosign.simplesigning.v1+json";
  * the caller can stop at the first valid one.
  */
 export async function* findEvidence(
-  repo: Place,
+  repo: RepositoryContext,
   digest: Digest,
 ): AsyncGenerator<SearchResult, void, undefined> {
   const seen = new Set<Digest>();
-  for (const list of [listReferrers, listTagged]) {
+  for (const list of [listReferrers, listReferrersByTag]) {
     // Deduplicate, because pages overlap if a referrer is added during pagination.
     const listed = new Map<Digest, Referrer>();
     yield* await attempt(null, async () => {
@@ -101,7 +101,7 @@ function rankOf({ annotations, artifactType }: Referrer): number {
 }
 
 async function signaturesIn(
-  repo: Place,
+  repo: RepositoryContext,
   { digest }: Referrer,
 ): Promise<readonly SearchResult[]> {
   return await attempt(UNREADABLE, async () => {
@@ -127,13 +127,13 @@ async function signaturesIn(
 }
 
 async function* underSigTag(
-  repo: Place,
+  repo: RepositoryContext,
   digest: Digest,
 ): AsyncGenerator<SearchResult, void, undefined> {
   const { puller, registry, scope } = repo;
   const layers: Descriptor[] = [];
   yield* await attempt(UNREADABLE_SIG_TAG, async () => {
-    const tag = `${tagFor(digest)}.sig`;
+    const tag = `${referrersTag(digest)}.sig`;
     const { bytes, contentType } = await registry.manifest(tag, puller, scope);
     layers.push(...readImageManifest(bytes, contentType).layers);
     return [];
@@ -144,7 +144,7 @@ async function* underSigTag(
 }
 
 async function payloadIn(
-  repo: Place,
+  repo: RepositoryContext,
   layer: Descriptor,
   where: string,
 ): Promise<readonly SearchResult[]> {
@@ -162,7 +162,7 @@ async function payloadIn(
 
 /** @throws LoaderError if the download fails or does not match its digest */
 async function readLayer(
-  { puller, registry, scope }: Place,
+  { puller, registry, scope }: RepositoryContext,
   { digest }: Descriptor,
 ): Promise<string> {
   const { chunks } = await registry.blob(
@@ -190,7 +190,7 @@ async function attempt(
     return await work();
   } catch (thrown) {
     if (!(thrown instanceof LoaderError)) throw thrown;
-    if (isNothingThere(thrown)) return [];
+    if (isNotFound(thrown)) return [];
 
     return unreadable !== null && MALFORMED_CODES.includes(thrown.code)
       ? [invalid(unreadable)]

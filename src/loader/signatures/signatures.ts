@@ -3,17 +3,17 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { LRUCache } from "lru-cache";
 
 import { escaped } from "../../common/errors.js";
-import type { Followed } from "../../util/watched-file.js";
+import type { WatchedValue } from "../../util/watched-file.js";
 import type {
   Clock,
   Digest,
   LogFields,
   Logger,
   RequestScope,
-  SignatureDemand,
+  SignatureRequirement,
 } from "../../common/ports.js";
 import { isUnreachable, LoaderError, refuse } from "../error.js";
-import { createFlights, FAILURE_HOLDS_MS } from "../single-flight.js";
+import { createSingleFlight, FAILURE_TTL_MS } from "../single-flight.js";
 import type { Puller, Registry } from "../oci/registry.js";
 import type {
   SignatureStore,
@@ -35,13 +35,13 @@ export interface Signatures {
   check(
     digest: Digest,
     repositories: readonly (() => Promise<Puller>)[],
-    requirement: SignatureDemand,
+    requirement: SignatureRequirement,
     scope: RequestScope,
   ): Promise<void>;
 }
 
 export interface SignaturesDeps {
-  readonly trust: Pick<Followed<Trust>, "current">;
+  readonly trust: Pick<WatchedValue<Trust>, "current">;
   readonly registry: Registry;
   readonly store: SignatureStore;
   readonly clock: Clock;
@@ -51,7 +51,7 @@ export interface SignaturesDeps {
 /** A digest, with the requirement and trust material that its signatures are verified against. */
 interface SignatureCheck {
   readonly digest: Digest;
-  readonly requirement: SignatureDemand;
+  readonly requirement: SignatureRequirement;
   readonly trusted: Trust;
 }
 
@@ -71,8 +71,8 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
   const accepted = new LRUCache<string, number>({ max: MAX_ACCEPTED });
   /** When a record without a repository was accepted during an outage, by the same key. */
   const acceptedInOutage = new LRUCache<string, number>({ max: MAX_ACCEPTED });
-  const flights = createFlights<undefined>(
-    { budgetMs: BUDGET_MS, failureHoldsMs: FAILURE_HOLDS_MS },
+  const flights = createSingleFlight<undefined>(
+    { budgetMs: BUDGET_MS, failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
 

@@ -1,7 +1,7 @@
 import type { KeyObject } from "node:crypto";
 
 import { errorText, escaped } from "../../common/errors.js";
-import { follow, type Followed } from "../../util/watched-file.js";
+import { loadAndWatch, type WatchedValue } from "../../util/watched-file.js";
 import type { Logger } from "../../common/ports.js";
 import { partsDigest } from "../oci/images/parts-digest.js";
 import {
@@ -27,15 +27,15 @@ const MAX_ROOT_BYTES = 1024 * 1024;
  * version.
  * @throws LoaderError signature-trust-invalid
  */
-export async function followTrust(
+export async function watchTrust(
   files: TrustFiles,
   watch: (file: string, listener: () => void) => () => void,
   logger: Logger,
-): Promise<Followed<Trust>> {
+): Promise<WatchedValue<Trust>> {
   const watched = [files.keys, files.root].flatMap(
     (flagFile) => flagFile?.file ?? [],
   );
-  return await follow({
+  return await loadAndWatch({
     read: () => readTrust(files),
     watch(listener) {
       const stops = watched.map((file) => watch(file, listener));

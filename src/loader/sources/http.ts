@@ -2,20 +2,20 @@ import { LRUCache } from "lru-cache";
 import { escaped } from "../../common/errors.js";
 import type {
   Digest,
-  FoundModule,
+  ModuleHandle,
   HttpUrl,
   ModuleManifestBytes,
   ModuleFile,
   ModuleSource,
   Parsed,
-  RedirectFence,
+  RedirectPolicy,
   RequestScope,
 } from "../../common/ports.js";
-import { ANONYMOUS, type Proofs } from "../cache/access-checks.js";
+import { ANONYMOUS, type AccessProofs } from "../cache/access-checks.js";
 import {
   type BlobOrigin,
   type Blobs,
-  type Delivery,
+  type Download,
   manifestOrigin,
 } from "../cache/blobs.js";
 import {
@@ -27,10 +27,10 @@ import {
   withRedirect,
 } from "../error.js";
 import { streamBounded } from "../transport/bounded-body.js";
-import { following } from "../transport/redirects.js";
-import { refusalAfterRedirects } from "../transport/status.js";
+import { withRedirects } from "../transport/redirects.js";
+import { statusErrorAfterRedirects } from "../transport/status.js";
 import type { HttpResponse, Send } from "../transport/transport.js";
-import { watched } from "../transport/delivered-bytes.js";
+import { sniffStream } from "../transport/content-sniffing.js";
 import { MAX_MODULE_MANIFEST_BYTES } from "../limits.js";
 import type { ModuleManifestBlobs } from "../cache/module-manifest-blobs.js";
 import { detachedScope } from "../../common/request-scope.js";
@@ -40,7 +40,7 @@ export type HttpSource = Extract<ModuleSource, { type: "HTTP" }>;
 
 /** A resolved HTTP module, with access to its module manifest. */
 export interface ResolvedHttpModule {
-  readonly module: FoundModule;
+  readonly module: ModuleHandle;
   /** Returns `null` if the step specifies no module manifest. The bytes must not be modified. */
   readModuleManifest(scope: RequestScope): Promise<ModuleManifestBytes | null>;
 }
@@ -56,7 +56,7 @@ export interface HttpModules {
    */
   resolve(
     source: HttpSource,
-    redirectPolicy: RedirectFence | null,
+    redirectPolicy: RedirectPolicy | null,
     description: string,
     scope: RequestScope,
   ): Promise<ResolvedHttpModule>;
@@ -64,7 +64,7 @@ export interface HttpModules {
 
 export interface HttpModulesDeps {
   readonly send: Send;
-  readonly proofs: Proofs;
+  readonly proofs: AccessProofs;
   readonly blobs: Blobs;
   readonly manifests: ModuleManifestBlobs;
   readonly parseUrl: (text: string) => Parsed<HttpUrl>;
@@ -111,13 +111,13 @@ export function createHttpModules(deps: HttpModulesDeps): HttpModules {
   function originOf(
     target: Target,
     limit: SizeLimit,
-    redirectPolicy: RedirectFence | null,
+    redirectPolicy: RedirectPolicy | null,
   ): BlobOrigin {
     return {
       type: "http",
       // Downloads under different redirect policies must not be shared.
       key: `${redirectPolicy?.key ?? ""} ${target.url.href}`,
-      mustDeliver: async () => !(await isProved(target, redirectPolicy)),
+      mustDownload: async () => !(await isProved(target, redirectPolicy)),
       fetch: (scope) => fetch(target, limit, redirectPolicy, scope),
     };
   }
@@ -125,12 +125,12 @@ export function createHttpModules(deps: HttpModulesDeps): HttpModules {
   async function fetch(
     target: Target,
     limit: SizeLimit,
-    redirectPolicy: RedirectFence | null,
+    redirectPolicy: RedirectPolicy | null,
     scope: RequestScope,
-  ): Promise<Delivery> {
+  ): Promise<Download> {
     const first = new URL(target.url.href);
     const hops: Hop[] = [];
-    const get = following(send, async (url) => {
+    const get = withRedirects(send, async (url) => {
       const hop = deps.parseUrl(url.href);
       hops.push(hop.kind === "ok" ? hop.value : null);
       if (redirectPolicy === null) return url;
@@ -146,17 +146,17 @@ export function createHttpModules(deps: HttpModulesDeps): HttpModules {
       scope,
     );
     if (response.status !== 200)
-      throw await refusalAfterRedirects(response, first, () => "");
+      throw await statusErrorAfterRedirects(response, first, () => "");
     return {
-      ...watched(readLimited(response, limit)),
-      sentOnTo: null,
+      ...sniffStream(readLimited(response, limit)),
+      redirectedTo: null,
       discard: () => response.discard(),
       async verified() {
         hopsOf.set(keyOf(target), hops);
-        const place =
+        const location =
           hops.length === 0 ? target.url.href : redirectedLocation(target.url);
         const { digest } = target;
-        await proofs.prove({ place, digest, identity: ANONYMOUS }, true);
+        await proofs.prove({ location, digest, identity: ANONYMOUS }, true);
       },
     };
   }
@@ -164,14 +164,14 @@ export function createHttpModules(deps: HttpModulesDeps): HttpModules {
   /** Whether the URL served this digest before, through redirects that the policy allows. */
   async function isProved(
     target: Target,
-    redirectPolicy: RedirectFence | null,
+    redirectPolicy: RedirectPolicy | null,
   ): Promise<boolean> {
     const { url, digest } = target;
     const access = { digest, identity: ANONYMOUS };
-    const direct = await proofs.standing({ ...access, place: url.href });
+    const direct = await proofs.statusOf({ ...access, location: url.href });
     if (direct === "proved") return true;
-    const place = redirectedLocation(url);
-    if ((await proofs.standing({ ...access, place })) !== "proved")
+    const location = redirectedLocation(url);
+    if ((await proofs.statusOf({ ...access, location })) !== "proved")
       return false;
     if (redirectPolicy === null) return true;
     // Redirect chains are kept only in memory, so a restart requires a new download.
@@ -188,12 +188,12 @@ export function createHttpModules(deps: HttpModulesDeps): HttpModules {
     async resolve(source, redirectPolicy, description, scope) {
       const { digest, manifest } = source;
       const origin = originOf(source, moduleLimit, redirectPolicy);
-      const downloaded = (await origin.mustDeliver())
+      const downloaded = (await origin.mustDownload())
         ? await blobs.obtain(digest, origin, scope)
         : null;
       const provedOrigin: BlobOrigin = {
         ...origin,
-        mustDeliver: () => Promise.resolve(false),
+        mustDownload: () => Promise.resolve(false),
       };
       return {
         module: {

@@ -1,12 +1,12 @@
 import { LRUCache } from "lru-cache";
 import type {
   Digest,
-  FoundModule,
+  ModuleHandle,
   ModuleManifestBytes,
   ModuleFile,
   ModuleSource,
   RequestScope,
-  SignatureDemand,
+  SignatureRequirement,
   Warning,
 } from "../../common/ports.js";
 import { type BlobOrigin, type Blobs, manifestOrigin } from "../cache/blobs.js";
@@ -37,7 +37,7 @@ export type CredentialReader = (name: string) => StepCredential["data"] | null;
 
 /** A resolved OCI module and its metadata. */
 export interface ResolvedOciModule {
-  readonly module: FoundModule;
+  readonly module: ModuleHandle;
   readonly imageDigest: Digest;
   /** A warning to show to users, or null. */
   readonly warning: Warning | null;
@@ -51,7 +51,7 @@ export interface ResolvedOciModule {
 export interface OciContext {
   readonly credentialOf: CredentialReader;
   /** If null, the module may run unsigned. */
-  readonly signature: SignatureDemand | null;
+  readonly signature: SignatureRequirement | null;
   /** When resolving at a mirror: the upstream source, which is also searched for referrers. */
   readonly upstream?: OciSource;
 }
@@ -207,12 +207,12 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
   ): Promise<{ downloaded: StoredBlob | null; provedOrigin: BlobOrigin }> {
     checkLayerSize(layer, deps.maxModuleBytes);
     const origin = await layers.originOf(layer, puller, scope);
-    const downloaded = (await origin.mustDeliver())
+    const downloaded = (await origin.mustDownload())
       ? await blobs.obtain(layer.digest, origin, scope)
       : null;
     const provedOrigin: BlobOrigin = {
       ...origin,
-      mustDeliver: () => Promise.resolve(false),
+      mustDownload: () => Promise.resolve(false),
     };
     return { downloaded, provedOrigin };
   }

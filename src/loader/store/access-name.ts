@@ -5,7 +5,7 @@ import type { Digest } from "../../common/ports.js";
 /** Identifies an access proof: a location served a digest to an identity. */
 export interface AccessKey {
   /** A canonical repository location, or a full URL whose query string may be a secret. */
-  readonly place: string;
+  readonly location: string;
   readonly digest: Digest;
   /** `anonymous`, or the hex SHA-256 of a credential. */
   readonly identity: string;
@@ -46,12 +46,12 @@ export function createAccessName(salt: Uint8Array): AccessName {
     return pending;
   }
 
-  return async ({ place, digest, identity }) => {
+  return async ({ location, digest, identity }) => {
     const identityBytes =
       identity === ANONYMOUS ? Buffer.from(ANONYMOUS) : await stretch(identity);
     const hmac = createHmac("sha256", salt);
     for (const part of [
-      Buffer.from(place),
+      Buffer.from(location),
       Buffer.from(digest),
       identityBytes,
     ]) {

@@ -1,5 +1,5 @@
 import type { Clock, RequestScope } from "../../common/ports.js";
-import { whenOver } from "../../common/request-scope.js";
+import { onRequestEnd } from "../../common/request-scope.js";
 import { type LoaderError, refuse, timedOut } from "../error.js";
 import type { Phase } from "./failure.js";
 
@@ -34,7 +34,7 @@ export function watchScope(
     signal: controller.signal,
     phase: "headers",
     abort: (error) => controller.abort(error),
-    stop: whenOver(scope, clock, (why) => {
+    stop: onRequestEnd(scope, clock, (why) => {
       controller.abort(
         why === "cancelled"
           ? cancelledError(host)

@@ -37,7 +37,7 @@ const MAX_QUEUE_WAIT_MS = 4_000;
  * Resolves hostnames for registries and module servers. If DNS fails temporarily or takes more than half
  * a second, addresses from the last ten minutes are used. `find` and `queue` are for tests.
  */
-export function createNames(
+export function createCachingResolver(
   clock: Clock,
   find: Lookup = systemLookup,
   queue: DnsQueue = dnsQueues.registry,

@@ -1,9 +1,9 @@
 import type { Clock } from "../../common/ports.js";
-import { answeringWithin } from "./answer-timeout.js";
+import { withResponseTimeout } from "./response-timeout.js";
 import { withCircuitBreaker } from "./circuit-breaker.js";
 import type { Proxies } from "../../util/proxies.js";
-import { following } from "./redirects.js";
-import { retrying, sleep } from "./retries.js";
+import { withRedirects } from "./redirects.js";
+import { withRetries, sleep } from "./retries.js";
 import type { Send } from "./transport.js";
 import { createTransport } from "./undici-transport.js";
 import { createAuthorizer, type Authorizer } from "../oci/auth/authorizer.js";
@@ -40,15 +40,18 @@ export function createNetwork(
 ): Network {
   const transport = createTransport(options, clock);
   const send = withCircuitBreaker(
-    retrying(answeringWithin(transport.send, options.resolveBudgetMs, clock), {
-      clock,
-      sleep,
-      random: Math.random,
-    }),
+    withRetries(
+      withResponseTimeout(transport.send, options.resolveBudgetMs, clock),
+      {
+        clock,
+        sleep,
+        random: Math.random,
+      },
+    ),
     clock,
   );
   const isPlainHttp = createIsPlainHttp(options);
-  const sendWithRedirects = following(send, () => undefined);
+  const sendWithRedirects = withRedirects(send, () => undefined);
   const authorizer = createAuthorizer(
     // Do not follow redirects for HEAD: storage may reject HEAD on a URL that was signed for GET.
     (request, scope) =>
@@ -60,7 +63,7 @@ export function createNetwork(
       allowsPlainHttp: isPlainHttp,
       tokenServers: options.tokenServers,
       credentialFiles: options.credentialFiles,
-      answerBudgetMs: options.resolveBudgetMs,
+      responseTimeoutMs: options.resolveBudgetMs,
     },
   );
   return { send, authorizer, isPlainHttp, close: () => transport.close() };

@@ -32,7 +32,7 @@ const CROSS_ORIGIN_HEADERS = [
  * target, and may return a normalized URL to request instead
  * @throws LoaderError redirect-refused, answer-invalid, and any error from `send` or `admit`
  */
-export function following(
+export function withRedirects(
   send: Send,
   admit: (url: URL) => Promise<URL | undefined> | URL | undefined,
 ): Send {

@@ -41,7 +41,7 @@ type Outcome =
  * - when the backoff or `Retry-After` delay would pass the scope's deadline
  * @throws any error from `send` or `sleep`
  */
-export function retrying(send: Send, options: RetryOptions): Send {
+export function withRetries(send: Send, options: RetryOptions): Send {
   return async (request, scope) => {
     for (let attempt = 1; ; attempt++) {
       const startedAtMs = options.clock.monotonicMs();

@@ -56,7 +56,7 @@ export async function statusError(
  * Like {@link statusError}, for a request that may have been redirected. Never quotes a
  * cross-origin body, because that server may be reachable only from this machine.
  */
-export async function refusalAfterRedirects(
+export async function statusErrorAfterRedirects(
   response: HttpResponse,
   requestUrl: URL,
   quoteBody: (start: Uint8Array) => string,

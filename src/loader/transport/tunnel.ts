@@ -1,7 +1,11 @@
 import { type Agent, buildConnector, Pool, ProxyAgent } from "undici";
 import { errnoOf } from "../../common/errors.js";
 import type { RequestScope } from "../../common/ports.js";
-import { type Proxies, type Proxy, unusableText } from "../../util/proxies.js";
+import {
+  type Proxies,
+  type Proxy,
+  invalidProxyMessage,
+} from "../../util/proxies.js";
 import { type LoaderError, refuse } from "../error.js";
 import { hostOf } from "../reference/host.js";
 import { toLoaderError } from "./failure.js";
@@ -84,7 +88,7 @@ export function withProxyRouting(
 }
 
 function proxyFor(url: URL, proxies: Proxies | undefined): Proxy | null {
-  const way = proxies?.wayTo(url) ?? { kind: "direct" };
+  const way = proxies?.routeTo(url) ?? { kind: "direct" };
   switch (way.kind) {
     case "direct":
       return null;
@@ -93,7 +97,7 @@ function proxyFor(url: URL, proxies: Proxies | undefined): Proxy | null {
     case "unusable":
       throw refuse(
         "registry-unreachable",
-        `${hostOf(url)}: ${unusableText(way.variable)}`,
+        `${hostOf(url)}: ${invalidProxyMessage(way.variable)}`,
       );
   }
 }

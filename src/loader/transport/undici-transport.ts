@@ -15,7 +15,7 @@ import { allowsPlainHttp, hostOf, settingFor } from "../reference/host.js";
 import { contentLengthOf } from "./bounded-body.js";
 import { type ExchangeWatch, watchScope } from "./exchange-watch.js";
 import { toLoaderError } from "./failure.js";
-import { createNames, type CachingResolver } from "./lookup.js";
+import { createCachingResolver, type CachingResolver } from "./lookup.js";
 import type { Proxies, Proxy } from "../../util/proxies.js";
 import { bodyToSend } from "./request-body.js";
 import type { HttpRequest, HttpResponse, Transport } from "./transport.js";
@@ -80,7 +80,7 @@ export function createTransport(
   options: TransportOptions,
   clock: Clock,
 ): Transport {
-  const resolver = createNames(clock);
+  const resolver = createCachingResolver(clock);
   const { env = {}, registryCas } = options;
   // Contexts and agents are created on first use, because loading the CAs is slow.
   const contexts = new Map<string, SecureContext>();

@@ -173,9 +173,7 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
 
       expect(await call(program)).toEqual(HELLO);
 
-      await program.logged(
-        "a module is compiled here, for there is no published code to be used",
-      );
+      await program.logged("no usable precompiled code; compiling locally");
       await expect
         .poll(() => readdirSync(join(programs.dir(), "recorded")))
         .not.toEqual([]);

@@ -2,13 +2,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import type { EgressAnswer, RunEgress } from "../../../src/common/ports.js";
+import type { EgressResult, RunEgress } from "../../../src/common/ports.js";
 import { textOf } from "../../repo/committed-files.js";
 import { startEngine, type TestEngine } from "../../support/engine.js";
 import { wrapText } from "../../support/guests.js";
 
-const OK: EgressAnswer = {
-  kind: "answer",
+const OK: EgressResult = {
+  kind: "response",
   status: 200,
   headers: [],
   body: new Uint8Array(),
@@ -35,12 +35,12 @@ describe("integration/engine/concurrent wasi:http requests", () => {
   afterAll(() => engine.close());
 
   function resultOf(
-    a: RunEgress["ask"],
-    b: RunEgress["ask"],
+    a: RunEgress["send"],
+    b: RunEgress["send"],
     hasBody = false,
   ): Promise<string> {
     const egress: RunEgress = {
-      ask: (request, ...rest) =>
+      send: (request, ...rest) =>
         (request.url.endsWith("/a") ? a : b)(request, ...rest),
     };
     const request = Buffer.alloc(hasBody ? 1 : 0);

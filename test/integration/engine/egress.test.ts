@@ -28,7 +28,7 @@ describe("integration/engine/egress", () => {
 
   it("forwards a wasmfn.http request and returns the response", async () => {
     const { requests, egress } = fakeEgress({
-      kind: "answer",
+      kind: "response",
       status: 201,
       headers: [
         ["content-type", "text/plain"],
@@ -76,7 +76,7 @@ describe("integration/engine/egress", () => {
     "forwards a wasi:http request and returns its response or error: $guest",
     async ({ guest, refused }) => {
       const ok = fakeEgress({
-        kind: "answer",
+        kind: "response",
         status: 200,
         headers: [],
         body: new Uint8Array(),
@@ -115,7 +115,7 @@ describe("integration/engine/egress", () => {
     "does not count HTTP wait time against limits.timeout: %s",
     async (guest) => {
       const egress: RunEgress = {
-        ask: async () => {
+        send: async () => {
           await new Promise((resolve) => setTimeout(resolve, 2_000));
           return REFUSAL;
         },
@@ -132,7 +132,7 @@ describe("integration/engine/egress", () => {
     async (guest) => {
       const signals: AbortSignal[] = [];
       const egress: RunEgress = {
-        ask: (_request, signal) =>
+        send: (_request, signal) =>
           new Promise((resolve) => {
             signals.push(signal);
             signal.addEventListener("abort", () => resolve(REFUSAL));
@@ -187,7 +187,7 @@ describe("integration/engine/egress", () => {
   it("sends the body of a GET that has Content-Length", async () => {
     const bodies: string[] = [];
     const egress: RunEgress = {
-      async ask({ body }) {
+      async send({ body }) {
         const bytes = typeof body === "function" ? await body() : body;
         bodies.push(Buffer.from(bytes ?? []).toString());
         return REFUSAL;
@@ -203,7 +203,7 @@ describe("integration/engine/egress", () => {
     const reported: unknown[] = [];
 
     const response = await engine.call("p2/http-options", {
-      egress: { ask: () => new Promise(() => undefined) },
+      egress: { send: () => new Promise(() => undefined) },
       request: Buffer.alloc(1),
       onEgressFailures: (failures) => reported.push(...failures),
     });
@@ -218,7 +218,7 @@ describe("integration/engine/egress", () => {
     let respond = (): void => undefined;
     const responded = new Promise<void>((resolve) => (respond = resolve));
     const egress: RunEgress = {
-      ask: async () => {
+      send: async () => {
         await responded;
         return REFUSAL;
       },
@@ -235,7 +235,7 @@ describe("integration/engine/egress", () => {
 
   it("returns a generic error to the guest when the egress client throws", async () => {
     const egress: RunEgress = {
-      ask: () => Promise.reject(new Error("a bug")),
+      send: () => Promise.reject(new Error("a bug")),
     };
 
     const [reply = ""] = messages(await engine.call("v1/http", { egress }));
@@ -247,10 +247,10 @@ describe("integration/engine/egress", () => {
   });
 });
 
-function fakeEgress(result: Awaited<ReturnType<RunEgress["ask"]>>) {
+function fakeEgress(result: Awaited<ReturnType<RunEgress["send"]>>) {
   const requests: EgressRequest[] = [];
   const egress: RunEgress = {
-    ask(request) {
+    send(request) {
       requests.push(request);
       return Promise.resolve(result);
     },

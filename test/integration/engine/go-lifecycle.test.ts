@@ -179,11 +179,11 @@ describe.skipIf(missingTool("go"))(
         async (method, times, want) => {
           let sent = 0;
           const egress: RunEgress = {
-            ask() {
+            send() {
               sent += 1;
               const body = new Uint8Array();
               return Promise.resolve({
-                kind: "answer",
+                kind: "response",
                 status: 200,
                 headers: [],
                 body,

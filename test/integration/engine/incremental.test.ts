@@ -17,7 +17,7 @@ import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import type { FoundModule } from "../../../src/common/ports.js";
+import type { ModuleHandle } from "../../../src/common/ports.js";
 import { EngineError } from "../../../src/engine/index.js";
 import { WORKLOADS } from "../../../src/runtime/profiles.js";
 import { pauseCompiler } from "../../support/compiler-process.js";
@@ -70,12 +70,12 @@ async function publish(
   engine: TestEngine,
   bytes: Uint8Array,
   repository?: string,
-): Promise<FoundModule> {
+): Promise<ModuleHandle> {
   const module = await engine.write(bytes);
   return repository === undefined ? module : { ...module, repository };
 }
 
-async function call(engine: TestEngine, module: FoundModule) {
+async function call(engine: TestEngine, module: ModuleHandle) {
   const lease = await engine.engine.load(module, scope());
   try {
     return messages(await engine.run(lease));

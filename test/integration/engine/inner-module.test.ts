@@ -17,7 +17,7 @@ import {
 } from "../../support/engine.js";
 import {
   buildGoComponent,
-  wiredOtherwise,
+  withNonstandardLayout,
 } from "../../support/go-component.js";
 import { wrapText } from "../../support/guests.js";
 import { missingTool } from "../../support/tools.js";
@@ -70,7 +70,7 @@ describe.skipIf(missingTool("go"))("integration/engine/inner-module Go", () => {
     component = await buildGoComponent(dir);
     engine = await startEngine({ artifactKey });
     inner = await engine.load(component);
-    whole = await engine.load(wiredOtherwise(component));
+    whole = await engine.load(withNonstandardLayout(component));
   }, 600_000);
   afterAll(async () => {
     await engine.close();
@@ -269,7 +269,7 @@ describe("integration/engine/inner-module", () => {
       }`,
       );
       const inner = await engine.load(component);
-      const whole = await engine.load(wiredOtherwise(component));
+      const whole = await engine.load(withNonstandardLayout(component));
 
       const outcome = await observe(engine, inner, "request");
 

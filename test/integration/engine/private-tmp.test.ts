@@ -20,7 +20,7 @@ import {
 } from "../../support/engine.js";
 import {
   buildGoComponent,
-  wiredOtherwise,
+  withNonstandardLayout,
 } from "../../support/go-component.js";
 import { missingTool } from "../../support/tools.js";
 
@@ -225,7 +225,7 @@ describe.skipIf(missingTool("go"))(
     });
 
     it("works through WASI 0.2", async () => {
-      const lease = await engine.load(wiredOtherwise(component));
+      const lease = await engine.load(withNonstandardLayout(component));
 
       expect(await runScenario(engine, lease, "tmp")).toEqual([used]);
       expect(await runScenario(engine, lease, "tmp")).toEqual([used]);

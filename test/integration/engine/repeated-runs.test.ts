@@ -20,11 +20,11 @@ describe("integration/engine/repeated runs", () => {
     async ({ attempts, methods }) => {
       const sent: string[] = [];
       const egress: RunEgress = {
-        ask({ method }) {
+        send({ method }) {
           sent.push(method);
           const body = new Uint8Array();
           return Promise.resolve({
-            kind: "answer",
+            kind: "response",
             status: 200,
             headers: [],
             body,

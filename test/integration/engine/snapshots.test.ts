@@ -273,7 +273,7 @@ describe.skipIf(missingTool("go"))(
         await later.load(module);
         await vi.waitFor(() => {
           const logged = later.lines.map(({ message }) => message);
-          expect(logged).toContain("a module runs without snapshot");
+          expect(logged).toContain("running without a snapshot");
         });
         expect(later.compiles()).toBe(0);
       },

@@ -277,7 +277,7 @@ describe("integration/loader/cache", () => {
     await writeFile(join(programs.dir(), "file"), "");
     const cachePath = path.startsWith("/") ? path : join(programs.dir(), path);
 
-    const { code, stderr } = await programs.startInVain([
+    const { code, stderr } = await programs.startExpectingExit([
       "--cache-dir",
       cachePath,
     ]);

@@ -45,7 +45,7 @@ export interface Programs {
     wrapper?: readonly string[],
   ): Promise<Program>;
   /** Runs `serve` with flags that should make it exit, and returns its exit code and stderr. */
-  startInVain(
+  startExpectingExit(
     flags: readonly string[],
   ): Promise<{ readonly code: number | null; readonly stderr: string }>;
 }
@@ -117,7 +117,7 @@ export function usePrograms(
         kill: () => child.end("SIGKILL"),
       };
     },
-    async startInVain(flags) {
+    async startExpectingExit(flags) {
       const child = run(flags);
       return { code: await child.exitCode(), stderr: child.stderr() };
     },

@@ -109,7 +109,7 @@ describe("integration/loader/warm", () => {
     "refuses to start when --warm-modules contains $name",
     async ({ entry, want }) => {
       const good = `ghcr.io/example/greeter@${DIGEST}`;
-      const { code, stderr } = await programs.startInVain([
+      const { code, stderr } = await programs.startExpectingExit([
         ...["--warm-modules", `${good},${entry}`],
       ]);
 

@@ -204,7 +204,7 @@ describe("peers: copying compiled code", () => {
     [["--peers", "a:1,b:0"], "--peers: expected name:port"],
     [["--peer-timeout", "0"], "--peer-timeout: expected a duration"],
   ])("refuses %j", async (flags, want) => {
-    const { code, stderr } = await programs.startInVain(flags);
+    const { code, stderr } = await programs.startExpectingExit(flags);
 
     expect(code).toBe(2);
     expect(stderr).toContain(want);

@@ -14,7 +14,7 @@ import {
   TIME,
   TMP_MANIFEST,
   xr,
-} from "./desk.js";
+} from "./workspace.js";
 import { useInProcessWorkspace } from "./in-process.js";
 
 const WITH_SECRETS = {

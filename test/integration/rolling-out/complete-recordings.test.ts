@@ -15,7 +15,7 @@ import { startFunction } from "../../../bench/server-process.js";
 import { shuffleMaps } from "../../../bench/shuffle-maps.js";
 import { RunFunctionRequestSchema } from "../../../src/gen/run_function_pb.js";
 import { cannedModule, desiring } from "../../support/canned-module.js";
-import { inputOf, xr } from "./desk.js";
+import { inputOf, xr } from "./workspace.js";
 import { useInProcessWorkspace } from "./in-process.js";
 
 const POLL_OPTIONS = { timeout: 120_000, interval: 100 };

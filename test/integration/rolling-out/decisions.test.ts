@@ -12,7 +12,7 @@ import {
   TMP_FOR_ALL,
   TMP_MANIFEST,
   xr,
-} from "./desk.js";
+} from "./workspace.js";
 import { useInProcessWorkspace } from "./in-process.js";
 
 const WITH_TMP = {

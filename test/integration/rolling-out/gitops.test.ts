@@ -8,7 +8,7 @@ import {
   type ScriptedRegistry,
   startScriptedRegistry,
 } from "../../support/scripted-registry.js";
-import { composition } from "./desk.js";
+import { composition } from "./workspace.js";
 import { useInProcessWorkspace } from "./in-process.js";
 
 const REF = "/spec/pipeline/0/input/module/oci/ref";

@@ -8,7 +8,7 @@ import { addRenderCommand } from "../../../src/cli/render.js";
 import { addValidateCommand } from "../../../src/cli/validate.js";
 import { captureWrites } from "../../support/captured-writes.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
-import { useDesk } from "./desk.js";
+import { useWorkspace } from "./workspace.js";
 
 /** Commands share the process's working directory, output streams and exit code. */
 const oneAtATime = pLimit(1);
@@ -18,7 +18,7 @@ const oneAtATime = pLimit(1);
  * program's startup time. `sh` still starts the built program.
  */
 export function useInProcessWorkspace() {
-  const workspace = useDesk();
+  const workspace = useWorkspace();
   return {
     ...workspace,
     run: (args: string) =>

@@ -20,9 +20,9 @@ import {
   NOT_FOR_C,
   TMP_FOR_ALL,
   TMP_MANIFEST,
-  useDesk,
+  useWorkspace,
   xr,
-} from "./desk.js";
+} from "./workspace.js";
 
 const XRS = [
   xr("team-c/invoices", { region: "" }),
@@ -42,7 +42,7 @@ esac
 describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
   "docs/rolling-out.md",
   () => {
-    const { at, build, run, sh, write } = useDesk();
+    const { at, build, run, sh, write } = useWorkspace();
 
     it("runs the page's commands against a recording server and a registry", async () => {
       const registry = await startDockerRegistry();

@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, it } from "vitest";
 
 import { cannedModule, desiring } from "../../support/canned-module.js";
-import { composition, xr } from "./desk.js";
+import { composition, xr } from "./workspace.js";
 import { useInProcessWorkspace } from "./in-process.js";
 
 const NAME = "crossplane.io/composition-resource-name";

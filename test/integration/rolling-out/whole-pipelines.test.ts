@@ -5,7 +5,7 @@ import { cannedModule, desiring } from "../../support/canned-module.js";
 import { guest } from "../../support/guests.js";
 import { startScriptedRegistry } from "../../support/scripted-registry.js";
 import { serveFunction } from "../../unit/cli/function-server.js";
-import { composition, inputOf, xr } from "./desk.js";
+import { composition, inputOf, xr } from "./workspace.js";
 import { useInProcessWorkspace } from "./in-process.js";
 
 const functions = (annotations: Record<string, object>) => ({

@@ -20,7 +20,7 @@ import {
   RunFunctionResponseSchema,
   type RunFunctionResponse,
 } from "../../../src/gen/run_function_pb.js";
-import { moduleAnswering } from "../../support/fixed-response.js";
+import { moduleWithResponse } from "../../support/fixed-response.js";
 import { guest } from "../../support/guests.js";
 
 const OPERATOR_POLICY = `
@@ -56,7 +56,7 @@ describe("integration/server/admission", () => {
       "http.wasm": await guest("v1/http"),
       "env-v1.wasm": await guest("wasi/environ-dump"),
       "env-v2.wasm": await guest("p2/environment-dump"),
-      "short-ttl.wasm": await moduleAnswering(
+      "short-ttl.wasm": await moduleWithResponse(
         create(RunFunctionResponseSchema, {
           meta: { ttl: { nanos: 1_000_000 } },
         }),

@@ -44,7 +44,7 @@ describe("serve: a bad flag value stops startup and names the flag", () => {
   const programs = usePrograms("suite", ["hunter2"]);
 
   async function expectRefusal(name: string, args: readonly string[]) {
-    const { code, stderr } = await programs.startInVain(args);
+    const { code, stderr } = await programs.startExpectingExit(args);
 
     expect(code).toBeGreaterThan(0);
     expect(stderr).toContain(`--${name}`);

@@ -8,7 +8,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 
 import { createMetrics } from "../../../src/function/metrics/metrics.js";
 import { startServer } from "../../../src/function/server/server.js";
-import type { FoundModule } from "../../../src/common/ports.js";
+import type { ModuleHandle } from "../../../src/common/ports.js";
 import { clock, HOUR_MS, MiB, startEngine } from "../../support/engine.js";
 import { guest } from "../../support/guests.js";
 import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
@@ -79,7 +79,7 @@ describe("integration/server/vanished-callers", () => {
     const { metrics, grpc, exposition } = createMetrics();
     const engine = await startEngine({ metrics, maxConcurrentRuns: 1 });
     onTestFinished(() => engine.close());
-    const found = new Map<string, FoundModule>();
+    const found = new Map<string, ModuleHandle>();
     for (const [path, name] of modules)
       found.set(path, await engine.write(await guest(name)));
     const { logger } = recordingLogger();

@@ -7,7 +7,7 @@ import {
   type Admission,
   type JsonObject,
 } from "../../../src/admission/index.js";
-import type { HttpUrl, RedirectFence } from "../../../src/common/ports.js";
+import type { HttpUrl, RedirectPolicy } from "../../../src/common/ports.js";
 import { createRequestScope } from "../../../src/common/request-scope.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import { sourceParsers } from "../../support/source-parsers.js";
@@ -84,10 +84,10 @@ async function choose(
   return choice;
 }
 
-async function redirectCheckOf(step: Step = {}): Promise<RedirectFence> {
-  const { redirectFence } = await choose(step);
-  if (redirectFence === null) throw new Error("there is no redirect check");
-  return redirectFence;
+async function redirectCheckOf(step: Step = {}): Promise<RedirectPolicy> {
+  const { redirectPolicy } = await choose(step);
+  if (redirectPolicy === null) throw new Error("there is no redirect check");
+  return redirectPolicy;
 }
 
 function url(text: string): HttpUrl {
@@ -121,10 +121,10 @@ describe("admission/admission redirect policy", () => {
   ] satisfies { name: string; step: Step }[])(
     "does not check redirects for $name",
     async ({ step }) => {
-      const { redirectFence, source } = await choose(step);
+      const { redirectPolicy, source } = await choose(step);
 
       expect(source.type).toBe(step.module.type);
-      expect(redirectFence).toBeNull();
+      expect(redirectPolicy).toBeNull();
     },
   );
 
@@ -192,13 +192,13 @@ describe("admission/admission redirect policy", () => {
 
   it("still evaluates redirects after the original request is cancelled", async () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
-    const { redirectFence } = await choose({}, scope);
+    const { redirectPolicy } = await choose({}, scope);
     scope.cancel();
 
     // Use new locations: a cached decision would not reach the engine.
-    await redirectFence?.admit(url("https://cdn.example.com/after-the-end"));
+    await redirectPolicy?.admit(url("https://cdn.example.com/after-the-end"));
     await expect(
-      redirectFence?.admit(url("https://evil.example.com/after-the-end")),
+      redirectPolicy?.admit(url("https://evil.example.com/after-the-end")),
     ).rejects.toMatchObject({ code: "pull-refused" });
   });
 

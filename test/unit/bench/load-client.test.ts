@@ -11,7 +11,7 @@ const good: TargetResult = {
   name: "tiny",
   codes: { OK: 3 },
   firstError: "",
-  firstAnswer: Buffer.alloc(0),
+  firstResponse: Buffer.alloc(0),
   differentAnswers: 0,
   differentSizes: 0,
   requestsPerSecond: 10,
@@ -43,12 +43,16 @@ describe("bench/load-client", () => {
     },
     {
       name: "a target without a response",
-      result: { ...good, codes: {}, firstAnswer: null } satisfies TargetResult,
+      result: {
+        ...good,
+        codes: {},
+        firstResponse: null,
+      } satisfies TargetResult,
       want: "tiny: no call got a response",
     },
     {
       name: "a fatal result",
-      result: { ...good, firstAnswer: fatal } satisfies TargetResult,
+      result: { ...good, firstResponse: fatal } satisfies TargetResult,
       want: "tiny: no such file",
     },
     {

@@ -21,7 +21,7 @@ import {
   type Engine,
   type EngineOptions,
 } from "../../../src/engine/index.js";
-import type { FoundModule } from "../../../src/common/ports.js";
+import type { ModuleHandle } from "../../../src/common/ports.js";
 import {
   type ScriptedRegistry,
   startScriptedRegistry,
@@ -1471,7 +1471,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     it("checks a module in a registry and reports the digest to pin", async () => {
       const { manifestDigest, moduleDigest, repository } =
         await publish(egressFree);
-      const loaded: FoundModule[] = [];
+      const loaded: ModuleHandle[] = [];
       const root = await filesOf({ "p.cedar": permitDb });
       const load: Engine["load"] = async (module) => {
         loaded.push(module);

@@ -5,8 +5,8 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import {
   createRequestScope,
   startTimer,
-  untilOver,
-  whenOver,
+  awaitInScope,
+  onRequestEnd,
 } from "../../../src/common/request-scope.js";
 import { clock, scope } from "../../support/engine.js";
 import { useFakeTime } from "../engine/fixtures.js";
@@ -21,7 +21,7 @@ afterEach(() => {
 describe("request-scope onRequestEnd", () => {
   it('reports "deadline" when the deadline passes, and not earlier', () => {
     const onEnd = vi.fn();
-    whenOver(scope(1_000), clock, onEnd);
+    onRequestEnd(scope(1_000), clock, onEnd);
 
     vi.advanceTimersByTime(999);
     expect(onEnd).not.toHaveBeenCalled();
@@ -33,7 +33,7 @@ describe("request-scope onRequestEnd", () => {
   it('reports "cancelled" as soon as the signal is aborted', () => {
     const caller = new AbortController();
     const onEnd = vi.fn();
-    whenOver(scope(1_000, caller.signal), clock, onEnd);
+    onRequestEnd(scope(1_000, caller.signal), clock, onEnd);
 
     caller.abort();
 
@@ -46,10 +46,10 @@ describe("request-scope onRequestEnd", () => {
     });
     const onEnd = vi.fn();
     const lateListener = vi.fn();
-    whenOver(caller, clock, onEnd);
+    onRequestEnd(caller, clock, onEnd);
 
     caller.cancel();
-    whenOver(caller, clock, lateListener);
+    onRequestEnd(caller, clock, lateListener);
 
     expect(onEnd.mock.calls).toEqual([["cancelled"]]);
     expect(lateListener).not.toHaveBeenCalled();
@@ -62,13 +62,13 @@ describe("request-scope onRequestEnd", () => {
   it("calls the listener only once when both the deadline and a cancellation occur", () => {
     const caller = new AbortController();
     const onEnd = vi.fn();
-    whenOver(scope(1_000, caller.signal), clock, onEnd);
+    onRequestEnd(scope(1_000, caller.signal), clock, onEnd);
 
     caller.abort();
     vi.advanceTimersByTime(5_000);
     const afterDeadline = vi.fn();
     const late = new AbortController();
-    whenOver(scope(10, late.signal), clock, afterDeadline);
+    onRequestEnd(scope(10, late.signal), clock, afterDeadline);
     vi.advanceTimersByTime(10);
     late.abort();
 
@@ -105,7 +105,7 @@ describe("request-scope onRequestEnd", () => {
   ])("calls the listener asynchronously for $name", ({ make, want }) => {
     const onEnd = vi.fn();
 
-    whenOver(make(), clock, onEnd);
+    onRequestEnd(make(), clock, onEnd);
 
     expect(onEnd).not.toHaveBeenCalled();
     vi.advanceTimersByTime(1);
@@ -115,7 +115,7 @@ describe("request-scope onRequestEnd", () => {
   it('reports "cancelled" when the request is cancelled exactly at its deadline', () => {
     const caller = new AbortController();
     const onEnd = vi.fn();
-    whenOver(scope(0, caller.signal), clock, onEnd);
+    onRequestEnd(scope(0, caller.signal), clock, onEnd);
 
     caller.abort();
     vi.advanceTimersByTime(1);
@@ -132,7 +132,7 @@ describe("request-scope onRequestEnd", () => {
   ])("does not fire early when the deadline is $name", ({ deadlineMs }) => {
     const caller = new AbortController();
     const onEnd = vi.fn();
-    whenOver(scope(deadlineMs, caller.signal), clock, onEnd);
+    onRequestEnd(scope(deadlineMs, caller.signal), clock, onEnd);
 
     vi.advanceTimersByTime(60_000);
     expect(onEnd).not.toHaveBeenCalled();
@@ -144,7 +144,7 @@ describe("request-scope onRequestEnd", () => {
   it("does not call the listener or keep a timer after unsubscribing", () => {
     const caller = new AbortController();
     const onEnd = vi.fn();
-    const stop = whenOver(scope(1_000, caller.signal), clock, onEnd);
+    const stop = onRequestEnd(scope(1_000, caller.signal), clock, onEnd);
 
     stop();
     stop();
@@ -160,7 +160,7 @@ describe("request-scope onRequestEnd", () => {
     { name: "the deadline", end: () => vi.advanceTimersByTime(1_000) },
   ])("removes its abort listener after $name", ({ end }) => {
     const caller = new AbortController();
-    const stop = whenOver(scope(1_000, caller.signal), clock, vi.fn());
+    const stop = onRequestEnd(scope(1_000, caller.signal), clock, vi.fn());
     expect(getEventListeners(caller.signal, "abort")).toHaveLength(1);
 
     end(stop);
@@ -170,7 +170,7 @@ describe("request-scope onRequestEnd", () => {
 
   it("clears its timer on cancellation", () => {
     const caller = new AbortController();
-    whenOver(scope(1_000, caller.signal), clock, vi.fn());
+    onRequestEnd(scope(1_000, caller.signal), clock, vi.fn());
 
     caller.abort();
 
@@ -229,7 +229,12 @@ describe("request-scope awaitInScope", () => {
   it("resolves with the work's result and stops watching the deadline", async () => {
     const onEnd = vi.fn();
 
-    const done = untilOver(Promise.resolve("it"), scope(1_000), clock, onEnd);
+    const done = awaitInScope(
+      Promise.resolve("it"),
+      scope(1_000),
+      clock,
+      onEnd,
+    );
 
     await expect(done).resolves.toBe("it");
     vi.advanceTimersByTime(1_000);
@@ -237,8 +242,8 @@ describe("request-scope awaitInScope", () => {
   });
 
   it("settles with the callback's result or error when the request ends first", async () => {
-    const returned = untilOver(pending, scope(1_000), clock, (why) => why);
-    const thrown = untilOver(pending, scope(1_000), clock, (why) => {
+    const returned = awaitInScope(pending, scope(1_000), clock, (why) => why);
+    const thrown = awaitInScope(pending, scope(1_000), clock, (why) => {
       throw new Error(why);
     });
 

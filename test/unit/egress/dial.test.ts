@@ -178,7 +178,7 @@ describe("egress/dial", () => {
       logger: silentLogger,
     });
 
-    const result = await run.ask(
+    const result = await run.send(
       buildRequest({ url: `http://127.0.0.1:${port}/` }),
       new AbortController().signal,
       () => true,

@@ -1,7 +1,7 @@
 import type { LookupAddress } from "node:dns";
 import { describe, expect, it, vi } from "vitest";
 
-import { createNames } from "../../../src/egress/names.js";
+import { createEgressResolver } from "../../../src/egress/dns.js";
 import { createDnsQueues } from "../../../src/util/dns.js";
 
 /** A resolver whose lookups the test completes manually. */
@@ -9,7 +9,7 @@ function scripted() {
   let nowMs = 0;
   const lookups: string[] = [];
   const waiting = new Map<string, (found: readonly LookupAddress[]) => void>();
-  const find = createNames(
+  const find = createEgressResolver(
     { nowMs: () => 0, monotonicMs: () => nowMs },
     (host) => {
       lookups.push(host);
@@ -66,7 +66,10 @@ describe("egress/dns", () => {
       .fn()
       .mockResolvedValueOnce([{ address: "93.184.215.14", family: 4 }])
       .mockRejectedValue(Object.assign(new Error(), { code: "EAI_AGAIN" }));
-    const find = createNames({ nowMs: () => 0, monotonicMs: () => 0 }, lookup);
+    const find = createEgressResolver(
+      { nowMs: () => 0, monotonicMs: () => 0 },
+      lookup,
+    );
     await find("a");
 
     await expect(find("a")).rejects.toMatchObject({ code: "EAI_AGAIN" });

@@ -88,7 +88,7 @@ describe("egress/egress: budgets", () => {
 
     const result = await rig.send({ url: URL_ });
 
-    expect(result).toMatchObject({ kind: "answer", status: 200 });
+    expect(result).toMatchObject({ kind: "response", status: 200 });
     expect(textOf(result)).toHaveLength(4 * MB);
   });
 
@@ -236,7 +236,7 @@ describe("egress/egress: budgets", () => {
       ),
     );
 
-    expect(results.filter(({ kind }) => kind === "answer")).toHaveLength(16);
+    expect(results.filter(({ kind }) => kind === "response")).toHaveLength(16);
   });
 
   it("applies the rate limit per module, across runs", async () => {
@@ -281,6 +281,6 @@ describe("egress/egress: budgets", () => {
     for (let turn = 0; turn < 4; turn += 1)
       results.push((await rig.send({ url: URL_ })).kind);
 
-    expect(results).toEqual(["answer", "answer", "answer", "refused"]);
+    expect(results).toEqual(["response", "response", "response", "refused"]);
   });
 });

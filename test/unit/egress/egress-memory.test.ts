@@ -83,7 +83,7 @@ describe("egress memory", () => {
 
     expect(textOf(result)).toBe("x".repeat(100 * KiB));
     expect(account.bytes).toBe((256 + 128) * KiB);
-    if (result.kind !== "answer") throw new Error(result.error);
+    if (result.kind !== "response") throw new Error(result.error);
     result.release?.();
     expect(result.body.buffer.byteLength).toBe(0);
   });

@@ -78,7 +78,7 @@ describe("egress/egress: SSRF protection", () => {
 
       expect(textOf(await rig.send({ url }))).toContain("no rule for host");
       expect(rig.dialled).toEqual([]);
-      expect((await open.send({ url })).kind).toBe("answer");
+      expect((await open.send({ url })).kind).toBe("response");
     },
   );
 

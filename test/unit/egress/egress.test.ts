@@ -40,8 +40,8 @@ describe("egress/egress", () => {
       body: Buffer.from("hello"),
     });
 
-    expect(result).toMatchObject({ kind: "answer", status: 201 });
-    const headers = result.kind === "answer" ? result.headers : [];
+    expect(result).toMatchObject({ kind: "response", status: 201 });
+    const headers = result.kind === "response" ? result.headers : [];
     expect(headers).toContainEqual(["X-One", "caf\u00e9"]);
     expect(headers).toContainEqual(["X-One", "two"]);
     expect(headers.map(([name]) => name.toLowerCase())).not.toContain(

@@ -8,7 +8,7 @@ import type {
   ChargeMemory,
   DialRules,
   Digest,
-  EgressAnswer,
+  EgressResult,
   EgressOutcome,
   EgressRequest,
   EgressRule,
@@ -31,13 +31,13 @@ export interface Rig {
       request: EgressRequest,
       signal: AbortSignal,
       charge?: ChargeMemory,
-    ): Promise<EgressAnswer>;
+    ): Promise<EgressResult>;
   };
   /** Sends one request in a new run. */
   send(
     request: Partial<EgressRequest> & { url: string },
     signal?: AbortSignal,
-  ): Promise<EgressAnswer>;
+  ): Promise<EgressResult>;
   /** The connection targets, as `address:port`. */
   readonly dialled: readonly string[];
   /** The hostnames that were looked up. */
@@ -147,7 +147,7 @@ function createRig(options: RigOptions): Rig {
     });
     return {
       send: (request, signal, charge = () => true) =>
-        opened.ask(request, signal, charge),
+        opened.send(request, signal, charge),
     };
   };
   return {
@@ -188,8 +188,8 @@ export function rule(overrides: Partial<EgressRule> = {}): EgressRule {
   };
 }
 
-export function textOf(result: EgressAnswer): string {
-  return result.kind === "answer"
+export function textOf(result: EgressResult): string {
+  return result.kind === "response"
     ? Buffer.from(result.body).toString("latin1")
     : result.error;
 }

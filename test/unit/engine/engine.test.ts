@@ -279,9 +279,9 @@ describe("engine/engine run", () => {
 
     const running = engine.run(lease, request, scope());
     await settle();
-    runs[0]?.done(Buffer.from("answer"));
+    runs[0]?.done(Buffer.from("response"));
 
-    expect(await running).toEqual(Buffer.from("answer"));
+    expect(await running).toEqual(Buffer.from("response"));
   });
 
   it("logs a run's wait and run times to the runtime's logger, not the guest's", async () => {
@@ -296,7 +296,7 @@ describe("engine/engine run", () => {
     );
     await settle();
     await vi.advanceTimersByTimeAsync(30);
-    runs[0]?.done(Buffer.from("answer"));
+    runs[0]?.done(Buffer.from("response"));
     await running;
 
     expect(lines.at(-1)).toMatchObject({
@@ -314,7 +314,7 @@ describe("engine/engine run", () => {
     const running = engine.run(lease, request, scope());
     await settle();
     await vi.advanceTimersByTimeAsync(30);
-    runs[0]?.done(Buffer.from("answer"));
+    runs[0]?.done(Buffer.from("response"));
     await running;
 
     expect(counted).toEqual([

@@ -12,7 +12,10 @@ import {
   type Loader,
   type PullContext,
 } from "../../../src/loader/index.js";
-import type { ModuleSource, RedirectFence } from "../../../src/common/ports.js";
+import type {
+  ModuleSource,
+  RedirectPolicy,
+} from "../../../src/common/ports.js";
 import {
   fakeEngine,
   fakeLoader,
@@ -70,7 +73,7 @@ describe("function/run-function loader results", () => {
   let deliveredCount = 0;
   const warning = {
     text,
-    said() {
+    markReported() {
       deliveredCount += 1;
     },
   };
@@ -287,7 +290,7 @@ describe("function/run-function pull context", () => {
 
       expect(bytesOf(outcome)).toEqual(okResponse);
       expect(loader.calls).toMatchObject([{ source: { type: module.type } }]);
-      expect(loader.calls[0]?.context.redirectFence !== null).toBe(
+      expect(loader.calls[0]?.context.redirectPolicy !== null).toBe(
         hasRedirectPolicy,
       );
     },
@@ -295,7 +298,7 @@ describe("function/run-function pull context", () => {
 
   it("passes admission's redirect policy to the loader unchanged", async () => {
     const admission = testAdmission();
-    const redirectFence: RedirectFence = {
+    const redirectPolicy: RedirectPolicy = {
       key: "a key",
       admit: () => Promise.resolve(),
     };
@@ -308,13 +311,13 @@ describe("function/run-function pull context", () => {
           const choice = await admission.chooseSource(...args);
           return choice.kind === "empty"
             ? choice
-            : { ...choice, redirectFence };
+            : { ...choice, redirectPolicy };
         },
       },
     });
 
     await run(requestBytes(), openScope());
 
-    expect(loader.calls[0]?.context.redirectFence).toBe(redirectFence);
+    expect(loader.calls[0]?.context.redirectPolicy).toBe(redirectPolicy);
   });
 });

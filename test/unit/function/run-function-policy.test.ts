@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import { describe, expect, it } from "vitest";
 
-import type { Question } from "../../../src/admission/cedar/actions.js";
+import type { AuthorizationRequest } from "../../../src/admission/cedar/actions.js";
 import type { CallOutcome } from "../../../src/function/run-function.js";
 import {
   RunFunctionRequestSchema,
@@ -44,18 +44,21 @@ function manifestBytes(yaml: string): ModuleManifestBytes {
  * A pipeline whose policy decisions come from `permits`, with its recorded calls, logs and metrics.
  */
 function setUp(
-  permits: (question: Question, policyText: string) => boolean = () => true,
+  permits: (
+    authRequest: AuthorizationRequest,
+    policyText: string,
+  ) => boolean = () => true,
   manifest: string | null = null,
   hasOperatorPolicy = true,
 ) {
-  const evaluated: [string, Question][] = [];
+  const evaluated: [string, AuthorizationRequest][] = [];
   const { logger, lines } = recordingLogger();
   const metrics = recordingMetrics();
   const engine = fakeEngine(() => Promise.resolve(okResponse));
-  const policies = fakePolicyEngine((policy, principal, question) => {
-    evaluated.push([`${principal.namespace}/${principal.xrKind}`, question]);
+  const policies = fakePolicyEngine((policy, principal, authRequest) => {
+    evaluated.push([`${principal.namespace}/${principal.xrKind}`, authRequest]);
     return Promise.resolve({
-      allowed: permits(question, policy.text),
+      allowed: permits(authRequest, policy.text),
       rules: [],
     });
   });
@@ -127,7 +130,7 @@ describe("function/run-function module.from", () => {
 
   it("evaluates the compositionPolicy with the XR as principal", async () => {
     const { evaluated, fatal, engine, counted } = setUp(
-      (question) => question.action !== "spendCredential",
+      (authRequest) => authRequest.action !== "spendCredential",
     );
 
     const message = await fatal(
@@ -445,7 +448,7 @@ describe("function/run-function manifest", () => {
     await plain.call(requestBytes());
 
     expect(engine.runs).toMatchObject([
-      { privateTmp: true, egress: { ask: expect.any(Function) as unknown } },
+      { privateTmp: true, egress: { send: expect.any(Function) as unknown } },
     ]);
     expect(plain.engine.runs).toMatchObject([
       { privateTmp: false, egress: null },

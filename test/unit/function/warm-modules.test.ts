@@ -6,10 +6,10 @@ import { warmModules } from "../../../src/function/warm-modules.js";
 import { LoaderError, type Loader } from "../../../src/loader/index.js";
 import type {
   Clock,
-  FoundModule,
+  ModuleHandle,
   ModuleSource,
   RequestScope,
-  SignatureDemand,
+  SignatureRequirement,
 } from "../../../src/common/ports.js";
 import { moduleFile } from "../engine/fixtures.js";
 import { fakeEngine, fakeLoader, recordingLogger } from "./fixtures.js";
@@ -24,9 +24,9 @@ function source(path: string): ModuleSource {
  */
 function setUp(
   overrides: {
-    readonly resolve?: (path: string) => Promise<FoundModule>;
-    readonly load?: (module: FoundModule) => Promise<void>;
-    readonly signature?: SignatureDemand;
+    readonly resolve?: (path: string) => Promise<ModuleHandle>;
+    readonly load?: (module: ModuleHandle) => Promise<void>;
+    readonly signature?: SignatureRequirement;
   } = {},
 ) {
   const events: string[] = [];
@@ -35,7 +35,7 @@ function setUp(
   let atMs = 1_000;
   const clock: Clock = { nowMs: () => 0, monotonicMs: () => atMs };
   const { logger, lines } = recordingLogger();
-  const find = (path: string): Promise<FoundModule> =>
+  const find = (path: string): Promise<ModuleHandle> =>
     Promise.resolve(moduleFile(1, { description: `Path ${path}` }));
   const loader: Loader = {
     ...fakeLoader(),
@@ -67,7 +67,7 @@ function setUp(
     },
   };
   const admission = {
-    demandSignature: () => Promise.resolve(overrides.signature ?? null),
+    signatureRequirement: () => Promise.resolve(overrides.signature ?? null),
   };
   return {
     events,
@@ -112,7 +112,7 @@ describe("function/warm-modules", () => {
     await warm("a.wasm");
 
     expect(contexts[0]?.credentialOf("any")).toBeNull();
-    expect(contexts[0]?.redirectFence).toBeNull();
+    expect(contexts[0]?.redirectPolicy).toBeNull();
   });
 
   it("applies the operator's signature requirement", async () => {

@@ -7,7 +7,7 @@ import type { ScriptedRegistry } from "../../support/scripted-registry.js";
 import { pinned, tagged } from "./loading.js";
 import { addImageOf, packed } from "./one-layer.js";
 import {
-  asked,
+  requestKinds,
   createRig,
   failureOf,
   pull,
@@ -63,7 +63,7 @@ describe("loader: concurrent pulls", () => {
     );
 
     for (const { bytes } of pulled) expect(bytes).toEqual(WASM);
-    expect(asked(registry)).toEqual(["GET manifests", "GET blobs"]);
+    expect(requestKinds(registry)).toEqual(["GET manifests", "GET blobs"]);
     // One file for the layer and one for the module inside it.
     expect(createdIn.filter((directory) => directory === "blobs")).toHaveLength(
       2,
@@ -90,7 +90,7 @@ describe("loader: concurrent pulls", () => {
     for (const { bytes } of pulled) expect(bytes).toEqual(WASM);
     // One anonymous and one authenticated manifest request. A HEAD is enough for the blob, because
     // this registry has already served it.
-    expect(asked(registry).slice(before)).toEqual([
+    expect(requestKinds(registry).slice(before)).toEqual([
       "GET manifests",
       "GET manifests",
       "HEAD blobs",
@@ -115,7 +115,9 @@ describe("loader: concurrent pulls", () => {
     expect(mallory.code).toBe("registry-auth-failed");
     expect(mallory.message).not.toContain("sha256:");
     // Mallory's pull was refused at the tag, before any blob request.
-    const blobs = asked(registry).filter((each) => each.endsWith(" blobs"));
+    const blobs = requestKinds(registry).filter((each) =>
+      each.endsWith(" blobs"),
+    );
     expect(blobs).toEqual(["GET blobs"]);
   });
 

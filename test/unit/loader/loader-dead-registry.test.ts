@@ -3,7 +3,7 @@ import type { Digest } from "../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../support/scripted-registry.js";
 import { atUrl, pinned, type TestLoader } from "./loading.js";
 import {
-  asked,
+  requestKinds,
   createRig,
   failureOf,
   pull,
@@ -130,7 +130,7 @@ describe("loader: an unavailable registry", () => {
       headers: { "retry-after": 60 },
     }));
     const checks = () =>
-      asked(registry).filter((each) => each === "HEAD manifests").length;
+      requestKinds(registry).filter((each) => each === "HEAD manifests").length;
     const warnings = () =>
       loading.lines.filter(({ level }) => level === "warn").length;
 
@@ -160,7 +160,7 @@ describe("loader: an unavailable registry", () => {
       "registry-unreachable",
     ]);
     // The HEAD checks whether the digest belongs to a layer. The second call sends nothing.
-    expect(asked(registry)).toEqual(["GET manifests", "HEAD blobs"]);
+    expect(requestKinds(registry)).toEqual(["GET manifests", "HEAD blobs"]);
     isDown = false;
     loading.advance(5_001);
 
@@ -218,7 +218,7 @@ describe("loader: an empty layer", () => {
 
     expect(error.code).toBe("module-empty");
     expect(error.message).toMatch(/: its layer has no bytes$/u);
-    expect(asked(registry)).toEqual(["GET manifests"]);
+    expect(requestKinds(registry)).toEqual(["GET manifests"]);
   });
 });
 

@@ -4,7 +4,14 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { ScriptedRegistry } from "../../support/scripted-registry.js";
 import { pinned } from "./loading.js";
 import { addImageOf, packed } from "./one-layer.js";
-import { asked, createRig, filesIn, pull, type Rig, WASM } from "./pulling.js";
+import {
+  requestKinds,
+  createRig,
+  filesIn,
+  pull,
+  type Rig,
+  WASM,
+} from "./pulling.js";
 
 /** The directory in which writing a module fails halfway with ENOSPC, or null for none. */
 const full = vi.hoisted((): { directory: string | null } => ({
@@ -68,7 +75,9 @@ describe("loader: the disk fills up during a write", () => {
       const again = await pull(loading, source);
 
       expect([first.bytes, again.bytes]).toEqual([WASM, WASM]);
-      const gets = asked(registry).filter((each) => each === "GET blobs");
+      const gets = requestKinds(registry).filter(
+        (each) => each === "GET blobs",
+      );
       expect(gets).toHaveLength(wantGets);
       const messages = loading.lines.map(({ message }) => message);
       expect(messages).toContain(

@@ -6,7 +6,7 @@ import { LoaderError } from "../../../src/loader/index.js";
 import type { ModuleSource } from "../../../src/common/ports.js";
 import { createTestLoader, openScope } from "./loading.js";
 
-const NO_CONTEXT = { credentialOf: () => null, redirectFence: null };
+const NO_CONTEXT = { credentialOf: () => null, redirectPolicy: null };
 
 let dir: string;
 

@@ -53,7 +53,7 @@ describe("loader/publisher push", () => {
   beforeEach(async () => {
     store = new Store();
     registry = await new PushRegistry(store, BASIC).listen();
-    registry.answer = ({ headers }) =>
+    registry.override = ({ headers }) =>
       headers.authorization === undefined
         ? {
             status: 401,
@@ -80,13 +80,13 @@ describe("loader/publisher push", () => {
 
   it("retries a transient failure", async () => {
     let failures = 1;
-    const { answer } = registry;
-    registry.answer = (request) =>
+    const { override } = registry;
+    registry.override = (request) =>
       request.method === "PUT" &&
       request.headers.authorization !== undefined &&
       failures-- > 0
         ? { status: 503 }
-        : answer(request);
+        : override(request);
 
     await publisherFor(registry.host, LOGIN).push(
       publication(registry.host),

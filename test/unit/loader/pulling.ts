@@ -9,7 +9,7 @@ import type {
 } from "../../../src/loader/index.js";
 import { LoaderError } from "../../../src/loader/error.js";
 import type { Digest, ModuleSource } from "../../../src/common/ports.js";
-import type { Answer } from "../../support/registry-exchange.js";
+import type { ScriptedResponse } from "../../support/registry-exchange.js";
 import {
   type ScriptedRegistry,
   startScriptedRegistry,
@@ -87,7 +87,7 @@ export async function pull(
   source: ModuleSource,
   credentialOf: PullContext["credentialOf"] = () => null,
 ): Promise<Pulled> {
-  const context = { credentialOf, redirectFence: null };
+  const context = { credentialOf, redirectPolicy: null };
   const found = await loader.resolve(source, context, openScope());
   const file = await found.module.locate();
   const manifest = await found.readModuleManifest(openScope());
@@ -129,12 +129,12 @@ export function auth(username: string, password: string): string {
 }
 
 /** A 503 whose Retry-After is too long for the loader to retry. */
-export const SILENCE: Answer = {
+export const UNAVAILABLE: ScriptedResponse = {
   status: 503,
   headers: { "retry-after": "61" },
 };
 
-export function sentOnTo(location: string): Answer {
+export function redirectResponse(location: string): ScriptedResponse {
   return { status: 307, headers: { location } };
 }
 
@@ -156,7 +156,9 @@ export function imageOf(wasm: Uint8Array, at: ScriptedRegistry | null): string {
  * Summarizes a registry's requests by method and kind, such as `GET manifests`, `HEAD blobs` or
  * `GET token`.
  */
-export function asked({ requests }: ScriptedRegistry): readonly string[] {
+export function requestKinds({
+  requests,
+}: ScriptedRegistry): readonly string[] {
   return requests.map(({ method, path: requestPath }) => {
     const kind = /\/(?<kind>manifests|blobs)\/[^/]+$/u.exec(
       requestPath,

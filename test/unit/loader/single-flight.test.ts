@@ -1,10 +1,10 @@
 import { describe, expect, it, vi } from "vitest";
 import { AdmissionError } from "../../../src/admission/error.js";
 import { LoaderError } from "../../../src/loader/error.js";
-import { createFlights } from "../../../src/loader/single-flight.js";
+import { createSingleFlight } from "../../../src/loader/single-flight.js";
 import type { RequestScope } from "../../../src/common/ports.js";
 import { createRequestScope } from "../../../src/common/request-scope.js";
-import { handClock } from "./store/fixtures.js";
+import { manualClock } from "./store/fixtures.js";
 
 const failure = new LoaderError("module-not-found", "there is none");
 
@@ -132,7 +132,7 @@ describe("loader/single-flight", () => {
   });
 
   it("throws a cached failure to later callers within its TTL", async () => {
-    const { share, works, clock } = flights({ failureHoldsMs: 5_000 });
+    const { share, works, clock } = flights({ failureTtlMs: 5_000 });
 
     const first = share("a");
     clock.advance(60_000);
@@ -146,7 +146,7 @@ describe("loader/single-flight", () => {
   });
 
   it("runs the work again after a cached failure expires", async () => {
-    const { share, works, clock } = flights({ failureHoldsMs: 5_000 });
+    const { share, works, clock } = flights({ failureTtlMs: 5_000 });
 
     const first = share("a");
     works[0]?.reject(failure);
@@ -159,7 +159,7 @@ describe("loader/single-flight", () => {
   });
 
   it("does not extend a failure's TTL when it is read", async () => {
-    const { share, works, clock } = flights({ failureHoldsMs: 5_000 });
+    const { share, works, clock } = flights({ failureTtlMs: 5_000 });
 
     const first = share("a");
     works[0]?.reject(failure);
@@ -173,7 +173,7 @@ describe("loader/single-flight", () => {
   });
 
   it("does not apply a cached failure to other keys", async () => {
-    const { share, works } = flights({ failureHoldsMs: 5_000 });
+    const { share, works } = flights({ failureTtlMs: 5_000 });
 
     const first = share("a");
     works[0]?.reject(failure);
@@ -186,7 +186,7 @@ describe("loader/single-flight", () => {
 
   it("also caches an AdmissionError", async () => {
     const refusal = new AdmissionError("pull-refused", "not permitted");
-    const { share, works } = flights({ failureHoldsMs: 5_000 });
+    const { share, works } = flights({ failureTtlMs: 5_000 });
 
     const first = share("a");
     works[0]?.reject(refusal);
@@ -200,7 +200,7 @@ describe("loader/single-flight", () => {
     { name: "an unexpected error", thrown: new TypeError("x"), ttlMs: 5_000 },
     { name: "any failure when the TTL is 0", thrown: failure, ttlMs: 0 },
   ])("does not cache $name", async ({ thrown, ttlMs }) => {
-    const { share, works } = flights({ failureHoldsMs: ttlMs });
+    const { share, works } = flights({ failureTtlMs: ttlMs });
 
     const first = share("a");
     const joined = share("a");
@@ -224,7 +224,7 @@ describe("loader/single-flight", () => {
   });
 
   it("caches only the last 1000 failures", async () => {
-    const { share, works } = flights({ failureHoldsMs: 5_000 });
+    const { share, works } = flights({ failureTtlMs: 5_000 });
     const flying = share("under way");
 
     for (let at = 1; at <= 1_001; at++) {
@@ -253,10 +253,10 @@ interface Work {
   reject(thrown: unknown): void;
 }
 
-function flights({ budgetMs = 10_000, failureHoldsMs = 5_000 } = {}) {
-  const clock = handClock();
+function flights({ budgetMs = 10_000, failureTtlMs = 5_000 } = {}) {
+  const clock = manualClock();
   const works: Work[] = [];
-  const all = createFlights<string>({ budgetMs, failureHoldsMs }, clock);
+  const all = createSingleFlight<string>({ budgetMs, failureTtlMs }, clock);
   return {
     clock,
     works,
@@ -275,6 +275,9 @@ function flights({ budgetMs = 10_000, failureHoldsMs = 5_000 } = {}) {
   };
 }
 
-function within(clock: ReturnType<typeof handClock>, ms: number): RequestScope {
+function within(
+  clock: ReturnType<typeof manualClock>,
+  ms: number,
+): RequestScope {
   return createRequestScope({ deadlineAtMs: clock.monotonicMs() + ms });
 }

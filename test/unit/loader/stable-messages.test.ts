@@ -1,7 +1,10 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import type { ModuleSource } from "../../../src/common/ports.js";
-import type { Answer, Reaction } from "../../support/registry-exchange.js";
+import type {
+  ScriptedResponse,
+  Reaction,
+} from "../../support/registry-exchange.js";
 import type { ScriptedRegistry } from "../../support/scripted-registry.js";
 import { atUrl, openScope, pinned, tagged } from "./loading.js";
 import {
@@ -10,8 +13,8 @@ import {
   pull,
   regcred,
   type Rig,
-  sentOnTo,
-  SILENCE,
+  redirectResponse,
+  UNAVAILABLE,
   WASM,
 } from "./pulling.js";
 import { digestOf } from "./store/store-content.js";
@@ -69,7 +72,7 @@ const FAILURES: Record<string, (id: string) => Reaction | Promise<Reaction>> = {
     ending: "drop",
   }),
   "a refused redirect": (id) =>
-    sentOnTo(`http://user:hunter2@127.0.0.1:1/${id}`),
+    redirectResponse(`http://user:hunter2@127.0.0.1:1/${id}`),
   "a 401 from storage": () => redirectTo({ status: 401 }),
   "a 403 from storage": () => redirectTo({ status: 403 }),
   "other content from storage": (id) => redirectTo({ status: 200, body: id }),
@@ -83,10 +86,10 @@ const FAILURES: Record<string, (id: string) => Reaction | Promise<Reaction>> = {
 };
 
 /** Redirects to a new server, so the port differs each time. */
-async function redirectTo(answer: Answer): Promise<Answer> {
+async function redirectTo(answer: ScriptedResponse): Promise<ScriptedResponse> {
   const storage = await rig.registry();
   storage.intercept(() => answer);
-  return sentOnTo(`${storage.url}/blob?signature=hunter2`);
+  return redirectResponse(`${storage.url}/blob?signature=hunter2`);
 }
 
 describe("loader: a failure has the same message on every call and replica", () => {
@@ -148,7 +151,7 @@ describe("loader: a failure has the same message on every call and replica", () 
     const { tag } = publish();
     const warm = newReplica();
     await pull(warm, tag);
-    registry.intercept(() => SILENCE);
+    registry.intercept(() => UNAVAILABLE);
     warm.advance(2 * 3_600_000);
 
     const stale = await failureOf(pull(warm, tag));
@@ -168,7 +171,7 @@ describe("loader: a failure has the same message on every call and replica", () 
       { ...digest, credentials: "regcred" },
       regcred({ [registry.authority]: login }),
     );
-    registry.intercept(() => SILENCE);
+    registry.intercept(() => UNAVAILABLE);
 
     const cached = await failureOf(pull(warm, digest));
     const cold = await failureOf(pull(newReplica(), digest));
@@ -193,10 +196,10 @@ describe("loader: a failure has the same message on every call and replica", () 
     const { tag } = publish();
     const replica = newReplica();
     await pull(replica, tag);
-    registry.intercept(() => SILENCE);
+    registry.intercept(() => UNAVAILABLE);
     const warningAfter = async (ms: number) => {
       replica.advance(ms);
-      const context = { credentialOf: () => null, redirectFence: null };
+      const context = { credentialOf: () => null, redirectPolicy: null };
       return (await replica.loader.resolve(tag, context, openScope())).warning;
     };
 

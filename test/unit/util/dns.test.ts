@@ -1,8 +1,8 @@
 import dns from "node:dns";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { createNames as createModuleResolver } from "../../../src/egress/names.js";
-import { createNames as createRegistryResolver } from "../../../src/loader/transport/lookup.js";
+import { createEgressResolver as createModuleResolver } from "../../../src/egress/dns.js";
+import { createCachingResolver as createRegistryResolver } from "../../../src/loader/transport/lookup.js";
 import { createDnsQueues } from "../../../src/util/dns.js";
 
 const clock = { nowMs: () => 0, monotonicMs: () => 0 };

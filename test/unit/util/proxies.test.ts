@@ -72,7 +72,7 @@ describe("util/proxies", () => {
     ({ noProxy, url, isProxied }) => {
       const proxies = readProxies({ HTTPS_PROXY, NO_PROXY: noProxy });
 
-      expect(proxies.wayTo(new URL(url)).kind).toBe(
+      expect(proxies.routeTo(new URL(url)).kind).toBe(
         isProxied ? "proxy" : "direct",
       );
     },
@@ -86,15 +86,15 @@ describe("util/proxies", () => {
       no_proxy: "a.test",
     });
 
-    expect(upper.wayTo(new URL("https://a.test/"))).toMatchObject({
+    expect(upper.routeTo(new URL("https://a.test/"))).toMatchObject({
       proxy: { name: HTTPS_PROXY },
     });
-    expect(upper.wayTo(new URL("http://a.test/")).kind).toBe("direct");
-    expect(lower.wayTo(new URL("http://b.test/"))).toMatchObject({
+    expect(upper.routeTo(new URL("http://a.test/")).kind).toBe("direct");
+    expect(lower.routeTo(new URL("http://b.test/"))).toMatchObject({
       proxy: { name: HTTPS_PROXY },
     });
-    expect(lower.wayTo(new URL("http://a.test/")).kind).toBe("direct");
-    expect(lower.wayTo(new URL("https://b.test/")).kind).toBe("direct");
+    expect(lower.routeTo(new URL("http://a.test/")).kind).toBe("direct");
+    expect(lower.routeTo(new URL("https://b.test/")).kind).toBe("direct");
   });
 
   it("moves credentials from the proxy URL into the authorization header", () => {

@@ -1,7 +1,7 @@
 /** The shape of an entry in the action table. */
 
 import type { CedarContext, CedarResource } from "../entities.js";
-import type { Question } from "./requests.js";
+import type { AuthorizationRequest } from "./requests.js";
 
 /** The compositionPolicy or the operator policy. */
 export type PolicyLayer = "composition" | "operator";
@@ -17,7 +17,7 @@ export interface Action {
   /** The layers that evaluate the action. A rule in another layer produces a warning. */
   readonly layers: readonly PolicyLayer[];
   /** One sample request of each form. New policies of those layers are test-evaluated with them. */
-  readonly sampleRequests: readonly Question[];
+  readonly sampleRequests: readonly AuthorizationRequest[];
 }
 
 /** The parts of the schema that differ between policies. */
@@ -34,7 +34,9 @@ export interface VaryingContext {
 }
 
 /** An action that Cedar evaluates. */
-export interface EvaluatedAction<Q extends Question = Question> extends Action {
+export interface EvaluatedAction<
+  Q extends AuthorizationRequest = AuthorizationRequest,
+> extends Action {
   /** Converts the request to a Cedar resource and context; null if Cedar cannot represent it. */
   toCedar(request: Q): CedarRequestParts | null;
   /** Returns exactly the request's fields, in a fixed order. They form the decision cache key. */
@@ -62,8 +64,10 @@ export interface Authority {
 }
 
 /** Table entries for the named actions, each typed by its own request. */
-export type ActionTable<Names extends Question["action"]> = {
-  [Name in Names]: EvaluatedAction<Extract<Question, { action: Name }>>;
+export type ActionTable<Names extends AuthorizationRequest["action"]> = {
+  [Name in Names]: EvaluatedAction<
+    Extract<AuthorizationRequest, { action: Name }>
+  >;
 };
 
 /** The module location in sample requests. */

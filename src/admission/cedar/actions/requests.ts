@@ -1,7 +1,7 @@
 /** The authorization request types, one per Cedar action. */
 
 /** An authorization request to a policy layer. Locations and hosts are already canonical. */
-export type Question =
+export type AuthorizationRequest =
   | PullModuleRequest
   | SpendCredentialRequest
   | { readonly action: "usePrivateTmp" }

@@ -1,4 +1,8 @@
-import type { ActionName, PolicyLayer, Question } from "../actions.js";
+import type {
+  ActionName,
+  PolicyLayer,
+  AuthorizationRequest,
+} from "../actions.js";
 import type { CompiledPolicy, Principal } from "../policy.js";
 import type { PolicyRule } from "../structure.js";
 
@@ -35,7 +39,7 @@ export type PolicyJob =
       /** The text of an already compiled policy; null = use the worker's cached copy. */
       readonly text: string | null;
       readonly principal: Principal;
-      readonly request: Question;
+      readonly request: AuthorizationRequest;
     };
 
 export type JobReply =

@@ -22,7 +22,7 @@ import {
 } from "../result-cache.js";
 import type { PolicyReport } from "./messages.js";
 import type { PolicyRule } from "../structure.js";
-import { type PolicyLayer, type Question } from "../actions.js";
+import { type PolicyLayer, type AuthorizationRequest } from "../actions.js";
 import {
   maxPolicyBytes,
   type CompiledPolicy,
@@ -134,7 +134,7 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
   function beginDecision(
     policy: CompiledPolicy,
     principal: Principal,
-    request: Question,
+    request: AuthorizationRequest,
     mode: DecisionMode,
   ): Work<DecisionResult> {
     const rules = rulesOf.get(policy);
@@ -238,7 +238,7 @@ function charsOfResult(result: CompileResult): number {
 }
 
 function withoutDecision(
-  request: Question,
+  request: AuthorizationRequest,
   outcome: JobOutcome,
 ): DecisionResult {
   // Fail closed: without a decision, the signature is required.

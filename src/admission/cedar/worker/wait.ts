@@ -1,5 +1,5 @@
 import type { RequestScope } from "../../../common/ports.js";
-import { untilOver } from "../../../common/request-scope.js";
+import { awaitInScope } from "../../../common/request-scope.js";
 import { AdmissionError } from "../../error.js";
 
 /**
@@ -13,7 +13,7 @@ export function waitWithin<T>(
   monotonicMs: () => number,
   onLeave: () => void,
 ): Promise<T> {
-  return untilOver(work, scope, { monotonicMs }, (reason) => {
+  return awaitInScope(work, scope, { monotonicMs }, (reason) => {
     onLeave();
     throw waitError(
       reason === "cancelled"

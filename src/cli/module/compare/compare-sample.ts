@@ -1,9 +1,9 @@
 import { listed, printable, quoted } from "../../../common/errors.js";
 import { LAST_APPLIED } from "../../../function/recording/index.js";
 import { FileError } from "../../files/error.js";
-import { leftOutOfSettings, pathsText } from "../../files/recorded-requests.js";
+import { redactedSettings, pathsText } from "../../files/recorded-requests.js";
 import { RenderError } from "../../pipeline/error.js";
-import { TOOL_FAILURES } from "../../validate/mistakes.js";
+import { TOOL_FAILURES } from "../../validate/validation-errors.js";
 import { type Difference, except, subjectLabel } from "./differences.js";
 import {
   type CompareContext,
@@ -53,7 +53,7 @@ export function unlessInconclusive(
   allowRedacted: boolean,
 ): Finding {
   if (finding.verdict !== "same") return finding;
-  const redacted = allowRedacted ? [] : leftOutOfSettings(leftOut);
+  const redacted = allowRedacted ? [] : redactedSettings(leftOut);
   const reason =
     redacted.length > 0
       ? `${pathsText(redacted)} was redacted; accept that with --allow-redacted`
@@ -317,7 +317,7 @@ function findingOf(round: Round, { leftOut, name }: Sample): Finding {
   const { old, new: next } = round;
   const redactedPaths = hasFailure(round)
     ? secretsIn(leftOut)
-    : leftOutOfSettings(leftOut);
+    : redactedSettings(leftOut);
   const notes =
     redactedPaths.length === 0
       ? []

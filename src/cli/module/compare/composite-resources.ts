@@ -9,12 +9,12 @@ import {
   namesOf,
   readObjects,
 } from "../../files/kubernetes-object.js";
-import { namingFlag } from "../../files/naming-flag.js";
-import { onlyOf } from "../../files/recorded-requests.js";
-import { isOurs } from "../../files/steps.js";
+import { withFlagPrefix } from "../../files/flag-prefix.js";
+import { filterByXr } from "../../files/recorded-requests.js";
+import { isWasmInput } from "../../files/steps.js";
 import {
   chooseComposition,
-  fits,
+  matchesXr,
   readPipeline,
   readSteps,
   type Step,
@@ -73,7 +73,7 @@ export async function compositionSamples(
   modules: FunctionModules,
   compareContext: CompareContext,
 ): Promise<Samples> {
-  const compositions = await namingFlag("--composition", () =>
+  const compositions = await withFlagPrefix("--composition", () =>
     readCompositions(options.composition),
   );
   if (options.functionModule !== undefined)
@@ -82,8 +82,8 @@ export async function compositionSamples(
   const note = (line: string): void => void notes.add(line);
   const functions = await readFunctions(options.functions);
   const shared = { options, files, functions, modules, compareContext, note };
-  const all = await namingFlag("--xrs", () => readXrs(options.xrs));
-  const composed = await namingFlag("--observed", () =>
+  const all = await withFlagPrefix("--xrs", () => readXrs(options.xrs));
+  const composed = await withFlagPrefix("--observed", () =>
     Promise.resolve(
       groupByXr(
         files.observed,
@@ -98,7 +98,7 @@ export async function compositionSamples(
   const otherComposition: string[] = [];
   const withoutStep: string[] = [];
   for (const { name, xr } of selected(all, options)) {
-    if (!compositions.some((one) => fits(one, xr))) {
+    if (!compositions.some((one) => matchesXr(one, xr))) {
       otherComposition.push(name);
       continue;
     }
@@ -159,7 +159,8 @@ async function sampleOf(
   const routes = new Map(findRoutes(written, { ...options, functions }, note));
   // function-wasm steps always run locally, regardless of the Functions file.
   for (const { functionName, input } of written)
-    if (isOurs(input ?? undefined)) routes.set(functionName, { kind: "local" });
+    if (isWasmInput(input ?? undefined))
+      routes.set(functionName, { kind: "local" });
   const convertedOf = (one: Step) =>
     moduleOf(routes.get(one.functionName), modules);
   const pipeline = written.map((one) => convertStep(one, convertedOf(one)));
@@ -240,7 +241,7 @@ function selected(
   { only = [], xrName }: CompositionOptions,
 ): readonly NamedXr[] {
   const named = all.filter(({ xr }) => isNamed(xr, xrName ?? null));
-  if (xrName === undefined || named.length > 0) return onlyOf(named, only);
+  if (xrName === undefined || named.length > 0) return filterByXr(named, only);
   throw new FileError(
     "file-invalid",
     `--xr-name: nothing in --xrs is named ${escaped(xrName)}: it has ${namesOf(all.map(({ xr }) => xr))}`,
@@ -289,7 +290,7 @@ async function readFunctions(
   location: string | undefined,
 ): Promise<FunctionsFile | null> {
   if (location === undefined) return null;
-  return await namingFlag("--functions", async () =>
+  return await withFlagPrefix("--functions", async () =>
     functionsFile(await readObjects(location), location),
   );
 }

@@ -10,7 +10,7 @@ import { FileError } from "../../files/error.js";
 import { objectOrEmpty } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
 import { packageName } from "../../files/package-name.js";
-import { isOurs } from "../../files/steps.js";
+import { isWasmInput } from "../../files/steps.js";
 import type { Step } from "../../pipeline/composition.js";
 import type { CompareContext } from "./rounds.js";
 import type { SampleChoice } from "./samples.js";
@@ -32,7 +32,7 @@ export async function findStep(
   );
   const ours = pipeline.filter((step) => {
     const converted = convertedOf(step);
-    if (converted === undefined) return isOurs(step.input ?? undefined);
+    if (converted === undefined) return isWasmInput(step.input ?? undefined);
     return (
       step.name === name || digests.includes(converted.found.module.digest)
     );

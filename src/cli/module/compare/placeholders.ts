@@ -6,8 +6,8 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { ANY_CREDENTIAL } from "../../../admission/index.js";
 import {
-  LEFT_OUT,
-  LEFT_OUT_BASE64,
+  REDACTED_MARKER,
+  REDACTED_MARKER_BASE64,
 } from "../../../function/recording/index.js";
 import { appendFieldPath } from "../../../util/field-path.js";
 import { objectOrEmpty } from "../../files/fields.js";
@@ -34,8 +34,8 @@ export function withPlaceholder(
     const isWanted = isBelow || wanted.has(path);
     if (typeof value === "string" && isWanted)
       return value
-        .replaceAll(LEFT_OUT, text)
-        .replaceAll(LEFT_OUT_BASE64, base64);
+        .replaceAll(REDACTED_MARKER, text)
+        .replaceAll(REDACTED_MARKER_BASE64, base64);
     if (typeof value !== "object" || value === null) return value;
     if (Array.isArray(value))
       return value.map((item, at) =>
@@ -55,7 +55,7 @@ export function withPlaceholder(
 export function isPlaceholder(value: JsonValue | undefined): boolean {
   return (
     typeof value === "string" &&
-    (value.includes(LEFT_OUT) || value.includes(LEFT_OUT_BASE64))
+    (value.includes(REDACTED_MARKER) || value.includes(REDACTED_MARKER_BASE64))
   );
 }
 

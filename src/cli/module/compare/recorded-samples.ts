@@ -10,12 +10,12 @@ import {
 } from "../../files/current-requests.js";
 import { FileError } from "../../files/error.js";
 import { objectOrEmpty, textOrEmpty, without } from "../../files/fields.js";
-import { namingFlag } from "../../files/naming-flag.js";
+import { withFlagPrefix } from "../../files/flag-prefix.js";
 import {
   isOfModule,
-  ofModule,
-  ofStep,
-  onlyOf,
+  filterByModule,
+  filterByStep,
+  filterByXr,
   readRecordings,
   type Recording,
   type Recordings,
@@ -47,10 +47,10 @@ export async function recordedSamples(
   compareContext: CompareContext,
 ): Promise<Samples> {
   const { liveXrs = [], only = [] } = options;
-  const recordings = await namingFlag("--requests", () =>
+  const recordings = await withFlagPrefix("--requests", () =>
     readRecordings(options.requests),
   );
-  const live = await namingFlag("--live-xrs", () => readLiveXrs(liveXrs));
+  const live = await withFlagPrefix("--live-xrs", () => readLiveXrs(liveXrs));
   const chosen = choose(
     recordings,
     compareContext.versions.old,
@@ -64,7 +64,7 @@ export async function recordedSamples(
   const samples: Sample[] = [];
   const unusable: Unusable[] = [];
   const unaffected = new Map<string, Unaffected>();
-  for (const entry of ofStep(onlyOf(chosen, only), options.step)) {
+  for (const entry of filterByStep(filterByXr(chosen, only), options.step)) {
     const { name } = entry;
     const step = stepCounts.get(name) === 1 ? undefined : entry.step;
     const reason = isAll ? whyNotReached(entry, live) : null;
@@ -117,7 +117,7 @@ function choose(
 ): Entry[] {
   if (module !== undefined)
     return currentOf([
-      ...ofModule(requests, module),
+      ...filterByModule(requests, module),
       ...gaps.filter((one) => isOfModule(one, module)),
     ]);
   const { digest } = old.found.module;

@@ -3,7 +3,7 @@ import type { JsonValue } from "@bufbuild/protobuf";
 import { listed, printable } from "../../../common/errors.js";
 import { jsonLine } from "../../common/json-line.js";
 import type { ExitCode } from "../../common/exit-code.js";
-import { shown } from "../../common/guest-log.js";
+import { escapeForTerminal } from "../../common/guest-log.js";
 import { type Difference, subjectLabel } from "./differences.js";
 import type { Finding } from "./compare-sample.js";
 import type { Unaffected } from "./unaffected.js";
@@ -72,7 +72,7 @@ function textReport(comparison: Comparison): string {
     ...notes.map((note) => `note: ${note}`),
     summaryOf(comparison),
   ]
-    .map((line) => `${shown(line)}\n`)
+    .map((line) => `${escapeForTerminal(line)}\n`)
     .join("");
 }
 
@@ -145,7 +145,7 @@ function markdownReport(comparison: Comparison): string {
  * Wraps untrusted tenant or module text in a code span, so that it cannot create links or mentions.
  */
 function code(text: string): string {
-  const line = shown(text) || " ";
+  const line = escapeForTerminal(text) || " ";
   const longest = (line.match(/`+/gu) ?? []).reduce(
     (most, { length }) => Math.max(most, length),
     0,

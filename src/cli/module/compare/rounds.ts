@@ -15,7 +15,7 @@ import { callUntilStable, type Pool } from "../../pipeline/requirements.js";
 import {
   replay,
   type ReplayOptions,
-  unmetBy,
+  unmetRequirements,
 } from "../../../runtime/replay.js";
 import { fatalMessage } from "../run/report.js";
 import {
@@ -92,7 +92,7 @@ export function createRoundRunner(
         {
           atUnixMs,
           seed,
-          startsAnew: skipSnapshot,
+          skipsSnapshot: skipSnapshot,
           keepsCrashText: true,
           module: compareContext.versions[side],
         },
@@ -158,7 +158,10 @@ async function run(
   return {
     ...{ failure, explanation, calls },
     response: failure === null ? response : failureOf(failure),
-    unmet: failure === null ? unmetBy(encoded.request, response, request) : [],
+    unmet:
+      failure === null
+        ? unmetRequirements(encoded.request, response, request)
+        : [],
   };
 }
 

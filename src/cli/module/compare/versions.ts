@@ -36,17 +36,17 @@ export function newlyRequired(versions: Both<Version>): string[] {
   const requiredBy = ({ manifest }: Version) =>
     manifest === null ? [] : requirementsOf(manifest.requires);
   const before = new Set(
-    requiredBy(versions.old).map(({ question }) => JSON.stringify(question)),
+    requiredBy(versions.old).map(({ request }) => JSON.stringify(request)),
   );
   const added = requiredBy(versions.new)
-    .filter(({ question }) => !before.has(JSON.stringify(question)))
-    .map(({ sentence }) => sentence);
+    .filter(({ request }) => !before.has(JSON.stringify(request)))
+    .map(({ description }) => description);
   const takesAny = ({ manifest }: Version) =>
     manifest?.requires.credentials.includes(ANY_CREDENTIAL) === true;
   if (takesAny(versions.new) && !takesAny(versions.old))
     added.push('every permitted step credential ("*")');
   return added.map(
-    (sentence) =>
-      `only the new module requires ${sentence}: give --sandbox-policy-file to see whether the operator grants it`,
+    (description) =>
+      `only the new module requires ${description}: give --sandbox-policy-file to see whether the operator grants it`,
   );
 }

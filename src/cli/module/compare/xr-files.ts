@@ -1,7 +1,7 @@
 /** Reads XRs from files, and assigns composed resources to them. */
 import { listed } from "../../../common/errors.js";
 import { COMPOSITE_LABEL, logXrOf } from "../../../function/index.js";
-import type { Say } from "../../common/exit-code.js";
+import type { Print } from "../../common/exit-code.js";
 import { FileError } from "../../files/error.js";
 import {
   controllerOf,
@@ -45,7 +45,7 @@ export async function readXrs(
 export function groupByXr(
   objects: readonly KubernetesObject[],
   xrs: readonly KubernetesObject[],
-  print: Say,
+  print: Print,
 ): ReadonlyMap<KubernetesObject, readonly KubernetesObject[]> {
   const groups = new Map(xrs.map((xr) => [xr, [] as KubernetesObject[]]));
   const index = new Map<string, KubernetesObject[]>();

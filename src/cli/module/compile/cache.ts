@@ -2,7 +2,7 @@ import { createHmac, timingSafeEqual } from "node:crypto";
 import { mkdir, readFile, utimes } from "node:fs/promises";
 import { join } from "node:path";
 
-import type { CodeForOthers, CpuCode } from "../../../engine/index.js";
+import type { PrecompiledVariant, CpuTarget } from "../../../engine/index.js";
 import { findModuleFile } from "../../../loader/index.js";
 import type { Clock, Digest } from "../../../common/ports.js";
 import { createRequestScope } from "../../../common/request-scope.js";
@@ -15,17 +15,20 @@ import { writeFileAtomic } from "../../../util/atomic-file.js";
  */
 export interface PrecompiledCache {
   /** Returns the cached code if it is complete and unmodified, otherwise `null`. Never rejects. */
-  find(key: CodeCacheKey): Promise<readonly CodeForOthers[] | null>;
+  find(key: CodeCacheKey): Promise<readonly PrecompiledVariant[] | null>;
   /** Stores a copy. Never rejects. */
-  store(key: CodeCacheKey, compiled: readonly CodeForOthers[]): Promise<void>;
+  store(
+    key: CodeCacheKey,
+    compiled: readonly PrecompiledVariant[],
+  ): Promise<void>;
 }
 
 /** The cache key. */
 export interface CodeCacheKey {
   /** The digest of the module's bytes. */
   readonly module: Digest;
-  readonly cpu: CpuCode;
-  /** As in {@link CodeMaker.make}. */
+  readonly cpu: CpuTarget;
+  /** As in {@link AotCompiler.compile}. */
   readonly maySnapshot: boolean;
 }
 
@@ -107,7 +110,7 @@ interface EntryPaths {
 }
 
 interface CachedFile {
-  readonly code: CodeForOthers;
+  readonly code: PrecompiledVariant;
   /** The digest of the packed file. */
   readonly digest: Digest;
 }

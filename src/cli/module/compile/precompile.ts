@@ -4,10 +4,10 @@ import type { Command } from "commander";
 
 import { ConfigError } from "../../../config/config.js";
 import {
-  type CodeForOthers,
-  codeKinds,
-  type CpuCode,
-  createCodeMaker,
+  type PrecompiledVariant,
+  cpuTargets,
+  type CpuTarget,
+  createAotCompiler,
 } from "../../../engine/index.js";
 import { quoted } from "../../../common/errors.js";
 import {
@@ -18,7 +18,7 @@ import {
   readSigningKey,
 } from "../../../loader/index.js";
 import type {
-  CodeSearch,
+  PrecompiledLookup,
   Digest,
   ModuleFile,
   OciReference,
@@ -31,7 +31,7 @@ import { type CacheUse, openUserCache } from "../../../runtime/user-cache.js";
 import { compileLogger } from "../../common/loggers.js";
 import type { ModuleHost } from "../../common/host.js";
 import { openPrecompiledCache } from "./cache.js";
-import type { Say } from "../../common/exit-code.js";
+import type { Print } from "../../common/exit-code.js";
 import { progressText } from "../shared/progress-text.js";
 
 /** The options of commands that publish precompiled code. */
@@ -57,14 +57,14 @@ export function addCodeOptions(command: Command): Command {
 export interface CodeParts {
   readonly host: ModuleHost;
   readonly config: Settings;
-  readonly print: Say;
+  readonly print: Print;
   readonly publisher: Publisher;
 }
 
 /** Compiles modules ahead of time, and publishes the signed code. */
 export interface Precompiler {
   /** The target CPUs. */
-  readonly cpus: readonly CpuCode[];
+  readonly cpus: readonly CpuTarget[];
   /** The public key of the signing key. */
   readonly key: CodeKey;
   /**
@@ -74,20 +74,20 @@ export interface Precompiler {
    */
   compile(
     module: ModuleFile,
-    cpus: readonly CpuCode[],
+    cpus: readonly CpuTarget[],
     directory: string,
     maySnapshot: boolean,
-  ): Promise<readonly CodeForOthers[]>;
+  ): Promise<readonly PrecompiledVariant[]>;
   /** The target CPUs for which no code signed with this key is published. */
   missing(
     ref: OciReference,
     subject: CodeSubject,
     scope: RequestScope,
-  ): Promise<readonly CpuCode[]>;
+  ): Promise<readonly CpuTarget[]>;
   publish(
     ref: OciReference,
     subject: CodeSubject,
-    files: readonly CodeForOthers[],
+    files: readonly PrecompiledVariant[],
     scope: RequestScope,
   ): Promise<Digest>;
   close(): Promise<void>;
@@ -106,7 +106,7 @@ export async function openPrecompiler(
   const signingKey = await readSigningKey({
     ...{ flag: "--compiled-code-key", file },
   });
-  const maker = createCodeMaker(
+  const maker = createAotCompiler(
     { ...engineOptions(config), maxConcurrentCompiles: 1 },
     ...([host.clock, compileLogger(print), noMetrics] as const),
   );
@@ -118,7 +118,7 @@ export async function openPrecompiler(
     cpus,
     key,
     async compile(module, wanted, directory, maySnapshot) {
-      const compiled: CodeForOthers[] = [];
+      const compiled: PrecompiledVariant[] = [];
       for (const cpu of wanted) {
         const code = { module: module.digest, cpu, maySnapshot };
         const cached = await codeCache.find(code);
@@ -127,7 +127,7 @@ export async function openPrecompiler(
           continue;
         }
         print(`compiling ${module.description} for ${cpu.cpu}`);
-        const fresh = await maker.make(module, cpu, directory, maySnapshot);
+        const fresh = await maker.compile(module, cpu, directory, maySnapshot);
         await codeCache.store(code, fresh);
         compiled.push(...fresh);
       }
@@ -169,11 +169,11 @@ const NO_CACHE_USE: CacheUse = {
 export async function publishCode(
   ref: OciReference,
   module: Digest,
-  compiled: readonly CodeForOthers[],
+  compiled: readonly PrecompiledVariant[],
   precompiler: Precompiler,
   publisher: Publisher,
   maxModuleBytes: number,
-  print: Say,
+  print: Print,
   scope: RequestScope,
 ): Promise<void> {
   const subject = await subjectAt(
@@ -211,8 +211,8 @@ export async function subjectAt(
 export function chooseCpus(
   names: readonly string[] | undefined,
   config: Settings,
-): readonly CpuCode[] {
-  const known = codeKinds(config.moduleStackBytes);
+): readonly CpuTarget[] {
+  const known = cpuTargets(config.moduleStackBytes);
   // Default to the last CPU, which is the most widely compatible.
   if (names === undefined) return known.slice(-1);
   return [...new Set(names)].map((name) => {
@@ -228,8 +228,8 @@ export function chooseCpus(
 
 /** Offers locally compiled code to an engine, which validates the module by loading it. */
 export function localCodeSearch(
-  compiled: readonly CodeForOthers[],
-): (compatibilityHashes: readonly string[]) => Promise<CodeSearch> {
+  compiled: readonly PrecompiledVariant[],
+): (compatibilityHashes: readonly string[]) => Promise<PrecompiledLookup> {
   return (hashes) => {
     const plain = compiled.find(
       ({ compatibilityHash, variant }) =>

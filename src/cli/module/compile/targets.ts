@@ -4,12 +4,12 @@ import type { OciReference, SourceParsers } from "../../../common/ports.js";
 import { createSourceParsers } from "../../../loader/index.js";
 import { schemeOptions, type Settings } from "../../../runtime/settings.js";
 import { failureText } from "../../common/error-text.js";
-import type { Say } from "../../common/exit-code.js";
+import type { Print } from "../../common/exit-code.js";
 import { pinnedText, readFullReference } from "../../common/references.js";
 import { FileError } from "../../files/error.js";
 import { refuseSecondStdin } from "../../files/text.js";
 import { readCompositions } from "../../pin/compositions.js";
-import { type NamedModule, placeText } from "../../pin/named-modules.js";
+import { type NamedModule, locationText } from "../../pin/named-modules.js";
 
 type Parsers = Pick<SourceParsers, "parseReference">;
 
@@ -30,7 +30,7 @@ export async function readTargets(
   args: readonly string[],
   config: Settings,
   stdin: (() => AsyncIterable<Uint8Array>) | undefined,
-  print: Say,
+  print: Print,
 ): Promise<readonly Target[]> {
   const scheme = schemeOptions(config);
   const parsers = createSourceParsers(scheme, "registry/repository:tag");
@@ -44,18 +44,18 @@ export async function readTargets(
     print(failureText(problem));
   const lastProblem = found.problems.at(-1);
   if (lastProblem !== undefined) throw lastProblem;
-  for (const { place, reason } of found.others)
-    print(`${placeText(place)}: skipped: ${reason}`);
+  for (const { location, reason } of found.others)
+    print(`${locationText(location)}: skipped: ${reason}`);
   for (const module of found.modules)
     targets.push({
       ref: pinnedReference(module, parsers),
-      usedAt: placeText(module.place),
+      usedAt: locationText(module.location),
     });
   // A check that checked nothing must not pass.
   if (targets.length === 0)
     throw new FileError(
       "file-invalid",
-      `nothing to compile: expected a pipeline step or Input with module.oci.ref, got none${found.passedOver && `; skipped: ${found.passedOver}`}`,
+      `nothing to compile: expected a pipeline step or Input with module.oci.ref, got none${found.skipped && `; skipped: ${found.skipped}`}`,
     );
   const unique = new Map<string, Target>();
   for (const target of targets) {
@@ -79,7 +79,7 @@ function isLocation(arg: string, parsers: Parsers): boolean {
 
 /** The module that the runtime would run: a step's digest takes precedence over its tag. */
 function pinnedReference(
-  { digests, place, ref }: NamedModule,
+  { digests, location, ref }: NamedModule,
   parsers: Parsers,
 ): OciReference {
   const [digest, other = digest] = digests;
@@ -87,7 +87,7 @@ function pinnedReference(
   const refuse = (problem: string) =>
     new FileError(
       "file-invalid",
-      `${placeText(place)}: module.oci.expectedDigest: ${problem}`,
+      `${locationText(location)}: module.oci.expectedDigest: ${problem}`,
     );
   if (other !== digest) throw refuse(`expected the digest of ref, ${digest}`);
   const parsed = parsers.parseReference(pinnedText(ref, digest));

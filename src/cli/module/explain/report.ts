@@ -1,10 +1,13 @@
 import { listed } from "../../../common/errors.js";
-import type { Explanation, Ruling } from "../../../function/index.js";
+import type {
+  Explanation,
+  ExplainedDecision,
+} from "../../../function/index.js";
 import type { CacheTier, Digest } from "../../../common/ports.js";
 import type { RecordedRequest } from "../../../function/recording/index.js";
 import { pathsText } from "../../files/recorded-requests.js";
 import { limitsText } from "../../validate/report.js";
-import { shown } from "../../common/guest-log.js";
+import { escapeForTerminal } from "../../common/guest-log.js";
 
 /** The trace of a request that was replayed locally. */
 export interface Explained extends Explanation {
@@ -60,7 +63,8 @@ export function explainedText(explained: Explained): string {
   return Object.entries(sections)
     .flatMap(([label, lines]) =>
       lines.map(
-        (line, at) => `${(at === 0 ? label : "").padEnd(10)}${shown(line)}\n`,
+        (line, at) =>
+          `${(at === 0 ? label : "").padEnd(10)}${escapeForTerminal(line)}\n`,
       ),
     )
     .join("");
@@ -133,11 +137,16 @@ function manifestLines({
   ];
 }
 
-function authorizationText(decision: Ruling): string {
+function authorizationText(decision: ExplainedDecision): string {
   return `${decision.action} ${decision.about}: ${decisionText(decision)}`;
 }
 
-function decisionText({ action, allowed, layer, rules }: Ruling): string {
+function decisionText({
+  action,
+  allowed,
+  layer,
+  rules,
+}: ExplainedDecision): string {
   const [yes, no] =
     action === "requireSignature"
       ? ["required", "not required"]

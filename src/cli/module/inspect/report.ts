@@ -1,7 +1,7 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import type { JsonValue, ModuleManifest } from "../../../admission/index.js";
-import type { CpuCode } from "../../../engine/index.js";
+import type { CpuTarget } from "../../../engine/index.js";
 import { escaped, quoted } from "../../../common/errors.js";
 import type { InspectedArtifact, ListedCode } from "../../../loader/index.js";
 import type { OciReference } from "../../../common/ports.js";
@@ -100,7 +100,7 @@ export interface PublishedCode {
 /** Summarizes the precompiled code that a registry lists. */
 export function publishedCode(
   listed: readonly ListedCode[],
-  kinds: readonly CpuCode[],
+  kinds: readonly CpuTarget[],
 ): readonly PublishedCode[] {
   const hashOf = ({ statement }: ListedCode) => statement.compatibilityHash;
   const plain = listed.filter(({ statement }) => statement.variant === "plain");

@@ -1,6 +1,6 @@
 import { basename } from "node:path";
 
-import type { LayerOfFile } from "../../../admission/index.js";
+import type { ManifestLayer } from "../../../admission/index.js";
 import { quoted } from "../../../common/errors.js";
 import type { Parsed } from "../../../common/ports.js";
 
@@ -43,7 +43,7 @@ export function annotationsOf(options: {
   readonly given: ReadonlyMap<string, string>;
   readonly created: Date;
   readonly wasmFile: string;
-  readonly manifest: LayerOfFile | null;
+  readonly manifest: ManifestLayer | null;
 }): ReadonlyMap<string, string> {
   const { created, given, manifest, wasmFile } = options;
   const {

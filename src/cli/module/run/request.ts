@@ -8,7 +8,7 @@ import {
 } from "../../../gen/run_function_pb.js";
 import {
   isRecordedRequest,
-  LEFT_OUT,
+  REDACTED_MARKER,
   parseRecordedRequest,
 } from "../../../function/recording/index.js";
 import { FileError } from "../../files/error.js";
@@ -16,7 +16,7 @@ import {
   type KubernetesObject,
   parseManifest,
 } from "../../files/kubernetes-object.js";
-import { namingFlag } from "../../files/naming-flag.js";
+import { withFlagPrefix } from "../../files/flag-prefix.js";
 import { requestOf } from "../../files/recorded-requests.js";
 import { readFileText } from "../../files/text.js";
 import { readYaml } from "../../files/yaml.js";
@@ -32,7 +32,7 @@ import type { RequestOptions } from "../../pipeline/request-options.js";
 import type { Pool } from "../../pipeline/requirements.js";
 import { secretData } from "../../pipeline/secrets.js";
 import { idleXr } from "../../pipeline/xr/stored-xr.js";
-import type { Say } from "../../common/exit-code.js";
+import type { Print } from "../../common/exit-code.js";
 import { isJsonObject } from "../../../util/json.js";
 
 /** The options that describe the module's request. */
@@ -60,7 +60,7 @@ const ADD_ONLY_POLICY =
 export async function readRequest(
   module: JsonObject,
   options: RunRequestOptions,
-  print: Say,
+  print: Print,
 ): Promise<{ request: RunFunctionRequest; pool: Pool }> {
   const files = await readRequestFiles(options, print);
   const { compositionPolicy: policyFile, namePrefix, profile } = options;
@@ -71,7 +71,7 @@ export async function readRequest(
     ...(profile !== undefined && { profile }),
     ...(namePrefix !== undefined && { namePrefix }),
     ...(policyFile !== undefined && {
-      compositionPolicy: await namingFlag("--composition-policy", () =>
+      compositionPolicy: await withFlagPrefix("--composition-policy", () =>
         readFileText(policyFile),
       ),
     }),
@@ -102,7 +102,7 @@ async function buildRequest(
   const xr =
     file === undefined
       ? withDefinition(placeholderXr(profile !== undefined), files)
-      : await namingFlag("--xr", () => readXr(file, xrName, files));
+      : await withFlagPrefix("--xr", () => readXr(file, xrName, files));
   const config = await readConfig(configText);
   const step: Step = {
     ...{ name: "run", functionName: "", credentials: [] },
@@ -113,7 +113,7 @@ async function buildRequest(
   const inputs = inputsOf(xr, { composition: null, steps: [step] }, files);
   const idle = idleXr(inputs);
   if (idle !== null)
-    pool.say(`${idle.reason}: Crossplane would not run the module for it`);
+    pool.print(`${idle.reason}: Crossplane would not run the module for it`);
   return firstRequest(inputs, step);
 }
 
@@ -160,7 +160,7 @@ async function readConfig(
   if (text === undefined) return null;
   const yaml = isInline(text)
     ? text
-    : await namingFlag("--config", () => readFileText(text));
+    : await withFlagPrefix("--config", () => readFileText(text));
   return onlyObject(yaml, isInline(text) ? "--config" : text);
 }
 
@@ -172,9 +172,9 @@ export function isInline(text: string): boolean {
 /** Reads a recorded request, or a plain RunFunctionRequest in protojson. */
 async function readRequestFile(
   file: string,
-  print: Say,
+  print: Print,
 ): Promise<RunFunctionRequest> {
-  const text = await namingFlag("--request", () => readFileText(file));
+  const text = await withFlagPrefix("--request", () => readFileText(file));
   const value = requestIn(text, file);
   const where = escaped(file, 1_000);
   if (!isRecordedRequest(value)) return requestOf(value, where);
@@ -189,7 +189,7 @@ async function readRequestFile(
     const some = leftOut.slice(0, MAX_NAMES).map((path) => escaped(path));
     const more = leftOut.length > MAX_NAMES ? ", …" : "";
     print(
-      `the recording has ${LEFT_OUT} in place of the redacted secrets in ${some.join(", ")}${more}`,
+      `the recording has ${REDACTED_MARKER} in place of the redacted secrets in ${some.join(", ")}${more}`,
     );
   }
   return requestOf(request, where);

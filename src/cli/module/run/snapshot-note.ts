@@ -1,11 +1,11 @@
 import type { Engine } from "../../../engine/index.js";
-import type { Say } from "../../common/exit-code.js";
-import { shown } from "../../common/guest-log.js";
+import type { Print } from "../../common/exit-code.js";
+import { escapeForTerminal } from "../../common/guest-log.js";
 
 /** An engine that reports, once per module, why a server would run it without a snapshot. */
 export function withSnapshotNote(
   engine: Engine,
-  print: Say,
+  print: Print,
 ): Pick<Engine, "load" | "run"> {
   const checked = new Set<string>();
   return {
@@ -17,7 +17,7 @@ export function withSnapshotNote(
       const reason = await engine.whyNoSnapshot(lease, request);
       if (reason !== null)
         print(
-          `no snapshot, so a server would start the Go runtime on every call: ${shown(reason)}`,
+          `no snapshot, so a server would start the Go runtime on every call: ${escapeForTerminal(reason)}`,
         );
       return response;
     },

@@ -13,9 +13,9 @@ import { createRequestScope } from "../../../common/request-scope.js";
 import type { Runtime } from "../../../runtime/create.js";
 import type { Settings } from "../../../runtime/settings.js";
 import { openRuntime } from "../../common/open-runtime.js";
-import { namingPlaceOnce } from "../../common/registry-errors.js";
+import { withShortRegistryErrors } from "../../common/registry-errors.js";
 import type { ModuleHost } from "../../common/host.js";
-import type { Say } from "../../common/exit-code.js";
+import type { Print } from "../../common/exit-code.js";
 import { pinnedText } from "../../common/references.js";
 import { warningLogger } from "../../common/loggers.js";
 
@@ -41,7 +41,7 @@ export async function withFetchedModule<T>(
   ref: OciReference,
   config: Settings,
   host: ModuleHost,
-  print: Say,
+  print: Print,
   use: (module: FetchedModule) => Promise<T>,
 ): Promise<T> {
   const runtime = await openRuntime(config, host, {
@@ -52,7 +52,7 @@ export async function withFetchedModule<T>(
   });
   try {
     return await use(
-      await namingPlaceOnce(ref, () => pull(ref, runtime, print)),
+      await withShortRegistryErrors(ref, () => pull(ref, runtime, print)),
     );
   } finally {
     await runtime.close();
@@ -62,12 +62,12 @@ export async function withFetchedModule<T>(
 async function pull(
   ref: OciReference,
   { loader }: Runtime,
-  print: Say,
+  print: Print,
 ): Promise<FetchedModule> {
   const scope = createRequestScope({ deadlineAtMs: Infinity });
   const found = await loader().resolve(
     { type: "OCI", ref, expectedDigest: null, credentials: null },
-    { credentialOf: () => null, redirectFence: null },
+    { credentialOf: () => null, redirectPolicy: null },
     scope,
   );
   const { imageDigest, module } = found;

@@ -1,12 +1,12 @@
 import { open, stat } from "node:fs/promises";
 
-import { checkAbi, type LayerOfFile } from "../../../admission/index.js";
-import type { CodeForOthers } from "../../../engine/index.js";
+import { checkAbi, type ManifestLayer } from "../../../admission/index.js";
+import type { PrecompiledVariant } from "../../../engine/index.js";
 import { escaped } from "../../../common/errors.js";
-import { namingModule } from "../../../function/index.js";
+import { withModuleName } from "../../../function/index.js";
 import {
   findModuleFile,
-  lookAtModuleFile,
+  statModuleFile,
   type PublishedModule,
 } from "../../../loader/index.js";
 import type { ModuleFile, RequestScope } from "../../../common/ports.js";
@@ -18,7 +18,7 @@ import { LOCAL_CODE_KEY, localCodeSearch } from "../compile/precompile.js";
 import { readComponentNames } from "./component-names.js";
 import type { ModuleHost } from "../../common/host.js";
 import { type ManifestOption, readManifestFile } from "./manifest-file.js";
-import type { Say } from "../../common/exit-code.js";
+import type { Print } from "../../common/exit-code.js";
 import { openRuntime } from "../../common/open-runtime.js";
 
 /** A module file that a runtime with the same flags would accept. */
@@ -26,7 +26,7 @@ export interface LocalModule {
   readonly file: ModuleFile;
   readonly abi: 1 | 2;
   /** null = the module has no manifest. */
-  readonly manifest: LayerOfFile | null;
+  readonly manifest: ManifestLayer | null;
 }
 
 /**
@@ -36,7 +36,7 @@ export interface LocalModule {
 export type CompileForOthers = (
   file: ModuleFile,
   maySnapshot: boolean,
-) => Promise<readonly CodeForOthers[]>;
+) => Promise<readonly PrecompiledVariant[]>;
 
 /**
  * Validates a module's structure, in milliseconds, and its manifest. Errors that only the compiler
@@ -48,7 +48,7 @@ export async function checkModule(
   manifestOption: ManifestOption,
   config: Settings,
   host: ModuleHost,
-  print: Say,
+  print: Print,
   scope: RequestScope,
 ): Promise<LocalModule> {
   const checker = host.createModuleChecker(
@@ -83,7 +83,7 @@ export async function compileModule(
   manifestOption: ManifestOption,
   config: Settings,
   host: ModuleHost,
-  print: Say,
+  print: Print,
   scope: RequestScope,
   { compileForOthers, acceptsBaselineCode }: CompileModuleOptions,
 ): Promise<LocalModule> {
@@ -107,7 +107,7 @@ async function readModule(
   wasmFile: string,
   manifestOption: ManifestOption,
   config: Settings,
-  print: Say,
+  print: Print,
   scope: RequestScope,
   abiOf: (file: ModuleFile, maySnapshot: boolean) => Promise<1 | 2>,
 ): Promise<LocalModule> {
@@ -134,7 +134,7 @@ export async function requireModuleFile(
   maxBytes: number,
 ): Promise<void> {
   await requireFilePath(wasmFile);
-  await lookAtModuleFile(wasmFile, maxBytes);
+  await statModuleFile(wasmFile, maxBytes);
 }
 
 /**
@@ -183,11 +183,11 @@ export async function describeForPublication({
 
 async function compiledAbi(
   file: ModuleFile,
-  precompiled: readonly CodeForOthers[] | null,
+  precompiled: readonly PrecompiledVariant[] | null,
   acceptsBaselineCode: boolean,
   config: Settings,
   host: ModuleHost,
-  print: Say,
+  print: Print,
   scope: RequestScope,
 ): Promise<1 | 2> {
   const runtime = await openRuntime(config, host, {
@@ -207,7 +207,7 @@ async function compiledAbi(
       ...(precompiled !== null && { findCode: localCodeSearch(precompiled) }),
     };
     const lease = await engine.load(found, scope).catch((thrown: unknown) => {
-      throw namingModule(thrown, file.description);
+      throw withModuleName(thrown, file.description);
     });
     lease.release();
     return lease.abi;

@@ -3,16 +3,16 @@ import { dirname, join } from "node:path";
 
 import {
   AdmissionError,
-  checkSuitability,
-  layerOfFile,
-  type LayerOfFile,
+  checkRuntimeAndConfig,
+  toManifestLayer,
+  type ManifestLayer,
   type ModuleManifest,
 } from "../../../admission/index.js";
 import { errorText, escaped, quoted } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
-import { namingFlag } from "../../files/naming-flag.js";
+import { withFlagPrefix } from "../../files/flag-prefix.js";
 import { readFileText } from "../../files/text.js";
-import type { Say } from "../../common/exit-code.js";
+import type { Print } from "../../common/exit-code.js";
 
 /** The default name of the manifest file next to a module. */
 export const MANIFEST_NAME = "wasmfn.yaml";
@@ -30,8 +30,8 @@ export async function readManifestFile(
   option: ManifestOption,
   wasmFile: string,
   module: string,
-  print: Say,
-): Promise<LayerOfFile | null> {
+  print: Print,
+): Promise<ManifestLayer | null> {
   if (option === false) return null;
   const file = option ?? join(dirname(wasmFile), MANIFEST_NAME);
   if (option === undefined && !(await exists(file))) {
@@ -41,8 +41,8 @@ export async function readManifestFile(
   print(`manifest ${escaped(file, MAX_SHOWN_CHARS)}`);
   const text = await (option === undefined
     ? readFileText(file)
-    : namingFlag("--manifest", () => readFileText(file)));
-  const read = layerOfFile(Buffer.from(text, "utf8"));
+    : withFlagPrefix("--manifest", () => readFileText(file)));
+  const read = toManifestLayer(Buffer.from(text, "utf8"));
   if (read.kind === "error") {
     throw new AdmissionError(
       "manifest-invalid",
@@ -62,7 +62,7 @@ const MAX_SHOWN_CHARS = 1_000;
 export function requireRuntime(manifest: ModuleManifest, module: string): void {
   // Skip the config schema, because the step's config is unknown here.
   const anyConfig = { ...manifest, configSchema: null };
-  checkSuitability(anyConfig, module, () => undefined);
+  checkRuntimeAndConfig(anyConfig, module, () => undefined);
 }
 
 /**

@@ -7,7 +7,7 @@ import {
 } from "../../../admission/index.js";
 import type { InspectedArtifact, Publisher } from "../../../loader/index.js";
 import type { OciReference, RequestScope } from "../../../common/ports.js";
-import { namingPlaceOnce } from "../../common/registry-errors.js";
+import { withShortRegistryErrors } from "../../common/registry-errors.js";
 
 /** The metadata of a module in a registry. */
 export interface ModuleArtifact {
@@ -28,7 +28,7 @@ export async function readArtifact(
   maxModuleBytes: number,
   scope: RequestScope,
 ): Promise<ModuleArtifact> {
-  const artifact = await namingPlaceOnce(ref, () =>
+  const artifact = await withShortRegistryErrors(ref, () =>
     publisher.inspect(ref, maxModuleBytes, scope),
   );
   const { moduleManifest: found } = artifact;

@@ -2,7 +2,7 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { printable, quoted } from "../../../common/errors.js";
-import type { Say } from "../../common/exit-code.js";
+import type { Print } from "../../common/exit-code.js";
 import { FileError } from "../../files/error.js";
 import {
   fieldList,
@@ -50,7 +50,7 @@ export function applyDefinition(
   given: KubernetesObject,
   definition: KubernetesObject,
   namespace: string,
-  print: Say,
+  print: Print,
 ): KubernetesObject {
   const { spec: schema, status: statusSchema } = schemasOf(given, definition);
   const xr = inScope(given, definition, namespace, print);
@@ -100,7 +100,7 @@ function inScope(
   xr: KubernetesObject,
   definition: KubernetesObject,
   namespace: string,
-  print: Say,
+  print: Print,
 ): KubernetesObject {
   const isNamespaced = scopeOf(definition) === "Namespaced";
   if (isNamespaced === (xr.namespace !== "")) return xr;

@@ -28,7 +28,7 @@ export interface XrContext {
   readonly definition: KubernetesObject | null;
   /** If these share one namespace, an XR without a namespace gets it. */
   readonly observed: readonly KubernetesObject[];
-  readonly pool: Pick<Pool, "say">;
+  readonly pool: Pick<Pool, "print">;
 }
 
 /**
@@ -63,7 +63,7 @@ export function withDefinition(
     const namespace =
       only !== undefined && other === undefined ? only : "default";
     return {
-      xr: applyDefinition(xr, definition, namespace, pool.say),
+      xr: applyDefinition(xr, definition, namespace, pool.print),
       isLegacy: isLegacyDefinition(definition),
     };
   }

@@ -29,13 +29,13 @@ import type { Credential } from "../credentials/credential.js";
 import { identityOf } from "../credentials/identity.js";
 
 /** A response, and how its request was authenticated. */
-export interface Authorized {
+export interface AuthorizedResponse {
   /** Has any status except 401. */
   readonly response: HttpResponse;
   /** Whether the request carried the credential, or a token obtained with it. */
   readonly usedCredential: boolean;
   /** Extracts the registry's error text from the start of the body, unless it echoes a secret. */
-  readonly wordsOf: (bodyStart: Uint8Array) => string;
+  readonly errorTextOf: (bodyStart: Uint8Array) => string;
 }
 
 /** Authenticates to registries when challenged, and caches the grants. */
@@ -51,7 +51,7 @@ export interface Authorizer {
     request: HttpRequest,
     context: AuthContext,
     scope: RequestScope,
-  ): Promise<Authorized>;
+  ): Promise<AuthorizedResponse>;
 }
 
 /** The `source` of a grant that sends the credential directly to the registry. */
@@ -75,7 +75,7 @@ export function createAuthorizer(
     readonly allowsPlainHttp: (authority: string) => boolean;
     readonly tokenServers?: ReadonlyMap<string, string>;
     readonly credentialFiles?: readonly string[];
-    readonly answerBudgetMs?: number;
+    readonly responseTimeoutMs?: number;
   },
 ): Authorizer {
   const {
@@ -84,7 +84,7 @@ export function createAuthorizer(
     credentialFiles = [],
     tokenServers,
   } = options;
-  const responseTimeoutMs = options.answerBudgetMs ?? RESOLVE_BUDGET_MS;
+  const responseTimeoutMs = options.responseTimeoutMs ?? RESOLVE_BUDGET_MS;
   const grants = createGrantCache(clock);
 
   return {
@@ -232,11 +232,11 @@ function authorized(
   response: HttpResponse,
   context: AuthContext,
   grant: Grant | undefined,
-): Authorized {
+): AuthorizedResponse {
   return {
     response,
     usedCredential: grant?.usedCredential ?? false,
-    wordsOf: (start) => safeErrorText(start, secretsIn(context, grant)),
+    errorTextOf: (start) => safeErrorText(start, secretsIn(context, grant)),
   };
 }
 

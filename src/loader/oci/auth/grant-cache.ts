@@ -1,6 +1,6 @@
 import { LRUCache } from "lru-cache";
 import type { Clock, RequestScope } from "../../../common/ports.js";
-import { untilOver } from "../../../common/request-scope.js";
+import { awaitInScope } from "../../../common/request-scope.js";
 import { refuse, timedOut } from "../../error.js";
 
 /** The authorization that is sent to a registry after a challenge. */
@@ -25,7 +25,7 @@ export interface GrantCache {
   /**
    * Single-flight: concurrent callers with the same `source` share one call of `start`. Each caller
    * stops waiting when its own scope ends, while the call continues for the others. Unlike with
-   * `createFlights`, a missed deadline counts as an outage.
+   * `createSingleFlight`, a missed deadline counts as an outage.
    * @param tokenServer the host, for error messages
    * @throws LoaderError resolve-cancelled, registry-unreachable, and any error from `start`
    */
@@ -61,7 +61,7 @@ export function createGrantCache(clock: Clock): GrantCache {
         flight = start().finally(() => flights.delete(source));
         flights.set(source, flight);
       }
-      return untilOver(flight, scope, clock, (why) => {
+      return awaitInScope(flight, scope, clock, (why) => {
         throw why === "cancelled"
           ? refuse(
               "resolve-cancelled",

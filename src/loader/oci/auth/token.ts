@@ -7,7 +7,7 @@ import type {
   HttpResponse,
   Send,
 } from "../../transport/transport.js";
-import { sniffContent } from "../../transport/delivered-bytes.js";
+import { sniffContent } from "../../transport/content-sniffing.js";
 import type { Credential } from "../credentials/credential.js";
 import { readErrorText } from "../registry-error-text.js";
 

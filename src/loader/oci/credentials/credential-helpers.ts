@@ -1,7 +1,7 @@
 import { LRUCache } from "lru-cache";
 import pLimit from "p-limit";
 import type { Clock, RequestScope } from "../../../common/ports.js";
-import { createFlights } from "../../single-flight.js";
+import { createSingleFlight } from "../../single-flight.js";
 import {
   type HelperResult,
   type HelperEnv,
@@ -42,8 +42,8 @@ export function createCredentialHelpers(
   const limit = pLimit(MAX_CONCURRENT_RUNS);
   const cache = new LRUCache<string, CacheEntry>({ max: MAX_CACHE_ENTRIES });
   // A run enforces its own timeout and never rejects.
-  const flights = createFlights<HelperResult>(
-    { budgetMs: Infinity, failureHoldsMs: 0 },
+  const flights = createSingleFlight<HelperResult>(
+    { budgetMs: Infinity, failureTtlMs: 0 },
     clock,
   );
   return {

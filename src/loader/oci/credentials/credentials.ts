@@ -14,7 +14,7 @@ import { createCredentialHelpers } from "./credential-helpers.js";
 import type { Credential, StepCredential } from "./credential.js";
 import {
   createDockerConfigFile,
-  credentialPlaces,
+  credentialFileLocations,
 } from "./docker-config-file.js";
 import { partsDigest } from "../images/parts-digest.js";
 import { createLogOnce } from "../../../util/log-once.js";
@@ -68,7 +68,7 @@ export function createCredentials(options: CredentialsOptions): Credentials {
       logger.warn(fields, message);
   };
   const runtimeCredentialFor = createRuntimeCredentials({
-    files: credentialPlaces(options).map(({ kind, filePath }) => ({
+    files: credentialFileLocations(options).map(({ kind, filePath }) => ({
       kind,
       filePath,
       file: createDockerConfigFile(filePath, isPlainHttp, clock, (reason) => {

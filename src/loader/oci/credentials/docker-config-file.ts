@@ -61,7 +61,7 @@ export interface CredentialFileLocation {
  * containers-auth.json(5).
  * @param options.dockerConfigFile the result of {@link dockerConfigFileOf}
  */
-export function credentialPlaces({
+export function credentialFileLocations({
   dockerConfigFile,
   env,
 }: {

@@ -6,9 +6,9 @@ import type {
   RequestScope,
 } from "../../../common/ports.js";
 import {
-  claimKey,
-  type Proofs,
-  type Claim,
+  accessKey,
+  type AccessProofs,
+  type AccessRequest,
 } from "../../cache/access-checks.js";
 import { chunksOf, digestOf } from "../../chunks.js";
 import {
@@ -19,8 +19,8 @@ import {
   withDetail,
   withRedirect,
 } from "../../error.js";
-import { createFlights, FAILURE_HOLDS_MS } from "../../single-flight.js";
-import { sniffContent } from "../../transport/delivered-bytes.js";
+import { createSingleFlight, FAILURE_TTL_MS } from "../../single-flight.js";
+import { sniffContent } from "../../transport/content-sniffing.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../../limits.js";
 import { type BlobStore, storeIfPossible } from "../../store/blob-store.js";
 import type { Descriptor } from "./descriptor.js";
@@ -95,7 +95,7 @@ const RECHECK_BACKOFF_MS = 60_000;
 
 export interface ImagesDependencies {
   readonly registry: Registry;
-  readonly proofs: Proofs;
+  readonly proofs: AccessProofs;
   readonly manifests: BlobStore;
   readonly packed: Pick<PackedModules, "isFileOf">;
   /** Timeout for one manifest lookup. */
@@ -116,8 +116,8 @@ export function createImages(parts: ImagesDependencies): Images {
   const recheckAfterMs = new LRUCache<string, number>({
     max: MAX_CACHED_IMAGES,
   });
-  const flights = createFlights<ManifestEntry>(
-    { budgetMs, failureHoldsMs: FAILURE_HOLDS_MS },
+  const flights = createSingleFlight<ManifestEntry>(
+    { budgetMs, failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
 
@@ -179,7 +179,7 @@ export function createImages(parts: ImagesDependencies): Images {
     if (before === undefined)
       await storeIfPossible(manifests, digest, chunksOf(bytes), logger);
     const access = accessRequest(digest, puller);
-    if (before === undefined || (await proofs.standing(access)) !== "proved")
+    if (before === undefined || (await proofs.statusOf(access)) !== "proved")
       await proofs.prove(access, !usedCredential);
     return entry;
   }
@@ -259,7 +259,7 @@ export function createImages(parts: ImagesDependencies): Images {
     scope: RequestScope,
   ): Promise<ManifestEntry> {
     const access = accessRequest(digest, puller);
-    const status = await proofs.standing(access);
+    const status = await proofs.statusOf(access);
     const local = await read(digest);
     if (local !== null && status === "proved") return local;
     try {
@@ -274,7 +274,7 @@ export function createImages(parts: ImagesDependencies): Images {
       if (local === null) throw thrown;
       if (status === "stale") {
         recheckAfterMs.set(
-          claimKey(access),
+          accessKey(access),
           clock.monotonicMs() + RECHECK_BACKOFF_MS,
         );
         logger.warn(
@@ -291,13 +291,13 @@ export function createImages(parts: ImagesDependencies): Images {
     }
   }
 
-  async function hasAccess(access: Claim): Promise<boolean> {
-    switch (await proofs.standing(access)) {
+  async function hasAccess(access: AccessRequest): Promise<boolean> {
+    switch (await proofs.statusOf(access)) {
       case "proved":
         return true;
       case "stale":
         return (
-          (recheckAfterMs.get(claimKey(access)) ?? 0) > clock.monotonicMs()
+          (recheckAfterMs.get(accessKey(access)) ?? 0) > clock.monotonicMs()
         );
       case "unproved":
         return false;
@@ -316,7 +316,7 @@ export function createImages(parts: ImagesDependencies): Images {
     )
       return inMemory;
     return await flights.share(
-      claimKey(accessRequest(digest, puller)),
+      accessKey(accessRequest(digest, puller)),
       (sharedScope) => obtain(digest, puller, sharedScope),
       scope,
     );
@@ -326,7 +326,7 @@ export function createImages(parts: ImagesDependencies): Images {
     digest: Digest,
     puller: Puller,
   ): Promise<ManifestEntry | null> {
-    const status = await proofs.standing(accessRequest(digest, puller));
+    const status = await proofs.statusOf(accessRequest(digest, puller));
     return status === "unproved" ? null : await read(digest);
   }
 
@@ -368,7 +368,7 @@ export function createImages(parts: ImagesDependencies): Images {
 
     async renewAccess(digest, puller) {
       const access = accessRequest(digest, puller);
-      const status = await proofs.standing(access);
+      const status = await proofs.statusOf(access);
       const image = await cachedImage(await cached(digest, puller), puller);
       if (image !== null && status === "stale")
         await proofs.prove(access, false);
@@ -438,6 +438,9 @@ export function manifestMismatchError(
   return withDetail(refuse("digest-mismatch", reason), `got ${digest}`);
 }
 
-function accessRequest(digest: Digest, { at, identity }: Puller): Claim {
-  return { place: at.location, digest, identity };
+function accessRequest(
+  digest: Digest,
+  { at, identity }: Puller,
+): AccessRequest {
+  return { location: at.location, digest, identity };
 }

@@ -1,13 +1,13 @@
 import type { Clock, RequestScope } from "../../../common/ports.js";
 import {
   ANONYMOUS,
-  claimKey,
-  type Proofs,
-  type Claim,
+  accessKey,
+  type AccessProofs,
+  type AccessRequest,
 } from "../../cache/access-checks.js";
-import type { BlobOrigin, Delivery } from "../../cache/blobs.js";
-import { createFlights, FAILURE_HOLDS_MS } from "../../single-flight.js";
-import { watched } from "../../transport/delivered-bytes.js";
+import type { BlobOrigin, Download } from "../../cache/blobs.js";
+import { createSingleFlight, FAILURE_TTL_MS } from "../../single-flight.js";
+import { sniffStream } from "../../transport/content-sniffing.js";
 import type { Layer } from "./image.js";
 import type { Puller, Registry } from "../registry.js";
 
@@ -33,12 +33,12 @@ export interface LayerAccess {
 
 export function createLayerAccess(
   registry: Registry,
-  proofs: Proofs,
+  proofs: AccessProofs,
   budgetMs: number,
   clock: Clock,
 ): LayerAccess {
-  const flights = createFlights<undefined>(
-    { budgetMs, failureHoldsMs: FAILURE_HOLDS_MS },
+  const flights = createSingleFlight<undefined>(
+    { budgetMs, failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
 
@@ -46,15 +46,15 @@ export function createLayerAccess(
     layer: Layer,
     puller: Puller,
     scope: RequestScope,
-  ): Promise<Delivery> {
+  ): Promise<Download> {
     const { digest, sizeBytes } = layer;
     const blob = await registry.blob(digest, sizeBytes, puller, scope);
     const { chunks, redirectedTo } = blob;
     return {
       // Do not describe cross-origin content, which would reveal it to an attacker who controls the
       // redirect.
-      ...(redirectedTo === null ? watched(chunks, sizeBytes) : { chunks }),
-      sentOnTo: redirectedTo,
+      ...(redirectedTo === null ? sniffStream(chunks, sizeBytes) : { chunks }),
+      redirectedTo,
       discard: () => blob.discard(),
       async verified() {
         // Record the puller's access first. With only the second record, the next request would
@@ -75,7 +75,7 @@ export function createLayerAccess(
   ): Promise<void> {
     const access = accessRequest(layer, puller);
     await flights.share(
-      claimKey(access),
+      accessKey(access),
       async (sharedScope) => {
         if (await proofs.wasProved(access)) return undefined;
         const result = await registry.check(
@@ -111,21 +111,24 @@ export function createLayerAccess(
         // The key includes the size, because one manifest may have it wrong and the next one right.
         key: `${puller.identity} ${layer.sizeBytes} ${puller.at.location}`,
         sizeBytes: layer.sizeBytes,
-        mustDeliver: async () => !(await isProved()),
+        mustDownload: async () => !(await isProved()),
         fetch: (sharedScope) => fetch(layer, puller, sharedScope),
       };
     },
   };
 }
 
-function accessRequest({ digest }: Layer, { at, identity }: Puller): Claim {
-  return { place: at.location, digest, identity };
+function accessRequest(
+  { digest }: Layer,
+  { at, identity }: Puller,
+): AccessRequest {
+  return { location: at.location, digest, identity };
 }
 
 /**
  * The record that the registry has served the layer from any repository to any puller. Its location
  * ends with a slash, so it cannot collide with a repository.
  */
-function servedByRegistry({ digest }: Layer, { at }: Puller): Claim {
-  return { place: `${at.registry}/`, digest, identity: ANONYMOUS };
+function servedByRegistry({ digest }: Layer, { at }: Puller): AccessRequest {
+  return { location: `${at.registry}/`, digest, identity: ANONYMOUS };
 }

@@ -4,7 +4,7 @@ import type { Clock, Digest, RequestScope } from "../../../common/ports.js";
 import type { BlobOrigin, Blobs } from "../../cache/blobs.js";
 import type { Downloads, WithinQuota } from "../../cache/downloads.js";
 import { isUnwritable } from "../../error.js";
-import { createFlights, FAILURE_HOLDS_MS } from "../../single-flight.js";
+import { createSingleFlight, FAILURE_TTL_MS } from "../../single-flight.js";
 import type { BlobStore, StoredBlob } from "../../store/blob-store.js";
 import type { FileInLayer } from "./image-files.js";
 import { moduleInLayer } from "../archives/tar-layer.js";
@@ -43,8 +43,8 @@ export function createPackedModules(
   clock: Clock,
 ): PackedModules {
   const modules = new LRUCache<string, StoredBlob>({ max: MAX_CACHE_ENTRIES });
-  const flights = createFlights<StoredBlob>(
-    { budgetMs: UNPACK_BUDGET_MS, failureHoldsMs: FAILURE_HOLDS_MS },
+  const flights = createSingleFlight<StoredBlob>(
+    { budgetMs: UNPACK_BUDGET_MS, failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
 

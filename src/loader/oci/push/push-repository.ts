@@ -7,7 +7,7 @@ import { refuse } from "../../error.js";
 /** The target repository of a push. */
 export interface PushRepository {
   /** The repository's name in error messages. */
-  readonly who: string;
+  readonly name: string;
   /** `https://registry/v2/repository/`, or http. */
   readonly baseUrl: URL;
   /** Sends authenticated requests to the registry. */
@@ -34,7 +34,7 @@ export async function expectStatus(
   const { status, url } = response;
   if (status === expected) return;
   const isRegistry = url.origin === repository.baseUrl.origin;
-  const name = repository.who;
+  const name = repository.name;
   const from = isRegistry ? name : `${name} redirected to ${escaped(url.host)}`;
   if (status >= 200 && status <= 299) {
     await response.discard();

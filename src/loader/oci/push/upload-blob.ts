@@ -1,6 +1,6 @@
 import type { Digest, RequestScope } from "../../../common/ports.js";
 import { LoaderError, refuse } from "../../error.js";
-import { retrying } from "../../transport/retries.js";
+import { withRetries } from "../../transport/retries.js";
 import type {
   HttpBody,
   HttpResponse,
@@ -44,12 +44,12 @@ export async function uploadBlob(
     const opened = await openUpload(repository, attemptScope);
     if (opened.status !== 202) return opened;
     await opened.discard();
-    const url = uploadUrl(opened, blob.digest, repository.who);
+    const url = uploadUrl(opened, blob.digest, repository.name);
     expectedStatus = 201;
     return await putBlob(blob, url, repository, attemptScope);
   };
   const url = new URL(`blobs/${blob.digest}`, repository.baseUrl);
-  const response = await retrying(upload, {
+  const response = await withRetries(upload, {
     ...repository.retry,
     retrySlowFailures: true,
   })({ method: "HEAD", url, headers: {}, body: null }, scope);
@@ -90,7 +90,7 @@ function crossOriginSender(repository: PushRepository): Send {
     } catch (thrown) {
       if (!(thrown instanceof LoaderError)) throw thrown;
       const { code, message } = thrown;
-      throw refuse(code, `${repository.who} redirected to ${message}`, thrown);
+      throw refuse(code, `${repository.name} redirected to ${message}`, thrown);
     }
   };
 }

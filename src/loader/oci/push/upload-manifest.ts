@@ -77,11 +77,11 @@ export async function uploadManifest(
   if (found === null)
     throw refuse(
       "registry-refused",
-      `${repository.who}: ${pushed} was pushed, but the registry does not serve it`,
+      `${repository.name}: ${pushed} was pushed, but the registry does not serve it`,
     );
   throw refuse(
     "digest-mismatch",
-    `${repository.who}: the registry serves ${found} after ${pushed} was pushed`,
+    `${repository.name}: the registry serves ${found} after ${pushed} was pushed`,
   );
 }
 
@@ -137,7 +137,7 @@ async function readFound(
   repository: PushRepository,
 ): Promise<FoundManifest> {
   await expectStatus(response, 200, repository);
-  const subject = `${repository.who}: the manifest`;
+  const subject = `${repository.name}: the manifest`;
   const bytes = await readBounded(response, MAX_IMAGE_MANIFEST_BYTES, subject);
   return { bytes, digest: digestOf(bytes) };
 }

@@ -36,7 +36,7 @@ export interface PushProgress {
   readonly sizeBytes: number;
 }
 
-export interface PushParts {
+export interface PushDependencies {
   /**
    * Sends requests to the registry, authorized for pull and push. May follow redirects only for
    * GET.
@@ -45,7 +45,7 @@ export interface PushParts {
   /** Sends uploads to other origins, without credentials or redirects. */
   readonly sendElsewhere: Send;
   /** Extracts the registry's error text from the start of a body, unless it echoes a secret. */
-  readonly wordsOf: PushRepository["errorTextOf"];
+  readonly errorTextOf: PushRepository["errorTextOf"];
   /** Retry options for whole uploads. `send` retries single requests itself. */
   readonly retry: PushRepository["retry"];
   /** Whether the registry is accessed over plain HTTP. */
@@ -68,7 +68,7 @@ export async function pushArtifact(
   artifact: Artifact,
   files: { readonly modulePath: string },
   target: PushTarget,
-  parts: PushParts,
+  parts: PushDependencies,
   scope: RequestScope,
 ): Promise<{ readonly digest: Digest }> {
   const repository = pushRepository(target, parts);
@@ -102,18 +102,18 @@ export async function pushArtifact(
 
 export function pushRepository(
   { registry, repository }: Pick<PushTarget, "registry" | "repository">,
-  parts: Omit<PushParts, "onProgress">,
+  parts: Omit<PushDependencies, "onProgress">,
 ): PushRepository {
   const { plainHttp, retry, send, sendElsewhere } = parts;
   const scheme = plainHttp ? "http" : "https";
   const baseUrl = new URL(`${scheme}://${registry}/v2/${repository}/`);
   return {
-    who: `${registry}/${repository}`,
+    name: `${registry}/${repository}`,
     baseUrl,
     send,
     sendElsewhere,
     retry,
-    errorTextOf: parts.wordsOf,
+    errorTextOf: parts.errorTextOf,
   };
 }
 

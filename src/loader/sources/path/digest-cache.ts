@@ -1,7 +1,7 @@
 import type { BigIntStats } from "node:fs";
 import { LRUCache } from "lru-cache";
 import type { Clock, Digest, RequestScope } from "../../../common/ports.js";
-import { untilOver } from "../../../common/request-scope.js";
+import { awaitInScope } from "../../../common/request-scope.js";
 import {
   CANCELLED,
   fileStateKey,
@@ -105,7 +105,7 @@ export function createDigestCache(
     try {
       hashed = scope.cancelled
         ? CANCELLED
-        : await untilOver(hash.result, scope, clock, (why) =>
+        : await awaitInScope(hash.result, scope, clock, (why) =>
             why === "cancelled" ? CANCELLED : DEADLINE_EXCEEDED,
           );
       return hashed;

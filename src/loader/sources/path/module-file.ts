@@ -12,7 +12,7 @@ const MAX_SHOWN_CHARS = 1_000;
  * @throws LoaderError module-not-found, module-not-regular, module-empty, module-too-large,
  * module-unreadable
  */
-export async function lookAtModuleFile(
+export async function statModuleFile(
   location: string,
   maxModuleBytes: number,
 ): Promise<{ readonly filePath: string; readonly stats: BigIntStats }> {
@@ -51,7 +51,7 @@ export async function findModuleFile(
   maxModuleBytes: number,
   scope: RequestScope,
 ): Promise<ModuleFile> {
-  const { filePath, stats } = await lookAtModuleFile(location, maxModuleBytes);
+  const { filePath, stats } = await statModuleFile(location, maxModuleBytes);
   const hashed = await hashFile(filePath, stats, scope.signal);
   if (hashed.kind === "refused")
     throw refusalOf(location)(hashed.code, hashed.reason, hashed.cause);

@@ -6,7 +6,7 @@ import {
   decisionOf,
 } from "../../../../src/admission/cedar/decision.js";
 import type { PolicyRule } from "../../../../src/admission/cedar/structure.js";
-import type { Question } from "../../../../src/admission/cedar/actions.js";
+import type { AuthorizationRequest } from "../../../../src/admission/cedar/actions.js";
 import type {
   CompiledPolicy,
   Principal,
@@ -18,8 +18,11 @@ const RULES: PolicyRule[] = [
   { id: "policy2", effect: "permit" },
 ];
 
-const PULL: Question = { action: "pullModule", location: "a/b" };
-const SIGNATURE: Question = { action: "requireSignature", location: "a/b" };
+const PULL: AuthorizationRequest = { action: "pullModule", location: "a/b" };
+const SIGNATURE: AuthorizationRequest = {
+  action: "requireSignature",
+  location: "a/b",
+};
 
 describe("admission/cedar/decision", () => {
   describe("decisionOf", () => {
@@ -130,7 +133,7 @@ describe("admission/cedar/decision", () => {
 
   describe("decisionKey", () => {
     const text = fc.constantFrom("", "a", "b", 'a","b', "null", "[", "\\");
-    const request: fc.Arbitrary<Question> = fc.oneof(
+    const request: fc.Arbitrary<AuthorizationRequest> = fc.oneof(
       fc.record({
         action: fc.constant("pullModule" as const),
         location: text,
@@ -219,7 +222,7 @@ describe("admission/cedar/decision", () => {
 function keyOf([policy, principal, request]: readonly [
   Pick<CompiledPolicy, "hash">,
   Principal,
-  Question,
+  AuthorizationRequest,
 ]): string {
   return decisionKey(policy as CompiledPolicy, principal, request);
 }

@@ -6,7 +6,7 @@ import {
 } from "../../../../src/admission/cedar/cedar.js";
 import { createEvaluator } from "../../../../src/admission/cedar/evaluator.js";
 import type { PolicyJob } from "../../../../src/admission/cedar/worker/messages.js";
-import type { Question } from "../../../../src/admission/cedar/actions.js";
+import type { AuthorizationRequest } from "../../../../src/admission/cedar/actions.js";
 
 const PULL = { action: "pullModule", location: "ghcr.io/example/a" } as const;
 const PERMIT_ALL = "permit (principal, action, resource);";
@@ -201,7 +201,7 @@ function compileJob(text: string): PolicyJob {
 function decideJob(
   hash: string,
   text: string | null,
-  request: Question,
+  request: AuthorizationRequest,
 ): PolicyJob {
   const principal = { namespace: "", xrKind: "", claimKind: "" };
   return { kind: "decide", hash, text, principal, request };

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import type { Question } from "../../../../src/admission/cedar/actions.js";
+import type { AuthorizationRequest } from "../../../../src/admission/cedar/actions.js";
 import { cedarRequest } from "../../../../src/admission/cedar/request.js";
 
 const XR = { namespace: "team-a", xrKind: "XApp", claimKind: "App" };
@@ -17,7 +17,7 @@ const SELF = {
 const DEEP = `a${"/a".repeat(200)}`;
 
 describe("admission/cedar/request", () => {
-  it.each<{ name: string; request: Question; want: object }>([
+  it.each<{ name: string; request: AuthorizationRequest; want: object }>([
     {
       name: "pullModule",
       request: { action: "pullModule", location: "ghcr.io/a" },
@@ -159,7 +159,7 @@ describe("admission/cedar/request", () => {
     ]);
   });
 
-  it.each<{ name: string; request: Question }>([
+  it.each<{ name: string; request: AuthorizationRequest }>([
     {
       name: "a location",
       request: { action: "pullModule", location: DEEP },

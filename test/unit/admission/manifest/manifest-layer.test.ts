@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { layerOfFile } from "../../../../src/admission/manifest/manifest-layer.js";
+import { toManifestLayer } from "../../../../src/admission/manifest/manifest-layer.js";
 
 describe("admission/manifest/manifest-layer", () => {
   it("converts the file to JSON, keeping field order", () => {
@@ -12,7 +12,7 @@ requires: { credentials: [yes, "1"] }
 config: { schema: { minimum: 1.5, const: null } }
 `;
 
-    const read = layerOfFile(Buffer.from(text));
+    const read = toManifestLayer(Buffer.from(text));
 
     expect(read).toMatchObject({
       kind: "ok",
@@ -38,7 +38,7 @@ config: { schema: { minimum: 1.5, const: null } }
       want: "expected an object, got a list",
     },
   ])("refuses a file with $name", ({ text, want }) => {
-    expect(layerOfFile(Buffer.from(text))).toEqual({
+    expect(toManifestLayer(Buffer.from(text))).toEqual({
       kind: "error",
       message: want,
     });
@@ -48,7 +48,7 @@ config: { schema: { minimum: 1.5, const: null } }
     // Each of these characters takes two bytes in YAML and six in JSON.
     const text = `abi: 1\nconfig:\n  schema:\n    const: "${"\\a".repeat(12_000)}"\n`;
 
-    expect(layerOfFile(Buffer.from(text))).toEqual({
+    expect(toManifestLayer(Buffer.from(text))).toEqual({
       kind: "error",
       message: expect.stringMatching(
         /^as JSON, it is \d+ bytes long, expected at most 65536/,

@@ -5,7 +5,7 @@ import { runtimeCompatibility } from "../../../../src/admission/manifest/compati
 import type { JsonValue } from "../../../../src/util/json.js";
 import {
   checkAbi,
-  checkSuitability,
+  checkRuntimeAndConfig,
 } from "../../../../src/admission/policy/compatibility-checks.js";
 import { manifestOf } from "./fixtures.js";
 
@@ -30,7 +30,7 @@ describe("admission/policy/compatibility-checks runtime and config", () => {
   it("accepts a manifest without minRuntime or schema", () => {
     expect(
       refusal(() => {
-        checkSuitability(manifestOf(), MODULE, unread);
+        checkRuntimeAndConfig(manifestOf(), MODULE, unread);
       }),
     ).toBeUndefined();
   });
@@ -38,7 +38,7 @@ describe("admission/policy/compatibility-checks runtime and config", () => {
   it("accepts the current runtime version and refuses a newer minRuntime", () => {
     const needing = (minRuntime: string) =>
       refusal(() => {
-        checkSuitability(manifestOf({}, { minRuntime }), MODULE, unread);
+        checkRuntimeAndConfig(manifestOf({}, { minRuntime }), MODULE, unread);
       });
 
     expect(needing(runtimeCompatibility)).toBeUndefined();
@@ -52,7 +52,7 @@ describe("admission/policy/compatibility-checks runtime and config", () => {
     const needing = (minRuntime: string) =>
       refusal(() => {
         const manifest = manifestOf({}, { minRuntime, isForGuestfn: true });
-        checkSuitability(manifest, MODULE, unread);
+        checkRuntimeAndConfig(manifest, MODULE, unread);
       });
 
     expect(needing("1.1.0")).toBeUndefined();
@@ -70,7 +70,11 @@ describe("admission/policy/compatibility-checks runtime and config", () => {
     };
 
     expect(
-      checkSuitability(manifestOf({}, { configSchema }), MODULE, () => ({})),
+      checkRuntimeAndConfig(
+        manifestOf({}, { configSchema }),
+        MODULE,
+        () => ({}),
+      ),
     ).toEqual([
       'module Path greeter.wasm: config/homepage: does not match format "uri"',
     ]);
@@ -87,7 +91,7 @@ describe("admission/policy/compatibility-checks runtime and config", () => {
     };
     const check = (config: JsonValue | undefined) =>
       refusal(() => {
-        checkSuitability(
+        checkRuntimeAndConfig(
           manifestOf({}, { configSchema }),
           MODULE,
           () => config,

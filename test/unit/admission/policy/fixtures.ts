@@ -1,6 +1,6 @@
 import type {
   ActionName,
-  Question,
+  AuthorizationRequest,
 } from "../../../../src/admission/cedar/actions.js";
 import type {
   CompiledPolicy,
@@ -14,10 +14,10 @@ import type { Layer } from "../../../../src/admission/policy/layer.js";
 
 /** A fake layer that decides with `permits` and records its requests. */
 export function fakeLayer(
-  permits: (request: Question) => boolean,
+  permits: (request: AuthorizationRequest) => boolean,
   scoped: readonly ActionName[] = [],
-): Layer & { readonly requests: Question[] } {
-  const requests: Question[] = [];
+): Layer & { readonly requests: AuthorizationRequest[] } {
+  const requests: AuthorizationRequest[] = [];
   return {
     requests,
     permits(request) {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import type { Question } from "../../../../src/admission/cedar/actions.js";
+import type { AuthorizationRequest } from "../../../../src/admission/cedar/actions.js";
 import { AdmissionError } from "../../../../src/admission/index.js";
 import type { EgressRule } from "../../../../src/admission/manifest/manifest.js";
 import {
@@ -40,7 +40,7 @@ const everyAction = [
 const permitsAll = () => fakeLayer(() => true);
 
 /** The authorization requests for `all`, in order. */
-const requests: Question[] = [
+const requests: AuthorizationRequest[] = [
   { action: "usePrivateTmp" },
   {
     action: "grantEgress",
@@ -185,7 +185,7 @@ describe("admission/policy/grant", () => {
 
   it("names the environment variable whose credential a layer refuses", async () => {
     const manifest = manifestOf({ env: all.env });
-    const notApi = (request: Question) =>
+    const notApi = (request: AuthorizationRequest) =>
       request.action !== "spendCredential" || request.credential !== "api";
 
     const byComposition = await refusal(
@@ -213,7 +213,7 @@ describe("admission/policy/grant", () => {
     "refuses the module when either layer denies one $refused.action request",
     async ({ refused }) => {
       const manifest = manifestOf(all);
-      const same = (request: Question) =>
+      const same = (request: AuthorizationRequest) =>
         JSON.stringify(request) === JSON.stringify(refused);
       const refuses = () => fakeLayer((request) => !same(request), everyAction);
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import type { Question } from "../../../../src/admission/cedar/actions.js";
+import type { AuthorizationRequest } from "../../../../src/admission/cedar/actions.js";
 import type { Principal } from "../../../../src/admission/cedar/policy.js";
 import { createLayer } from "../../../../src/admission/policy/layer.js";
 import { openScope, recordingLogger } from "../../function/fixtures.js";
@@ -11,7 +11,7 @@ const principal: Principal = {
   xrKind: "XApp",
   claimKind: "App",
 };
-const request: Question = { action: "setEnv", keys: ["A"] };
+const request: AuthorizationRequest = { action: "setEnv", keys: ["A"] };
 
 describe("admission/policy/layer", () => {
   it("evaluates its policy for the request's principal, and logs the deciding rules", async () => {
@@ -47,7 +47,7 @@ describe("admission/policy/layer", () => {
         "debug",
         {
           layer: "operator",
-          question: request,
+          request,
           allowed,
           rules: ["no-env"],
         },

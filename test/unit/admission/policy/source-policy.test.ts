@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import type { Question } from "../../../../src/admission/cedar/actions.js";
+import type { AuthorizationRequest } from "../../../../src/admission/cedar/actions.js";
 import { AdmissionError } from "../../../../src/admission/index.js";
 import { authorizeChosenSource } from "../../../../src/admission/policy/source-policy.js";
 import type { ModuleSource } from "../../../../src/common/ports.js";
@@ -38,8 +38,11 @@ const http = (manifest: boolean): RemoteSource => ({
 
 async function authorize(
   source: RemoteSource,
-  permits: (request: Question) => boolean,
-): Promise<{ requests: Question[]; error: AdmissionError | undefined }> {
+  permits: (request: AuthorizationRequest) => boolean,
+): Promise<{
+  requests: AuthorizationRequest[];
+  error: AdmissionError | undefined;
+}> {
   const layer = fakeLayer(permits);
   const outcome = await authorizeChosenSource(
     source,
@@ -56,12 +59,12 @@ async function authorize(
   };
 }
 
-const pull = (location: string): Question => ({
+const pull = (location: string): AuthorizationRequest => ({
   action: "pullModule",
   location,
 });
 const repository = "index.docker.io/someone/else";
-const spend: Question = {
+const spend: AuthorizationRequest = {
   action: "spendCredential",
   credential: "registry",
   repository,
@@ -90,7 +93,11 @@ describe("admission/policy/source-policy", () => {
         pull("https://files.example.com/wasmfn.yaml"),
       ],
     },
-  ] satisfies { name: string; source: RemoteSource; requests: Question[] }[])(
+  ] satisfies {
+    name: string;
+    source: RemoteSource;
+    requests: AuthorizationRequest[];
+  }[])(
     "evaluates every location and credential of $name, in canonical form",
     async ({ source, requests }) => {
       const result = await authorize(source, () => true);

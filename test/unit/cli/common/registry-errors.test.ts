@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { namingPlaceOnce } from "../../../../src/cli/common/registry-errors.js";
+import { withShortRegistryErrors } from "../../../../src/cli/common/registry-errors.js";
 import { LoaderError } from "../../../../src/loader/index.js";
 import { sourceParsers } from "../../../support/source-parsers.js";
 
@@ -68,8 +68,9 @@ describe("cli/common/registry-errors", () => {
         detail: "for the log",
       });
 
-      const failed = namingPlaceOnce(reference(text ?? "reg.test/a/b:v1"), () =>
-        Promise.reject(error),
+      const failed = withShortRegistryErrors(
+        reference(text ?? "reg.test/a/b:v1"),
+        () => Promise.reject(error),
       );
 
       await expect(failed).rejects.toMatchObject({
@@ -85,10 +86,12 @@ describe("cli/common/registry-errors", () => {
     const ref = reference("reg.test/a/b:v1");
     const bug = new Error("reg.test/a/b:v1: reg.test: a fault");
 
-    expect(await namingPlaceOnce(ref, () => Promise.resolve(1))).toBe(1);
-    await expect(namingPlaceOnce(ref, () => Promise.reject(bug))).rejects.toBe(
-      bug,
+    expect(await withShortRegistryErrors(ref, () => Promise.resolve(1))).toBe(
+      1,
     );
+    await expect(
+      withShortRegistryErrors(ref, () => Promise.reject(bug)),
+    ).rejects.toBe(bug);
   });
 });
 

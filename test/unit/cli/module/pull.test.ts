@@ -3,7 +3,7 @@ import { join, relative } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { layerOfFile } from "../../../../src/admission/index.js";
+import { toManifestLayer } from "../../../../src/admission/index.js";
 import {
   type ScriptedRegistry,
   startScriptedRegistry,
@@ -61,7 +61,7 @@ requires:
     await pull([`${location()}:v1`, `--output-file=${join(dir, "fn.wasm")}`]);
 
     const file = await readFile(join(dir, "wasmfn.yaml"));
-    expect(layerOfFile(file)).toMatchObject({
+    expect(toManifestLayer(file)).toMatchObject({
       kind: "ok",
       value: {
         manifest: { version: "1.0.0", requires: { credentials: ["yes"] } },
@@ -79,7 +79,7 @@ requires:
     await pull([`${location()}:v1`, `--output-file=${join(dir, "fn.wasm")}`]);
 
     const file = await readFile(join(dir, "wasmfn.yaml"));
-    expect(layerOfFile(file)).toMatchObject({
+    expect(toManifestLayer(file)).toMatchObject({
       kind: "ok",
       value: { manifest: { abi: 2, requires: { credentials: ["db"] } } },
     });

@@ -164,14 +164,14 @@ requires:
     const argv = [join(dir, "greeter.wasm"), target("v1")];
 
     const first = await push(argv);
-    const puts = registry.asked.filter((line) => line.startsWith("PUT"));
+    const puts = registry.requestLines.filter((line) => line.startsWith("PUT"));
     const second = await push(argv);
 
     expect(second.stdout).toBe(first.stdout);
     expect(puts).toHaveLength(4);
-    expect(registry.asked.filter((line) => line.startsWith("PUT"))).toEqual(
-      puts,
-    );
+    expect(
+      registry.requestLines.filter((line) => line.startsWith("PUT")),
+    ).toEqual(puts);
     expect(second.stderr).toMatch(
       /artifact sha256:\w+ \(\d+ bytes\) and its tag already exist/,
     );
@@ -338,7 +338,7 @@ requires:
 
     expect(outcome).toMatchObject({ code: 1, stdout: "" });
     expect(lastLine(outcome.stderr)).toMatch(want);
-    expect(registry.asked).toEqual([]);
+    expect(registry.requestLines).toEqual([]);
   });
 
   it("accepts a manifest whose config schema has required fields", async () => {
@@ -372,7 +372,7 @@ requires:
     expect(lastLine(outcome.stderr)).toBe(
       `module push: module ${join(dir, "a.wasm")}: no such export`,
     );
-    expect(registry.asked).toEqual([]);
+    expect(registry.requestLines).toEqual([]);
     expect(engines).toMatchObject([{ memoryLimitBytes: 64 * 1024 * 1024 }]);
     // The cache directory has been removed.
     await expect(readdir(engines[0]?.cacheDir ?? "")).rejects.toThrow("ENOENT");
@@ -429,7 +429,7 @@ requires:
 
     expect(outcome).toMatchObject({ code, stdout: "" });
     expect(lastLine(outcome.stderr)).toMatch(want);
-    expect(registry.asked).toEqual([]);
+    expect(registry.requestLines).toEqual([]);
   });
 
   it.each([
@@ -477,7 +477,10 @@ requires:
   it("prints the registry's error, escaped, and exits with 2", async () => {
     const dir = await dirOf({ "a.wasm": WASM });
     const errors = [{ code: "DENIED", message: "no\u001b[2J way" }];
-    registry.answer = () => ({ status: 403, body: JSON.stringify({ errors }) });
+    registry.override = () => ({
+      status: 403,
+      body: JSON.stringify({ errors }),
+    });
 
     const outcome = await push([join(dir, "a.wasm"), target("v1")]);
 
@@ -526,7 +529,7 @@ requires:
     "names the reference only once when $request returns $response.status: $want",
     async ({ request, response, want }) => {
       const dir = await dirOf({ "a.wasm": WASM });
-      registry.answer = ({ method, target: at }) =>
+      registry.override = ({ method, target: at }) =>
         request === `${method} ${/manifests|uploads/u.exec(at)?.[0]}`
           ? response
           : null;
@@ -611,7 +614,7 @@ requires:
 
     expect(outcome).toMatchObject({ code: 2, stdout: "" });
     expect(lastLine(outcome.stderr)).toBe(`module push: ${want(dir)}`);
-    expect(registry.asked).toEqual([]);
+    expect(registry.requestLines).toEqual([]);
   });
 
   it("fails instead of ignoring a wasmfn.yaml that is a dangling symlink", async () => {
@@ -622,7 +625,7 @@ requires:
 
     expect(outcome).toMatchObject({ code: 2, stdout: "" });
     expect(lastLine(outcome.stderr)).toContain("wasmfn.yaml");
-    expect(registry.asked).toEqual([]);
+    expect(registry.requestLines).toEqual([]);
   });
 
   it.each([
@@ -636,7 +639,7 @@ requires:
     ).rejects.toThrow(
       "option '--manifest' cannot be used with option '--no-manifest'",
     );
-    expect(registry.asked).toEqual([]);
+    expect(registry.requestLines).toEqual([]);
   });
 
   it.each([

@@ -9,7 +9,7 @@ import { openArtifactStore } from "../../../../src/engine/artifacts/artifact-sto
 import {
   createCompiler,
   type Compiler,
-} from "../../../../src/engine/compiler.js";
+} from "../../../../src/engine/compile/compiler.js";
 import { createCompiledModules } from "../../../../src/engine/load/compiled-modules.js";
 import { createModuleStore } from "../../../../src/engine/load/module-store.js";
 import { loadAddon, type NativeEngine } from "../../../../src/engine/native.js";

@@ -306,7 +306,7 @@ describe("engine/artifacts/artifact-store with two concurrent processes", () => 
       const slow = await runUntil(stop);
 
       expect(await call()).toEqual(want);
-      expect(await slow.goOn()).toEqual({ abi: 1, warnings: [] });
+      expect(await slow.resume()).toEqual({ abi: 1, warnings: [] });
 
       expect(await files()).toMatchObject([{ kind: "artifact" }]);
       expect(await call()).toEqual(reused);
@@ -324,7 +324,7 @@ describe("engine/artifacts/artifact-store with two concurrent processes", () => 
 
     const fallbackWarning =
       "cannot write to the cache directory, artifacts go to a temporary one";
-    expect(await suspended.goOn()).toEqual({
+    expect(await suspended.resume()).toEqual({
       abi: 1,
       warnings: [fallbackWarning],
     });
@@ -339,7 +339,7 @@ describe("engine/artifacts/artifact-store with two concurrent processes", () => 
     expect(await call({ artifactKey: Buffer.from(OTHER_KEY) })).toEqual(
       recompiled,
     );
-    expect(await slow.goOn()).toEqual({ abi: 1, warnings: [] });
+    expect(await slow.resume()).toEqual({ abi: 1, warnings: [] });
 
     expect(await files()).toMatchObject([{ kind: "artifact" }]);
   });

@@ -9,7 +9,7 @@ import {
   createCompiler,
   type Compiler,
   type CompilerOptions,
-} from "../../../../src/engine/compiler.js";
+} from "../../../../src/engine/compile/compiler.js";
 import { RequestDemand } from "../../../../src/common/demand.js";
 import type * as Native from "../../../../src/engine/native.js";
 import type { ModuleFile } from "../../../../src/common/ports.js";

@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
 import type { ArtifactStore } from "../../../../src/engine/artifacts/artifact-store.js";
-import type { Compiler } from "../../../../src/engine/compiler.js";
+import type { Compiler } from "../../../../src/engine/compile/compiler.js";
 import type {
   CompileFailure,
   CompilerOutcome,
@@ -25,7 +25,10 @@ import type {
   NativeEngine,
 } from "../../../../src/engine/native.js";
 import { LoaderError } from "../../../../src/loader/index.js";
-import type { CodeSearch, ModuleFile } from "../../../../src/common/ports.js";
+import type {
+  PrecompiledLookup,
+  ModuleFile,
+} from "../../../../src/common/ports.js";
 import {
   clock,
   createLogCollector,
@@ -1082,8 +1085,12 @@ describe("engine/load/compiled-modules precompiled code", () => {
     ...{ kind: "core", signedBy: CI, digest: digestOf(9), sizeBytes: 1 },
     writeTo: () => Promise.resolve(),
   } as const;
-  const found: CodeSearch = { kind: "found", plain: code, snapshot: null };
-  const withCodeSearch = (findCode: () => Promise<CodeSearch>) => ({
+  const found: PrecompiledLookup = {
+    kind: "found",
+    plain: code,
+    snapshot: null,
+  };
+  const withCodeSearch = (findCode: () => Promise<PrecompiledLookup>) => ({
     ...m1,
     findCode: vi.fn(findCode),
   });
@@ -1129,7 +1136,7 @@ describe("engine/load/compiled-modules precompiled code", () => {
 
   it("starts a local compile when the search takes more than a second", async () => {
     const parts = setUp(0, { trustsCi: true });
-    const search = deferred<CodeSearch>();
+    const search = deferred<PrecompiledLookup>();
     const loaded = parts.loader.load(
       withCodeSearch(() => search.promise),
       scope(),
@@ -1150,7 +1157,7 @@ describe("engine/load/compiled-modules precompiled code", () => {
   it("uses slow precompiled code when the local compile fails", async () => {
     const parts = setUp(0, { trustsCi: true });
     parts.check.mockResolvedValueOnce(noModule);
-    const search = deferred<CodeSearch>();
+    const search = deferred<PrecompiledLookup>();
     const loaded = parts.loader.load(
       withCodeSearch(() => search.promise),
       scope(),

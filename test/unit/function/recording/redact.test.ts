@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 
 import { redactSecrets } from "../../../../src/function/recording/redact.js";
 import {
-  LEFT_OUT,
-  LEFT_OUT_BASE64,
+  REDACTED_MARKER,
+  REDACTED_MARKER_BASE64,
 } from "../../../../src/function/recording/format.js";
 import { findPlantedSecrets } from "../../../support/planted-secret.js";
 
@@ -199,23 +199,27 @@ describe("function/recording/redact", () => {
         composite: resource({
           kind: "XApp",
           metadata: { name: "app" },
-          spec: { token: LEFT_OUT, pin: LEFT_OUT, replicas: 3 },
+          spec: { token: REDACTED_MARKER, pin: REDACTED_MARKER, replicas: 3 },
         }),
         resources: {
           secret: resource({
             kind: "Secret",
             type: "Opaque",
-            data: { token: LEFT_OUT_BASE64, empty: "", user: LEFT_OUT_BASE64 },
-            stringData: { pin: LEFT_OUT },
+            data: {
+              token: REDACTED_MARKER_BASE64,
+              empty: "",
+              user: REDACTED_MARKER_BASE64,
+            },
+            stringData: { pin: REDACTED_MARKER },
           }),
           map: resource({
             kind: "ConfigMap",
             data: {
               user: "admin",
-              url: `https://${LEFT_OUT}@example.org/`,
-              env: `TOKEN=${LEFT_OUT_BASE64}`,
+              url: `https://${REDACTED_MARKER}@example.org/`,
+              env: `TOKEN=${REDACTED_MARKER_BASE64}`,
             },
-            binaryData: { token: LEFT_OUT_BASE64 },
+            binaryData: { token: REDACTED_MARKER_BASE64 },
           }),
         },
       },
@@ -242,7 +246,7 @@ describe("function/recording/redact", () => {
     expect(request).toMatchObject({
       observed: {
         resources: {
-          db: { resource: { ...type, spec: { engine: LEFT_OUT } } },
+          db: { resource: { ...type, spec: { engine: REDACTED_MARKER } } },
         },
       },
     });
@@ -270,7 +274,11 @@ describe("function/recording/redact", () => {
         resources: {
           a: resource({
             kind: "Secret",
-            stringData: { a: LEFT_OUT, b: LEFT_OUT, c: LEFT_OUT },
+            stringData: {
+              a: REDACTED_MARKER,
+              b: REDACTED_MARKER,
+              c: REDACTED_MARKER,
+            },
           }),
         },
       },

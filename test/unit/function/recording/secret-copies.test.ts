@@ -3,8 +3,8 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import {
-  LEFT_OUT,
-  LEFT_OUT_BASE64,
+  REDACTED_MARKER,
+  REDACTED_MARKER_BASE64,
 } from "../../../../src/function/recording/format.js";
 import { redactSecrets } from "../../../../src/function/recording/redact.js";
 import { PUBLIC_DETAIL_KEYS } from "../../../../src/function/recording/public-details.js";
@@ -50,9 +50,9 @@ describe("connection details that are not secret", () => {
     expect(composite).toEqual({
       resource: xr,
       connectionDetails: {
-        id: LEFT_OUT_BASE64,
-        region: LEFT_OUT_BASE64,
-        arn: LEFT_OUT_BASE64,
+        id: REDACTED_MARKER_BASE64,
+        region: REDACTED_MARKER_BASE64,
+        arn: REDACTED_MARKER_BASE64,
       },
     });
   });
@@ -128,7 +128,7 @@ describe("connection details that are not secret", () => {
       details({ "attribute.id": "hunter2-id" }),
     ],
   ])("never include %s", (_, copy, secrets) => {
-    expect(redact(copy, secrets)).toBe(LEFT_OUT);
+    expect(redact(copy, secrets)).toBe(REDACTED_MARKER);
   });
 
   it("are all documented", () => {
@@ -149,55 +149,60 @@ describe("copies of a secret", () => {
   });
 
   it.each([
-    ["when indented", PEM, indented, `key: |\n    ${LEFT_OUT}\nnext: 1`],
+    ["when indented", PEM, indented, `key: |\n    ${REDACTED_MARKER}\nnext: 1`],
     [
       "when indented inside JSON",
       PEM,
       JSON.stringify(indented),
-      `"key: |\\n    ${LEFT_OUT}\\nnext: 1"`,
+      `"key: |\\n    ${REDACTED_MARKER}\\nnext: 1"`,
     ],
-    ["with CRLF line endings", PEM, PEM.replaceAll("\n", "\r\n"), LEFT_OUT],
+    [
+      "with CRLF line endings",
+      PEM,
+      PEM.replaceAll("\n", "\r\n"),
+      REDACTED_MARKER,
+    ],
     [
       "when only one long line is copied",
       PEM,
       `# ${LINES[0]}`,
-      `# ${LEFT_OUT}`,
+      `# ${REDACTED_MARKER}`,
     ],
     [
       "when encoded by Go's QueryEscape",
       "hunter2 !()",
       "a?p=hunter2+%21%28%29&b",
-      `a?p=${LEFT_OUT}&b`,
+      `a?p=${REDACTED_MARKER}&b`,
     ],
     [
       "when encoded by Go's UserPassword",
       "hunter2$#+",
       "db://app:hunter2$%23+@db",
-      `db://app:${LEFT_OUT}@db`,
+      `db://app:${REDACTED_MARKER}@db`,
     ],
     [
       "with lower-case escapes",
       "hunter2/ü",
       "p=hunter2%2f%c3%bc;",
-      `p=${LEFT_OUT};`,
+      `p=${REDACTED_MARKER};`,
     ],
     [
       "when extracted from a JSON value",
       JSON_VALUE,
       "password=hunter2-leaf 123456789",
-      `password=${LEFT_OUT} ${LEFT_OUT}`,
+      `password=${REDACTED_MARKER} ${REDACTED_MARKER}`,
     ],
     [
       "when extracted from nested JSON",
       JSON.stringify({ inner: JSON_VALUE }),
       "hunter2-leaf",
-      LEFT_OUT,
+      REDACTED_MARKER,
     ],
     [
       "in wrapped base64",
       "hunter2-of-some-length",
       `see ${base64("hunter2-of-some-length").replace(/.{16}/u, "$&\n  ")} above`,
-      `see ${LEFT_OUT_BASE64} above`,
+      `see ${REDACTED_MARKER_BASE64} above`,
     ],
   ])("are redacted %s", (_, password, copy, want) => {
     expect(redact(copy, details({ password }))).toBe(want);
@@ -249,7 +254,7 @@ describe("copies of a secret", () => {
               `${around}<hunter2-${written.join("")}>${around}`,
               details({ password }),
             ),
-          ).toBe(`${around}<${LEFT_OUT}>${around}`);
+          ).toBe(`${around}<${REDACTED_MARKER}>${around}`);
         },
       ),
     );

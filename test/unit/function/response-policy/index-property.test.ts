@@ -5,10 +5,10 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import type {
-  AnswerFence,
+  ResponsePolicy,
   DesiredChange,
 } from "../../../../src/admission/index.js";
-import { holdToFence } from "../../../../src/function/response-policy/index.js";
+import { enforceResponsePolicy } from "../../../../src/function/response-policy/index.js";
 import { scanRequest } from "../../../../src/function/request.js";
 import { decodeStruct } from "../../../../src/function/protobuf/struct.js";
 import {
@@ -109,8 +109,8 @@ async function changes(
   after: Uint8Array,
 ): Promise<readonly DesiredChange[]> {
   let found: readonly DesiredChange[] = [];
-  const policy: AnswerFence = {
-    judges: (action) => action === "composeResource",
+  const policy: ResponsePolicy = {
+    evaluates: (action) => action === "composeResource",
     admitRequired: () => Promise.resolve(),
     admitChanges(changed) {
       found = changed;
@@ -123,7 +123,7 @@ async function changes(
     isFatal: false,
     module: "Path a.wasm",
   };
-  await holdToFence(response, policy);
+  await enforceResponsePolicy(response, policy);
   return found;
 }
 

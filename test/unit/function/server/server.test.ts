@@ -680,8 +680,8 @@ describe("function/server/server", () => {
         socket: plain,
         ALPNProtocols: ["h2"],
         rejectUnauthorized: false,
-        cert: cert,
-        key: key,
+        cert,
+        key,
       });
       socket.on("error", () => undefined);
       let receivedBytes = 0;

@@ -11,8 +11,8 @@ import {
   onTestFinished,
 } from "vitest";
 import {
-  type Claim,
-  createProofs,
+  type AccessRequest,
+  createAccessProofs,
 } from "../../../../src/loader/cache/access-checks.js";
 import type { LoaderOptions } from "../../../../src/loader/index.js";
 import {
@@ -32,7 +32,7 @@ import {
   tagged,
   type TestLoader,
 } from "../loading.js";
-import { handClock, recordingLogger } from "../store/fixtures.js";
+import { manualClock, recordingLogger } from "../store/fixtures.js";
 import { digestOf } from "../store/store-content.js";
 
 const DAY_MS = 86_400_000;
@@ -51,22 +51,22 @@ afterEach(() => {
 });
 
 describe("loader/cache/access-checks", () => {
-  const byCredential: Claim = {
-    place: "ghcr.io/a/b",
+  const byCredential: AccessRequest = {
+    location: "ghcr.io/a/b",
     digest: digestOf("module"),
     identity: "f".repeat(64),
   };
-  const anonymous: Claim = { ...byCredential, identity: "anonymous" };
-  let clock: ReturnType<typeof handClock>;
+  const anonymous: AccessRequest = { ...byCredential, identity: "anonymous" };
+  let clock: ReturnType<typeof manualClock>;
 
   beforeEach(() => {
-    clock = handClock();
+    clock = manualClock();
   });
 
   /** Opens the proofs on the same directory; a second call simulates a restart. */
   function open() {
     const store = createAccessStore(dir, clock, recordingLogger().logger);
-    return createProofs(store, RECHECK_MS, clock);
+    return createAccessProofs(store, RECHECK_MS, clock);
   }
 
   it("reads a cached proof from the store once a day, so that its record does not expire", async () => {
@@ -79,12 +79,12 @@ describe("loader/cache/access-checks", () => {
         return store.provedAt(key);
       },
     };
-    const proofs = createProofs(countingStore, RECHECK_MS, clock);
+    const proofs = createAccessProofs(countingStore, RECHECK_MS, clock);
     await proofs.prove(anonymous, true);
 
     for (let hour = 0; hour < 72; hour++) {
       clock.advance(DAY_MS / 24);
-      expect(await proofs.standing(anonymous)).toBe("proved");
+      expect(await proofs.statusOf(anonymous)).toBe("proved");
     }
 
     expect(reads).toBe(3);
@@ -94,7 +94,7 @@ describe("loader/cache/access-checks", () => {
     { name: "a credential", claim: byCredential },
     { name: "an anonymous caller", claim: anonymous },
   ])("is unproved for $name before any pull", async ({ claim }) => {
-    expect(await open().standing(claim)).toBe("unproved");
+    expect(await open().statusOf(claim)).toBe("unproved");
   });
 
   it.each([
@@ -110,8 +110,8 @@ describe("loader/cache/access-checks", () => {
       await proofs.prove(byCredential, false);
       clock.advance(ageMs);
 
-      expect(await proofs.standing(byCredential)).toBe(want);
-      expect(await open().standing(byCredential)).toBe(want);
+      expect(await proofs.statusOf(byCredential)).toBe(want);
+      expect(await open().statusOf(byCredential)).toBe(want);
     },
   );
 
@@ -122,12 +122,12 @@ describe("loader/cache/access-checks", () => {
     await proofs.prove(byCredential, false);
     clock.advance(RECHECK_MS - 1);
 
-    expect(await proofs.standing(byCredential)).toBe("proved");
-    expect(await open().standing(byCredential)).toBe("proved");
+    expect(await proofs.statusOf(byCredential)).toBe("proved");
+    expect(await open().statusOf(byCredential)).toBe("proved");
   });
 
   it.each([
-    { name: "location", other: { place: "ghcr.io/a/c" } },
+    { name: "location", other: { location: "ghcr.io/a/c" } },
     { name: "digest", other: { digest: digestOf("another") } },
     { name: "credential", other: { identity: "e".repeat(64) } },
     { name: "identity (anonymous)", other: { identity: "anonymous" } },
@@ -135,7 +135,7 @@ describe("loader/cache/access-checks", () => {
     const proofs = open();
     await proofs.prove(byCredential, false);
 
-    expect(await proofs.standing({ ...byCredential, ...other })).toBe(
+    expect(await proofs.statusOf({ ...byCredential, ...other })).toBe(
       "unproved",
     );
   });
@@ -147,12 +147,12 @@ describe("loader/cache/access-checks", () => {
     clock.advance(80 * DAY_MS);
     const reopened = open();
     for (const claim of [anonymous, byCredential]) {
-      expect(await proofs.standing(claim)).toBe("proved");
-      expect(await reopened.standing(claim)).toBe("proved");
+      expect(await proofs.statusOf(claim)).toBe("proved");
+      expect(await reopened.statusOf(claim)).toBe("proved");
     }
     clock.advance(1_000 * DAY_MS);
     for (const claim of [anonymous, byCredential])
-      expect(await reopened.standing(claim)).toBe("proved");
+      expect(await reopened.statusOf(claim)).toBe("proved");
   });
 
   it("a public proof takes precedence over a credential's stale proof", async () => {
@@ -162,7 +162,7 @@ describe("loader/cache/access-checks", () => {
     await proofs.prove(anonymous, true);
     clock.advance(RECHECK_MS);
 
-    expect(await proofs.standing(byCredential)).toBe("proved");
+    expect(await proofs.statusOf(byCredential)).toBe("proved");
   });
 
   it("a deleted proof stays deleted after a restart", async () => {
@@ -172,9 +172,9 @@ describe("loader/cache/access-checks", () => {
     await proofs.prove(others, false);
     await proofs.disprove(byCredential);
 
-    expect(await proofs.standing(byCredential)).toBe("unproved");
-    expect(await open().standing(byCredential)).toBe("unproved");
-    expect(await proofs.standing(others)).toBe("proved");
+    expect(await proofs.statusOf(byCredential)).toBe("unproved");
+    expect(await open().statusOf(byCredential)).toBe("unproved");
+    expect(await proofs.statusOf(others)).toBe("proved");
   });
 
   it("a deleted proof can be recorded again", async () => {
@@ -183,8 +183,8 @@ describe("loader/cache/access-checks", () => {
     await proofs.disprove(byCredential);
     await proofs.prove(byCredential, false);
 
-    expect(await proofs.standing(byCredential)).toBe("proved");
-    expect(await open().standing(byCredential)).toBe("proved");
+    expect(await proofs.statusOf(byCredential)).toBe("proved");
+    expect(await open().statusOf(byCredential)).toBe("proved");
   });
 
   it.each([{ backMs: 1 }, { backMs: RECHECK_MS }, { backMs: 365 * DAY_MS }])(
@@ -194,12 +194,12 @@ describe("loader/cache/access-checks", () => {
       await proofs.prove(byCredential, false);
       clock.advance(-backMs);
 
-      expect(await proofs.standing(byCredential)).toBe("stale");
+      expect(await proofs.statusOf(byCredential)).toBe("stale");
       // A new proof is valid for the usual interval from now.
       await proofs.prove(byCredential, false);
-      expect(await proofs.standing(byCredential)).toBe("proved");
+      expect(await proofs.statusOf(byCredential)).toBe("proved");
       clock.advance(RECHECK_MS);
-      expect(await proofs.standing(byCredential)).toBe("stale");
+      expect(await proofs.statusOf(byCredential)).toBe("stale");
     },
   );
 
@@ -207,32 +207,32 @@ describe("loader/cache/access-checks", () => {
     await open().prove(byCredential, false);
     clock.advance(-DAY_MS);
 
-    expect(await open().standing(byCredential)).toBe("unproved");
+    expect(await open().statusOf(byCredential)).toBe("unproved");
   });
 });
 
 describe("loader/cache/access-checks: concurrent store reads", () => {
-  const claim: Claim = {
-    place: "ghcr.io/a/b",
+  const claim: AccessRequest = {
+    location: "ghcr.io/a/b",
     digest: digestOf("module"),
     identity: "f".repeat(64),
   };
 
   it("does not restore a deleted proof from a read that started earlier", async () => {
     const { proofs, finishRead } = slowAccess();
-    const pending = proofs.standing(claim);
+    const pending = proofs.statusOf(claim);
 
     await proofs.disprove(claim);
     finishRead();
     await pending;
 
-    expect(await proofs.standing(claim)).toBe("unproved");
+    expect(await proofs.statusOf(claim)).toBe("unproved");
     expect(await proofs.wasProved(claim)).toBe(false);
   });
 
   /** Proofs backed by a store with one record, whose reads block until `finishRead` is called. */
   function slowAccess() {
-    const clock = handClock();
+    const clock = manualClock();
     let isThere = true;
     let finishRead = (): void => undefined;
     const readFinished = new Promise<void>((resolve) => (finishRead = resolve));
@@ -248,18 +248,18 @@ describe("loader/cache/access-checks: concurrent store reads", () => {
         return Promise.resolve();
       },
     };
-    const proofs = createProofs(store, RECHECK_MS, clock);
+    const proofs = createAccessProofs(store, RECHECK_MS, clock);
     return { proofs, finishRead: () => finishRead() };
   }
 });
 
 describe("loader/cache/access-checks: a recorded refusal", () => {
-  const tag = { place: "ghcr.io/a/b:v1", identity: "f".repeat(64) };
+  const tag = { location: "ghcr.io/a/b:v1", identity: "f".repeat(64) };
 
   function open() {
-    const clock = handClock();
+    const clock = manualClock();
     const store = createAccessStore(dir, clock, recordingLogger().logger);
-    return createProofs(store, RECHECK_MS, clock);
+    return createAccessProofs(store, RECHECK_MS, clock);
   }
 
   it("persists across restarts until it is cleared", async () => {
@@ -280,7 +280,7 @@ describe("loader/cache/access-checks: a recorded refusal", () => {
   });
 
   it.each([
-    { name: "another location", other: { place: "ghcr.io/a/b:v2" } },
+    { name: "another location", other: { location: "ghcr.io/a/b:v2" } },
     { name: "another credential", other: { identity: "e".repeat(64) } },
     { name: "an anonymous caller", other: { identity: "anonymous" } },
   ])("does not apply to $name", async ({ other }) => {
@@ -295,7 +295,7 @@ describe("loader/cache/access-checks: a recorded refusal", () => {
     await proofs.setRefused(tag, true);
 
     const claim = { ...tag, digest: digestOf("module") };
-    expect(await proofs.standing(claim)).toBe("unproved");
+    expect(await proofs.statusOf(claim)).toBe("unproved");
     expect(await proofs.wasProved(claim)).toBe(false);
   });
 });
@@ -782,7 +782,7 @@ describe("loader/cache/access-checks, through the loader", () => {
     );
     const context = {
       credentialOf: (name: string) => (name === "pull" ? data : null),
-      redirectFence: null,
+      redirectPolicy: null,
     };
     return await loader.resolve(pending, context, openScope());
   }

@@ -4,7 +4,7 @@ import {
   type BlobOrigin,
   type Blobs,
   createBlobs,
-  type Delivery,
+  type Download,
 } from "../../../../src/loader/cache/blobs.js";
 import { createDownloads } from "../../../../src/loader/cache/downloads.js";
 import { createUseLog } from "../../../../src/loader/cache/use-log.js";
@@ -16,14 +16,14 @@ import {
 import { createRequestScope } from "../../../../src/common/request-scope.js";
 import { recordingMetrics } from "../../function/fixtures.js";
 import { openScope } from "../loading.js";
-import { handClock, makeDir, recordingLogger } from "../store/fixtures.js";
+import { manualClock, makeDir, recordingLogger } from "../store/fixtures.js";
 import { chunksOf, digestOf } from "../store/store-content.js";
 
 const CONTENT = "\0asm a module";
 const DIGEST = digestOf(CONTENT);
 const lost = refuse("registry-unreachable", "h.test: the connection broke");
 
-let clock: ReturnType<typeof handClock>;
+let clock: ReturnType<typeof manualClock>;
 let log: ReturnType<typeof recordingLogger>;
 let metrics: ReturnType<typeof recordingMetrics>;
 let store: BlobStore;
@@ -36,7 +36,7 @@ const downloads = () =>
 
 beforeEach(() => {
   discards = 0;
-  clock = handClock();
+  clock = manualClock();
   log = recordingLogger();
   metrics = recordingMetrics();
   const options = { cacheDir: makeDir(), kind: "blobs" } as const;
@@ -52,7 +52,7 @@ interface Attempt {
   readonly chunks?: readonly string[];
   readonly failure?: Error;
   readonly isRefused?: true;
-  readonly sentOnTo?: string;
+  readonly redirectedTo?: string;
   /** How long the fetch takes. */
   readonly ms?: number;
 }
@@ -67,9 +67,9 @@ function origin(
   return {
     type: "oci",
     key: "anonymous h.test/a/b",
-    mustDeliver: notNeeded,
+    mustDownload: notNeeded,
     seen,
-    fetch(): Promise<Delivery> {
+    fetch(): Promise<Download> {
       seen.push("fetch");
       const next = left.shift();
       if (next === undefined) throw new Error("one fetch too many");
@@ -77,7 +77,7 @@ function origin(
       if (next.isRefused) return Promise.reject(next.failure ?? lost);
       return Promise.resolve({
         chunks: chunksThen(next),
-        sentOnTo: next.sentOnTo ?? null,
+        redirectedTo: next.redirectedTo ?? null,
         verified() {
           seen.push("verified");
           return Promise.resolve();
@@ -165,7 +165,7 @@ describe("loader/cache/blobs", () => {
 
   it("downloads a cached blob if the origin requires it, and counts a miss", async () => {
     await seedCache();
-    const from = origin([{}], { mustDeliver: needed });
+    const from = origin([{}], { mustDownload: needed });
 
     await blobs.obtain(DIGEST, from, openScope());
 
@@ -177,7 +177,7 @@ describe("loader/cache/blobs", () => {
     await seedCache();
     const failure = refuse("module-not-found", "h.test: 404");
     const from = origin([{ isRefused: true, failure }], {
-      mustDeliver: needed,
+      mustDownload: needed,
     });
 
     await expect(blobs.obtain(DIGEST, from, openScope())).rejects.toBe(failure);
@@ -303,7 +303,7 @@ describe("loader/cache/blobs", () => {
 
   it("does not reveal the digest of content at a redirect target", async () => {
     const from = origin([
-      { chunks: ["crown of hunter2"], sentOnTo: "inside.test" },
+      { chunks: ["crown of hunter2"], redirectedTo: "inside.test" },
     ]);
 
     await expect(blobs.obtain(DIGEST, from, openScope())).rejects.toMatchObject(
@@ -324,7 +324,7 @@ describe("loader/cache/blobs", () => {
         await slow;
         return {
           chunks: chunksOf(CONTENT),
-          sentOnTo: null,
+          redirectedTo: null,
           verified: () => Promise.resolve(),
           discard: () => Promise.resolve(),
         };
@@ -345,7 +345,7 @@ describe("loader/cache/blobs", () => {
     await seedCache();
     let isProved = false;
     const from = origin([{}], {
-      mustDeliver: () => Promise.resolve(!isProved),
+      mustDownload: () => Promise.resolve(!isProved),
     });
     const fetch = from.fetch.bind(from);
     const proving: BlobOrigin = {

@@ -11,21 +11,21 @@ import {
 } from "../../../../src/loader/store/blob-store.js";
 import type { Digest } from "../../../../src/common/ports.js";
 import { openScope } from "../loading.js";
-import { handClock, makeDir, recordingLogger } from "../store/fixtures.js";
+import { manualClock, makeDir, recordingLogger } from "../store/fixtures.js";
 import { chunksOf, digestOf } from "../store/store-content.js";
 
 const CONTENT = '{"abi":1}';
 const DIGEST = digestOf(CONTENT);
 
 let cacheDir: string;
-let clock: ReturnType<typeof handClock>;
+let clock: ReturnType<typeof manualClock>;
 let log: ReturnType<typeof recordingLogger>;
 let store: BlobStore;
 let manifests: ModuleManifestBlobs;
 
 beforeEach(() => {
   cacheDir = makeDir();
-  clock = handClock();
+  clock = manualClock();
   log = recordingLogger();
   open();
 });
@@ -47,7 +47,7 @@ function origin(
   return {
     type: "oci",
     key: "anonymous h.test/a/b",
-    mustDeliver: () => Promise.resolve(false),
+    mustDownload: () => Promise.resolve(false),
     seen,
     fetch() {
       seen.push("fetch");
@@ -56,7 +56,7 @@ function origin(
         return Promise.reject(refuse("module-not-found", "h.test: 404"));
       return Promise.resolve({
         chunks: chunksOf(content.slice(0, 3), content.slice(3)),
-        sentOnTo: null,
+        redirectedTo: null,
         discard: () => Promise.resolve(),
         verified() {
           seen.push("verified");
@@ -101,9 +101,9 @@ describe("loader/cache/module-manifest-blobs", () => {
 
   it("downloads a cached module manifest if the origin requires it", async () => {
     await textFrom(origin([CONTENT]));
-    const mustDeliver = () => Promise.resolve(true);
-    const good = origin([CONTENT], { mustDeliver });
-    const bad = origin([], { mustDeliver, key: "another place" });
+    const mustDownload = () => Promise.resolve(true);
+    const good = origin([CONTENT], { mustDownload });
+    const bad = origin([], { mustDownload, key: "another place" });
 
     expect(await textFrom(good)).toEqual(["layer", CONTENT, DIGEST]);
     await expect(textFrom(bad)).rejects.toMatchObject({

@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { createUseLog } from "../../../../src/loader/cache/use-log.js";
-import { handClock } from "../store/fixtures.js";
+import { manualClock } from "../store/fixtures.js";
 import { digestOf } from "../store/store-content.js";
 
 describe("loader/cache/use-log", () => {
   it("returns the digests used at or after a given time", () => {
-    const clock = handClock();
+    const clock = manualClock();
     const log = createUseLog(clock);
     const a = digestOf("a");
     const b = digestOf("b");
@@ -27,7 +27,7 @@ describe("loader/cache/use-log", () => {
   });
 
   it("evicts the least recently used digest beyond 10,000 entries", () => {
-    const clock = handClock();
+    const clock = manualClock();
     const log = createUseLog(clock);
     const oldest = digestOf("oldest");
     log.used(oldest);

@@ -52,7 +52,7 @@ export class PushRegistry {
   /** Maps an upload's path and query on this server to its Location header. */
   location: (target: string) => string = (target) => target;
   /** Overrides a response; returning null keeps the default. */
-  answer: (request: Received) => Reply | null = () => null;
+  override: (request: Received) => Reply | null = () => null;
   /** Called after a manifest is stored. */
   afterManifest: () => void = () => undefined;
   readonly #store: Store;
@@ -85,7 +85,7 @@ export class PushRegistry {
   }
 
   /** The method and path of every request, without queries. */
-  get asked(): string[] {
+  get requestLines(): string[] {
     return this.received.map(
       ({ method, target }) => `${method} ${target.replace(/\?.*$/u, "")}`,
     );
@@ -107,7 +107,7 @@ export class PushRegistry {
       body: await buffer(message),
     };
     this.received.push(received);
-    const reply = this.answer(received) ?? this.#own(received);
+    const reply = this.override(received) ?? this.#own(received);
     response.writeHead(reply.status, reply.headers);
     response.end(received.method === "HEAD" ? undefined : reply.body);
   }

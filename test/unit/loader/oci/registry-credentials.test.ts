@@ -4,7 +4,7 @@ import type { LoaderOptions } from "../../../../src/loader/index.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import { pinned, tagged } from "../loading.js";
 import {
-  asked,
+  requestKinds,
   auth,
   createRig,
   failureOf,
@@ -79,7 +79,7 @@ describe("loader/oci/registry: credentials", () => {
       expect(error.code).toBe("token-realm-refused");
       expect(error.message).toContain(other.url);
       expect(other.requests).toEqual([]);
-      expect(asked(registry)).toEqual(["GET manifests"]);
+      expect(requestKinds(registry)).toEqual(["GET manifests"]);
     },
   );
 
@@ -232,10 +232,9 @@ describe("loader/oci/registry: credentials", () => {
     expect(error.message).toContain(
       `: ${registry.authority} refused the credential`,
     );
-    expect(asked(registry).filter((each) => each === "GET blobs")).toEqual([
-      "GET blobs",
-      "GET blobs",
-    ]);
+    expect(
+      requestKinds(registry).filter((each) => each === "GET blobs"),
+    ).toEqual(["GET blobs", "GET blobs"]);
   });
 
   it.each([
@@ -270,7 +269,7 @@ describe("loader/oci/registry: credentials", () => {
 
       expect(bytes).toEqual(WASM);
       expect(manifest).toBe(MANIFEST);
-      expect(asked(storage)).toEqual(["GET blobs", "GET blobs"]);
+      expect(requestKinds(storage)).toEqual(["GET blobs", "GET blobs"]);
       for (const { query, headers } of storage.requests) {
         expect(query.get("sig")).toBe("hunter2/x==");
         expect(Object.keys(headers)).not.toContain("cookie");

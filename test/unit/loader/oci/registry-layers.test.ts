@@ -12,7 +12,7 @@ import {
 } from "vitest";
 import { textWithDetail } from "../../../../src/loader/error.js";
 import type { Digest } from "../../../../src/common/ports.js";
-import type { Answer } from "../../../support/registry-exchange.js";
+import type { ScriptedResponse } from "../../../support/registry-exchange.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import {
   createCertificateAuthorities,
@@ -22,7 +22,7 @@ import { pinned, tagged } from "../loading.js";
 import { tar, type WrittenEntry } from "./tar-writer.js";
 import { rawBlock, storedZstd, zstdFrame } from "./zstd-writer.js";
 import {
-  asked,
+  requestKinds,
   auth,
   createRig,
   failureOf,
@@ -112,7 +112,7 @@ function packed(bytes: Uint8Array, type = TAR) {
 /** Overrides the next GET responses of one kind, in order. */
 function overrideGets(
   kind: "manifests" | "blobs" | "token",
-  ...responses: readonly (Answer | "drop")[]
+  ...responses: readonly (ScriptedResponse | "drop")[]
 ): void {
   const remaining = [...responses];
   registry.intercept(({ method, path }) => {
@@ -122,7 +122,7 @@ function overrideGets(
 }
 
 function count(kind: string, at = registry): number {
-  return asked(at).filter((each) => each === kind).length;
+  return requestKinds(at).filter((each) => each === kind).length;
 }
 
 function digestOf(bytes: Uint8Array): Digest {
@@ -264,7 +264,7 @@ describe("loader/oci/registry: distribution protocol", () => {
     expect(error.message.startsWith(messagePrefix(manifestDigest))).toBe(true);
     expect(textWithDetail(error)).toContain(digestOf(body));
     expect(await stored()).toEqual([]);
-    expect(asked(registry)).toEqual(["GET manifests"]);
+    expect(requestKinds(registry)).toEqual(["GET manifests"]);
   });
 
   it("does not cache a manifest that does not match its digest header", async () => {
@@ -495,7 +495,7 @@ describe("loader/oci/registry: distribution protocol", () => {
 
   describe("an incomplete blob", () => {
     const part = WASM.subarray(0, WASM.length * 0.6);
-    const truncations: { name: string; response: Answer }[] = [
+    const truncations: { name: string; response: ScriptedResponse }[] = [
       {
         name: "with Content-Length",
         response: {
@@ -546,7 +546,7 @@ describe("loader/oci/registry: distribution protocol", () => {
       },
     );
 
-    it.each<{ name: string; response: Answer; code: string }>([
+    it.each<{ name: string; response: ScriptedResponse; code: string }>([
       {
         name: "ends cleanly but early",
         response: { status: 200, body: Readable.from([part]) },

@@ -13,7 +13,7 @@ import {
   pull,
   regcred,
   type Rig,
-  sentOnTo,
+  redirectResponse,
   WASM,
 } from "../pulling.js";
 import { digestOf } from "../store/store-content.js";
@@ -506,7 +506,7 @@ describe("loader/oci/registry: a redirect target returns unexpected content", ()
         const published = publish();
         registry.intercept(({ method, path }) =>
           method === "GET" && path.includes(part(published))
-            ? sentOnTo(`${inside.url}/x`)
+            ? redirectResponse(`${inside.url}/x`)
             : "pass",
         );
         const loading = rig.loader();

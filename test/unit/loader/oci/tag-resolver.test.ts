@@ -10,7 +10,7 @@ import {
   status,
 } from "./tag-world.js";
 import { tagged } from "../loading.js";
-import { asked, createRig, failureOf, pull, WASM } from "../pulling.js";
+import { requestKinds, createRig, failureOf, pull, WASM } from "../pulling.js";
 
 describe("loader/oci/tag-resolver", () => {
   it("shares one lookup between concurrent callers", async () => {
@@ -233,7 +233,7 @@ it("loader/oci/tag-resolver: --tag-resolve-interval: does not reuse a resolution
 
   expect(bytes).toEqual(moved);
   expect(refused.code).toBe("expected-digest-mismatch");
-  expect(asked(registry).filter((each) => each.endsWith(" manifests"))).toEqual(
-    ["GET", "HEAD", "GET", "HEAD"].map((each) => `${each} manifests`),
-  );
+  expect(
+    requestKinds(registry).filter((each) => each.endsWith(" manifests")),
+  ).toEqual(["GET", "HEAD", "GET", "HEAD"].map((each) => `${each} manifests`));
 });

@@ -15,7 +15,7 @@ import type {
 } from "../../../../src/common/ports.js";
 import type { PublishedModule } from "../../../support/registry-content.js";
 import type {
-  Answer,
+  ScriptedResponse,
   Reaction,
   RegistryRequest,
 } from "../../../support/registry-exchange.js";
@@ -165,7 +165,7 @@ export function interceptTag(
 }
 
 /** A response whose Retry-After exceeds the deadline, so that it is not retried. */
-export function status(code: number): Answer {
+export function status(code: number): ScriptedResponse {
   return { status: code, headers: { "retry-after": "60" } };
 }
 
@@ -208,7 +208,7 @@ export function createGate(): Gate {
 
 const anonymous: PullContext = {
   credentialOf: () => null,
-  redirectFence: null,
+  redirectPolicy: null,
 };
 
 function authenticatedAs(user: string): PullContext {
@@ -216,11 +216,11 @@ function authenticatedAs(user: string): PullContext {
     ["username", Buffer.from(user)],
     ["password", Buffer.from("hunter2")],
   ]);
-  return { credentialOf: () => data, redirectFence: null };
+  return { credentialOf: () => data, redirectPolicy: null };
 }
 
 /** Returns the warning's text and marks it as reported, as a response would. */
 function reportWarning(warning: Warning | null): string | null {
-  warning?.said();
+  warning?.markReported();
   return warning?.text ?? null;
 }

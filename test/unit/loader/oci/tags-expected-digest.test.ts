@@ -364,7 +364,7 @@ describe("loader/oci/tags: tag updates", () => {
 
     const { module } = await loader.resolve(
       { type: "Path", path: "m.wasm", manifestPath: null },
-      { credentialOf: () => null, redirectFence: null },
+      { credentialOf: () => null, redirectPolicy: null },
       openScope(),
     );
 

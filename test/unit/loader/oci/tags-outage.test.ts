@@ -2,7 +2,10 @@ import dns from "node:dns";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { LoaderErrorCode } from "../../../../src/loader/index.js";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
-import type { Answer, Reaction } from "../../../support/registry-exchange.js";
+import type {
+  ScriptedResponse,
+  Reaction,
+} from "../../../support/registry-exchange.js";
 import { createCertificateAuthorities } from "../transport/certificates.js";
 import {
   interceptTag,
@@ -136,7 +139,7 @@ describe("loader/oci/tags: outage fallback", () => {
     const other = `sha256:${"1".repeat(64)}`;
     it.each<{
       name: string;
-      respond: () => Answer;
+      respond: () => ScriptedResponse;
       want: LoaderErrorCode;
       /** The code when expectedDigest is set. Defaults to `want`. */
       wantExpecting?: LoaderErrorCode;

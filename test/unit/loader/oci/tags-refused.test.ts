@@ -15,7 +15,7 @@ import {
   pull,
   regcred,
   type Rig,
-  SILENCE,
+  UNAVAILABLE,
   WASM,
 } from "../pulling.js";
 
@@ -131,7 +131,7 @@ describe("loader/oci/tags: a refused tag during an outage", () => {
       let state: "up" | "refusing" | "down" = "up";
       registry.intercept(() => {
         if (state === "up") return "pass";
-        return state === "refusing" ? { status } : SILENCE;
+        return state === "refusing" ? { status } : UNAVAILABLE;
       });
       const first = rig.loader();
       const { manifestDigest } = await pull(first, source);
@@ -173,7 +173,7 @@ describe("loader/oci/tags: a refused tag during an outage", () => {
     const first = rig.loader();
     await pull(first, source);
     registry.intercept(({ hasAuthorization, path }) => {
-      if (isDown) return SILENCE;
+      if (isDown) return UNAVAILABLE;
       if (!hasAuthorization && path.includes("/manifests/"))
         return {
           status: 401,

@@ -14,7 +14,7 @@ import type { PullContext } from "../../../../src/loader/index.js";
 import type { ModuleSource } from "../../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import { openScope, tagged, type TestLoader } from "../loading.js";
-import { createRig, pull, type Rig, SILENCE, WASM } from "../pulling.js";
+import { createRig, pull, type Rig, UNAVAILABLE, WASM } from "../pulling.js";
 
 const HOUR_MS = 3_600_000;
 
@@ -216,13 +216,13 @@ describe("loader/oci/tags: the outage warning", () => {
     const source = tagged(`${registry.authority}/a/b:v1`);
     const loading = rig.loader();
     await pull(loading, source);
-    registry.intercept(() => SILENCE);
+    registry.intercept(() => UNAVAILABLE);
 
     const first = await warningOf(loading, source);
     const second = await warningOf(loading, source);
     const third = await warningOf(loading, source);
     // One report is enough for all callers.
-    second?.said();
+    second?.markReported();
     const after = await warningOf(loading, source);
 
     for (const warning of [first, second, third])
@@ -235,7 +235,7 @@ describe("loader/oci/tags: the outage warning", () => {
   async function warningOf({ loader }: TestLoader, source: ModuleSource) {
     const context: PullContext = {
       credentialOf: () => null,
-      redirectFence: null,
+      redirectPolicy: null,
     };
     return (await loader.resolve(source, context, openScope())).warning;
   }

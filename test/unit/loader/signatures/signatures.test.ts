@@ -18,12 +18,12 @@ import { openTrustedRoot } from "../../../../src/loader/signatures/keyless.js";
 import { createSignatures } from "../../../../src/loader/signatures/signatures.js";
 import { createSignatureStore } from "../../../../src/loader/store/signature-store.js";
 import { readProxies } from "../../../../src/util/proxies.js";
-import type { SignatureDemand } from "../../../../src/common/ports.js";
-import type { Answer } from "../../../support/registry-exchange.js";
+import type { SignatureRequirement } from "../../../../src/common/ports.js";
+import type { ScriptedResponse } from "../../../support/registry-exchange.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import { openScope, pinned } from "../loading.js";
 import { createRig, type Rig } from "../pulling.js";
-import { handClock, recordingLogger } from "../store/fixtures.js";
+import { manualClock, recordingLogger } from "../store/fixtures.js";
 import { digestOf } from "../store/store-content.js";
 import {
   attach,
@@ -566,7 +566,7 @@ describe("loader/signatures: a keyless signature", () => {
     listReferrers(registry, { referrers });
     const root = openTrustedRoot(JSON.stringify(sigstore.trustedRoot));
     const checks = createChecks({ key: "", keys: null, root });
-    const trusts: SignatureDemand["trusts"] = (signer) =>
+    const trusts: SignatureRequirement["trusts"] = (signer) =>
       Promise.resolve(signer.issuer === issuer && signer.identity === identity);
 
     expect(await checks.verdict()).toEqual({
@@ -581,7 +581,7 @@ describe("loader/signatures: a keyless signature", () => {
 
 /** Overrides for one call of {@link Checks}. */
 interface CheckOptions {
-  readonly demand?: Partial<SignatureDemand>;
+  readonly demand?: Partial<SignatureRequirement>;
   /** Default: the test's registry. */
   readonly registries?: readonly ScriptedRegistry[];
 }
@@ -597,7 +597,7 @@ function createChecks(
   responseTimeoutMs = 5_000,
 ) {
   let current = trusted;
-  const clock = handClock();
+  const clock = manualClock();
   const { logger, lines } = recordingLogger();
   const network = createNetwork(
     {
@@ -674,7 +674,7 @@ function requestPaths(part: string): readonly string[] {
     .filter((requested) => requested.includes(part));
 }
 
-function respondWith(reaction: Answer, where = "/v2/"): void {
+function respondWith(reaction: ScriptedResponse, where = "/v2/"): void {
   registry.intercept(({ path: requested }) =>
     requested.includes(where) ? reaction : "pass",
   );

@@ -7,7 +7,7 @@ import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { LoaderError } from "../../../../src/loader/index.js";
 import {
-  followTrust,
+  watchTrust,
   readTrust,
 } from "../../../../src/loader/signatures/trust.js";
 import { recordingLogger } from "../../function/fixtures.js";
@@ -143,7 +143,7 @@ describe("loader/signatures/trust", () => {
     const watch = vi.fn<(file: string, listener: () => void) => () => void>(
       () => () => undefined,
     );
-    const trust = await followTrust(filesOf(), watch, logger);
+    const trust = await watchTrust(filesOf(), watch, logger);
     onTestFinished(() => {
       trust.close();
     });

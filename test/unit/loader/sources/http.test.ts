@@ -22,10 +22,10 @@ import { AdmissionError } from "../../../../src/admission/error.js";
 import type { LoaderOptions } from "../../../../src/loader/index.js";
 import type {
   ModuleSource,
-  RedirectFence,
+  RedirectPolicy,
 } from "../../../../src/common/ports.js";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
-import type { Answer } from "../../../support/registry-exchange.js";
+import type { ScriptedResponse } from "../../../support/registry-exchange.js";
 import {
   type ScriptedRegistry,
   startScriptedRegistry,
@@ -397,7 +397,7 @@ describe("loader/sources/http", () => {
       await expect(
         test.loader.resolve(
           at("/m"),
-          { credentialOf: () => null, redirectFence: null },
+          { credentialOf: () => null, redirectPolicy: null },
           createRequestScope({ deadlineAtMs: performance.now() + 50 }),
         ),
       ).rejects.toMatchObject({
@@ -870,9 +870,9 @@ function withManifest(modulePath: string, manifestPath: string) {
 async function resolve(
   { loader }: TestLoader,
   source: ModuleSource,
-  redirectFence: RedirectFence | null = null,
+  redirectPolicy: RedirectPolicy | null = null,
 ) {
-  const context = { credentialOf: () => null, redirectFence };
+  const context = { credentialOf: () => null, redirectPolicy };
   return await loader.resolve(source, context, openScope());
 }
 
@@ -880,15 +880,15 @@ async function resolve(
 async function load(
   test: TestLoader,
   source: ModuleSource,
-  redirectFence: RedirectFence | null = null,
+  redirectPolicy: RedirectPolicy | null = null,
 ): Promise<Buffer> {
-  const { module } = await resolve(test, source, redirectFence);
+  const { module } = await resolve(test, source, redirectPolicy);
   const { filePath } = await module.locate();
   return await readFile(filePath);
 }
 
 /** Sets the response for a path, replacing any earlier one. */
-function serve(at: string, response: Answer): void {
+function serve(at: string, response: ScriptedResponse): void {
   server.intercept((request) => (request.path === at ? response : "pass"));
 }
 
@@ -926,7 +926,7 @@ function policyOf(key: string, refused: readonly string[] = []) {
         ? Promise.reject(refusal)
         : Promise.resolve();
     },
-  } satisfies RedirectFence & { refusal: AdmissionError; checked: string[] };
+  } satisfies RedirectPolicy & { refusal: AdmissionError; checked: string[] };
 }
 
 /** A response body that withholds its last bytes until the gate is opened. */

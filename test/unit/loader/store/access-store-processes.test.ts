@@ -16,7 +16,7 @@ import {
   createAccessStore,
 } from "../../../../src/loader/store/access-store.js";
 import type { AccessResult, AccessJob } from "./access-process.js";
-import { handClock, recordingLogger } from "./fixtures.js";
+import { manualClock, recordingLogger } from "./fixtures.js";
 import { digestOf } from "./store-content.js";
 import {
   killPrograms,
@@ -32,11 +32,11 @@ const CONCURRENCY = 2;
 
 /** The location's query string is a secret. */
 const key: AccessKey = {
-  place: "https://example.com/m.wasm?token=hunter2",
+  location: "https://example.com/m.wasm?token=hunter2",
   digest: digestOf("module"),
   identity: digestOf("user:hunter2").slice("sha256:".length),
 };
-const another: AccessKey = { ...key, place: "https://example.com/" };
+const another: AccessKey = { ...key, location: "https://example.com/" };
 
 const FIRST_MS = Date.now() - 3000;
 const SECOND_MS = FIRST_MS + 1000;
@@ -102,7 +102,11 @@ function volume(name: string) {
       ).length,
     /** Opens the store as a process that starts `laterMs` from now would. */
     open: (laterMs = 0): AccessStore =>
-      createAccessStore(cacheDir, handClock(Date.now() + laterMs), log.logger),
+      createAccessStore(
+        cacheDir,
+        manualClock(Date.now() + laterMs),
+        log.logger,
+      ),
     run: async (changes: Partial<AccessJob> = {}) =>
       (await runProgram(PROGRAM, { ...job, ...changes })) as AccessResult,
     runUntil: async (stopAt: number, changes: Partial<AccessJob> = {}) =>
@@ -111,7 +115,7 @@ function volume(name: string) {
 }
 
 async function endOf(program: StoppedProgram): Promise<AccessResult> {
-  return (await program.goOn()) as AccessResult;
+  return (await program.resume()) as AccessResult;
 }
 
 describe("loader/store/access-store after a process was killed", () => {

@@ -16,13 +16,13 @@ import {
   type AccessStore,
   createAccessStore,
 } from "../../../../src/loader/store/access-store.js";
-import { handClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
+import { manualClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
 import { digestOf } from "./store-content.js";
 
 const DAY_MS = 86_400_000;
 /** The location's query string is a secret. */
 const key: AccessKey = {
-  place: "https://example.com/m.wasm?token=hunter2",
+  location: "https://example.com/m.wasm?token=hunter2",
   digest: digestOf("module"),
   identity: "anonymous",
 };
@@ -30,13 +30,13 @@ const identity = digestOf("user:hunter2").slice("sha256:".length);
 const withCredential: AccessKey = { ...key, identity };
 
 let cacheDir: string;
-let clock: ReturnType<typeof handClock>;
+let clock: ReturnType<typeof manualClock>;
 let log: ReturnType<typeof recordingLogger>;
 let nowMs: number;
 
 beforeEach(() => {
   cacheDir = makeDir();
-  clock = handClock();
+  clock = manualClock();
   nowMs = clock.nowMs();
   log = recordingLogger();
 });
@@ -84,7 +84,7 @@ describe("loader/store/access-store", () => {
   });
 
   it.each([
-    { name: "another location", other: { place: "https://example.com/" } },
+    { name: "another location", other: { location: "https://example.com/" } },
     { name: "another digest", other: { digest: digestOf("other") } },
     { name: "another credential", other: { identity: "0".repeat(64) } },
     { name: "an anonymous caller", other: { identity: "anonymous" } },
@@ -108,9 +108,16 @@ describe("loader/store/access-store", () => {
 
   it("distinguishes keys whose location and digest concatenate to the same string", async () => {
     const store = open();
-    await store.record({ ...key, place: "asha256:x", digest: "sha256:y" }, 1);
+    await store.record(
+      { ...key, location: "asha256:x", digest: "sha256:y" },
+      1,
+    );
 
-    const shifted = { ...key, place: "a", digest: "sha256:xsha256:y" } as const;
+    const shifted = {
+      ...key,
+      location: "a",
+      digest: "sha256:xsha256:y",
+    } as const;
     expect(await store.provedAt(shifted)).toBeNull();
   });
 
@@ -125,7 +132,7 @@ describe("loader/store/access-store", () => {
     });
     const hmac = createHmac("sha256", salt);
     for (const part of [
-      Buffer.from(key.place),
+      Buffer.from(key.location),
       Buffer.from(key.digest),
       identityHash,
     ])
@@ -221,7 +228,7 @@ describe("loader/store/access-store", () => {
     breakDirectory();
 
     await store.record(key, nowMs);
-    await store.record({ ...key, place: "another" }, nowMs);
+    await store.record({ ...key, location: "another" }, nowMs);
 
     expect(await store.provedAt(key)).toBe(nowMs);
     expect(warnings()).toMatchObject([{ fields: { reason: "ENOTDIR" } }]);

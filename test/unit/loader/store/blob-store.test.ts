@@ -18,7 +18,7 @@ import {
   type BlobStoreOptions,
   createBlobStore,
 } from "../../../../src/loader/store/blob-store.js";
-import { handClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
+import { manualClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
 import { chunksOf, digestOf, fileNameOf } from "./store-content.js";
 
 const HOUR_MS = 3_600_000;
@@ -26,13 +26,13 @@ const digest = digestOf("module");
 
 let cacheDir: string;
 let tempDir: string;
-let clock: ReturnType<typeof handClock>;
+let clock: ReturnType<typeof manualClock>;
 let log: ReturnType<typeof recordingLogger>;
 
 beforeEach(() => {
   cacheDir = makeDir();
   tempDir = makeDir();
-  clock = handClock();
+  clock = manualClock();
   log = recordingLogger();
   vi.stubEnv("TMPDIR", tempDir);
 });

@@ -7,13 +7,13 @@ import { createUseLog } from "../../../../src/loader/cache/use-log.js";
 import { createCacheQuota } from "../../../../src/loader/store/cache-quota.js";
 import { digestOf } from "../../engine/fixtures.js";
 import { recordingMetrics } from "../../function/fixtures.js";
-import { handClock, makeDir, recordingLogger } from "./fixtures.js";
+import { manualClock, makeDir, recordingLogger } from "./fixtures.js";
 
 /** A 100-byte cache whose files are identified by number. */
 function open() {
   const [cacheDir, clock, metrics] = [
     makeDir(),
-    handClock(),
+    manualClock(),
     recordingMetrics(),
   ];
   const uses = createUseLog(clock);

@@ -190,7 +190,7 @@ async function start({
   advance(aheadMs);
   const { module: found } = await loader.resolve(
     { type: "Path", path: module, manifestPath: null },
-    { credentialOf: () => null, redirectFence: null },
+    { credentialOf: () => null, redirectPolicy: null },
     openScope(),
   );
   await loader.close();

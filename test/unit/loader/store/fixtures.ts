@@ -9,7 +9,7 @@ export { recordingLogger } from "../../../support/recorded-log.js";
 /**
  * A manually advanced clock. It starts at the real time, so that it agrees with file timestamps.
  */
-export function handClock(startMs = Date.now()) {
+export function manualClock(startMs = Date.now()) {
   let passedMs = 0;
   return {
     nowMs: () => startMs + passedMs,

@@ -17,7 +17,7 @@ import {
   type PointerStore,
 } from "../../../../src/loader/store/pointer-store.js";
 import type { OnStep } from "../../../../src/util/atomic-file.js";
-import { handClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
+import { manualClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
 import { digestOf } from "./store-content.js";
 
 const MINUTE_MS = 60_000;
@@ -28,12 +28,12 @@ const a = digestOf("a");
 const b = digestOf("b");
 
 let cacheDir: string;
-let clock: ReturnType<typeof handClock>;
+let clock: ReturnType<typeof manualClock>;
 let log: ReturnType<typeof recordingLogger>;
 
 beforeEach(() => {
   cacheDir = makeDir();
-  clock = handClock(NOW_MS);
+  clock = manualClock(NOW_MS);
   log = recordingLogger();
 });
 

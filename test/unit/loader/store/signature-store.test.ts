@@ -6,7 +6,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 
 import type { Evidence } from "../../../../src/loader/signatures/evidence.js";
 import { createSignatureStore } from "../../../../src/loader/store/signature-store.js";
-import { handClock, recordingLogger } from "./fixtures.js";
+import { manualClock, recordingLogger } from "./fixtures.js";
 import { digestOf } from "./store-content.js";
 
 const MiB = 1024 * 1024;
@@ -16,7 +16,7 @@ describe("loader/store/signature-store", () => {
     const cacheDir = mkdtempSync(path.join(tmpdir(), "signature-store-"));
     onTestFinished(() => rmSync(cacheDir, { recursive: true }));
     const { logger, lines } = recordingLogger();
-    const open = () => createSignatureStore(cacheDir, handClock(), logger);
+    const open = () => createSignatureStore(cacheDir, manualClock(), logger);
     const digest = digestOf(Buffer.from("module"));
     const copy = (n: number) => ({ location: `reg.test/copy-${n}`, digest });
     // Each record is about 100 bytes smaller than 2 MiB. The limit counts bytes, not characters.

@@ -15,7 +15,7 @@ export interface RunningProgram {
 /** A program suspended before a file system step; see disk-steps.ts. */
 export interface StoppedProgram extends RunningProgram {
   /** Resumes the program and resolves with its parsed JSON output. */
-  readonly goOn: () => Promise<unknown>;
+  readonly resume: () => Promise<unknown>;
 }
 
 const STOP_TIMEOUT_MS = 25_000;
@@ -50,7 +50,7 @@ export async function runUntilStopped(
   return {
     pid,
     kill,
-    goOn: () => {
+    resume: () => {
       child.kill("SIGCONT");
       return output();
     },

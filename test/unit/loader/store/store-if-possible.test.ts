@@ -5,7 +5,7 @@ import {
   createBlobStore,
   storeIfPossible,
 } from "../../../../src/loader/store/blob-store.js";
-import { handClock, makeDir, recordingLogger } from "./fixtures.js";
+import { manualClock, makeDir, recordingLogger } from "./fixtures.js";
 import { chunksOf, digestOf } from "./store-content.js";
 
 const CONTENT = "content";
@@ -17,7 +17,7 @@ let store: BlobStore;
 beforeEach(() => {
   log = recordingLogger();
   const options = { cacheDir: makeDir(), kind: "manifests" } as const;
-  store = createBlobStore(options, handClock(), log.logger);
+  store = createBlobStore(options, manualClock(), log.logger);
 });
 
 function keep(changed: Partial<BlobStore> = {}, content = CONTENT) {

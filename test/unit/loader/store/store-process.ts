@@ -33,7 +33,7 @@ export type Command = { readonly cacheDir: string } & (
       readonly digest: Digest;
       readonly atMs: number;
     }
-  | { readonly do: "record-access"; readonly place: string }
+  | { readonly do: "record-access"; readonly location: string }
 );
 
 const silent: Logger = {
@@ -63,7 +63,7 @@ async function execute(command: Command): Promise<unknown> {
     }
     case "record-access": {
       const key = {
-        place: command.place,
+        location: command.location,
         digest: digestOf("module"),
         identity: "anonymous",
       };

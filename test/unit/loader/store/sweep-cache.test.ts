@@ -13,18 +13,18 @@ import {
   sweepCache,
   type SweepOptions,
 } from "../../../../src/loader/store/sweep-cache.js";
-import { handClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
+import { manualClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 
 let cacheDir: string;
-let clock: ReturnType<typeof handClock>;
+let clock: ReturnType<typeof manualClock>;
 let log: ReturnType<typeof recordingLogger>;
 
 beforeEach(() => {
   cacheDir = makeDir();
-  clock = handClock();
+  clock = manualClock();
   log = recordingLogger();
   for (const name of ["blobs", "compiled/current"])
     mkdirSync(at(name), { recursive: true });

@@ -8,14 +8,14 @@ import {
   type SweeperOptions,
 } from "../../../../src/loader/store/sweeper.js";
 import type { Digest } from "../../../../src/common/ports.js";
-import { handClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
+import { manualClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
 import { digestOf, fileNameOf } from "./store-content.js";
 
 const HOUR_MS = 3_600_000;
 const TEN_MINUTES_MS = 600_000;
 
 let cacheDir: string;
-let clock: ReturnType<typeof handClock>;
+let clock: ReturnType<typeof manualClock>;
 let log: ReturnType<typeof recordingLogger>;
 let swept: [string, number][];
 let sweepers: Sweeper[];
@@ -24,7 +24,7 @@ beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
   cacheDir = makeDir();
   // Advance the clock, so that newly written files already look old.
-  clock = handClock();
+  clock = manualClock();
   clock.advance(10 * HOUR_MS);
   log = recordingLogger();
   swept = [];

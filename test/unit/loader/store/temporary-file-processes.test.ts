@@ -15,7 +15,7 @@ import { bundled } from "../../../support/bundled.js";
 import { createAccessStore } from "../../../../src/loader/store/access-store.js";
 import { createBlobStore } from "../../../../src/loader/store/blob-store.js";
 import { createPointerStore } from "../../../../src/loader/store/pointer-store.js";
-import { handClock, recordingLogger } from "./fixtures.js";
+import { manualClock, recordingLogger } from "./fixtures.js";
 import { digestOf, fileNameOf } from "./store-content.js";
 import { type Command, STEPS } from "./store-process.js";
 
@@ -114,7 +114,7 @@ describe("loader/store with several processes", () => {
     expect(await two.send(early)).toBe("kept");
 
     const { logger } = recordingLogger();
-    const store = createPointerStore(cacheDir, handClock(), logger);
+    const store = createPointerStore(cacheDir, manualClock(), logger);
     expect(await store.read(key)).toEqual({
       digest: late.digest,
       resolvedAtMs: atMs,
@@ -124,8 +124,8 @@ describe("loader/store with several processes", () => {
   it("agrees on one salt when both processes create it concurrently", async () => {
     const cacheDir = path.join(root, "access");
     const places = ["ghcr.io/acme/a", "ghcr.io/acme/b"] as const;
-    const record = (place: string) =>
-      ({ do: "record-access", cacheDir, place }) as const;
+    const record = (location: string) =>
+      ({ do: "record-access", cacheDir, location }) as const;
 
     await Promise.all([
       one.send(record(places[0])),
@@ -133,9 +133,13 @@ describe("loader/store with several processes", () => {
     ]);
 
     const { logger } = recordingLogger();
-    const store = createAccessStore(cacheDir, handClock(), logger);
-    for (const place of places) {
-      const key = { place, digest: digestOf("module"), identity: "anonymous" };
+    const store = createAccessStore(cacheDir, manualClock(), logger);
+    for (const location of places) {
+      const key = {
+        location,
+        digest: digestOf("module"),
+        identity: "anonymous",
+      };
       expect(await store.provedAt(key)).not.toBeNull();
     }
   });
@@ -179,8 +183,8 @@ describe("loader/store after a process was killed during a write", () => {
     async ({ step, isThere }) => {
       const { logger, lines } = recordingLogger();
       const options = { cacheDir, kind: "blobs" } as const;
-      const blobs = createBlobStore(options, handClock(), logger);
-      const pointers = createPointerStore(cacheDir, handClock(), logger);
+      const blobs = createBlobStore(options, manualClock(), logger);
+      const pointers = createPointerStore(cacheDir, manualClock(), logger);
 
       const blob = await blobs.find(digestOf(step), null);
       const pointer = await pointers.read(step);
@@ -197,7 +201,7 @@ describe("loader/store after a process was killed during a write", () => {
 
   it("removes the process's temporary files after an hour, not earlier", () => {
     const { logger } = recordingLogger();
-    const open = (clock: ReturnType<typeof handClock>) => {
+    const open = (clock: ReturnType<typeof manualClock>) => {
       createBlobStore({ cacheDir, kind: "blobs" }, clock, logger);
       createPointerStore(cacheDir, clock, logger);
     };
@@ -207,10 +211,10 @@ describe("loader/store after a process was killed during a write", () => {
         return files.filter((file) => file.startsWith(".tmp-")).length;
       });
 
-    open(handClock());
+    open(manualClock());
     expect(leftovers()).toEqual([3, 3]);
 
-    open(handClock(Date.now() + HOUR_MS + 1));
+    open(manualClock(Date.now() + HOUR_MS + 1));
     expect(leftovers()).toEqual([0, 0]);
   });
 });

@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, it, vi } from "vitest";
 import { createAccessStore } from "../../../../src/loader/store/access-store.js";
 import { createBlobStore } from "../../../../src/loader/store/blob-store.js";
 import { createPointerStore } from "../../../../src/loader/store/pointer-store.js";
-import { handClock, makeDir, recordingLogger } from "./fixtures.js";
+import { manualClock, makeDir, recordingLogger } from "./fixtures.js";
 import { chunksOf, digestOf } from "./store-content.js";
 
 /** The sync and rename calls, in order. */
@@ -50,7 +50,7 @@ describe("loader/store durability across a power failure", () => {
     ...(["blobs", "manifests"] as const).map((kind) => ({
       directory: kind,
       write: (cacheDir: string) =>
-        createBlobStore({ cacheDir, kind }, handClock(), logger).write(
+        createBlobStore({ cacheDir, kind }, manualClock(), logger).write(
           digestOf("module"),
           chunksOf("mod", "ule"),
         ),
@@ -58,7 +58,7 @@ describe("loader/store durability across a power failure", () => {
     {
       directory: "refs",
       write: (cacheDir) =>
-        createPointerStore(cacheDir, handClock(), logger).write(
+        createPointerStore(cacheDir, manualClock(), logger).write(
           "ghcr.io/acme/greeter:v1",
           digestOf("manifest"),
           Date.now(),
@@ -67,9 +67,9 @@ describe("loader/store durability across a power failure", () => {
     {
       directory: "access",
       write: (cacheDir) =>
-        createAccessStore(cacheDir, handClock(), logger).record(
+        createAccessStore(cacheDir, manualClock(), logger).record(
           {
-            place: "ghcr.io/acme/greeter",
+            location: "ghcr.io/acme/greeter",
             digest: digestOf("module"),
             identity: "anonymous",
           },

@@ -3,8 +3,13 @@ import { LoaderError } from "../../../../src/loader/error.js";
 import { withCircuitBreaker } from "../../../../src/loader/transport/circuit-breaker.js";
 import type { HttpResponse } from "../../../../src/loader/transport/transport.js";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
-import { handClock } from "../store/fixtures.js";
-import { fakeResponse, endless, get, scriptedSend } from "./doubles.js";
+import { manualClock } from "../store/fixtures.js";
+import {
+  fakeResponse,
+  scopeWithoutDeadline,
+  get,
+  scriptedSend,
+} from "./doubles.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import { pinned, tagged } from "../loading.js";
 import {
@@ -12,7 +17,7 @@ import {
   failureOf,
   pull,
   type Rig,
-  sentOnTo,
+  redirectResponse,
   WASM,
 } from "../pulling.js";
 
@@ -192,20 +197,22 @@ describe("loader/transport/circuit-breaker", () => {
     });
 
     it("counts a response that arrived while another path was hanging", async () => {
-      const clock = handClock();
+      const clock = manualClock();
       const last = fakeResponse();
       const sendTo = withCircuitBreaker(async ({ url }) => {
         if (url.pathname !== "/hangs") return last;
         // The two requests are concurrent.
-        await sendTo(get("https://h.test/a"), endless());
+        await sendTo(get("https://h.test/a"), scopeWithoutDeadline());
         throw connectionError;
       }, clock);
 
-      await expect(sendTo(get("https://h.test/hangs"), endless())).rejects.toBe(
-        connectionError,
-      );
+      await expect(
+        sendTo(get("https://h.test/hangs"), scopeWithoutDeadline()),
+      ).rejects.toBe(connectionError);
 
-      expect(await sendTo(get("https://h.test/a"), endless())).toBe(last);
+      expect(
+        await sendTo(get("https://h.test/a"), scopeWithoutDeadline()),
+      ).toBe(last);
     });
 
     it("opens for the whole server once the 90 s have passed", async () => {
@@ -269,14 +276,14 @@ describe("loader/transport/circuit-breaker", () => {
   });
 
   it("forwards the request and the scope", async () => {
-    const scope = endless();
+    const scope = scopeWithoutDeadline();
     const request = get("https://h.test/a");
     const given: unknown[] = [];
 
     await withCircuitBreaker((...call) => {
       given.push(...call);
       return Promise.resolve(fakeResponse());
-    }, handClock())(request, scope);
+    }, manualClock())(request, scope);
 
     expect(given[0]).toBe(request);
     expect(given[1]).toBe(scope);
@@ -288,7 +295,7 @@ async function opensAfter(
   sentAtMs: number,
   endsAtMs: number,
 ): Promise<boolean> {
-  const clock = handClock();
+  const clock = manualClock();
   const last = fakeResponse();
   const send = scriptedSend(connectionError, last);
   const sendTo = withCircuitBreaker(async (request, scope) => {
@@ -301,19 +308,21 @@ async function opensAfter(
     connectionError,
   );
 
-  const second = await sendTo(get("https://h.test/a"), endless()).catch(
-    (thrown: unknown) => thrown,
-  );
+  const second = await sendTo(
+    get("https://h.test/a"),
+    scopeWithoutDeadline(),
+  ).catch((thrown: unknown) => thrown);
 
   return second !== last;
 }
 
 function breaker(...script: readonly (HttpResponse | Error)[]) {
-  const clock = handClock();
+  const clock = manualClock();
   const send = scriptedSend(...script);
   const guarded = withCircuitBreaker(send, clock);
   return {
-    sendTo: (url: string, scope = endless()) => guarded(get(url), scope),
+    sendTo: (url: string, scope = scopeWithoutDeadline()) =>
+      guarded(get(url), scope),
     requests: send.requests,
     clock,
   };
@@ -337,7 +346,7 @@ describe("loader/transport/circuit-breaker, through the loader", () => {
     victim.intercept(({ path }) => (path === "/slow" ? "hang" : "pass"));
     registry.intercept(() => {
       loading.advance(4_960);
-      return sentOnTo(`${victim.url}/slow`);
+      return redirectResponse(`${victim.url}/slow`);
     });
 
     const error = await failureOf(

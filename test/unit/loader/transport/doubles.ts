@@ -82,6 +82,6 @@ export function get(
   };
 }
 
-export function endless(): RequestScope {
+export function scopeWithoutDeadline(): RequestScope {
   return createRequestScope({ deadlineAtMs: Infinity });
 }

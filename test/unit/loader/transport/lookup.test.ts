@@ -1,7 +1,7 @@
 import type { LookupAddress } from "node:dns";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { createNames } from "../../../../src/loader/transport/lookup.js";
-import { handClock } from "../store/fixtures.js";
+import { createCachingResolver } from "../../../../src/loader/transport/lookup.js";
+import { manualClock } from "../store/fixtures.js";
 import { createDnsQueues } from "../../../../src/util/dns.js";
 
 const ONE = [{ address: "192.0.2.1", family: 4 }];
@@ -26,7 +26,7 @@ describe("loader/transport/lookup", () => {
   });
 
   it("uses the system resolver by default", async () => {
-    const { lookup } = createNames(handClock());
+    const { lookup } = createCachingResolver(manualClock());
 
     const address = await new Promise((resolve) => {
       lookup("localhost", { family: 4 }, (_, found) => resolve(found));
@@ -206,8 +206,12 @@ function manualLookups() {
 function setUpResolver(
   find: (host: string) => Promise<readonly LookupAddress[]>,
 ) {
-  const clock = handClock();
-  const { lookup } = createNames(clock, find, createDnsQueues().registry);
+  const clock = manualClock();
+  const { lookup } = createCachingResolver(
+    clock,
+    find,
+    createDnsQueues().registry,
+  );
   const resolveHost = (host: string, all = true): Promise<LookupAddress[]> =>
     new Promise((resolve, reject) => {
       lookup(host, { all }, (error, found, family) => {

@@ -15,13 +15,24 @@ import {
   type LoaderErrorCode,
   textWithDetail,
 } from "../../../../src/loader/error.js";
-import { following } from "../../../../src/loader/transport/redirects.js";
+import { withRedirects } from "../../../../src/loader/transport/redirects.js";
 import type { HttpResponse } from "../../../../src/loader/transport/transport.js";
-import { fakeResponse, endless, get, scriptedSend } from "./doubles.js";
+import {
+  fakeResponse,
+  scopeWithoutDeadline,
+  get,
+  scriptedSend,
+} from "./doubles.js";
 import type { Reaction } from "../../../support/registry-exchange.js";
 import type { ScriptedRegistry } from "../../../support/scripted-registry.js";
 import { pinned } from "../loading.js";
-import { createRig, failureOf, pull, type Rig, sentOnTo } from "../pulling.js";
+import {
+  createRig,
+  failureOf,
+  pull,
+  type Rig,
+  redirectResponse,
+} from "../pulling.js";
 import { digestOf } from "../store/store-content.js";
 import { createCertificateAuthorities, type KeyPair } from "./certificates.js";
 
@@ -50,9 +61,9 @@ describe("loader/transport/redirects", () => {
     const last = fakeResponse();
     const send = scriptedSend(moved, last);
 
-    const got = await following(send, admitAll)(
+    const got = await withRedirects(send, admitAll)(
       get("https://h.test/a"),
-      endless(),
+      scopeWithoutDeadline(),
     );
 
     expect(got).toMatchObject({ status: last.status, url: last.url });
@@ -65,9 +76,9 @@ describe("loader/transport/redirects", () => {
     async (status) => {
       const first = redirect("https://other.test/", status);
 
-      const got = await following(scriptedSend(first), admitAll)(
+      const got = await withRedirects(scriptedSend(first), admitAll)(
         get("https://h.test/"),
-        endless(),
+        scopeWithoutDeadline(),
       );
 
       expect(got).toBe(first);
@@ -78,9 +89,9 @@ describe("loader/transport/redirects", () => {
   it("follows a HEAD redirect with HEAD", async () => {
     const send = scriptedSend(redirect("/b", 303), fakeResponse());
 
-    await following(send, admitAll)(
+    await withRedirects(send, admitAll)(
       get("https://h.test/a", { method: "HEAD" }),
-      endless(),
+      scopeWithoutDeadline(),
     );
 
     expect(send.requests[1]?.method).toBe("HEAD");
@@ -91,9 +102,9 @@ describe("loader/transport/redirects", () => {
     async (method) => {
       const first = redirect("https://h.test/b");
 
-      const got = await following(scriptedSend(first), admitAll)(
+      const got = await withRedirects(scriptedSend(first), admitAll)(
         get("https://h.test/a", { method }),
-        endless(),
+        scopeWithoutDeadline(),
       );
 
       expect(got).toBe(first);
@@ -113,12 +124,12 @@ describe("loader/transport/redirects", () => {
   ])("resolves $location", async ({ location, want }) => {
     const send = scriptedSend(redirect(location), fakeResponse());
     const admitted: string[] = [];
-    const follow = following(send, (url) => {
+    const follow = withRedirects(send, (url) => {
       admitted.push(url.href);
       return undefined;
     });
 
-    await follow(get("https://h.test:5000/v2/a?q=1"), endless());
+    await follow(get("https://h.test:5000/v2/a?q=1"), scopeWithoutDeadline());
 
     expect(send.requests.map(({ url }) => url.href)).toEqual([
       "https://h.test:5000/v2/a?q=1",
@@ -147,9 +158,9 @@ describe("loader/transport/redirects", () => {
   ])("forwards only the headers allowed for $name", async ({ to, want }) => {
     const send = scriptedSend(redirect(to), fakeResponse());
 
-    await following(send, admitAll)(
+    await withRedirects(send, admitAll)(
       get("https://h.test/a", { headers: HEADERS }),
-      endless(),
+      scopeWithoutDeadline(),
     );
 
     expect(send.requests[1]?.headers).toEqual(want);
@@ -158,9 +169,9 @@ describe("loader/transport/redirects", () => {
   it("treats another scheme as another origin", async () => {
     const send = scriptedSend(redirect("https://h.test/b"), fakeResponse());
 
-    await following(send, admitAll)(
+    await withRedirects(send, admitAll)(
       get("http://h.test/a", { headers: HEADERS }),
-      endless(),
+      scopeWithoutDeadline(),
     );
 
     expect(send.requests[1]?.headers).toEqual(CROSS_ORIGIN_HEADERS);
@@ -173,9 +184,9 @@ describe("loader/transport/redirects", () => {
       fakeResponse(),
     );
 
-    await following(send, admitAll)(
+    await withRedirects(send, admitAll)(
       get("https://h.test/a", { headers: HEADERS }),
-      endless(),
+      scopeWithoutDeadline(),
     );
 
     expect(send.requests[2]).toEqual(
@@ -195,10 +206,16 @@ describe("loader/transport/redirects", () => {
     };
 
     expect(
-      await following(five, admit)(get("https://h.test/a"), endless()),
+      await withRedirects(five, admit)(
+        get("https://h.test/a"),
+        scopeWithoutDeadline(),
+      ),
     ).toBe(last);
     await expect(
-      following(six, admit)(get("https://h.test/a"), endless()),
+      withRedirects(six, admit)(
+        get("https://h.test/a"),
+        scopeWithoutDeadline(),
+      ),
     ).rejects.toMatchObject({
       code: "redirect-refused",
       message: "h.test: more than 5 redirects",
@@ -213,9 +230,9 @@ describe("loader/transport/redirects", () => {
       redirect("https://ok.test/s%65cret"),
       fakeResponse(),
     );
-    const follow = following(send, () => new URL("https://ok.test/secret"));
+    const follow = withRedirects(send, () => new URL("https://ok.test/secret"));
 
-    await follow(get("https://h.test/a"), endless());
+    await follow(get("https://h.test/a"), scopeWithoutDeadline());
 
     expect(send.requests.at(-1)?.url.href).toBe("https://ok.test/secret");
   });
@@ -224,15 +241,15 @@ describe("loader/transport/redirects", () => {
     const moved = redirect("https://bad.test/");
     const send = scriptedSend(redirect("https://ok.test/"), moved);
     const refusal = new Error("refused");
-    const follow = following(send, (url) =>
+    const follow = withRedirects(send, (url) =>
       url.hostname === "bad.test"
         ? Promise.reject(refusal)
         : Promise.resolve(undefined),
     );
 
-    await expect(follow(get("https://h.test/a"), endless())).rejects.toBe(
-      refusal,
-    );
+    await expect(
+      follow(get("https://h.test/a"), scopeWithoutDeadline()),
+    ).rejects.toBe(refusal);
     expect(send.requests).toHaveLength(2);
     expect(moved.discards).toBe(1);
   });
@@ -265,10 +282,10 @@ describe("loader/transport/redirects", () => {
     const admitted: URL[] = [];
 
     const error = await failureOf(
-      following(scriptedSend(moved), (url) => {
+      withRedirects(scriptedSend(moved), (url) => {
         admitted.push(url);
         return undefined;
-      })(get("https://h.test/a"), endless()),
+      })(get("https://h.test/a"), scopeWithoutDeadline()),
     );
 
     expect(error.code).toBe("redirect-refused");
@@ -288,9 +305,9 @@ describe("loader/transport/redirects", () => {
     });
 
     await expect(
-      following(scriptedSend(moved), admitAll)(
+      withRedirects(scriptedSend(moved), admitAll)(
         get("https://h.test/a"),
-        endless(),
+        scopeWithoutDeadline(),
       ),
     ).rejects.toMatchObject({
       code: "answer-invalid",
@@ -300,11 +317,11 @@ describe("loader/transport/redirects", () => {
   });
 
   it("forwards the scope", async () => {
-    const scope = endless();
+    const scope = scopeWithoutDeadline();
     const scopes: unknown[] = [];
     const send = scriptedSend(redirect("/b"), fakeResponse());
 
-    await following((request, given) => {
+    await withRedirects((request, given) => {
       scopes.push(given);
       return send(request, given);
     }, admitAll)(get("https://h.test/a"), scope);
@@ -329,7 +346,10 @@ describe("loader/transport/redirects", () => {
         );
 
         await expect(
-          following(send, admitAll)(get("https://h.test:5000/a"), endless()),
+          withRedirects(send, admitAll)(
+            get("https://h.test:5000/a"),
+            scopeWithoutDeadline(),
+          ),
         ).rejects.toMatchObject({
           code,
           message:
@@ -343,9 +363,9 @@ describe("loader/transport/redirects", () => {
     it("rethrows a failure of the original server unchanged", async () => {
       const failure = new LoaderError("registry-unreachable", "h.test: reset");
       const follow = (...script: readonly (HttpResponse | Error)[]) =>
-        following(scriptedSend(...script), admitAll)(
+        withRedirects(scriptedSend(...script), admitAll)(
           get("https://h.test/a"),
-          endless(),
+          scopeWithoutDeadline(),
         );
 
       await expect(follow(failure)).rejects.toBe(failure);
@@ -361,7 +381,10 @@ describe("loader/transport/redirects", () => {
         const send = scriptedSend(redirect("https://in.test/x"), thrown);
 
         await expect(
-          following(send, admitAll)(get("https://h.test/a"), endless()),
+          withRedirects(send, admitAll)(
+            get("https://h.test/a"),
+            scopeWithoutDeadline(),
+          ),
         ).rejects.toBe(thrown);
       },
     );
@@ -443,7 +466,7 @@ describe("loader/transport/redirects, through the loader: a failing redirect tar
       registry.intercept(() => {
         // There is time for one attempt only.
         loading.advance(4_850);
-        return sentOnTo(`${target.url}/x`);
+        return redirectResponse(`${target.url}/x`);
       });
       const source = pinned(`${registry.authority}/a/b`, digestOf("any"));
 
@@ -462,7 +485,7 @@ describe("loader/transport/redirects, through the loader: a failing redirect tar
     registry.intercept(({ path }) => {
       // There is time for one attempt only.
       if (path.includes("/one/")) loading.advance(4_850);
-      return sentOnTo(`${stopped.url}/x`);
+      return redirectResponse(`${stopped.url}/x`);
     });
     const messages: string[] = [];
 

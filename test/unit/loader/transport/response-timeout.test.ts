@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { LoaderError, refuse } from "../../../../src/loader/error.js";
-import { answeringWithin } from "../../../../src/loader/transport/answer-timeout.js";
+import { withResponseTimeout } from "../../../../src/loader/transport/response-timeout.js";
 import type { Send } from "../../../../src/loader/transport/transport.js";
 import type { RequestScope } from "../../../../src/common/ports.js";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
-import { fakeResponse, endless, get } from "./doubles.js";
+import { fakeResponse, scopeWithoutDeadline, get } from "./doubles.js";
 
 const request = get("https://h.test:8443/a?hunter2");
 const clock = { nowMs: () => Date.now(), monotonicMs: () => performance.now() };
@@ -19,9 +19,9 @@ afterEach(() => {
 
 describe("loader/transport/response-timeout", () => {
   it("times out when no response headers arrive", async () => {
-    const send = answeringWithin(fakeTransport().send, 30_000, clock);
+    const send = withResponseTimeout(fakeTransport().send, 30_000, clock);
 
-    const outcome = outcomeOf(send(request, endless()));
+    const outcome = outcomeOf(send(request, scopeWithoutDeadline()));
     await vi.advanceTimersByTimeAsync(29_999);
     expect(outcome.isSettled).toBe(false);
     await vi.advanceTimersByTimeAsync(1);
@@ -42,7 +42,7 @@ describe("loader/transport/response-timeout", () => {
     const server = fakeTransport();
 
     const outcome = outcomeOf(
-      answeringWithin(server.send, 30_000, clock)(request, scope),
+      withResponseTimeout(server.send, 30_000, clock)(request, scope),
     );
     await vi.advanceTimersByTimeAsync(60_000);
 
@@ -54,11 +54,11 @@ describe("loader/transport/response-timeout", () => {
   it("does not time out the body once the headers have arrived", async () => {
     const { send, scopes } = fakeTransport(fakeResponse());
 
-    const response = await answeringWithin(
+    const response = await withResponseTimeout(
       send,
       30_000,
       clock,
-    )(request, endless());
+    )(request, scopeWithoutDeadline());
     await vi.advanceTimersByTimeAsync(60_000);
 
     expect(response.status).toBe(200);
@@ -70,7 +70,7 @@ describe("loader/transport/response-timeout", () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     const { send, scopes } = fakeTransport(fakeResponse());
 
-    await answeringWithin(send, 30_000, clock)(request, scope);
+    await withResponseTimeout(send, 30_000, clock)(request, scope);
     scope.cancel();
 
     expect(scopes[0]?.cancelled).toBe(true);
@@ -78,7 +78,7 @@ describe("loader/transport/response-timeout", () => {
 
   it("reports the caller's cancellation as resolve-cancelled, not as a timeout", async () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
-    const send = answeringWithin(fakeTransport().send, 30_000, clock);
+    const send = withResponseTimeout(fakeTransport().send, 30_000, clock);
 
     const outcome = outcomeOf(send(request, scope));
     scope.cancel();
@@ -94,7 +94,7 @@ describe("loader/transport/response-timeout", () => {
     const { send, scopes } = fakeTransport();
 
     const outcome = outcomeOf(
-      answeringWithin(send, 30_000, clock)(request, scope),
+      withResponseTimeout(send, 30_000, clock)(request, scope),
     );
     await vi.advanceTimersByTimeAsync(0);
 
@@ -107,15 +107,19 @@ describe("loader/transport/response-timeout", () => {
     new LoaderError("resolve-cancelled", "the client was closed"),
     new Error("a bug"),
   ])("rethrows a send error: %s", async (error) => {
-    const send = answeringWithin(() => Promise.reject(error), 30_000, clock);
+    const send = withResponseTimeout(
+      () => Promise.reject(error),
+      30_000,
+      clock,
+    );
 
-    await expect(send(request, endless())).rejects.toBe(error);
+    await expect(send(request, scopeWithoutDeadline())).rejects.toBe(error);
     expect(vi.getTimerCount()).toBe(0);
   });
 
   it("rethrows an unrelated error that occurs after the timeout fires", async () => {
     const reset = new LoaderError("answer-invalid", "h.test: no HTTP");
-    const send = answeringWithin(
+    const send = withResponseTimeout(
       (_, scope) =>
         new Promise((_resolve, reject) => {
           scope.onCancel(() => {
@@ -126,7 +130,7 @@ describe("loader/transport/response-timeout", () => {
       clock,
     );
 
-    const outcome = outcomeOf(send(request, endless()));
+    const outcome = outcomeOf(send(request, scopeWithoutDeadline()));
     await vi.advanceTimersByTimeAsync(30_000);
 
     expect(outcome.error).toBe(reset);
@@ -134,7 +138,7 @@ describe("loader/transport/response-timeout", () => {
 
   it("unsubscribes from the scope when the request fails", async () => {
     const { scope, listeners } = countingScope();
-    const send = answeringWithin(
+    const send = withResponseTimeout(
       () => Promise.reject(new LoaderError("tls-failed", "x")),
       30_000,
       clock,
@@ -151,7 +155,7 @@ describe("loader/transport/response-timeout", () => {
     });
     const { send, scopes, requests } = fakeTransport(fakeResponse());
 
-    await answeringWithin(send, 30_000, clock)(request, scope);
+    await withResponseTimeout(send, 30_000, clock)(request, scope);
 
     expect(requests).toEqual([request]);
     expect(scopes[0]?.deadlineAtMs).toBe(scope.deadlineAtMs);

@@ -1,6 +1,9 @@
 import { describe, expect, it, afterEach, beforeEach, vi } from "vitest";
 import { LoaderError } from "../../../../src/loader/error.js";
-import { retrying, sleep } from "../../../../src/loader/transport/retries.js";
+import {
+  withRetries,
+  sleep,
+} from "../../../../src/loader/transport/retries.js";
 import type {
   HttpResponse,
   Send,
@@ -61,7 +64,7 @@ describe("loader/transport/retries", () => {
 
   it("does not retry a request with skipRetry", async () => {
     const first = fakeResponse({ status: 503 });
-    const send = retrying(scriptedSend(first), {
+    const send = withRetries(scriptedSend(first), {
       clock: { nowMs: () => 0, monotonicMs: () => 0 },
       sleep: () => Promise.resolve(),
       random: () => 0,
@@ -218,7 +221,7 @@ async function run(
     nowMs += attemptMs;
     return send(...args);
   };
-  const result = await retrying(slowSend, {
+  const result = await withRetries(slowSend, {
     clock: { nowMs: () => YEAR_2000_MS, monotonicMs: () => nowMs },
     sleep(ms, given) {
       expect(given).toBe(scope);

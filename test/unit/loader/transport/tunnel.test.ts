@@ -8,7 +8,7 @@ import {
   expect,
   it,
 } from "vitest";
-import { following } from "../../../../src/loader/transport/redirects.js";
+import { withRedirects } from "../../../../src/loader/transport/redirects.js";
 import { readProxies } from "../../../../src/util/proxies.js";
 import type { Transport } from "../../../../src/loader/transport/transport.js";
 import { createTransport } from "../../../../src/loader/transport/undici-transport.js";
@@ -22,7 +22,7 @@ import {
   createCertificateAuthorities,
   type KeyPair,
 } from "./certificates.js";
-import { endless, get } from "./doubles.js";
+import { scopeWithoutDeadline, get } from "./doubles.js";
 import { createServers, type Servers } from "./servers.js";
 
 const clock = { nowMs: () => 0, monotonicMs: () => 0 };
@@ -238,14 +238,14 @@ describe.skipIf(missingTool("openssl"))("loader/transport/tunnel", () => {
     const proxy = await start(() => ({ port }));
     const transport = create({ HTTPS_PROXY: proxy.authority });
     const admitted: string[] = [];
-    const send = following(transport.send, (url) => {
+    const send = withRedirects(transport.send, (url) => {
       admitted.push(url.href);
       return undefined;
     });
 
     // The local server has no TLS, so a TLS failure proves a direct connection.
     await expect(
-      send(get("https://reg.test/"), endless()),
+      send(get("https://reg.test/"), scopeWithoutDeadline()),
     ).rejects.toMatchObject({ code: "tls-failed" });
 
     expect(admitted).toEqual([
@@ -294,7 +294,7 @@ function create(
 }
 
 async function textOf(transport: Transport, url: string): Promise<string> {
-  const { body } = await transport.send(get(url), endless());
+  const { body } = await transport.send(get(url), scopeWithoutDeadline());
   const chunks: Uint8Array[] = [];
   for await (const chunk of body) chunks.push(chunk);
   return Buffer.concat(chunks).toString();

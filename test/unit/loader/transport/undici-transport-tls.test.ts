@@ -16,7 +16,7 @@ import {
   createCertificateAuthorities,
   type KeyPair,
 } from "./certificates.js";
-import { endless, get } from "./doubles.js";
+import { scopeWithoutDeadline, get } from "./doubles.js";
 import { createServers, type Servers } from "./servers.js";
 
 const clock = { nowMs: () => 0, monotonicMs: () => 0 };
@@ -128,12 +128,15 @@ describe.skipIf(missingTool("openssl"))(
 
       const first = await transport.send(
         get(`https://localhost:${one}/`),
-        endless(),
+        scopeWithoutDeadline(),
       );
       await first.discard();
 
       await expect(
-        transport.send(get(`https://localhost:${two}/`), endless()),
+        transport.send(
+          get(`https://localhost:${two}/`),
+          scopeWithoutDeadline(),
+        ),
       ).rejects.toMatchObject({ code: "tls-failed" });
       await transport.close();
     });
@@ -246,7 +249,7 @@ async function fetchText(
 ): Promise<string> {
   const transport = create(registryCas, insecureHosts);
   try {
-    const response = await transport.send(get(url), endless());
+    const response = await transport.send(get(url), scopeWithoutDeadline());
     const chunks: Uint8Array[] = [];
     for await (const chunk of response.body) chunks.push(chunk);
     return Buffer.concat(chunks).toString();

@@ -36,7 +36,7 @@ import {
 } from "../../../../src/loader/transport/undici-transport.js";
 import type { Clock, RequestScope } from "../../../../src/common/ports.js";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
-import { endless, get } from "./doubles.js";
+import { scopeWithoutDeadline, get } from "./doubles.js";
 import { createServers, type Servers } from "./servers.js";
 
 /**
@@ -187,7 +187,10 @@ describe("loader/transport/undici-transport", () => {
 
       for (let i = 0; i < 3; i++)
         await text(
-          await transport.send(get(`http://127.0.0.1:${port}/`), endless()),
+          await transport.send(
+            get(`http://127.0.0.1:${port}/`),
+            scopeWithoutDeadline(),
+          ),
         );
 
       expect(servers.connections).toBe(1);
@@ -201,7 +204,10 @@ describe("loader/transport/undici-transport", () => {
       const transport = create({ maxUnusedConnectionMs: 1_000 });
 
       await text(
-        await transport.send(get(`http://127.0.0.1:${port}/`), endless()),
+        await transport.send(
+          get(`http://127.0.0.1:${port}/`),
+          scopeWithoutDeadline(),
+        ),
       );
 
       expect(servers.connections).toBe(1);
@@ -230,7 +236,12 @@ describe("loader/transport/undici-transport", () => {
       const transport = create();
 
       const responses = Array.from({ length: 20 }, async () =>
-        text(await transport.send(get(`http://127.0.0.1:${port}/`), endless())),
+        text(
+          await transport.send(
+            get(`http://127.0.0.1:${port}/`),
+            scopeWithoutDeadline(),
+          ),
+        ),
       );
       await vi.waitFor(() => expect(waiting).toHaveLength(16), 5_000);
       isOpen = true;
@@ -373,7 +384,7 @@ describe("loader/transport/undici-transport", () => {
       for (let i = 0; i < 2; i++) {
         const response = await transport.send(
           get(`http://127.0.0.1:${port}/`),
-          endless(),
+          scopeWithoutDeadline(),
         );
         await response.discard();
       }
@@ -412,9 +423,9 @@ describe("loader/transport/undici-transport", () => {
       async ({ url, insecureHosts }) => {
         const transport = create({ insecureHosts });
 
-        await expect(transport.send(get(url), endless())).rejects.toMatchObject(
-          refusal,
-        );
+        await expect(
+          transport.send(get(url), scopeWithoutDeadline()),
+        ).rejects.toMatchObject(refusal);
       },
     );
 
@@ -587,7 +598,7 @@ describe("loader/transport/undici-transport", () => {
       });
       const options = { connectTimeoutMs: 50 };
       return await create(options)
-        .send(get(`https://${host}/`), endless())
+        .send(get(`https://${host}/`), scopeWithoutDeadline())
         .catch((thrown: unknown) => thrown);
     }
 
@@ -629,7 +640,9 @@ describe("loader/transport/undici-transport", () => {
       );
       const fail = async (url: string, options: Partial<TransportOptions>) => {
         try {
-          return await text(await create(options).send(get(url), endless()));
+          return await text(
+            await create(options).send(get(url), scopeWithoutDeadline()),
+          );
         } catch (error) {
           return error;
         }
@@ -819,7 +832,10 @@ describe("loader/transport/undici-transport", () => {
       const port = await servers.http((_, response) => response.end("short"));
       const transport = create();
       const send = () =>
-        transport.send(get(`http://127.0.0.1:${port}/`), endless());
+        transport.send(
+          get(`http://127.0.0.1:${port}/`),
+          scopeWithoutDeadline(),
+        );
 
       await (await send()).discard();
       await (await send()).discard();
@@ -867,7 +883,7 @@ describe("loader/transport/undici-transport", () => {
     const port = await servers.http(() => undefined);
     const transport = create();
     const send = () =>
-      transport.send(get(`http://127.0.0.1:${port}/`), endless());
+      transport.send(get(`http://127.0.0.1:${port}/`), scopeWithoutDeadline());
     const early = send();
     const refused = expect(early).rejects.toMatchObject({
       code: "resolve-cancelled",
@@ -894,7 +910,7 @@ async function sendTo(
   port: number,
   {
     at = "/",
-    scope = endless(),
+    scope = scopeWithoutDeadline(),
     ...request
   }: Parameters<typeof get>[1] & { at?: string; scope?: RequestScope } = {},
 ): Promise<HttpResponse> {

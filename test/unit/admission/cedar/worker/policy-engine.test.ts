@@ -11,7 +11,7 @@ import {
 } from "vitest";
 
 import type { JobReply } from "../../../../../src/admission/cedar/worker/messages.js";
-import type { Question } from "../../../../../src/admission/cedar/actions.js";
+import type { AuthorizationRequest } from "../../../../../src/admission/cedar/actions.js";
 import {
   maxPolicyBytes,
   type CompiledPolicy,
@@ -141,7 +141,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         name: string;
         policy: string;
         principal?: Principal;
-        request: Question;
+        request: AuthorizationRequest;
         want: boolean;
       }>([
         // Repository boundaries.
@@ -1282,7 +1282,7 @@ function when(condition: string): string {
 interface Row {
   readonly name: string;
   readonly policy: string;
-  readonly request: Question;
+  readonly request: AuthorizationRequest;
   readonly want: boolean;
 }
 
@@ -1298,10 +1298,10 @@ function pull(
 function egress(
   name: string,
   policy: string,
-  overrides: Partial<Extract<Question, { action: "grantEgress" }>>,
+  overrides: Partial<Extract<AuthorizationRequest, { action: "grantEgress" }>>,
   want: boolean,
 ): Row {
-  const request: Question = {
+  const request: AuthorizationRequest = {
     action: "grantEgress",
     host: "example.com",
     method: "GET",
@@ -1313,11 +1313,11 @@ function egress(
   return { name, policy, request, want };
 }
 
-function signature(location: string): Question {
+function signature(location: string): AuthorizationRequest {
   return { action: "requireSignature", location };
 }
 
-function signer(identity: string): Question {
+function signer(identity: string): AuthorizationRequest {
   const issuer = "https://issuer";
   return {
     action: "trustSigner",
@@ -1330,7 +1330,10 @@ function signer(identity: string): Question {
 const TRUST_RELEASES = `permit (principal, action == Action::"trustSigner", resource in Repository::"ghcr.io/secure")
   when { context.issuer == "https://issuer" && context.identity like "https://ci/release.yml@refs/tags/*" };`;
 
-function spend(credential: string, repository: string | null): Question {
+function spend(
+  credential: string,
+  repository: string | null,
+): AuthorizationRequest {
   return { action: "spendCredential", credential, repository };
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { layerOfFile } from "../../../../../src/admission/index.js";
+import { toManifestLayer } from "../../../../../src/admission/index.js";
 import {
   annotationsOf,
   parseAnnotations,
@@ -124,7 +124,7 @@ describe("cli/module/push/annotations", () => {
 });
 
 function manifest(text: string) {
-  const read = layerOfFile(Buffer.from(`abi: 1\n${text}`));
+  const read = toManifestLayer(Buffer.from(`abi: 1\n${text}`));
   if (read.kind === "ok") return read.value;
   throw new Error(read.message);
 }

@@ -8,7 +8,7 @@ import {
 } from "../../../../../src/loader/error.js";
 import type { HttpRequest } from "../../../../../src/loader/transport/transport.js";
 import {
-  type Authorized,
+  type AuthorizedResponse,
   type Authorizer,
   createAuthorizer,
   type AuthContext,
@@ -760,7 +760,7 @@ function get(
   authorizer: Authorizer,
   access: Partial<AuthContext> & { credential?: Credential | null } = {},
   scope = caller(),
-): Promise<Authorized> {
+): Promise<AuthorizedResponse> {
   const request = requestTo("https://ghcr.io/v2/");
   return authorizer.send(request, contextOf(access), scope);
 }
@@ -773,12 +773,12 @@ function caller() {
   return createRequestScope({ deadlineAtMs: Infinity });
 }
 
-async function discarded(result: Promise<Authorized>): Promise<void> {
+async function discarded(result: Promise<AuthorizedResponse>): Promise<void> {
   await (await result).response.discard();
 }
 
 /** Returns the error's code and text, after checking that it leaks no secret. */
-async function failureOf(result: Promise<Authorized>) {
+async function failureOf(result: Promise<AuthorizedResponse>) {
   const error: unknown = await result.catch((thrown: unknown) => thrown);
   if (!(error instanceof LoaderError))
     throw new Error("expected a LoaderError");

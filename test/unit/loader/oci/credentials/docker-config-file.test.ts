@@ -22,7 +22,7 @@ import {
 } from "vitest";
 import {
   createDockerConfigFile,
-  credentialPlaces,
+  credentialFileLocations,
   dockerConfigFileOf,
 } from "../../../../../src/loader/oci/credentials/docker-config-file.js";
 import { createIsPlainHttp } from "../../../../../src/loader/reference/registry-scheme.js";
@@ -94,7 +94,7 @@ describe("loader/oci/credentials/docker-config-file", () => {
     const getuid = vi.spyOn(process, "getuid").mockReturnValue(uid);
     onTestFinished(() => getuid.mockRestore());
 
-    const locations = credentialPlaces({
+    const locations = credentialFileLocations({
       dockerConfigFile: null,
       env: { HOME: "/homes/u", ...env },
     });

@@ -6,7 +6,7 @@ import type { ScriptedRegistry } from "../../../../support/scripted-registry.js"
 import { pinned, tagged } from "../../loading.js";
 import { tar, type WrittenEntry } from "../tar-writer.js";
 import {
-  asked,
+  requestKinds,
   createRig,
   failureOf,
   pull,
@@ -56,7 +56,7 @@ describe("loader/oci/images/image-files: an image built from a Dockerfile", () =
     await registry.stop();
 
     expect((await pull(rig.loader(), source)).bytes).toEqual(WASM);
-    expect(asked(registry)).toEqual([
+    expect(requestKinds(registry)).toEqual([
       "GET manifests",
       "GET blobs",
       "GET blobs",

@@ -8,7 +8,7 @@ import {
   type TagWorld,
 } from "../tag-world.js";
 import { tagged } from "../../loading.js";
-import { asked, createRig, failureOf, pull } from "../../pulling.js";
+import { requestKinds, createRig, failureOf, pull } from "../../pulling.js";
 
 const INDEX = "application/vnd.oci.image.index.v1+json";
 const MANIFEST = "application/vnd.oci.image.manifest.v1+json";
@@ -159,5 +159,5 @@ it("loader/oci/images: refuses an invalid index for all concurrent callers with 
   expect(message).toContain("the reference resolves to an image index");
   for (const error of errors)
     expect(error).toMatchObject({ code: "artifact-invalid", message });
-  expect(asked(registry)).toEqual(["GET manifests"]);
+  expect(requestKinds(registry)).toEqual(["GET manifests"]);
 });

@@ -1,16 +1,16 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import type { Answer } from "../../../../support/registry-exchange.js";
+import type { ScriptedResponse } from "../../../../support/registry-exchange.js";
 import type { ScriptedRegistry } from "../../../../support/scripted-registry.js";
 import { pinned } from "../../loading.js";
 import {
-  asked,
+  requestKinds,
   auth,
   createRig,
   failureOf,
   pull,
   regcred,
   type Rig,
-  SILENCE,
+  UNAVAILABLE,
   WASM,
 } from "../../pulling.js";
 import { digestOf } from "../../store/store-content.js";
@@ -31,23 +31,26 @@ beforeEach(async () => {
 afterEach(() => rig.close());
 
 describe("loader/oci/images: another server responds in place of the registry", () => {
-  const page: Answer = {
+  const page: ScriptedResponse = {
     status: 200,
     headers: { "content-type": "text/html" },
     body: "<html>back soon</html>",
   };
   const impostors = [
-    { name: "a maintenance page on every path", respondTo: (): Answer => page },
+    {
+      name: "a maintenance page on every path",
+      respondTo: (): ScriptedResponse => page,
+    },
     {
       name: "a redirect to a login page",
-      respondTo: (path: string): Answer =>
+      respondTo: (path: string): ScriptedResponse =>
         path === "/login"
           ? page
           : { status: 302, headers: { location: "/login" } },
     },
     {
       name: "a page with an unrelated digest header",
-      respondTo: (): Answer => ({
+      respondTo: (): ScriptedResponse => ({
         ...page,
         headers: { "docker-content-digest": digestOf("another") },
       }),
@@ -63,7 +66,7 @@ describe("loader/oci/images: another server responds in place of the registry", 
       let isReplaced = true;
       registry.intercept(({ path }) => (isReplaced ? respondTo(path) : "pass"));
       loading.advance(RECHECK_MS);
-      const before = asked(registry).length;
+      const before = requestKinds(registry).length;
 
       const ownerError = await failureOf(
         pull(loading, { ...source, credentials: "regcred" }, owner),
@@ -72,7 +75,7 @@ describe("loader/oci/images: another server responds in place of the registry", 
 
       expect(ownerError.code).toBe("digest-mismatch");
       expect(anonymousError.code).toBe("digest-mismatch");
-      expect(asked(registry).slice(before, before + 2)).toEqual([
+      expect(requestKinds(registry).slice(before, before + 2)).toEqual([
         "HEAD manifests",
         "GET manifests",
       ]);
@@ -82,7 +85,7 @@ describe("loader/oci/images: another server responds in place of the registry", 
         "registry-auth-failed",
       );
       await loading.loader.close();
-      registry.intercept(() => SILENCE);
+      registry.intercept(() => UNAVAILABLE);
       const restarted = rig.loader();
       restarted.advance(RECHECK_MS + FAILURE_EXPIRY_MS);
       expect((await failureOf(pull(restarted, source))).code).toBe(
@@ -118,7 +121,7 @@ describe("loader/oci/images: another server responds in place of the registry", 
     expect((await failureOf(pull(loading, source))).code).toBe(
       "registry-auth-failed",
     );
-    registry.intercept(() => SILENCE);
+    registry.intercept(() => UNAVAILABLE);
     const restarted = rig.loader();
     restarted.advance(RECHECK_MS);
     expect((await failureOf(pull(restarted, source))).code).toBe(

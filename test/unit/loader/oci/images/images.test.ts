@@ -1,7 +1,7 @@
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
-import { createProofs } from "../../../../../src/loader/cache/access-checks.js";
+import { createAccessProofs } from "../../../../../src/loader/cache/access-checks.js";
 import {
   createImages,
   type FetchedManifest,
@@ -13,7 +13,7 @@ import type {
 import { createAccessStore } from "../../../../../src/loader/store/access-store.js";
 import { createBlobStore } from "../../../../../src/loader/store/blob-store.js";
 import { openScope } from "../../loading.js";
-import { handClock, makeDir, recordingLogger } from "../../store/fixtures.js";
+import { manualClock, makeDir, recordingLogger } from "../../store/fixtures.js";
 import { digestOf } from "../../store/store-content.js";
 
 const OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json";
@@ -137,11 +137,11 @@ describe("loader/oci/images/images", () => {
 });
 
 function open(cacheDir: string) {
-  const clock = handClock();
+  const clock = manualClock();
   const { logger } = recordingLogger();
   return createImages({
     registry: unusedRegistry,
-    proofs: createProofs(
+    proofs: createAccessProofs(
       createAccessStore(cacheDir, clock, logger),
       600_000,
       clock,

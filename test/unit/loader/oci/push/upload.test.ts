@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import {
-  retrying,
+  withRetries,
   type RetryOptions,
 } from "../../../../../src/loader/transport/retries.js";
 import type { Send } from "../../../../../src/loader/transport/transport.js";
@@ -91,7 +91,7 @@ describe("loader/oci/push/upload", () => {
       mediaType: "application/vnd.oci.image.manifest.v1+json",
     });
     const upload = ["POST uploads", "PUT uploads"];
-    expect(registry.asked.map(withoutUploadId)).toEqual([
+    expect(registry.requestLines.map(withoutUploadId)).toEqual([
       `GET ${BASE}/manifests/v1`,
       ...BLOBS.flatMap((blob) => [
         `HEAD ${BASE}/blobs/${sha256(blob)}`,
@@ -119,9 +119,12 @@ describe("loader/oci/push/upload", () => {
 
     expect(pushed).toEqual({ digest: DIGEST });
     expect([...store.manifests.keys()]).toEqual([DIGEST]);
-    expect(registry.asked.filter((line) => line.includes("manifests"))).toEqual(
-      [`PUT ${BASE}/manifests/${DIGEST}`, `GET ${BASE}/manifests/${DIGEST}`],
-    );
+    expect(
+      registry.requestLines.filter((line) => line.includes("manifests")),
+    ).toEqual([
+      `PUT ${BASE}/manifests/${DIGEST}`,
+      `GET ${BASE}/manifests/${DIGEST}`,
+    ]);
   });
 
   it.each([
@@ -183,7 +186,8 @@ describe("loader/oci/push/upload", () => {
   it.each([204, 302, 307, 404, 405, 429, 500])(
     "uploads a blob when the existence check returns HTTP %d",
     async (status) => {
-      registry.answer = ({ method }) => (method === "HEAD" ? { status } : null);
+      registry.override = ({ method }) =>
+        method === "HEAD" ? { status } : null;
 
       await push({});
 
@@ -201,7 +205,7 @@ describe("loader/oci/push/upload", () => {
           Buffer.from(ARTIFACT.config.bytes),
         );
         let attempts = 0;
-        registry.answer = respondingTo(requestKind, () => {
+        registry.override = respondingTo(requestKind, () => {
           if (++attempts > 2) return null;
           // Invalidate the open upload session.
           store.uploads.clear();
@@ -224,7 +228,7 @@ describe("loader/oci/push/upload", () => {
 
     it("is not repeated if the blob was stored despite the error", async () => {
       let isFirst = true;
-      registry.answer = (request) => {
+      registry.override = (request) => {
         if (kindOf(request) !== "PUT uploads" || !isFirst) return null;
         isFirst = false;
         store.blobs.set(sha256(request.body), request.body);
@@ -238,7 +242,7 @@ describe("loader/oci/push/upload", () => {
     });
 
     it("reports the last response after three attempts", async () => {
-      registry.answer = respondingTo("PUT uploads", { status: 503 });
+      registry.override = respondingTo("PUT uploads", { status: 503 });
 
       await expect(push({})).rejects.toMatchObject({
         code: "registry-unreachable",
@@ -265,7 +269,7 @@ describe("loader/oci/push/upload", () => {
         "blob-exists",
         "manifest-exists",
       ]);
-      expect(registry.asked).not.toContain(`PUT ${BASE}/manifests/v1`);
+      expect(registry.requestLines).not.toContain(`PUT ${BASE}/manifests/v1`);
       expect(store.blobs.get(sha256(MODULE_MANIFEST))).toEqual(MODULE_MANIFEST);
     });
 
@@ -295,7 +299,7 @@ describe("loader/oci/push/upload", () => {
         ) as string,
       });
 
-      expect(registry.asked).toEqual([`GET ${BASE}/manifests/v1`]);
+      expect(registry.requestLines).toEqual([`GET ${BASE}/manifests/v1`]);
     });
 
     it("moves a tag when overwrite is set", async () => {
@@ -313,7 +317,7 @@ describe("loader/oci/push/upload", () => {
 
       await push({ overwrite: true });
 
-      expect(registry.asked).not.toContain(`PUT ${BASE}/manifests/v1`);
+      expect(registry.requestLines).not.toContain(`PUT ${BASE}/manifests/v1`);
     });
 
     it("fails if a concurrent push moves the tag", async () => {
@@ -349,7 +353,7 @@ describe("loader/oci/push/upload", () => {
       if (old !== null) store.manifests.set("v1", old);
       let readBacks = 0;
       registry.afterManifest = () => {
-        registry.answer = respondingTo("GET manifests", () =>
+        registry.override = respondingTo("GET manifests", () =>
           ++readBacks > 3
             ? null
             : old === null
@@ -369,7 +373,7 @@ describe("loader/oci/push/upload", () => {
     "retries the manifest PUT once after HTTP %d, in case a blob is not indexed yet",
     async (status) => {
       let puts = 0;
-      registry.answer = respondingTo("PUT manifests", () =>
+      registry.override = respondingTo("PUT manifests", () =>
         ++puts === 1 ? { status } : null,
       );
 
@@ -382,7 +386,7 @@ describe("loader/oci/push/upload", () => {
 
   it("verifies the content of the manifest read back, not its digest header", async () => {
     registry.afterManifest = () => {
-      registry.answer = () => ({
+      registry.override = () => ({
         status: 200,
         headers: { "docker-content-digest": DIGEST },
         body: OTHER,
@@ -397,7 +401,7 @@ describe("loader/oci/push/upload", () => {
 
   it("limits the size of a manifest response", async () => {
     const body = Buffer.alloc(4 * 1024 * 1024 + 1);
-    registry.answer = () => ({ status: 200, body });
+    registry.override = () => ({ status: 200, body });
 
     await expect(push({})).rejects.toMatchObject({ code: "answer-too-large" });
   });
@@ -433,7 +437,7 @@ describe("loader/oci/push/upload", () => {
       "maps HTTP $status from $step to $code",
       async ({ requestKind, status, code }) => {
         const body = '{"errors":[{"code":"DENIED","message":"no\\nway"}]}';
-        registry.answer = respondingTo(requestKind, { status, body });
+        registry.override = respondingTo(requestKind, { status, body });
 
         await expect(push({})).rejects.toMatchObject({
           name: "LoaderError",
@@ -477,7 +481,7 @@ describe("loader/oci/push/upload", () => {
     ])(
       "refuses the unexpected success status $status from $step",
       async ({ requestKind, status, want }) => {
-        registry.answer = respondingTo(requestKind, { status });
+        registry.override = respondingTo(requestKind, { status });
 
         await expect(push({})).rejects.toMatchObject({
           code: "answer-invalid",
@@ -488,7 +492,7 @@ describe("loader/oci/push/upload", () => {
 
     it("quotes neither another host's response nor the upload URL", async () => {
       registry.location = (target) => `${elsewhere.origin}${target}`;
-      elsewhere.answer = () => ({ status: 403, body: `hush ${STATE}` });
+      elsewhere.override = () => ({ status: 403, body: `hush ${STATE}` });
 
       await expect(push({})).rejects.toMatchObject({
         code: "registry-auth-failed",
@@ -542,7 +546,7 @@ describe("loader/oci/push/upload", () => {
         send,
         sendElsewhere: send,
         retry: RETRY,
-        wordsOf,
+        errorTextOf,
         plainHttp: false,
         onProgress: () => undefined,
       },
@@ -568,7 +572,7 @@ function push(target: Partial<PushTarget>, sendElsewhere: Send = sendInScope) {
     },
     {
       // Retries like the publisher's `send`.
-      send: retrying(
+      send: withRetries(
         (request, scope) =>
           sendInScope(
             {
@@ -581,7 +585,7 @@ function push(target: Partial<PushTarget>, sendElsewhere: Send = sendInScope) {
       ),
       sendElsewhere,
       retry: RETRY,
-      wordsOf,
+      errorTextOf,
       plainHttp: true,
       onProgress: (event) => events.push(event),
     },
@@ -622,6 +626,6 @@ function withoutUploadId(line: string): string {
   return line.replace(/ .*\/blobs\/uploads\/.*$/u, " uploads");
 }
 
-function wordsOf(_: unknown, start: Uint8Array): string {
+function errorTextOf(_: unknown, start: Uint8Array): string {
   return registryErrorText(start);
 }

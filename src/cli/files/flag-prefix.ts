@@ -4,7 +4,7 @@ import { FileError } from "./error.js";
  * Runs `read` and prefixes any FileError with the flag that names the file.
  * @throws the error of `read`
  */
-export async function namingFlag<T>(
+export async function withFlagPrefix<T>(
   flag: string,
   read: () => Promise<T>,
 ): Promise<T> {

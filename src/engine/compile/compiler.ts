@@ -1,6 +1,6 @@
 import { availableParallelism } from "node:os";
 
-import { lastingDemand, PLATFORM_DEMAND } from "../common/demand.js";
+import { lastingDemand, PLATFORM_DEMAND } from "../../common/demand.js";
 import type {
   CacheQuota,
   Clock,
@@ -10,10 +10,10 @@ import type {
   Metrics,
   ModuleFile,
   ModuleKind,
-  PublishedCode,
-} from "../common/ports.js";
-import { createCompileJobs } from "./compile/compile-jobs.js";
-import { createCompileQueue } from "./compile/compile-queue.js";
+  PrecompiledCode,
+} from "../../common/ports.js";
+import { createCompileJobs } from "./compile-jobs.js";
+import { createCompileQueue } from "./compile-queue.js";
 import {
   runCompiler,
   SNAPSHOT_SUFFIX,
@@ -24,8 +24,8 @@ import {
   type CompileTask,
   type PackedCode,
   type SnapshotBounds,
-} from "./compile/compiler-process.js";
-import type { IncrementalCompile } from "./compile/incremental-cache.js";
+} from "./compiler-process.js";
+import type { IncrementalCompile } from "./incremental-cache.js";
 
 /** Modules up to this size have their own queue, so they never wait behind a large module. */
 export const SMALL_MODULE_BYTES = 2 * 1024 * 1024;
@@ -88,7 +88,7 @@ export interface Compiler {
    * the digest and size match.
    */
   unpack(
-    code: Pick<PublishedCode, "digest" | "kind" | "sizeBytes">,
+    code: Pick<PrecompiledCode, "digest" | "kind" | "sizeBytes">,
     packedPath: string,
     artifactPath: string,
   ): Promise<CompileFailure | null>;

@@ -19,7 +19,7 @@ const MAX_WAIT_MS = 10_000;
  * Resolves hostnames for modules, with no fallback to stale addresses. `find` and `queue` are for
  * tests.
  */
-export function createNames(
+export function createEgressResolver(
   clock: Clock,
   find: Lookup = systemLookup,
   queue: DnsQueue = dnsQueues.module,

@@ -7,7 +7,7 @@ import type { Send } from "./transport.js";
  * Fails a request whose response headers do not arrive within `timeoutMs`. Only the scope's
  * deadline limits the response body.
  */
-export function answeringWithin(
+export function withResponseTimeout(
   send: Send,
   timeoutMs: number,
   clock: Clock,

@@ -15,7 +15,7 @@ export interface LineIndex {
 }
 
 /** Creates a line index. An entry lives as long as its object. */
-export function rememberLines(): LineIndex {
+export function createLineIndex(): LineIndex {
   // The syntax tree is not kept, because it takes many times the memory of the values.
   const objects = new WeakMap<JsonObject, IndexEntry>();
 

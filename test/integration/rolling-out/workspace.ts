@@ -22,7 +22,7 @@ export const LEFT_OUT_BYTES = Buffer.from("(left out)").toString("base64");
  * Creates a temporary directory for a test suite, with helpers to write files and run the program
  * in it.
  */
-export function useDesk() {
+export function useWorkspace() {
   let dir = "";
   const at = (name: string) => join(dir, name);
   function write(name: string, content: object | string, mode = 0o644): void {

@@ -24,7 +24,7 @@ export function sniffContent(bytes: Uint8Array): string | null {
 }
 
 /** @param expectedBytes the expected size; null if unknown */
-export function watched(
+export function sniffStream(
   chunks: AsyncIterable<Uint8Array>,
   expectedBytes: number | null = null,
 ): SniffedStream {
