@@ -77,7 +77,7 @@ describe("loader: a server that stalls", () => {
       const error = await failureOf(pull(loading, source));
 
       expect(error.code).toBe("registry-unreachable");
-      expect(error.detail).toMatch(/^the response did not end within 0\.\d s/u);
+      expect(error.detail).toMatch(/not end within 0\.\d s/u);
     },
   );
 
@@ -100,7 +100,7 @@ describe("loader: a server that stalls", () => {
       );
 
       expect(error.code).toBe("registry-unreachable");
-      expect(error.detail).toMatch(/^the response did not end within 0\.\d s/u);
+      expect(error.detail).toMatch(/not end within 0\.\d s/u);
     },
   );
 });

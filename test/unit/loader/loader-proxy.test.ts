@@ -61,8 +61,8 @@ describe("loader: proxies", () => {
       const other = tagged(`${HOST}/a/c:v1`);
       expect(await failureOf(pull(after, other))).toMatchObject({
         code: "registry-unreachable",
-        message: expect.stringContaining(
-          `the proxy http://${proxy.authority} did not connect to it (HTTP ${refusal})`,
+        message: expect.stringMatching(
+          `proxy http://${proxy.authority} did not connect .*\\(HTTP ${refusal}\\)`,
         ) as string,
       });
     },

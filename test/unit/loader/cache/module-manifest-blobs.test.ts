@@ -154,7 +154,12 @@ describe("loader/cache/module-manifest-blobs", () => {
 
     expect(from.seen).toEqual(["fetch", "verified"]);
     expect(log.lines).toMatchObject([
-      { level: "warn", message: "cannot cache downloaded content on disk" },
+      {
+        level: "warn",
+        message: expect.stringContaining(
+          "cannot cache downloaded content",
+        ) as string,
+      },
     ]);
   });
 

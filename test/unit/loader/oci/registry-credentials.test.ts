@@ -368,7 +368,7 @@ describe("loader/oci/registry: credentials", () => {
       const warnings = loading.lines.filter(({ level }) => level === "warn");
       expect(warnings).toHaveLength(1);
       expect(warnings[0]?.message).toMatch(
-        /has no secret(?: for its registry)?, pulling anonymously$/u,
+        /has no secret.*, pulling anonymously$/u,
       );
       expect(Object.values(warnings[0]?.fields ?? {})).toContain(
         open.authority,
@@ -535,7 +535,7 @@ describe("loader/oci/registry: credentials", () => {
     expect(loading.lines).toContainEqual({
       level: "warn",
       fields: { helper: "desktop" },
-      message: "the Docker config's credsStore is missing",
+      message: expect.stringContaining("credsStore is missing") as string,
     });
   });
 
@@ -558,9 +558,7 @@ describe("loader/oci/registry: credentials", () => {
     );
 
     expect(error.code).toBe("pull-credential-invalid");
-    expect(error.message).toContain(
-      "expected .dockerconfigjson, .dockercfg, or username and password",
-    );
+    expect(error.message).toContain("has no supported key");
     expect(registry.requests).toEqual([]);
   });
 

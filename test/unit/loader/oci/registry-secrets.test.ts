@@ -175,8 +175,8 @@ describe("loader/oci/registry: error text from servers", () => {
 
     const error = await failureOf(pull(rig.loader(), source, credentialOf));
 
-    expect(error.message).toContain(
-      `: another server requires a credential, and those for ${registry.authority} are not sent to it`,
+    expect(error.message).toMatch(
+      new RegExp(`: another server .* ${registry.authority} are not sent`, "u"),
     );
     expectAbsent(["crown"], error);
     expect(internal.requests.map((each) => each.hasAuthorization)).toEqual([

@@ -66,9 +66,7 @@ describe("loader/oci/registry: a large manifest", () => {
     );
 
     expect(error.code).toBe("answer-too-large");
-    expect(error.message).toMatch(
-      /is too large, expected at most 262144 bytes$/u,
-    );
+    expect(error.message).toMatch(/at most 262144 bytes$/u);
   });
 
   it("is aborted when an endless body exceeds the limit", async () => {

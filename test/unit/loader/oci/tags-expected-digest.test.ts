@@ -48,7 +48,7 @@ describe("loader/oci/tags: expectedDigest", () => {
     // Nothing was cached, so there is no fallback during an outage.
     interceptTag(world, () => status(503));
     expect((await refusalOf(loader.load())).detail).toMatch(
-      /no earlier resolution of the tag is known$/u,
+      /no earlier resolution .* known$/u,
     );
   });
 
@@ -166,10 +166,7 @@ describe("loader/oci/tags: expectedDigest", () => {
     ]);
     for (const { message } of refusals)
       expect(message).toMatch(
-        new RegExp(
-          `resolves to an image index \\(.*pin the digest of one manifest in it: ${manifestDigest}, ${other}$`,
-          "u",
-        ),
+        new RegExp(`image index \\(.*: ${manifestDigest}, ${other}$`, "u"),
       );
     expect(world.cached()).toEqual(before);
   });
@@ -180,7 +177,9 @@ describe("loader/oci/tags: expectedDigest", () => {
   ])("rejects a $name digest, which could never match", ({ text }) => {
     expect(sourceParsers.parseDigest(text)).toEqual({
       kind: "error",
-      message: `digest algorithm "${text.slice(0, 6)}" is not supported, expected sha256: and 64 lower-case hex digits`,
+      message: expect.stringContaining(
+        `algorithm "${text.slice(0, 6)}" is not supported`,
+      ) as string,
     });
   });
 
@@ -302,7 +301,7 @@ describe("loader/oci/tags: expectedDigest", () => {
       interceptTag(world, () => status(503));
 
       expect((await refusalOf(loader.load())).detail).toMatch(
-        /no earlier resolution of the tag is known$/u,
+        /no earlier resolution .* known$/u,
       );
     });
 

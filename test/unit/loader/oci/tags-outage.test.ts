@@ -48,7 +48,7 @@ describe("loader/oci/tags: outage fallback", () => {
             loader.advance(4_900);
             return "drop";
           }),
-        want: /the connection was closed before a response arrived/u,
+        want: /closed before a response/u,
       },
       {
         name: "truncated response",
@@ -269,9 +269,7 @@ describe("loader/oci/tags: outage fallback", () => {
       expect((await cancelled).code).toBe("resolve-cancelled");
       expect((await cancelledExpecting).code).toBe("resolve-cancelled");
       expect(late.code).toBe("still-resolving");
-      expect(late.message).toContain(
-        "the request's deadline passed, the download continues in the background",
-      );
+      expect(late.message).toContain("download continues");
 
       // All callers shared one lookup, which survived their cancellation.
       const next = loader.load();

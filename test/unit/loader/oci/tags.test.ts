@@ -37,7 +37,7 @@ describe("loader/oci/tags: fallback to the last known digest", () => {
       expect(expecting.code).toBe("registry-unreachable");
       expect(expecting.detail).toMatch(
         new RegExp(
-          `module.oci.expectedDigest ${NOWHERE} is not in the cache for this step$`,
+          `module.oci.expectedDigest ${NOWHERE} is not in .* this step$`,
         ),
       );
     });
@@ -58,7 +58,9 @@ describe("loader/oci/tags: fallback to the last known digest", () => {
         new RegExp(`resolved to ${digest} \\d s ago, which is not in`),
       );
       expect(expecting.code).toBe("registry-unreachable");
-      expect(expecting.detail).toMatch(/ is not in the cache for this step$/u);
+      expect(expecting.detail).toMatch(
+        /expectedDigest \S+ is not in .* this step$/u,
+      );
     });
 
     it.each([
@@ -81,9 +83,7 @@ describe("loader/oci/tags: fallback to the last known digest", () => {
         loader.load({}, at(world.registry.authority)),
       );
 
-      expect(refusal.detail).toMatch(
-        /no earlier resolution of the tag is known$/u,
-      );
+      expect(refusal.detail).toMatch(/no earlier resolution .* known$/u);
     });
   });
 

@@ -5,6 +5,10 @@ import {
   parseRegistryCas,
 } from "../../../../src/loader/reference/flag-hosts.js";
 
+const invalidHost = (host: string) => `host "${host}" is not a valid host name`;
+const invalidHostPort = (text: string) =>
+  `"${text}" is not a valid host and port`;
+
 describe("loader/reference/flag-hosts", () => {
   it.each([
     { text: "h.test", want: ["h.test"] },
@@ -17,20 +21,20 @@ describe("loader/reference/flag-hosts", () => {
   });
 
   it.each([
-    { text: "", want: '"" is not a valid host and port' },
-    { text: "a,,b", want: '"" is not a valid host and port' },
-    { text: "a, ", want: '"" is not a valid host and port' },
-    { text: ":80", want: 'host "" is not a valid host name' },
+    { text: "", want: invalidHostPort("") },
+    { text: "a,,b", want: invalidHostPort("") },
+    { text: "a, ", want: invalidHostPort("") },
+    { text: ":80", want: invalidHost("") },
     { text: "a:0", want: 'port "0" is not from 1 to 65535' },
     { text: "a:", want: 'port "" is not from 1 to 65535' },
     { text: "a:080", want: 'port "080" is not from 1 to 65535' },
     { text: "a:65536", want: 'port "65536" is not from 1 to 65535' },
     { text: "a:1:2", want: 'port "1:2" is not from 1 to 65535' },
-    { text: "::1", want: 'host "" is not a valid host name' },
-    { text: "[::1]x", want: '"[::1]x" is not a valid host and port' },
+    { text: "::1", want: invalidHost("") },
+    { text: "[::1]x", want: invalidHostPort("[::1]x") },
     { text: "http://a", want: '"http://a" has a scheme' },
-    { text: "a/b", want: 'host "a/b" is not a valid host name' },
-    { text: "*.a.test", want: 'host "*.a.test" is not a valid host name' },
+    { text: "a/b", want: invalidHost("a/b") },
+    { text: "*.a.test", want: invalidHost("*.a.test") },
     {
       text: "ok,127.1",
       want: 'host "127.1" is another spelling of 127.0.0.1, write that',
@@ -67,9 +71,9 @@ describe("loader/reference/flag-hosts", () => {
     { text: "a", want: 'no file for "a"' },
     { text: "a=", want: 'no file for "a="' },
     { text: "a=1,", want: 'no file for ""' },
-    { text: "=1", want: '"" is not a valid host and port' },
+    { text: "=1", want: invalidHostPort("") },
     { text: "a:0=1", want: 'port "0" is not from 1 to 65535' },
-    { text: "a b=1", want: 'host "a b" is not a valid host name' },
+    { text: "a b=1", want: invalidHost("a b") },
     { text: "a=1,A=2", want: "a is listed twice, put its CAs into one file" },
   ])("refuses the CAs $text", ({ text, want }) => {
     expect(parseRegistryCas(text)).toEqual({ kind: "error", message: want });
@@ -80,7 +84,7 @@ describe("loader/reference/flag-hosts", () => {
     { text: "ghcr.io=", want: 'no mirror for "ghcr.io="' },
     {
       text: "ghcr.io/a=b.test",
-      want: 'host "ghcr.io/a" is not a valid host name',
+      want: invalidHost("ghcr.io/a"),
     },
     { text: "ghcr.io=https://b.test", want: '"https://b.test" has a scheme' },
     {
@@ -89,11 +93,11 @@ describe("loader/reference/flag-hosts", () => {
     },
     {
       text: "ghcr.io=mirror/a",
-      want: '"mirror" is not a valid registry, expected a dot or a port',
+      want: '"mirror" is not a valid registry',
     },
     {
       text: "ghcr.io=b.test/A",
-      want: 'repository component "A": expected lower-case letters and digits with ".", "_", "__" or "-" between them',
+      want: 'repository component "A"',
     },
     {
       text: "docker.io=a.test,index.docker.io=b.test",

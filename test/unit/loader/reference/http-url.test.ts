@@ -108,6 +108,12 @@ describe("loader/reference/http-url", () => {
       'the path has a segment "", "." or ".." with parameters after it (";"), which servers read in different ways';
     const plainHttp = (host: string) =>
       `http is for localhost, 127.0.0.0/8, [::1] and the hosts in --insecure-registry only, expected https for host "${host}"`;
+    const wrongScheme = (scheme: string) =>
+      `expected a URL with https, got "${scheme}"`;
+    const invalidHost = (host: string) =>
+      `host "${host}" is not a valid host name`;
+    const embeddedIpv4 = (host: string) =>
+      `host "${host}" is an IPv6 address with an IPv4 address inside, write the IPv4 address`;
 
     it.each([
       { text: "", want: EXAMPLE },
@@ -118,12 +124,12 @@ describe("loader/reference/http-url", () => {
       { text: "https:\\\\h.test/a.wasm", want: EXAMPLE },
       { text: " https://h.test/a.wasm", want: EXAMPLE },
       { text: "user:hunter2@h.test/a.wasm", want: EXAMPLE },
-      { text: "oci://h.test/a", want: 'expected a URL with https, got "oci"' },
-      { text: "file:///a.wasm", want: 'expected a URL with https, got "file"' },
-      { text: "ftp://h.test/a", want: 'expected a URL with https, got "ftp"' },
+      { text: "oci://h.test/a", want: wrongScheme("oci") },
+      { text: "file:///a.wasm", want: wrongScheme("file") },
+      { text: "ftp://h.test/a", want: wrongScheme("ftp") },
       {
         text: "httpss://h.test/",
-        want: 'expected a URL with https, got "httpss"',
+        want: wrongScheme("httpss"),
       },
       { text: "https://", want: PARSE },
       { text: "https://?x", want: PARSE },
@@ -215,16 +221,16 @@ describe("loader/reference/http-url", () => {
       // hosts
       {
         text: "https://h.test../a",
-        want: 'host "h.test.." is not a valid host name',
+        want: invalidHost("h.test.."),
       },
-      { text: "https://a..b/a", want: 'host "a..b" is not a valid host name' },
+      { text: "https://a..b/a", want: invalidHost("a..b") },
       {
         text: "https://a!b.test/a",
-        want: 'host "a!b.test" is not a valid host name',
+        want: invalidHost("a!b.test"),
       },
       {
         text: "https://-a.test/a",
-        want: 'host "-a.test" is not a valid host name',
+        want: invalidHost("-a.test"),
       },
       // plain HTTP
       { text: "http://h.test/a", want: plainHttp("h.test") },
@@ -242,11 +248,11 @@ describe("loader/reference/http-url", () => {
       { text: "http://[::]/x", want: plainHttp("[::]") },
       {
         text: "http://[::ffff:127.0.0.1]/x",
-        want: 'host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address',
+        want: embeddedIpv4("[::ffff:7f00:1]"),
       },
       {
         text: "https://[64:ff9b::10.0.0.1]/x",
-        want: 'host "[64:ff9b::a00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address',
+        want: embeddedIpv4("[64:ff9b::a00:1]"),
       },
       // size
       {

@@ -113,6 +113,12 @@ describe("loader/reference/reference", () => {
     const DIGITS = "expected sha256: and 64 lower-case hex digits";
     const component = (name: string) =>
       `repository component "${name}": expected lower-case letters and digits with ".", "_", "__" or "-" between them`;
+    const scheme = (prefix: string) =>
+      `a reference must not start with "${prefix}"${FORM}`;
+    const invalidRegistry = (text: string) =>
+      `registry "${text}": expected a host and maybe a port`;
+    const invalidHost = (host: string) =>
+      `registry host "${host}" is not a valid host name`;
     const EMPTY = "the repository, or a component of it, is empty";
     const tag = (name: string) =>
       `tag "${name}": expected a letter, a digit or "_", then up to 127 of these, "." and "-"`;
@@ -158,11 +164,11 @@ describe("loader/reference/reference", () => {
       },
       {
         text: "https://ghcr.io/x:v1",
-        want: `a reference must not start with "https://"${FORM}`,
+        want: scheme("https://"),
       },
       {
         text: "OCI://user:hunter2@ghcr.io/x:v1",
-        want: `a reference must not start with "OCI://"${FORM}`,
+        want: scheme("OCI://"),
       },
       {
         text: `${"a/".repeat(512)}a`,
@@ -200,67 +206,67 @@ describe("loader/reference/reference", () => {
       })),
       {
         text: "256.0.0.1/x:v1",
-        want: 'registry host "256.0.0.1" is not a valid host name',
+        want: invalidHost("256.0.0.1"),
       },
       {
         text: "1.2.3.4.5/x:v1",
-        want: 'registry host "1.2.3.4.5" is not a valid host name',
+        want: invalidHost("1.2.3.4.5"),
       },
-      { text: "../x:v1", want: 'registry host ".." is not a valid host name' },
-      { text: "./x:v1", want: 'registry host "." is not a valid host name' },
+      { text: "../x:v1", want: invalidHost("..") },
+      { text: "./x:v1", want: invalidHost(".") },
       {
         text: "ghcr.io../x:v1",
-        want: 'registry host "ghcr.io.." is not a valid host name',
+        want: invalidHost("ghcr.io.."),
       },
       {
         text: ".ghcr.io/x:v1",
-        want: 'registry host ".ghcr.io" is not a valid host name',
+        want: invalidHost(".ghcr.io"),
       },
       {
         text: "-a.io/x:v1",
-        want: 'registry host "-a.io" is not a valid host name',
+        want: invalidHost("-a.io"),
       },
       {
         text: "a-.io/x:v1",
-        want: 'registry host "a-.io" is not a valid host name',
+        want: invalidHost("a-.io"),
       },
       {
         text: "a+b.io/x:v1",
-        want: 'registry host "a+b.io" is not a valid host name',
+        want: invalidHost("a+b.io"),
       },
       {
         text: "xn--a.io/x:v1",
-        want: 'registry host "xn--a.io" is not a valid host name',
+        want: invalidHost("xn--a.io"),
       },
       {
         text: `${"a".repeat(64)}.io/x:v1`,
-        want: `registry host "${"a".repeat(64)}.io" is not a valid host name`,
+        want: invalidHost(`${"a".repeat(64)}.io`),
       },
       {
         text: `${"a.".repeat(127)}io/x:v1`,
-        want: `registry host "${"a.".repeat(60)}…" is not a valid host name`,
+        want: invalidHost(`${"a.".repeat(60)}…`),
       },
-      { text: ":5000/x:v1", want: 'registry host "" is not a valid host name' },
-      { text: "::1/x:v1", want: 'registry host "" is not a valid host name' },
+      { text: ":5000/x:v1", want: invalidHost("") },
+      { text: "::1/x:v1", want: invalidHost("") },
       {
         text: "[::1/x:v1",
-        want: 'registry "[::1": expected a host and maybe a port',
+        want: invalidRegistry("[::1"),
       },
       {
         text: "[::1].:5/x:v1",
-        want: 'registry "[::1].:5": expected a host and maybe a port',
+        want: invalidRegistry("[::1].:5"),
       },
       {
         text: "[]:5/x:v1",
-        want: 'registry host "[]" is not a valid host name',
+        want: invalidHost("[]"),
       },
       {
         text: "[a.b]/x:v1",
-        want: 'registry host "[a.b]" is not a valid host name',
+        want: invalidHost("[a.b]"),
       },
       {
         text: "[1::2::3]/x:v1",
-        want: 'registry host "[1::2::3]" is not a valid host name',
+        want: invalidHost("[1::2::3]"),
       },
       { text: "ghcr.io:/x:v1", want: 'registry port "": expected 1 to 65535' },
       {

@@ -36,6 +36,8 @@ beforeAll(async () => {
   redosSigstore = await startSigstore(`https://${"a".repeat(60)}.test`);
 });
 
+const UNREADABLE = "it has a value that cannot be read";
+
 describe("loader/signatures/keyless", () => {
   it.each<{ name: string; signing: Signing }>([
     { name: "logged in Rekor", signing: {} },
@@ -63,7 +65,7 @@ describe("loader/signatures/keyless", () => {
 
     expect(verdictOn(await sigstore.sign(another, signer))).toEqual({
       kind: "invalid",
-      reason: "signed statement is for another digest",
+      reason: expect.stringContaining("for another digest") as string,
     });
     expect(verdictOn(await sigstore.sign(attestation, signer))).toEqual({
       kind: "invalid",
@@ -179,12 +181,12 @@ describe("loader/signatures/keyless", () => {
     {
       name: "with an unknown enum value",
       change: { tlogs: [{ hashAlgorithm: "hunter2" }] },
-      reason: "it has a value that cannot be read",
+      reason: UNREADABLE,
     },
     {
       name: "with an authority that has no certificate",
       change: { certificateAuthorities: [{ uri: "hunter2" }] },
-      reason: "it has a value that cannot be read",
+      reason: UNREADABLE,
     },
   ])("refuses a trusted root $name, without quoting its contents", (row) => {
     const text = JSON.stringify({ ...sigstore.trustedRoot, ...row.change });

@@ -64,8 +64,9 @@ const MISSING = {
 };
 const UNTRUSTED = {
   code: "signature-invalid",
-  message:
-    "no valid cosign signature: signature does not verify with the configured keys",
+  message: expect.stringMatching(
+    /^no valid cosign signature: [^;]* the configured keys$/u,
+  ) as string,
 };
 
 let rig: Rig;

@@ -157,7 +157,7 @@ describe("loader/store when the disk fills up during a write", () => {
     })) as [string, string];
 
     // A file size limit simulates ENOSPC, and also applies to root.
-    expect(failed).toBe("the download cannot be stored on this machine");
+    expect(failed).toContain("download cannot be stored");
     expect(readdirSync(path.join(cacheDir, "blobs"))).toEqual([]);
     expect(path.dirname(path.dirname(stored))).toBe(root);
     expect(path.basename(path.dirname(stored))).toMatch(

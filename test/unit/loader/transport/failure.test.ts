@@ -5,6 +5,7 @@ import { toLoaderError } from "../../../../src/loader/transport/failure.js";
 const UNTRUSTED =
   "the TLS certificate does not verify, --registry-ca names a CA to trust for this host";
 const INVALID = "the TLS certificate chain is invalid";
+const NOT_HTTP = "the response is not valid HTTP";
 
 describe("loader/transport/failure", () => {
   it.each([
@@ -88,12 +89,12 @@ describe("loader/transport/failure", () => {
     {
       name: "ERR_NEW_THING",
       code: "answer-invalid",
-      want: "the response is not valid HTTP",
+      want: NOT_HTTP,
     },
     {
       name: "UND_ERR_NEW",
       code: "answer-invalid",
-      want: "the response is not valid HTTP",
+      want: NOT_HTTP,
     },
   ])("maps $name to $code", ({ name, code, want }) => {
     const error = Object.assign(new Error("hunter2"), { code: name });
@@ -124,7 +125,7 @@ describe("loader/transport/failure", () => {
   ])("does not reveal the message of $thrown", ({ thrown, want }) => {
     expect(toLoaderError(thrown, "h.test", "body")).toMatchObject({
       code: "answer-invalid",
-      message: `h.test: the response is not valid HTTP (${want})`,
+      message: `h.test: ${NOT_HTTP} (${want})`,
     });
   });
 

@@ -55,6 +55,9 @@ const CROSS_ORIGIN_HEADERS = {
   "user-agent": "t",
 };
 
+const USER_INFO =
+  "h.test: redirect with a user name or password (redirected to https://h.test/a)";
+
 describe("loader/transport/redirects", () => {
   it.each([301, 302, 303, 307, 308])("follows %d", async (status) => {
     const moved = redirect("https://other.test/b?sig=hunter2", status);
@@ -265,11 +268,11 @@ describe("loader/transport/redirects", () => {
     },
     {
       location: "https://user:hunter2@h.test/a?s",
-      want: "h.test: redirect with a user name or password (redirected to https://h.test/a)",
+      want: USER_INFO,
     },
     {
       location: "https://user@h.test/a",
-      want: "h.test: redirect with a user name or password (redirected to https://h.test/a)",
+      want: USER_INFO,
     },
     { location: "file:///etc/passwd", want: "h.test: redirect to file:" },
     { location: "data:,x", want: "h.test: redirect to data:" },

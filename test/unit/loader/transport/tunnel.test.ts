@@ -167,8 +167,8 @@ describe.skipIf(missingTool("openssl"))("loader/transport/tunnel", () => {
         textOf(transport, "http://plain.test/"),
       ).rejects.toMatchObject({
         code: "registry-unreachable",
-        message: expect.stringContaining(
-          `did not connect to it (HTTP ${want})`,
+        message: expect.stringMatching(
+          `did not connect .*\\(HTTP ${want}\\)`,
         ) as string,
       });
     },

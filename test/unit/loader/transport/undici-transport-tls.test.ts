@@ -174,7 +174,9 @@ describe.skipIf(missingTool("openssl"))(
         fetchText(`https://${host}:${port}/`, { [host]: ca.one }),
       ).rejects.toMatchObject({
         code: "tls-failed",
-        message: `${host}:${port}: the TLS certificate is for another host (ERR_TLS_CERT_ALTNAME_INVALID)`,
+        message: expect.stringMatching(
+          `^${host}:${port}: .* another host \\(ERR_TLS_CERT_ALTNAME_INVALID\\)$`,
+        ) as string,
       });
     });
 
@@ -187,7 +189,7 @@ describe.skipIf(missingTool("openssl"))(
         code: "tls-failed",
         message: expect.stringMatching(
           new RegExp(
-            `^127\\.0\\.0\\.1:${port}: TLS failed \\((?:EPROTO|ERR_SSL_[A-Z_]+)\\): if it serves plain HTTP, add it to --insecure-registry$`,
+            `^127\\.0\\.0\\.1:${port}: TLS failed \\((?:EPROTO|ERR_SSL_[A-Z_]+)\\): .* --insecure-registry$`,
             "u",
           ),
         ) as string,

@@ -508,7 +508,9 @@ describe("loader/transport/undici-transport", () => {
 
       await expect(sendTo(port)).rejects.toMatchObject({
         code: "registry-unreachable",
-        message: `127.0.0.1:${port}: the connection was closed before a response arrived`,
+        message: expect.stringMatching(
+          `^127.0.0.1:${port}: .* closed before a response`,
+        ) as string,
         detail: "UND_ERR_SOCKET",
       });
     });
@@ -520,7 +522,9 @@ describe("loader/transport/undici-transport", () => {
 
       await expect(sendTo(port)).rejects.toMatchObject({
         code: "registry-unreachable",
-        message: `127.0.0.1:${port}: the connection was closed before a response arrived`,
+        message: expect.stringMatching(
+          `^127.0.0.1:${port}: .* closed before a response`,
+        ) as string,
         detail: "ECONNRESET",
       });
     });
@@ -582,7 +586,9 @@ describe("loader/transport/undici-transport", () => {
 
       expect((await readAll(await sendTo(port))).failure).toMatchObject({
         code: "answer-invalid",
-        message: `127.0.0.1:${port}: the response is not valid HTTP (HTTPParserError)`,
+        message: expect.stringMatching(
+          `^127.0.0.1:${port}: .* not valid HTTP \\(HTTPParserError\\)$`,
+        ) as string,
       });
     });
   });

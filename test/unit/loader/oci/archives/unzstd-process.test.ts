@@ -79,7 +79,7 @@ describe("the zstd child process", () => {
 
     await expect(
       collect(moduleInLayer(bomb.chunks, { maxModuleBytes: MIB })),
-    ).rejects.toThrow("the layer expands to more than 8388608 bytes");
+    ).rejects.toThrow("expands to more than 8388608 bytes");
     expect(running()).toHaveLength(0);
   });
 

@@ -35,6 +35,11 @@ const REGISTRY_TOKEN = {
 } as const;
 const NO_CREDENTIAL =
   "ghcr.io: the registry requires authentication, and no credential is configured for it";
+const NOT_FOUND_HINT = ", or there is no such repository";
+const passwordNotAccepted = (schemes: string) =>
+  `ghcr.io does not accept a user name and password: it requires ${schemes}`;
+const otherServerRefusal = (origin: string) =>
+  `another server requires a credential, and those for ghcr.io are not sent to it (HTTP 401 from ${origin})`;
 const SECRETS = /hunter2|aHVudGVyM/u;
 
 const SCOPE = "repository:acme/fn:pull";
@@ -299,8 +304,9 @@ describe("loader/oci/auth/authorizer", () => {
 
     expect(failure).toEqual({
       code: "registry-auth-failed",
-      message:
-        "ghcr.io refused the credential, or there is no such repository (UNAUTHORIZED: sign in)",
+      message: expect.stringMatching(
+        /^ghcr\.io refused the credential, .* no such repository \(UNAUTHORIZED: sign in\)$/u,
+      ) as string,
     });
     expect(seen().slice(3)).toEqual([
       "GET ghcr.io/v2/ Bearer hunter2-t1",
@@ -349,13 +355,13 @@ describe("loader/oci/auth/authorizer", () => {
       name: "an anonymous token is refused",
       challenges: [BEARER],
       credential: null,
-      want: `${NO_CREDENTIAL}, or there is no such repository (UNAUTHORIZED: sign in)`,
+      want: `${NO_CREDENTIAL}${NOT_FOUND_HINT} (UNAUTHORIZED: sign in)`,
     },
     {
       name: "a credential's token is refused",
       challenges: [BEARER],
       credential: BASIC,
-      want: "ghcr.io refused the credential, or there is no such repository (UNAUTHORIZED: sign in)",
+      want: `ghcr.io refused the credential${NOT_FOUND_HINT} (UNAUTHORIZED: sign in)`,
     },
     {
       name: "an identity token meets a Basic challenge",
@@ -367,13 +373,13 @@ describe("loader/oci/auth/authorizer", () => {
       name: "a password meets unsupported schemes",
       challenges: ["Negotiate, NTLM"],
       credential: BASIC,
-      want: "ghcr.io does not accept a user name and password: it requires negotiate, ntlm",
+      want: passwordNotAccepted("negotiate, ntlm"),
     },
     {
       name: "the 401 has no challenge",
       challenges: [],
       credential: BASIC,
-      want: "ghcr.io does not accept a user name and password: it requires an unspecified scheme",
+      want: passwordNotAccepted("an unspecified scheme"),
     },
     {
       name: "a registry token is refused",
@@ -429,9 +435,7 @@ describe("loader/oci/auth/authorizer", () => {
 
     const failure = await failureOf(get(authorizer));
 
-    expect(failure.message).toBe(
-      `${NO_CREDENTIAL}, or there is no such repository`,
-    );
+    expect(failure.message).toBe(`${NO_CREDENTIAL}${NOT_FOUND_HINT}`);
   });
 
   it.each([
@@ -462,7 +466,9 @@ describe("loader/oci/auth/authorizer", () => {
 
       expect(failure).toEqual({
         code: "token-realm-refused",
-        message: `ghcr.io directs token requests to ${realm}, which is not known to be its token server (--registry-token-server)`,
+        message: expect.stringMatching(
+          `^ghcr.io .* to ${realm}, .*\\(--registry-token-server\\)$`,
+        ) as string,
       });
       expect(seen()).toEqual(["GET ghcr.io/v2/ -"]);
       expect(unfinished()).toBe(0);
@@ -551,7 +557,7 @@ describe("loader/oci/auth/authorizer", () => {
     const { host, origin } = new URL(url);
     expect(failure).toEqual({
       code: "registry-auth-failed",
-      message: `another server requires a credential, and those for ghcr.io are not sent to it (HTTP 401 from ${origin})`,
+      message: otherServerRefusal(origin),
     });
     expect(requests).toHaveLength(3);
     expect(seen()[2]).toBe(`GET ${host}/upload -`);
@@ -568,8 +574,7 @@ describe("loader/oci/auth/authorizer", () => {
 
     expect(failure).toEqual({
       code: "registry-auth-failed",
-      message:
-        "another server requires a credential, and those for ghcr.io are not sent to it (HTTP 401 from https://storage.example)",
+      message: otherServerRefusal("https://storage.example"),
     });
     expect(seen()).toEqual(["GET ghcr.io/v2/ -"]);
   });

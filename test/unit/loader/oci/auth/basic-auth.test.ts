@@ -8,6 +8,10 @@ import {
 const base64 = (text: string | Uint8Array): string =>
   Buffer.from(text).toString("base64");
 
+const NO_COLON = "auth has no colon, expected user:password";
+const CONTROL_IN_PASSWORD =
+  "the password has a control character, maybe a line break";
+
 describe("loader/oci/auth/basic-auth", () => {
   it.each([
     { name: "with padding", auth: "dTpwOnc=", password: "p:w" },
@@ -62,12 +66,12 @@ describe("loader/oci/auth/basic-auth", () => {
     {
       name: "no colon",
       auth: base64("hunter2"),
-      want: "auth has no colon, expected user:password",
+      want: NO_COLON,
     },
     {
       name: "only whitespace",
       auth: " \n",
-      want: "auth has no colon, expected user:password",
+      want: NO_COLON,
     },
     { name: "no user", auth: base64(":p"), want: "the user name is empty" },
     {
@@ -78,7 +82,7 @@ describe("loader/oci/auth/basic-auth", () => {
     {
       name: "a line break in the password",
       auth: base64("u:p\n"),
-      want: "the password has a control character, maybe a line break",
+      want: CONTROL_IN_PASSWORD,
     },
   ])("refuses auth with $name, without quoting it", ({ auth, want }) => {
     expect(parseBasicAuth(auth)).toEqual({ kind: "error", message: want });
@@ -101,7 +105,7 @@ describe("loader/oci/auth/basic-auth", () => {
       name: "a single-line password that ends in line breaks",
       username: "u",
       password: "p\r\n\n",
-      want: "the password has a control character, maybe a line break",
+      want: CONTROL_IN_PASSWORD,
     },
     {
       name: "more than 65536 characters",

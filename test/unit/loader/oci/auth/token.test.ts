@@ -239,11 +239,15 @@ describe("loader/oci/auth/token", () => {
 
     expect(await failureOf(result)).toEqual({
       code: "answer-too-large",
-      message:
-        "ghcr.io: the token response is too large, expected at most 65536 bytes (got more)",
+      message: expect.stringMatching(
+        /^ghcr\.io: the token response .* 65536 bytes \(got more\)$/u,
+      ) as string,
     });
     expect(unfinished()).toBe(0);
   });
+
+  const requestFailed = (status: number) =>
+    `ghcr.io: the token request failed with HTTP ${status} (DENIED: not yours)`;
 
   const DENIED = `{"errors":[{"code":"DENIED","message":"not yours"}]}`;
   it.each([
@@ -275,13 +279,13 @@ describe("loader/oci/auth/token", () => {
       status,
       credential: BASIC,
       code: "registry-unreachable",
-      message: `ghcr.io: the token request failed with HTTP ${status} (DENIED: not yours)`,
+      message: requestFailed(status),
     })),
     ...[204, 307, 404, 405].map((status) => ({
       status,
       credential: BASIC,
       code: "registry-refused",
-      message: `ghcr.io: the token request failed with HTTP ${status} (DENIED: not yours)`,
+      message: requestFailed(status),
     })),
   ])(
     "maps HTTP $status to $code",

@@ -30,6 +30,8 @@ const U_P = {
 
 let dir: string;
 
+const EXPECTED_JSON = "expected JSON with Username and Secret on stdout";
+
 describe("loader/oci/credentials/credential-helper", () => {
   beforeEach(() => {
     dir = mkdtempSync(path.join(tmpdir(), "function-wasm-helper-"));
@@ -104,22 +106,22 @@ describe("loader/oci/credentials/credential-helper", () => {
     {
       name: 'prints "credentials not found" but exits with 0',
       lines: ["echo credentials not found in native keychain"],
-      want: "expected JSON with Username and Secret on stdout",
+      want: EXPECTED_JSON,
     },
     {
       name: "prints invalid JSON",
       lines: ["echo hunter2"],
-      want: "expected JSON with Username and Secret on stdout",
+      want: EXPECTED_JSON,
     },
     {
       name: "prints null",
       lines: ["echo null"],
-      want: "expected JSON with Username and Secret on stdout",
+      want: EXPECTED_JSON,
     },
     {
       name: "omits Secret",
       lines: [`echo '{"Username":"hunter2"}'`],
-      want: "expected JSON with Username and Secret on stdout",
+      want: EXPECTED_JSON,
     },
     {
       name: "returns a Secret without a Username",

@@ -38,6 +38,8 @@ const isPlainHttp = createIsPlainHttp({
   registryCas: new Map(),
 });
 
+const NOT_REGULAR = "it is not a regular file";
+
 describe("loader/oci/credentials/docker-config-file", () => {
   beforeEach(() => {
     dir = mkdtempSync(path.join(tmpdir(), "function-wasm-docker-config-"));
@@ -222,12 +224,12 @@ describe("loader/oci/credentials/docker-config-file", () => {
     {
       name: "a directory",
       make: () => mkdirSync(file),
-      want: "it is not a regular file",
+      want: NOT_REGULAR,
     },
     {
       name: "a FIFO without blocking",
       make: () => void execFileSync("mkfifo", [file]),
-      want: "it is not a regular file",
+      want: NOT_REGULAR,
     },
     {
       name: "a symlink loop",

@@ -13,6 +13,9 @@ const isPlainHttp = createIsPlainHttp({
   registryCas: new Map(),
 });
 
+const NOT_UTF8 =
+  'the step credential "regcred": username or password is not UTF-8';
+
 describe("loader/oci/credentials/step-credential", () => {
   it.each([
     {
@@ -200,12 +203,12 @@ describe("loader/oci/credentials/step-credential", () => {
     {
       name: "a password that is not UTF-8",
       data: { username: "u", password: Uint8Array.of(0xff) },
-      want: 'the step credential "regcred": username or password is not UTF-8',
+      want: NOT_UTF8,
     },
     {
       name: "a username that is not UTF-8",
       data: { username: Uint8Array.of(0xff), password: "hunter2" },
-      want: 'the step credential "regcred": username or password is not UTF-8',
+      want: NOT_UTF8,
     },
   ])("refuses $name", ({ data, want }) => {
     expect(read(data)).toEqual({ kind: "error", message: want });

@@ -28,7 +28,10 @@ const INDEX = {
     { ...layer(OCI, "c"), platform: { os: "wasip1", architecture: "wasm" } },
   ],
 };
-const PIN = "expected an image manifest: pin the digest of one manifest in it";
+const indexRefusal = (mediaType: string) =>
+  `the reference resolves to an image index (${mediaType}), expected an image manifest: pin the digest of one manifest in it`;
+const SCHEMA_1 =
+  "expected an image manifest, got a Docker schema 1 manifest, which has no media types";
 const CHILD = `${digest("c")} (wasip1/wasm)`;
 
 describe("loader/oci/images/image-manifest", () => {
@@ -129,31 +132,31 @@ describe("loader/oci/images/image-manifest", () => {
         name: "identified by its mediaType field",
         document: INDEX,
         contentType: OCI,
-        want: `the reference resolves to an image index (${OCI_INDEX}), ${PIN}: ${CHILD}`,
+        want: `${indexRefusal(OCI_INDEX)}: ${CHILD}`,
       },
       {
         name: "in Docker's manifest list format",
         document: { ...INDEX, mediaType: DOCKER_LIST },
         contentType: null,
-        want: `the reference resolves to an image index (${DOCKER_LIST}), ${PIN}: ${CHILD}`,
+        want: `${indexRefusal(DOCKER_LIST)}: ${CHILD}`,
       },
       {
         name: "identified by Content-Type",
         document: { schemaVersion: 2 },
         contentType: DOCKER_LIST,
-        want: `the reference resolves to an image index (${DOCKER_LIST}), ${PIN}`,
+        want: indexRefusal(DOCKER_LIST),
       },
       {
         name: "identified by its manifests field",
         document: { schemaVersion: 2, manifests: INDEX.manifests },
         contentType: null,
-        want: `the reference resolves to an image index (${OCI_INDEX}), ${PIN}: ${CHILD}`,
+        want: `${indexRefusal(OCI_INDEX)}: ${CHILD}`,
       },
       {
         name: "identified by mediaType even though it has layers",
         document: { ...MANIFEST, mediaType: OCI_INDEX },
         contentType: OCI,
-        want: `the reference resolves to an image index (${OCI_INDEX}), ${PIN}`,
+        want: indexRefusal(OCI_INDEX),
       },
       {
         name: "with many children, some malformed",
@@ -173,7 +176,7 @@ describe("loader/oci/images/image-manifest", () => {
           ],
         },
         contentType: null,
-        want: String.raw`${PIN}: ${digest("1")} (a\u000a/b/c), ${digest("2")}, ${digest("3")}, 2 more`,
+        want: String.raw`manifest in it: ${digest("1")} (a\u000a/b/c), ${digest("2")}, ${digest("3")}, 2 more`,
       },
       {
         name: "with an oversized platform, which is truncated",
@@ -237,7 +240,7 @@ describe("loader/oci/images/image-manifest", () => {
       {
         name: "a Docker schema 1 manifest",
         text: JSON.stringify({ schemaVersion: 1, fsLayers: [] }),
-        want: "expected an image manifest, got a Docker schema 1 manifest, which has no media types",
+        want: SCHEMA_1,
       },
       {
         name: "a Docker schema 1 media type",
@@ -246,7 +249,7 @@ describe("loader/oci/images/image-manifest", () => {
           mediaType:
             "application/vnd.docker.distribution.manifest.v1+prettyjws",
         }),
-        want: "expected an image manifest, got a Docker schema 1 manifest, which has no media types",
+        want: SCHEMA_1,
       },
       {
         name: "an unknown media type",

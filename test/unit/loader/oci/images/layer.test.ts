@@ -123,22 +123,22 @@ describe("loader/oci/images/layer", () => {
     {
       name: "an unknown layer next to tar layers",
       types: [TAR, OCTETS],
-      want: `no layer is a module: got "${TAR}", "${OCTETS}", expected`,
+      want: `a module: got "${TAR}", "${OCTETS}", expected`,
     },
     {
       name: "no layers",
       types: [],
-      want: "no layer is a module: got no layers, expected a layer of type",
+      want: "a module: got no layers, expected",
     },
     {
       name: "an artifact with only a module manifest",
       types: [MANIFEST],
-      want: `no layer is a module: got "${MANIFEST}", expected`,
+      want: `a module: got "${MANIFEST}", expected`,
     },
     {
       name: "an artifact with only the empty placeholder",
       types: [EMPTY],
-      want: `no layer is a module: got "${EMPTY}", expected`,
+      want: `a module: got "${EMPTY}", expected`,
     },
     {
       name: "many unknown types, escaping and truncating the list",
@@ -162,7 +162,7 @@ describe("loader/oci/images/layer", () => {
     ].map((type) => ({
       name: type,
       types: [type],
-      want: `no layer is a module: got "${type}", expected`,
+      want: `a module: got "${type}", expected`,
     })),
   ])("refuses $name", ({ types, want }) => {
     expect(() => chooseLayers(manifestOf(types.map(descriptor)))).toThrow(

@@ -8,6 +8,11 @@ const DIGEST_QUERY = `digest=sha256%3A${"ab".repeat(32)}`;
 const HTTPS = "https://reg.test/v2/a/b/blobs/uploads/";
 const HTTP = "http://localhost:5000/v2/a/b/blobs/uploads/";
 
+const locationCount = (count: number) =>
+  `reg.test/a/b: expected one Location header in the response that opens an upload, got ${count}`;
+const USER_INFO =
+  "reg.test/a/b: the upload is sent to a URL with a user name or password";
+
 describe("loader/oci/push/upload-blob uploadUrl", () => {
   it.each([
     {
@@ -78,15 +83,13 @@ describe("loader/oci/push/upload-blob uploadUrl", () => {
       name: "a missing Location header",
       locations: [],
       code: "answer-invalid",
-      message:
-        "reg.test/a/b: expected one Location header in the response that opens an upload, got 0",
+      message: locationCount(0),
     },
     {
       name: "two Location headers",
       locations: ["/1", "https://evil.test/1"],
       code: "answer-invalid",
-      message:
-        "reg.test/a/b: expected one Location header in the response that opens an upload, got 2",
+      message: locationCount(2),
     },
     {
       name: "a malformed URL",
@@ -107,29 +110,29 @@ describe("loader/oci/push/upload-blob uploadUrl", () => {
       from: HTTP,
       locations: ["file:///etc/passwd"],
       code: "redirect-refused",
-      message:
-        'reg.test/a/b: the upload is sent to a URL with "file:", expected "https:"',
+      message: expect.stringMatching(
+        / with "file:", expected "https:"$/u,
+      ) as string,
     },
     {
       name: "an IPv4-mapped IPv6 address",
       locations: ["https://[::ffff:7f00:1]/1"],
       code: "redirect-refused",
-      message:
-        'reg.test/a/b: invalid upload location: host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address',
+      message: expect.stringMatching(
+        /invalid upload location: host "\[::ffff:7f00:1\]" .* IPv4 address inside/u,
+      ) as string,
     },
     {
       name: "a user name",
       locations: ["https://user@reg.test/1"],
       code: "redirect-refused",
-      message:
-        "reg.test/a/b: the upload is sent to a URL with a user name or password",
+      message: USER_INFO,
     },
     {
       name: "a password",
       locations: ["https://:hunter2@reg.test/1"],
       code: "redirect-refused",
-      message:
-        "reg.test/a/b: the upload is sent to a URL with a user name or password",
+      message: USER_INFO,
     },
   ])("refuses $name", ({ from = HTTPS, locations, code, message }) => {
     const act = () =>

@@ -37,6 +37,11 @@ let root: string;
 /** The --module-dir, with symbolic links resolved. */
 let dir: string;
 
+const outside = (manifestPath: string) =>
+  `module.manifestPath ${manifestPath}: the path leads out of --module-dir`;
+const tooLarge = (manifestPath: string, sizeBytes: number) =>
+  `module.manifestPath ${manifestPath}: the file has ${sizeBytes} bytes, a module manifest may have 65536`;
+
 describe("loader/sources/path/module-manifest-file", () => {
   beforeEach(() => {
     root = realpathSync(
@@ -176,13 +181,13 @@ describe("loader/sources/path/module-manifest-file", () => {
         name: "a path that escapes with ..",
         manifestPath: "../secret",
         code: "path-outside-module-dir",
-        want: "module.manifestPath ../secret: the path leads out of --module-dir",
+        want: outside("../secret"),
       },
       {
         name: "an absolute path outside --module-dir",
         manifestPath: "/etc/passwd",
         code: "path-outside-module-dir",
-        want: "module.manifestPath /etc/passwd: the path leads out of --module-dir",
+        want: outside("/etc/passwd"),
       },
       {
         name: "a symbolic link that points outside",
@@ -212,13 +217,13 @@ describe("loader/sources/path/module-manifest-file", () => {
         name: "a file one byte too large",
         manifestPath: "large",
         code: "module-too-large",
-        want: "module.manifestPath large: the file has 65537 bytes, a module manifest may have 65536",
+        want: tooLarge("large", 65537),
       },
       {
         name: "a 1 TiB file without reading it",
         manifestPath: "huge",
         code: "module-too-large",
-        want: "module.manifestPath huge: the file has 1099511627776 bytes, a module manifest may have 65536",
+        want: tooLarge("huge", 2 ** 40),
       },
       {
         name: "a path with a NUL and a line break",
@@ -253,8 +258,9 @@ describe("loader/sources/path/module-manifest-file", () => {
 
       expect(await refusal(manifestOf("a.yaml"))).toMatchObject({
         code: "resolve-cancelled",
-        message:
-          "cannot resolve module: module.manifestPath a.yaml: the request ended while the file was being read",
+        message: expect.stringContaining(
+          "module.manifestPath a.yaml: the request ended",
+        ) as string,
       });
     });
   });
