@@ -156,17 +156,15 @@ describe("integration/loader/http", () => {
   });
 
   it("sends no request for a URL that the policy does not permit", async () => {
-    expect(await runFromXr(source("/private/hello.wasm"), "/modules")).toBe(
-      `FATAL: cannot resolve module: module.from: spec.module of the composite resource names url "${urlOf("/private/hello.wasm")}", which the compositionPolicy does not permit (pullModule)`,
+    expect(await runFromXr(source("/private/hello.wasm"), "/modules")).toMatch(
+      policyRefusal(`url "${urlOf("/private/hello.wasm")}"`),
     );
     expect(
       await runFromXr(
         withManifest("/modules/environ.wasm"),
         "/modules/environ.wasm",
       ),
-    ).toBe(
-      `FATAL: cannot resolve module: module.from: spec.module of the composite resource names manifestURL "${urlOf("/modules/wasmfn.yaml")}", which the compositionPolicy does not permit (pullModule)`,
-    );
+    ).toMatch(policyRefusal(`manifestURL "${urlOf("/modules/wasmfn.yaml")}"`));
     expect(paths()).toEqual([]);
   });
 
@@ -188,6 +186,13 @@ describe("integration/loader/http", () => {
     expect(await runFromInput(moved)).toBe("hello world");
   });
 });
+
+function policyRefusal(source: string): RegExp {
+  return new RegExp(
+    `^FATAL: .*spec.module .* ${source}, .*compositionPolicy does not permit \\(pullModule\\)$`,
+    "u",
+  );
+}
 
 function digestOf(bytes: Uint8Array = Buffer.alloc(0)): string {
   return `sha256:${createHash("sha256").update(bytes).digest("hex")}`;

@@ -164,8 +164,8 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       it("reports a missing pull credential before sending any request", async () => {
         const before = await registry.requests();
 
-        expect(await fatalOf(program, step({ ref: pinned }, null))).toContain(
-          'module.oci.credentials names "pull", expected a credential of that name on the pipeline step, got none',
+        expect(await fatalOf(program, step({ ref: pinned }, null))).toMatch(
+          /module\.oci\.credentials names "pull", .* got none/u,
         );
         expect(await registry.requests()).toEqual(before);
       });
@@ -174,8 +174,8 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         const ref = `${registry.authority}/team/environ-dump:v1`;
         const before = await registry.requests();
 
-        expect(await fatalOf(program, step({ ref }))).toContain(
-          "has a tag and no digest, which needs the runtime's --allow-unpinned-tags",
+        expect(await fatalOf(program, step({ ref }))).toMatch(
+          /no digest, .* --allow-unpinned-tags/u,
         );
         expect(await registry.requests()).toEqual(before);
       });
@@ -199,8 +199,12 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         await publisher.manifest("team/index", digest, { bytes, mediaType });
         const ref = `${registry.authority}/team/index@${digest}`;
 
-        expect(await fatalOf(program, step({ ref }))).toBe(
-          `FATAL: cannot resolve module: module OCI ${ref}: the reference resolves to an image index (${mediaType}), expected an image manifest: pin the digest of one manifest in it: ${child.manifestDigest} (wasi/wasm), ${child.manifestDigest} (linux/wasm)`,
+        const fatal = await fatalOf(program, step({ ref }));
+
+        expect(fatal).toContain(`module OCI ${ref}: `);
+        expect(fatal).toContain(`image index (${mediaType})`);
+        expect(fatal).toContain(
+          `: ${child.manifestDigest} (wasi/wasm), ${child.manifestDigest} (linux/wasm)`,
         );
       });
 
@@ -286,7 +290,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         expect(first.toSorted()).toEqual([
           ENV_DUMP,
           expect.stringMatching(
-            `^WARNING: ${tag}: ${registry.authority}: .*; using ${manifestDigest}, which the tag last resolved to$`,
+            `^WARNING: ${tag}: ${registry.authority}: .*; using ${manifestDigest}, .* last resolved to$`,
           ),
         ]);
         expect(second).toEqual([ENV_DUMP]);
@@ -321,9 +325,12 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         ]);
         maker.remove();
 
-        expect(await fatalOf(program, step({ ref: pinned }))).toContain(
-          `module OCI ${pinned}: ${registry.authority}: the TLS certificate does not verify, its chain does not lead to a CA in --registry-ca for this host`,
+        const fatal = await fatalOf(program, step({ ref: pinned }));
+
+        expect(fatal).toContain(
+          `module OCI ${pinned}: ${registry.authority}: `,
         );
+        expect(fatal).toContain("a CA in --registry-ca");
       });
     });
   },

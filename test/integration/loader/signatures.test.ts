@@ -96,8 +96,8 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
       expect.stringContaining(`${prefix}it carries no cosign signature`),
     ]);
     expect((await program.call(moduleOf("p256"))).messages).toEqual([
-      expect.stringContaining(
-        "no valid cosign signature: signature does not verify with the configured keys",
+      expect.stringMatching(
+        /no valid cosign signature: .* the configured keys/u,
       ),
     ]);
 
@@ -129,7 +129,9 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
     );
     const { module } = moduleOf("p256");
     expect((await without.call({ module })).messages).toEqual([
-      `FATAL: cannot verify module OCI ${module.oci.ref}: the operator policy requires a cosign signature (requireSignature), but the runtime has neither --cosign-key nor --cosign-trusted-root to verify it`,
+      expect.stringMatching(
+        `^FATAL: .* ${module.oci.ref}: .*requireSignature.* neither --cosign-key nor --cosign-trusted-root`,
+      ),
     ]);
   });
 

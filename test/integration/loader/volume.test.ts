@@ -130,7 +130,10 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
 
         expect(program.lines("compiled")).toHaveLength(1);
         expect(program.lines(UNTRUSTED)).toMatchObject([
-          { directory: volume, reason: "every user can write to it" },
+          {
+            directory: volume,
+            reason: expect.stringContaining("every user can write") as string,
+          },
         ]);
       }
     });

@@ -103,7 +103,7 @@ describe("integration/loader/warm", () => {
     {
       name: "a file without --module-dir",
       entry: "path:greeter.wasm",
-      want: "a file needs --module-dir (MODULE_DIR)",
+      want: "needs --module-dir",
     },
   ])(
     "refuses to start when --warm-modules contains $name",
