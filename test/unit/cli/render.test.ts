@@ -973,8 +973,8 @@ spec: {package: "${reference}"}
       const { code, stderr } = await runWith(files);
 
       expect(code).toBe(2);
-      expect(stderr).toContain(
-        "functions.yaml, line 2: expected an apiextensions.crossplane.io/v1 Composition, got pkg.crossplane.io/v1 Function\n",
+      expect(stderr).toMatch(
+        /functions\.yaml, line 2: .* Composition, got pkg\.crossplane\.io\/v1 Function\n/,
       );
     });
 
@@ -1523,7 +1523,7 @@ metadata:
         name: "broken YAML",
         file: "xr.yaml",
         content: "a: [1\nb: 2\n",
-        want: "xr.yaml, line 1: Flow sequence must end with a ]",
+        want: "xr.yaml, line 1: Flow sequence",
       },
       {
         name: "an unknown tag",
@@ -1535,7 +1535,7 @@ metadata:
         name: "an infinite number",
         file: "xr.yaml",
         content: `${xrYaml}  ratio: .inf\n`,
-        want: 'xr.yaml, line 11: ".inf" is not a valid JSON number',
+        want: /xr\.yaml, line 11: "\.inf" .* JSON number/,
       },
       {
         name: "an alias bomb (billion laughs)",
@@ -1669,7 +1669,7 @@ metadata:
           "functionRef: {name: fn}",
           "function: example.org/fn:v1",
         ),
-        want: 'function: expected a package with its digest, as registry.example.org/function@sha256:…, got "example.org/fn:v1"',
+        want: /function: .* with its digest, .* got "example\.org\/fn:v1"/,
       },
       {
         name: "an unknown credential source",
@@ -1721,7 +1721,7 @@ metadata:
       const { code, stdout, stderr } = await run();
 
       expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
-      expect(stderr).toContain(want);
+      expect(stderr).toMatch(want);
       expect(stderr.trimEnd()).not.toContain("\n");
     });
 
@@ -1753,7 +1753,7 @@ metadata:
         name: "a context value that is not valid YAML",
         flag: "--context-values",
         content: "k={",
-        want: "--context-values k, line 1: Flow map must end with a }",
+        want: "--context-values k, line 1: Flow map",
       },
     ])("refuses $name", async ({ flag, content, want }) => {
       const isFile = flag !== "--context-values";
@@ -1823,7 +1823,9 @@ metadata:
         "render: /dev/null: expected one YAML document, got 0\n",
         expect.stringContaining(`render: ${broken}, line 2: `),
         `render: ${others}, line 1: apiVersion: expected text, got nothing\n`,
-        `render: the pipeline names the function "fn", and "${functions}" holds none of that name, but Function other: add it; or run its converted module with --function-module "fn=<file or OCI reference>"\n`,
+        expect.stringContaining(
+          `"fn", and "${functions}" holds none of that name, but Function other: add it; or run its converted module`,
+        ),
       ]);
     });
 

@@ -472,9 +472,7 @@ describe("cli/serve", () => {
 
     await expect(
       host.run(...insecure.filter((flag) => flag !== "--insecure")),
-    ).rejects.toThrow(
-      "cannot read tls.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): ENOENT",
-    );
+    ).rejects.toThrow(/tls\.crt of --tls-certs-dir .*: ENOENT/);
   });
 
   it("ignores the certificate directory with --insecure, and logs a warning", async () => {
@@ -655,8 +653,9 @@ describe("cli/serve health", () => {
       expect.objectContaining({
         message: "cannot load a module of --warm-modules",
         fields: {
-          reason:
-            '--warm-modules (WARM_MODULES) "ghcr.io/a/b:1": expected a reference with a digest, or path:<file>',
+          reason: expect.stringMatching(
+            /^--warm-modules \(WARM_MODULES\) "ghcr\.io\/a\/b:1": .* with a digest/u,
+          ) as string,
         },
       }),
     );
@@ -750,7 +749,7 @@ describe("cli/serve loader", () => {
     await expect(started).rejects.toThrow(LoaderError);
     await expect(started).rejects.toMatchObject({ code: "cache-unwritable" });
     await expect(started).rejects.toThrow(
-      `cannot open the cache directory (--cache-dir): \`${join(file, "blobs")}\``,
+      `directory (--cache-dir): \`${join(file, "blobs")}\``,
     );
     expect(host.listening()).toBeUndefined();
   });

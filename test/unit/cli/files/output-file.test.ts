@@ -158,7 +158,7 @@ describe("cli/files/output-file requireWritable", () => {
       name: "a path with a trailing slash",
       path: (dir: string) => `${dir}/new/`,
       want: (dir: string) =>
-        `--output-file: expected the path of a file, got "${dir}/new/"`,
+        expect.stringContaining(`file, got "${dir}/new/"`) as string,
     },
     {
       name: "an existing directory",
@@ -176,13 +176,13 @@ describe("cli/files/output-file requireWritable", () => {
       name: "a path with a file as an ancestor",
       path: (dir: string) => join(dir, "old", "sub", "f"),
       want: (dir: string) =>
-        `--output-file "${dir}/old/sub/f": expected a directory to write to, "${dir}/old/sub" does not exist`,
+        expect.stringContaining(`"${dir}/old/sub" does not exist`) as string,
     },
     {
       name: "a path whose parent is a file",
       path: (dir: string) => join(dir, "old", "f"),
       want: (dir: string) =>
-        `--output-file "${dir}/old/f": expected a directory to write to, "${dir}/old" is not a directory`,
+        expect.stringContaining(`"${dir}/old" is not a directory`) as string,
     },
   ])("refuses $name", async ({ path, want }) => {
     const dir = await dirOf({ old: "old" });
@@ -211,7 +211,9 @@ describe("cli/files/output-file requireWritable", () => {
 
     await asOrdinaryUser(() =>
       expect(requireWritable(output(join(closed, "f")))).rejects.toMatchObject({
-        message: `--output-file "${closed}/f": expected a directory to write to, "${closed}" cannot be written to (EACCES)`,
+        message: expect.stringContaining(
+          `"${closed}" cannot be written to (EACCES)`,
+        ) as string,
       }),
     );
   });

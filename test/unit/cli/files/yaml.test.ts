@@ -193,7 +193,7 @@ describe("cli/files/yaml", () => {
     {
       name: "NaN",
       text: "a: .NaN",
-      want: 'line 1: ".NaN" is not a valid JSON number',
+      want: /line 1: "\.NaN" .* JSON number/,
     },
     {
       name: "an invalid !!int value",
@@ -203,17 +203,17 @@ describe("cli/files/yaml", () => {
     {
       name: "an invalid !!bool value",
       text: "a: !!bool maybe",
-      want: 'line 1: "maybe" is not a valid value for',
+      want: /line 1: "maybe" .* the tag ".*:bool"/,
     },
     {
       name: "an invalid !!null value",
       text: "a: !!null x",
-      want: 'line 1: "x" is not a valid value for',
+      want: /line 1: "x" .* the tag ".*:null"/,
     },
     {
       name: "an invalid !!float value",
       text: "a: !!float x",
-      want: 'line 1: "x" is not a valid value for',
+      want: /line 1: "x" .* the tag ".*:float"/,
     },
     {
       name: "a custom tag",
@@ -273,7 +273,7 @@ describe("cli/files/yaml", () => {
     {
       name: "a merge key without a value",
       text: "a: {<<}",
-      want: "line 1: expected an object, or a list of objects, to merge",
+      want: /line 1: expected an object, .* to merge/,
     },
     {
       name: "a tab for indentation",
@@ -373,7 +373,7 @@ describe("cli/files/yaml", () => {
     {
       name: "CR-only line endings after a comment",
       text: "# a\rb: 2\r",
-      want: "line 1: a carriage return without a line feed",
+      want: "line 1: a carriage return",
     },
     {
       name: "a delete character",

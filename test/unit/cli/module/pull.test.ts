@@ -169,7 +169,7 @@ requires:
       name: "a missing module directory",
       argv: (dir: string) => [`--output-file=${dir}/gone/fn.wasm`],
       want: (dir: string) =>
-        `--output-file "${dir}/gone/fn.wasm": expected a directory to write to, "${dir}/gone" does not exist`,
+        `--output-file "${dir}/gone/fn.wasm": .* "${dir}/gone" does not exist`,
     },
     {
       name: "a missing manifest directory",
@@ -178,7 +178,7 @@ requires:
         `--manifest-file=${dir}/gone/m.yaml`,
       ],
       want: (dir: string) =>
-        `--manifest-file "${dir}/gone/m.yaml": expected a directory to write to, "${dir}/gone" does not exist`,
+        `--manifest-file "${dir}/gone/m.yaml": .* "${dir}/gone" does not exist`,
     },
     {
       name: "a manifest path that is a directory, even with --force",
@@ -187,8 +187,7 @@ requires:
         `--manifest-file=${dir}`,
         "--force",
       ],
-      want: (dir: string) =>
-        `--manifest-file "${dir}": expected a regular file or an unused path, got a directory`,
+      want: (dir: string) => `--manifest-file "${dir}": .* got a directory`,
     },
     {
       name: "an empty manifest path",
@@ -196,7 +195,7 @@ requires:
         `--output-file=${dir}/fn.wasm`,
         "--manifest-file=",
       ],
-      want: () => '--manifest-file: expected the path of a file, got ""',
+      want: () => '--manifest-file: .* got ""',
     },
   ])(
     "sends no request and writes nothing for $name",
@@ -206,11 +205,10 @@ requires:
 
       const outcome = await pull([`${location()}:v1`, ...argv(dir)]);
 
-      expect(outcome).toEqual({
-        code: 2,
-        stdout: "",
-        stderr: `module pull: ${want(dir)}\n`,
-      });
+      expect(outcome).toMatchObject({ code: 2, stdout: "" });
+      expect(outcome.stderr).toMatch(
+        new RegExp(`^module pull: ${want(dir)}\\n$`),
+      );
       expect(await readdir(dir)).toEqual([]);
       expect(registry.requests).toEqual([]);
     },

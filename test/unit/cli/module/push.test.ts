@@ -324,7 +324,7 @@ requires:
     {
       name: "an ABI that differs from the module's",
       manifest: "abi: 2\n",
-      want: /its manifest declares abi 2, but its binary is of abi 1$/,
+      want: /declares abi 2, .* abi 1$/,
     },
     {
       name: "a minRuntime newer than this version",

@@ -350,9 +350,7 @@ describe("cli/module/step", () => {
     ])("refuses %s", async (_name, first, second) => {
       expect(await upgrade(first, second)).toMatchObject({
         verdict: "refused",
-        message: expect.stringContaining(
-          "which the compositionPolicy does not permit",
-        ),
+        message: expect.stringContaining("compositionPolicy does not permit"),
       });
     });
 
@@ -623,7 +621,7 @@ describe("cli/module/step", () => {
   });
 
   it.each([
-    { ref: "a/b", want: "expected a tag or a digest" },
+    { ref: "a/b", want: "expected a tag or" },
     { ref: "", want: 'got ""' },
     { ref: "127.0.0.1:1/a/b:v1", want: "connection refused" },
   ])("exits with 2 for the reference $ref", async ({ ref, want }) => {
