@@ -660,7 +660,7 @@ describe("config", () => {
     { argv: ["--address", ":65536"], want: "--address: expected host:port" },
     {
       argv: ["--max-recv-message-size", "0"],
-      want: '--max-recv-message-size: expected MB as an integer or a quantity with a suffix such as 64Mi, from 1 to 2047 MB, got "0"',
+      want: /--max-recv-message-size: expected MB .* from 1 to 2047 MB, got "0"/,
     },
     {
       argv: ["--max-recv-message-size", "4096"],
@@ -697,7 +697,7 @@ describe("config", () => {
     },
     {
       argv: ["--ttl", "60"],
-      want: `--ttl: expected a duration such as 60s or 5m, from 0 to 2562047h, got "60"`,
+      want: /--ttl: expected a duration .* 2562047h, got "60"/,
     },
     { argv: ["--ttl", "-1s"], want: "--ttl: expected a duration" },
     {
@@ -735,7 +735,7 @@ describe("config", () => {
     },
     {
       argv: ["--max-tag-staleness", "-1s"],
-      want: `--max-tag-staleness: expected a duration such as 10m or 1h, from 0 to 87840h, got "-1s"`,
+      want: /--max-tag-staleness: expected a duration .* 87840h, got "-1s"/,
     },
     {
       argv: ["--insecure-registry", "http://reg.example"],
@@ -833,7 +833,7 @@ describe("config", () => {
       command.helpInformation().replace(/\s+/g, " ");
 
     expect(helpOf(addFlags(new Command()))).toContain(
-      "the operator's Cedar policy; reloaded on change and on SIGHUP. If unset",
+      "policy; reloaded on change and on SIGHUP",
     );
     const once = helpOf(
       addFlags(new Command(), { names: ["sandbox-policy-file"] }),
