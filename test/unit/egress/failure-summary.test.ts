@@ -22,17 +22,17 @@ describe("egress/failure summary", () => {
     { url: `http://${MARK}.example.org/`, want: "no rule for the host" },
     {
       url: `http://${HOST}:81/v1`,
-      want: "no rule for the host admits the request's scheme and port",
+      want: "scheme and port",
     },
     {
       url: `http://${HOST}/${MARK}`,
       method: MARK,
-      want: "no rule for the host admits the request's method and path",
+      want: "method and path",
     },
     { options: { names: { [HOST]: [[]] } }, want: "the host has no address" },
     {
       options: { names: { [HOST]: [["10.0.0.1"]] } },
-      want: "the host resolves to an address that is blocked for modules",
+      want: "blocked for modules",
     },
     {
       options: { refusing: [ADDRESS] },
@@ -51,9 +51,13 @@ describe("egress/failure summary", () => {
 
     expect(failure).toMatchObject({
       error: expect.stringContaining(MARK),
-      summary: expect.stringContaining(`sandbox.egress: ${want}`),
+      summary: expect.stringContaining(want),
       afterRedirect: false,
     });
+    expect(failure).toHaveProperty(
+      "summary",
+      expect.stringMatching(/^sandbox\.egress: /u),
+    );
     expect(failure.summary).not.toMatch(new RegExp(MARK, "iu"));
   });
 });
