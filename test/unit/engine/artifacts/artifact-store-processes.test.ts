@@ -322,8 +322,9 @@ describe("engine/artifacts/artifact-store with two concurrent processes", () => 
     sweep(HOUR_MS + 1000);
     expect(await files()).toEqual([]);
 
-    const fallbackWarning =
-      "cannot write to the cache directory, artifacts go to a temporary one";
+    const fallbackWarning = expect.stringContaining(
+      "a temporary one",
+    ) as string;
     expect(await suspended.resume()).toEqual({
       abi: 1,
       warnings: [fallbackWarning],

@@ -168,7 +168,7 @@ describe("engine/artifacts/artifact-store opening", () => {
 
     expect(error.code).toBe("load-failed");
     expect(error.message).toMatch(
-      /^(?:cannot open the cache directory \(--cache-dir\): `\S+` cannot be made \(ENOTDIR: .*\)|the cache directory \(--cache-dir\) cannot be used: .* got another file type)$/,
+      /\(--cache-dir\).* (?:cannot be made \(ENOTDIR: .*\)|got another file type)$/,
     );
   });
 

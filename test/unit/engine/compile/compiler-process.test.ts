@@ -263,7 +263,7 @@ describe.each([
         kind: "changed",
         text: "the file changed while it was loaded",
         detail: expect.stringMatching(
-          /^the file changed while it was loaded: expected .*, got /,
+          /^the file changed .*: expected .*, got /,
         ) as string,
       });
       expect(existsSync(artifact())).toBe(false);

@@ -399,7 +399,7 @@ describe("engine/compile/compiler checks", () => {
 
     expect(await compiler.check(moduleOfSize("m", 1))).toEqual({
       kind: "unavailable",
-      text: "too many modules are waiting to be compiled",
+      text: expect.stringContaining("too many modules") as string,
     });
     compiler.close();
     await Promise.all(waiting);

@@ -623,9 +623,9 @@ const transient = [
     arrange: ({ check }: Parts) =>
       check.mockResolvedValueOnce({
         kind: "unavailable",
-        text: "too many modules are waiting to be compiled",
+        text: "queue full",
       }),
-    want: "load-failed: module Path m1.wasm cannot be loaded: too many modules are waiting to be compiled",
+    want: "load-failed: module Path m1.wasm cannot be loaded: queue full",
   },
   {
     name: "the compiler throws an unexpected error",
@@ -644,9 +644,9 @@ const transient = [
     arrange: ({ compile }: Parts) =>
       compile.mockResolvedValueOnce({
         kind: "unavailable",
-        text: "too many modules are waiting to be compiled",
+        text: "queue full",
       }),
-    want: "load-failed: module Path m1.wasm cannot be loaded: too many modules are waiting to be compiled",
+    want: "load-failed: module Path m1.wasm cannot be loaded: queue full",
   },
   {
     name: "the compiler cannot read the module",

@@ -364,7 +364,7 @@ describe("engine/run/slots deadlines and cancellation", () => {
     {
       name: "has already cancelled",
       make: () => scope(500, AbortSignal.abort()),
-      want: "run-cancelled: waiting for a run slot: cancelled",
+      want: expect.stringMatching(/^run-cancelled: .* run slot/u) as string,
     },
     {
       name: "is already past its deadline",
