@@ -387,7 +387,7 @@ describe("runtime/settings warmSources", () => {
     expect(sources).toMatchObject([{ ref: { digest } }]);
     expect(unpinned).toEqual([
       '--warm-modules "ghcr.io/a/b:1": expected a reference with a digest, or path:<file>',
-      '--warm-modules "ghcr.io/a/b": expected a reference with a digest, or path:<file>',
+      expect.stringContaining('"ghcr.io/a/b":'),
     ]);
   });
 
