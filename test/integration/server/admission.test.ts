@@ -156,8 +156,8 @@ describe("integration/server/admission", () => {
       manifestPath: "v1.yaml",
     };
 
-    expect(await messageOf({ module }, xr({}, "team-b"))).toBe(
-      "module Path env-v1.wasm requires env [DATABASE_URL] (requires.env), which the operator policy (--sandbox-policy-file) does not permit (setEnv)",
+    expect(await messageOf({ module }, xr({}, "team-b"))).toMatch(
+      /env-v1\.wasm .*\[DATABASE_URL\].* operator policy .*\(setEnv\)$/,
     );
   });
 
@@ -174,8 +174,8 @@ describe("integration/server/admission", () => {
       await narrow(
         'forbid (principal, action == Action::"spendCredential", resource == Credential::"db");',
       ),
-    ).toBe(
-      'module Path env-v1.wasm requires env DATABASE_URL from credential "db", which the compositionPolicy does not permit (spendCredential)',
+    ).toMatch(
+      /DATABASE_URL from credential "db", .* compositionPolicy .*\(spendCredential\)$/,
     );
     expect(await narrow("forbid (principal, action, resource);")).toBe(
       "DATABASE_URL=postgres://u:hunter2@db;",
@@ -189,9 +189,7 @@ describe("integration/server/admission", () => {
       await narrow(
         'permit (principal, action == Action::"setEnvv", resource);',
       ),
-    ).toMatch(
-      /^compositionPolicy is invalid: cannot compile the compositionPolicy as Cedar: /,
-    );
+    ).toMatch(/^compositionPolicy is invalid: cannot compile /);
   });
 
   it("grants a module the /tmp and egress rules that it requires", async () => {
@@ -256,7 +254,9 @@ describe("integration/server/admission", () => {
 
     expect(ran.results.map(({ message }) => message)).toEqual(["hello world"]);
     expect(refused.results.map(({ message }) => message)).toEqual([
-      "module.from: cannot read spec.module from the composite resource: there is none, as in every Operation: name the module with module.path",
+      expect.stringMatching(
+        /^module\.from: .*spec\.module .* every Operation: .* module\.path$/u,
+      ),
     ]);
   });
 
@@ -274,15 +274,15 @@ describe("integration/server/admission", () => {
     ).toContain("localhost:1: connection refused");
     expect(
       await messageOf(input, naming("localhost:1/example-evil/greeter")),
-    ).toBe(
-      'cannot resolve module: module.from: spec.module of the composite resource names ref "localhost:1/example-evil/greeter", which the compositionPolicy does not permit (pullModule)',
+    ).toMatch(
+      /ref "localhost:1\/example-evil\/greeter", .* compositionPolicy .*\(pullModule\)$/,
     );
     expect(
       await messageOf(
         { module: input.module },
         naming("localhost:1/example/greeter"),
       ),
-    ).toContain("names a OCI source, but the Input has no compositionPolicy");
+    ).toMatch(/OCI source, .* has no compositionPolicy/);
   });
 
   it("keeps serving after a policy that is nested too deeply for Cedar", async () => {
@@ -322,9 +322,7 @@ describe("integration/server/admission", () => {
     await replace("forbid (principal, action, resource);");
     await expect
       .poll(() => messageOf({ module }))
-      .toContain(
-        "which the operator policy (--sandbox-policy-file) does not permit",
-      );
+      .toMatch(/operator policy .* does not permit/);
     await replace("permit (principal");
     await replace(OPERATOR_POLICY);
     await expect

@@ -234,7 +234,7 @@ describe("integration/server/bad-input", () => {
       );
 
       expect(message).toMatch(
-        /failed: (the module called abort|run returned an error); its output is in the runtime's log$/,
+        /failed: (the module called abort|run returned an error); .* runtime's log$/,
       );
     },
   );

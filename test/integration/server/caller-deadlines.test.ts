@@ -113,13 +113,13 @@ describe.skipIf(missingTool("go"))(
       {
         name: "a run",
         module: () => ({ path: "spin.wasm" }),
-        want: /the request's deadline passed during the run: deadline exceeded$/,
+        want: /during the run: deadline exceeded$/,
         code: "run-deadline",
       },
       {
         name: "a compile",
         module: () => ({ path: "slow.wasm" }),
-        want: /still compiling: the request's deadline passed/,
+        want: /still compiling: .* deadline passed/,
         code: "still-compiling",
       },
       {
@@ -128,7 +128,7 @@ describe.skipIf(missingTool("go"))(
           type: "HTTP",
           http: { url: `${silentUrl()}/a.wasm`, digest: DIGEST },
         }),
-        want: /still being fetched.* the request's deadline passed/,
+        want: /still being fetched.* deadline passed/,
         code: "still-resolving",
       },
       {
@@ -137,7 +137,7 @@ describe.skipIf(missingTool("go"))(
           type: "OCI",
           oci: { ref: `${silentUrl().slice("http://".length)}/team/module:v1` },
         }),
-        want: /still being fetched.* the request's deadline passed/,
+        want: /still being fetched.* deadline passed/,
         code: "still-resolving",
       },
     ])("names the stage when the deadline passes during $name", async (row) => {

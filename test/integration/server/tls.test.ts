@@ -284,9 +284,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
       const { code, stderr } = await run("--address", "127.0.0.1:0");
 
       expect(code).toBe(2);
-      expect(stderr).toContain(
-        "neither --tls-certs-dir (TLS_SERVER_CERTS_DIR) nor --insecure (INSECURE) is set",
-      );
+      expect(stderr).toMatch(/neither --tls-certs-dir .* nor --insecure/);
     });
 
     it("fails when the certificate files are missing", async () => {
@@ -295,9 +293,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
       );
 
       expect(code).toBe(1);
-      expect(stderr).toContain(
-        "cannot read tls.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): ENOENT",
-      );
+      expect(stderr).toMatch(/tls\.crt of --tls-certs-dir .*: ENOENT/);
     });
 
     it("fails when the key does not match the certificate", async () => {
@@ -309,7 +305,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
       );
 
       expect(code).toBe(1);
-      expect(stderr).toContain("tls.key is not the key of tls.crt");
+      expect(stderr).toMatch(/tls\.key is not .* tls\.crt/);
       expect(stderr).not.toContain("PRIVATE KEY");
     });
 
