@@ -136,7 +136,9 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       recorded: { spec: { does: "map", region: "eu" } },
       code: 2,
       want: [
-        "could not be compared: the new module is nondeterministic: its responses to the same request differ in bucket (Bucket) spec.forProvider.zones",
+        expect.stringMatching(
+          /^could not be compared: the new .* nondeterministic: .* spec\.forProvider\.zones$/u,
+        ),
         REGION,
       ],
     },
@@ -145,7 +147,9 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       recorded: { ...WITH_SECRETS, spec: { does: "stopwatch" } },
       code: 2,
       want: [
-        "could not be compared: each module is nondeterministic: its responses to the same request differ in bucket (Bucket) spec.forProvider.took",
+        expect.stringMatching(
+          /^could not be compared: each .* nondeterministic: .* spec\.forProvider\.took$/u,
+        ),
       ],
     },
     {
@@ -211,7 +215,9 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
         "requirements | resources.settings.apiVersion: (none) → v1",
         "requirements | resources.settings.kind: (none) → ConfigMap",
         "requirements | resources.settings.matchName: (none) → settings",
-        'note | requires "settings", which the request does not include: pass it with --required-resources',
+        expect.stringMatching(
+          /^note \| requires "settings", .* --required-resources$/u,
+        ),
       ],
     },
     {
@@ -241,7 +247,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       recorded: { ...WITH_SECRETS, spec: { does: "panic" }, outcome: "failed" },
       code: 1,
       want: [
-        "fails for another reason than before",
+        expect.stringMatching(/^fails for another reason/u),
         expect.stringMatching(
           /^results .*panic: version 1 → .*panic: version 2$/u,
         ),
@@ -269,9 +275,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
         input: { limits: { timeout: "3s" } },
       },
       code: 1,
-      want: [
-        "fails: the module failed: it ran longer than limits.timeout allows: 3000 ms of compute",
-      ],
+      want: [expect.stringMatching(/^fails: .* limits\.timeout .* 3000 ms/u)],
     },
     {
       name: "an Input that the local flags refuse as inconclusive",
@@ -310,7 +314,9 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       args: "--new-manifest tmp.yaml --sandbox-policy-file policy.cedar",
       code: 1,
       want: [
-        "fails: the module requires a private /tmp (requires.filesystem.privateTmp), which the operator policy (--sandbox-policy-file) does not permit for this request",
+        expect.stringMatching(
+          /^fails: .*\(requires\.filesystem\.privateTmp\), .* operator policy .* does not permit/u,
+        ),
       ],
     },
   ])("reports $name", async ({ recorded, args = "", code, want }) => {

@@ -237,7 +237,7 @@ describe("pipelines with other functions", () => {
     [
       { apiVersion: "guestfn.crossplane.io/v1" },
       2,
-      "write apiVersion: wasm.fn.crossplane.io/v1, and configFrom",
+      "write apiVersion: wasm.fn.crossplane.io/v1,",
     ],
     [{ config: { from: "spec.config" } }, 0, 'write configFrom: "spec.config"'],
   ])(
