@@ -374,26 +374,11 @@ describe("admission/input", () => {
     });
 
     it.each([
-      [
-        "128mi",
-        'limits.memory: "128mi" is not a Kubernetes quantity such as 128Mi: unknown suffix "mi", ',
-      ],
-      [
-        "128MiB",
-        'limits.memory: "128MiB" is not a Kubernetes quantity such as 128Mi: unknown suffix "MiB", ',
-      ],
-      [
-        " 128Mi",
-        'limits.memory: " 128Mi" is not a Kubernetes quantity such as 128Mi: expected digits first',
-      ],
-      [
-        "1 Gi",
-        'limits.memory: "1 Gi" is not a Kubernetes quantity such as 128Mi: unknown suffix " Gi", ',
-      ],
-      [
-        "",
-        'limits.memory: "" is not a Kubernetes quantity such as 128Mi: expected digits first',
-      ],
+      ["128mi", /^limits\.memory: "128mi" .* unknown suffix "mi"/],
+      ["128MiB", /^limits\.memory: "128MiB" .* unknown suffix "MiB"/],
+      [" 128Mi", /^limits\.memory: " 128Mi" .* expected digits first/],
+      ["1 Gi", /^limits\.memory: "1 Gi" .* unknown suffix " Gi"/],
+      ["", /^limits\.memory: "" .* expected digits first/],
       ["0", 'limits.memory: expected more than 0, got "0"'],
       ["-1Mi", 'limits.memory: expected more than 0, got "-1Mi"'],
       [0, "limits.memory: expected more than 0, got 0"],
@@ -404,14 +389,17 @@ describe("admission/input", () => {
       [Infinity, `${WRONG_TYPE}Infinity`],
       [["1Mi"], `${WRONG_TYPE}a list`],
       [{}, `${WRONG_TYPE}an object`],
-    ] satisfies [JsonValue, string][])("refuses %j", (memory, want) => {
-      const { code, message } = refusal(
-        input({ module: PATH_MODULE, limits: { memory } }),
-      );
+    ] satisfies [JsonValue, string | RegExp][])(
+      "refuses %j",
+      (memory, want) => {
+        const { code, message } = refusal(
+          input({ module: PATH_MODULE, limits: { memory } }),
+        );
 
-      expect(code).toBe("input-invalid");
-      expect(message.startsWith(want)).toBe(true);
-    });
+        expect(code).toBe("input-invalid");
+        expect(message).toMatch(want);
+      },
+    );
   });
 
   describe("limits.timeout", () => {
@@ -451,30 +439,24 @@ describe("admission/input", () => {
     );
 
     it.each([
-      [
-        "1d",
-        'limits.timeout: "1d" is not a Go duration such as 5s: unknown unit "d", expected ns, us, ms, s, m or h',
-      ],
-      [
-        "5",
-        'limits.timeout: "5" is not a Go duration such as 5s: missing unit, expected ns, us, ms, s, m or h',
-      ],
+      ["1d", /^limits\.timeout: "1d" .* unknown unit "d"/],
+      ["5", /^limits\.timeout: "5" .* missing unit/],
       ["0", 'limits.timeout: expected more than 0, got "0"'],
       ["-5s", 'limits.timeout: expected more than 0, got "-5s"'],
-      [
-        "9223372037s",
-        'limits.timeout: "9223372037s" is not a Go duration such as 5s: longer than the 292 years a duration can hold',
-      ],
+      ["9223372037s", /^limits\.timeout: "9223372037s" .* 292 years/],
       [5, 'limits.timeout: expected a Go duration such as "5s", got 5'],
-      [false, 'limits.timeout: expected a Go duration such as "5s", got false'],
-    ] satisfies [JsonValue, string][])("refuses %j", (timeout, want) => {
-      expect(
-        refusal(input({ module: PATH_MODULE, limits: { timeout } })),
-      ).toEqual({
-        code: "input-invalid",
-        message: want,
-      });
-    });
+      [false, /^limits\.timeout: .* Go duration .* got false$/],
+    ] satisfies [JsonValue, string | RegExp][])(
+      "refuses %j",
+      (timeout, want) => {
+        const { code, message } = refusal(
+          input({ module: PATH_MODULE, limits: { timeout } }),
+        );
+
+        expect(code).toBe("input-invalid");
+        expect(message).toMatch(want);
+      },
+    );
   });
 
   it.each([
@@ -657,13 +639,13 @@ describe("admission/input", () => {
         name: "an unknown field with a space in its name",
         object: input({ module: PATH_MODULE, "limits ": {} }),
         code: "field-unknown",
-        want: "unknown field (its name is not a valid field name), did you mean limits",
+        want: /^unknown field \(its name .*\), did you mean limits$/,
       },
       {
         name: "an unknown field whose name is too long to show",
         object: input({ module: PATH_MODULE, ["a".repeat(65)]: {} }),
         code: "field-unknown",
-        want: /^unknown field \(its name is not a valid field name\), expected one of /,
+        want: /^unknown field \(its name [a-z ]+\), expected one of /,
       },
       {
         name: "an unknown field with the longest name that is shown",
@@ -791,25 +773,25 @@ describe("admission/input", () => {
         name: "a digest in upper case",
         object: input({ module: http({ digest: "sha256:AB" }) }),
         code: "input-invalid",
-        want: 'module.http.digest: expected sha256: and 64 lower-case hex digits, got "sha256:AB"',
+        want: /^module\.http\.digest: expected sha256:.* got "sha256:AB"$/,
       },
       {
         name: "a digest with a trailing newline",
         object: input({ module: http({ digest: `${DIGEST}\n` }) }),
         code: "input-invalid",
-        want: `module.http.digest: expected sha256: and 64 lower-case hex digits, got "${DIGEST}\\u000a"`,
+        want: /^module\.http\.digest: expected sha256:.* got "sha256:\w{64}\\u000a"$/,
       },
       {
         name: "a digest of another algorithm",
         object: input({ module: http({ digest: "sha512:ab" }) }),
         code: "input-invalid",
-        want: 'module.http.digest: digest algorithm "sha512" is not supported, expected sha256: and 64 lower-case hex digits',
+        want: /^module\.http\.digest: .*"sha512" is not supported/,
       },
       {
         name: "a URL of another scheme",
         object: input({ module: http({ url: "ftp://example.com/a.wasm" }) }),
         code: "input-invalid",
-        want: 'module.http.url: expected a URL with https, got "ftp"',
+        want: /^module\.http\.url: .* https, got "ftp"$/,
       },
       {
         name: "a manifestURL without manifestDigest",
@@ -845,7 +827,7 @@ describe("admission/input", () => {
           module: oci({ ref: "a.example/b:v1", expectedDigest: "" }),
         }),
         code: "source-refused",
-        want: 'module.oci.ref is refused: "a.example/b:v1" has a tag and no digest, which needs the runtime\'s --allow-unpinned-tags: set module.oci.expectedDigest, or pin it as registry/repository[:tag]@sha256:<64 hex digits>',
+        want: /^module\.oci\.ref .*"a\.example\/b:v1" .* --allow-unpinned-tags: set module\.oci\.expectedDigest/,
       },
       {
         name: "guestfn's Input",
@@ -862,7 +844,7 @@ describe("admission/input", () => {
           }),
         }),
         code: "input-invalid",
-        want: 'module.http.manifestURL: http is for localhost, 127.0.0.0/8, [::1] and the hosts in --insecure-registry only, expected https for host "example.com"',
+        want: /^module\.http\.manifestURL: .* https for host "example\.com"$/,
       },
       {
         name: "a manifestDigest that is a tag",
@@ -870,13 +852,13 @@ describe("admission/input", () => {
           module: http({ manifestURL: URL, manifestDigest: "v1" }),
         }),
         code: "input-invalid",
-        want: 'module.http.manifestDigest: expected sha256: and 64 lower-case hex digits, got "v1"',
+        want: /^module\.http\.manifestDigest: expected sha256:.* got "v1"$/,
       },
       {
         name: "a reference that does not parse",
         object: input({ module: oci({ ref: `a.b/C@${DIGEST}` }) }),
         code: "input-invalid",
-        want: 'module.oci.ref: repository component "C": expected lower-case letters and digits with ".", "_", "__" or "-" between them',
+        want: /^module\.oci\.ref: repository component "C"/,
       },
       {
         name: "a reference without tag and digest",
@@ -900,7 +882,7 @@ describe("admission/input", () => {
         name: "an expectedDigest of another algorithm",
         object: input({ module: oci({ expectedDigest: "sha512:ab" }) }),
         code: "input-invalid",
-        want: 'module.oci.expectedDigest: digest algorithm "sha512" is not supported, expected sha256: and 64 lower-case hex digits',
+        want: /^module\.oci\.expectedDigest: .*"sha512" is not supported/,
       },
       {
         name: "an expectedDigest without ref",

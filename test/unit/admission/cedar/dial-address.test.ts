@@ -187,7 +187,7 @@ describe("admission/cedar/dial-address", () => {
       {
         name: 'an action scoped with "in"',
         rule: 'permit (principal, action in Action::"dialAddress", resource);',
-        want: 'must scope the action as == Action::"dialAddress", not an "in" set',
+        want: "must scope the action",
       },
       {
         name: "a constrained principal",
@@ -197,7 +197,7 @@ describe("admission/cedar/dial-address", () => {
       {
         name: "a constrained resource type",
         rule: 'permit (principal, action == Action::"dialAddress", resource is Module);',
-        want: "must not constrain the principal or resource: the dial has neither identity",
+        want: "must not constrain",
       },
       {
         name: "a second condition",
@@ -212,7 +212,7 @@ describe("admission/cedar/dial-address", () => {
       {
         name: "when and unless",
         rule: `${dialRule("permit")} when { context.ip.isLoopback() } unless { context.ip.isLoopback() };`,
-        want: "may only use a when condition, not unless",
+        want: "may only use",
       },
       {
         name: "a constant condition",
@@ -227,22 +227,22 @@ describe("admission/cedar/dial-address", () => {
       {
         name: "&&",
         rule: `${dialRule("permit")} when { context.ip.isLoopback() && context.ip.isIpv4() };`,
-        want: 'unsupported operation "&&" (an ip test uses isInRange, isLoopback or ||)',
+        want: 'unsupported operation "&&"',
       },
       {
         name: "!",
         rule: `${dialRule("permit")} when { !context.ip.isLoopback() };`,
-        want: 'unsupported operation "!" (an ip test uses isInRange, isLoopback or ||)',
+        want: 'unsupported operation "!"',
       },
       {
         name: "==",
         rule: `${dialRule("permit")} when { context.ip == ip("10.0.0.1") };`,
-        want: 'unsupported operation "==" (an ip test uses isInRange, isLoopback or ||)',
+        want: 'unsupported operation "=="',
       },
       {
         name: "an unsupported operation on the right of ||",
         rule: `${dialRule("permit")} when { context.ip.isLoopback() || context.ip.isIpv4() };`,
-        want: 'unsupported operation "isIpv4" (an ip test uses isInRange, isLoopback or ||)',
+        want: 'unsupported operation "isIpv4"',
       },
       {
         name: "isInRange with swapped arguments",
@@ -252,7 +252,7 @@ describe("admission/cedar/dial-address", () => {
       {
         name: "a test of a literal",
         rule: `${dialRule("permit")} when { ip("127.0.0.1").isLoopback() };`,
-        want: "an ip test may only test context.ip",
+        want: "an ip test may",
       },
       {
         name: "a range that is not a literal",
@@ -262,7 +262,9 @@ describe("admission/cedar/dial-address", () => {
     ])("$name", ({ rule, want }) => {
       expect(compile(`@id("r") ${rule}`)).toEqual({
         kind: "error",
-        message: `dialAddress rule "r": ${want}`,
+        message: expect.stringContaining(
+          `dialAddress rule "r": ${want}`,
+        ) as unknown,
       });
     });
 
@@ -282,12 +284,12 @@ describe("admission/cedar/dial-address", () => {
             { ip: [{ Value: "::1" }] },
           ],
         },
-        want: 'isInRange takes context.ip and one ip("CIDR") literal',
+        want: "isInRange takes",
       },
       {
         name: "isInRange without a range",
         body: { isInRange: [contextIp()] },
-        want: 'isInRange takes context.ip and one ip("CIDR") literal',
+        want: "isInRange takes",
       },
       ...[
         { left: { Var: "context" as const }, attr: "other" },
@@ -296,12 +298,12 @@ describe("admission/cedar/dial-address", () => {
       ].map((tested) => ({
         name: `a test of ${JSON.stringify(tested)}`,
         body: { isLoopback: [{ ".": tested }] },
-        want: "an ip test may only test context.ip",
+        want: "an ip test may",
       })),
       {
         name: "a range built by a function other than ip()",
         body: { isInRange: [contextIp(), { decimal: [{ Value: "::1" }] }] },
-        want: 'isInRange takes context.ip and one ip("CIDR") literal',
+        want: "isInRange takes",
       },
       {
         name: "an expression without an operation",

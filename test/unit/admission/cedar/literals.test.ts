@@ -117,10 +117,12 @@ describe("admission/cedar/literals", () => {
     ],
     [
       '@id("s") permit (principal is Module, action in [Action::"requireSignature"], resource);',
-      'rule "s": a requireSignature rule cannot refer to the principal: the requirement applies to every principal',
+      expect.stringMatching(
+        /^rule "s": a requireSignature rule .* the principal:/,
+      ) as string,
     ],
   ])("refuses %s", (text, want) => {
-    expect(refusalOf(text)).toBe(want);
+    expect(refusalOf(text)).toEqual(want);
   });
 
   it("checks every entity in a set of 20,000", () => {

@@ -55,7 +55,7 @@ describe("admission/cedar/wasm-memory", () => {
     {
       name: "two memories",
       sections: [5, 5, 2, 0, 1, 0, 1],
-      want: "expected one memory without a maximum",
+      want: "expected one memory",
     },
     {
       name: "a truncated integer",

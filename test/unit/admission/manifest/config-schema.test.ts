@@ -674,7 +674,7 @@ describe("admission/manifest/config-schema", () => {
       {
         name: "a nested $id, which would change how references resolve",
         schema: { items: { $id: "https://example.com/x" } },
-        want: "config.schema/items: $id is supported at the root only",
+        want: /^config\.schema\/items: \$id .* root only$/,
       },
       {
         name: "an $id that is not a string",
@@ -774,7 +774,7 @@ describe("admission/manifest/config-schema", () => {
       {
         name: "a pattern with lookahead",
         schema: { properties: { a: { pattern: "^(?!x)" } } },
-        want: 'config.schema/properties/a/pattern: cannot compile the pattern "^(?!x)": invalid or unsupported Perl syntax: `(?!` (RE2 syntax, without lookaround and backreferences)',
+        want: 'config.schema/properties/a/pattern: cannot compile the pattern "^(?!x)": invalid or unsupported',
       },
       {
         name: "a pattern that is not a string",

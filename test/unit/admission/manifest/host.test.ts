@@ -14,6 +14,11 @@ const LONGEST_NAME = [
   "b".repeat(61),
 ].join(".");
 
+const URL_HINT = ": a host has no scheme and no path";
+const PORT_HINT = ": the port has its own field";
+const ASCII_HINT = ": write an international name in its ASCII form (xn--…)";
+const IPV4_HINT = ": an IPv4 address is four decimal numbers";
+
 describe("admission/manifest/host", () => {
   describe("parseHost", () => {
     it.each([
@@ -60,22 +65,22 @@ describe("admission/manifest/host", () => {
       {
         name: "a URL",
         text: "https://example.com",
-        hint: ": a host has no scheme and no path",
+        hint: URL_HINT,
       },
       {
         name: "a path",
         text: "example.com/v1",
-        hint: ": a host has no scheme and no path",
+        hint: URL_HINT,
       },
       {
         name: "a port",
         text: "example.com:443",
-        hint: ": the port has its own field",
+        hint: PORT_HINT,
       },
       {
         name: "a port after IPv6",
         text: "[::1]:443",
-        hint: ": the port has its own field",
+        hint: PORT_HINT,
       },
       {
         name: "a user",
@@ -95,37 +100,37 @@ describe("admission/manifest/host", () => {
       {
         name: "an international name",
         text: "münchen.de",
-        hint: ": write an international name in its ASCII form (xn--…)",
+        hint: ASCII_HINT,
       },
       {
         name: "a name with a fullwidth lookalike character",
         text: "ｅxample.com",
-        hint: ": write an international name in its ASCII form (xn--…)",
+        hint: ASCII_HINT,
       },
       {
         name: "a short IPv4",
         text: "127.1",
-        hint: ": an IPv4 address is four decimal numbers",
+        hint: IPV4_HINT,
       },
       {
         name: "an IPv4 address as one integer",
         text: "2130706433",
-        hint: ": an IPv4 address is four decimal numbers",
+        hint: IPV4_HINT,
       },
       {
         name: "a hexadecimal IPv4",
         text: "0x7f.0.0.1",
-        hint: ": an IPv4 address is four decimal numbers",
+        hint: IPV4_HINT,
       },
       {
         name: "an octal IPv4",
         text: "0177.0.0.1",
-        hint: ": an IPv4 address is four decimal numbers",
+        hint: IPV4_HINT,
       },
       {
         name: "an IPv4 out of range",
         text: "1.2.3.256",
-        hint: ": an IPv4 address is four decimal numbers",
+        hint: IPV4_HINT,
       },
       { name: "an IPv6 too long", text: "1:2:3:4:5:6:7:8:9", hint: "" },
       { name: "an unclosed bracket", text: "[::1", hint: "" },

@@ -3,6 +3,11 @@ import { describe, expect, it } from "vitest";
 
 import { parsePathPrefix } from "../../../../src/admission/manifest/path-prefix.js";
 
+const QUERY_OR_FRAGMENT = "it has a query or a fragment";
+const DOT_SEGMENT = 'it has a segment "." or ".."';
+const ESCAPED_SEPARATOR = "it has an escaped slash, backslash or dot";
+const NEEDS_ESCAPING = "it has characters that a URL escapes";
+
 describe("admission/manifest/path-prefix", () => {
   it.each([
     "/",
@@ -21,28 +26,28 @@ describe("admission/manifest/path-prefix", () => {
 
   it.each([
     { text: "v1", problem: 'it does not start with "/"' },
-    { text: "/v1?x=1", problem: "it has a query or a fragment" },
-    { text: "/v1#x", problem: "it has a query or a fragment" },
-    { text: "/a/../b", problem: 'it has a segment "." or ".."' },
-    { text: "/a/.", problem: 'it has a segment "." or ".."' },
-    { text: "/..", problem: 'it has a segment "." or ".."' },
-    { text: "/a/..;/b", problem: 'it has a segment "." or ".."' },
-    { text: "/a/..;x=y", problem: 'it has a segment "." or ".."' },
-    { text: "/a/.;/b", problem: 'it has a segment "." or ".."' },
-    { text: "/a/..%3b/b", problem: 'it has a segment "." or ".."' },
-    { text: "/a/..%3Bx", problem: 'it has a segment "." or ".."' },
+    { text: "/v1?x=1", problem: QUERY_OR_FRAGMENT },
+    { text: "/v1#x", problem: QUERY_OR_FRAGMENT },
+    { text: "/a/../b", problem: DOT_SEGMENT },
+    { text: "/a/.", problem: DOT_SEGMENT },
+    { text: "/..", problem: DOT_SEGMENT },
+    { text: "/a/..;/b", problem: DOT_SEGMENT },
+    { text: "/a/..;x=y", problem: DOT_SEGMENT },
+    { text: "/a/.;/b", problem: DOT_SEGMENT },
+    { text: "/a/..%3b/b", problem: DOT_SEGMENT },
+    { text: "/a/..%3Bx", problem: DOT_SEGMENT },
     {
       text: "/a/%2e%2e;x/b",
-      problem: "it has an escaped slash, backslash or dot",
+      problem: ESCAPED_SEPARATOR,
     },
-    { text: "/a%2Fb", problem: "it has an escaped slash, backslash or dot" },
-    { text: "/a%5cb", problem: "it has an escaped slash, backslash or dot" },
-    { text: "/%2e%2E/b", problem: "it has an escaped slash, backslash or dot" },
-    { text: "/a b", problem: "it has characters that a URL escapes" },
-    { text: "/café", problem: "it has characters that a URL escapes" },
-    { text: "/a%", problem: "it has characters that a URL escapes" },
-    { text: "/a%zz", problem: "it has characters that a URL escapes" },
-    { text: "/{id}", problem: "it has characters that a URL escapes" },
+    { text: "/a%2Fb", problem: ESCAPED_SEPARATOR },
+    { text: "/a%5cb", problem: ESCAPED_SEPARATOR },
+    { text: "/%2e%2E/b", problem: ESCAPED_SEPARATOR },
+    { text: "/a b", problem: NEEDS_ESCAPING },
+    { text: "/café", problem: NEEDS_ESCAPING },
+    { text: "/a%", problem: NEEDS_ESCAPING },
+    { text: "/a%zz", problem: NEEDS_ESCAPING },
+    { text: "/{id}", problem: NEEDS_ESCAPING },
   ])("refuses $text", ({ text, problem }) => {
     expect(parsePathPrefix(text)).toEqual({
       kind: "error",

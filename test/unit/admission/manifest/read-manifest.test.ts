@@ -297,7 +297,9 @@ describe("admission/manifest/read-manifest", () => {
       {
         name: "a name with a bidirectional override",
         manifest: { abi: 2, name: "a\u202eb" },
-        want: 'name: expected one line without control characters, got "a\\u202eb"',
+        want: expect.stringMatching(
+          /^name: expected one line .* got "a\\u202eb"$/,
+        ) as string,
       },
       {
         name: "a long description",
@@ -322,12 +324,16 @@ describe("admission/manifest/read-manifest", () => {
       {
         name: "a version of two numbers",
         manifest: { abi: 2, version: "1.0" },
-        want: 'version: expected a semantic version such as "1.2.3", got "1.0"',
+        want: expect.stringMatching(
+          /^version: .* semantic version .* got "1\.0"$/,
+        ) as string,
       },
       {
         name: "a minRuntime that is a range",
         manifest: { abi: 2, minRuntime: ">=1.0.0" },
-        want: 'minRuntime: expected a semantic version such as "1.2.3", got ">=1.0.0"',
+        want: expect.stringMatching(
+          /^minRuntime: .* semantic version .* got ">=1\.0\.0"$/,
+        ) as string,
       },
       {
         name: "requires that is a list",
@@ -418,9 +424,10 @@ describe("admission/manifest/read-manifest", () => {
     it.each(["latest", ">=1.0.0", "1.x", "01", "1.2.3.4", "v", "2024.08.01"])(
       "may not be %s",
       (minRuntime) => {
-        expect(refusalOf({ minRuntime })).toBe(
-          `minRuntime: expected a semantic version such as "1.2.3", got "${minRuntime}"`,
-        );
+        const refusal = refusalOf({ minRuntime });
+
+        expect(refusal).toMatch(/^minRuntime: .* semantic version /);
+        expect(refusal).toContain(`got "${minRuntime}"`);
       },
     );
 

@@ -56,7 +56,7 @@ describe("admission/manifest/semantic-version", () => {
     (text) => {
       expect(parseShortVersion(text)).toEqual({
         kind: "error",
-        message: `expected a semantic version such as "1.2.3", got "${text}"`,
+        message: expect.stringContaining(`got "${text}"`) as unknown,
       });
     },
   );

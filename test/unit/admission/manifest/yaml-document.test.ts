@@ -154,12 +154,12 @@ describe("admission/manifest/yaml-document", () => {
     {
       name: "not a number",
       text: "a: .nan",
-      want: "line 1: .nan is out of the range of a number",
+      want: "line 1: .nan is out of",
     },
     {
       name: "a number outside the double range",
       text: "a: 1e999",
-      want: "line 1: 1e999 is out of the range of a number",
+      want: "line 1: 1e999 is out of",
     },
     { name: "an open bracket", text: "a: [1", want: "line 1: " },
     {

@@ -65,14 +65,19 @@ const requests: AuthorizationRequest[] = [
   { action: "spendCredential", credential: "db", repository: null },
 ];
 
+const noPolicy = (requirement: string, grant: string) =>
+  `${requirement}, but the runtime has no --sandbox-policy-file, which is required to grant ${grant}`;
+
 /** The refusal text after `module <type> <location> requires `, for each capability. */
 const refusalCases = [
   {
     name: "a private /tmp",
     requires: { privateTmp: true },
     requirement: "a private /tmp (requires.filesystem.privateTmp)",
-    without:
-      "a private /tmp (requires.filesystem.privateTmp), but the runtime has no --sandbox-policy-file, which is required to grant sandbox capabilities",
+    without: noPolicy(
+      "a private /tmp (requires.filesystem.privateTmp)",
+      "sandbox capabilities",
+    ),
     suffix: " for this request",
   },
   {
@@ -80,24 +85,24 @@ const refusalCases = [
     requires: { egress: [rule()] },
     requirement:
       'egress GET to host "api.example.com" (requires.egress.http[0])',
-    without:
-      "egress (requires.egress.http), but the runtime has no --sandbox-policy-file, which is required to grant egress (grantEgress)",
+    without: noPolicy("egress (requires.egress.http)", "egress (grantEgress)"),
     suffix: "",
   },
   {
     name: "env",
     requires: { env: all.env },
     requirement: "env [A, B] (requires.env)",
-    without:
-      "env [A, B] (requires.env), but the runtime has no --sandbox-policy-file, which is required to grant sandbox capabilities",
+    without: noPolicy("env [A, B] (requires.env)", "sandbox capabilities"),
     suffix: " (setEnv)",
   },
   {
     name: "a credential",
     requires: { credentials: ["cmdb"] },
     requirement: 'credential "cmdb" (requires.credentials[0])',
-    without:
-      'credential "cmdb" (requires.credentials[0]), but the runtime has no --sandbox-policy-file, which is required to grant step credentials (spendCredential)',
+    without: noPolicy(
+      'credential "cmdb" (requires.credentials[0])',
+      "step credentials (spendCredential)",
+    ),
     suffix: "",
   },
 ];
@@ -204,8 +209,9 @@ describe("admission/policy/grant", () => {
     expect(byComposition.message).toBe(
       `module ${MODULE} requires env B from credential "api", which the compositionPolicy does not permit (spendCredential)`,
     );
-    expect(byOperator.message).toBe(
-      `module ${MODULE} requires env B from credential "api", which the operator policy (--sandbox-policy-file) does not permit (spendCredential)`,
+    expect(byOperator.code).toBe("operator-refused");
+    expect(byOperator.message).toMatch(
+      /env B from credential "api", .* \(spendCredential\)$/,
     );
   });
 

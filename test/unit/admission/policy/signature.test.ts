@@ -82,6 +82,9 @@ const ociText = `OCI ghcr.io/secure/x@${digest}`;
 const httpText = "HTTP https://example.com/fn.wasm";
 const required =
   "the operator policy requires a cosign signature (requireSignature)";
+const onlyOci = "and only OCI modules can have one";
+const requiredBy = (flag: string) =>
+  `${flag} requires a cosign signature for every module, ${onlyOci}`;
 
 describe("admission/policy/signature", () => {
   it("requires a signature by canonical location, and evaluates trustSigner for the signer", async () => {
@@ -108,21 +111,21 @@ describe("admission/policy/signature", () => {
       name: "over HTTP when the policy requires a signature",
       source: http,
       flags: key,
-      want: `${httpText}: ${required}, and only OCI modules can have one`,
+      want: `${httpText}: ${required}, ${onlyOci}`,
     },
     {
       name: "over HTTP with --cosign-key and no policy",
       source: http,
       flags: key,
       hasPolicy: false,
-      want: `${httpText}: --cosign-key requires a cosign signature for every module, and only OCI modules can have one`,
+      want: `${httpText}: ${requiredBy("--cosign-key")}`,
     },
     {
       name: "from a Path with --cosign-trusted-root and no policy",
       source: path,
       flags: root,
       hasPolicy: false,
-      want: "Path m.wasm: --cosign-trusted-root requires a cosign signature for every module, and only OCI modules can have one",
+      want: `Path m.wasm: ${requiredBy("--cosign-trusted-root")}`,
     },
   ])("refuses a module $name", async ({ source, flags, hasPolicy, want }) => {
     const { error } = await evaluate(source, flags, {

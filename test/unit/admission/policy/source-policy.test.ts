@@ -106,6 +106,9 @@ describe("admission/policy/source-policy", () => {
     },
   );
 
+  const pullRefusal = (location: string) =>
+    `${messagePrefix} ${location}, which the compositionPolicy does not permit (pullModule)`;
+
   it.each([
     {
       name: "a ref",
@@ -113,7 +116,7 @@ describe("admission/policy/source-policy", () => {
       refused: pull(repository),
       requests: 1,
       code: "pull-refused",
-      message: `${messagePrefix} ref "index.docker.io/someone/else", which the compositionPolicy does not permit (pullModule)`,
+      message: pullRefusal('ref "index.docker.io/someone/else"'),
     },
     {
       name: "a url",
@@ -121,7 +124,7 @@ describe("admission/policy/source-policy", () => {
       refused: pull("https://files.example.com/fn.wasm"),
       requests: 1,
       code: "pull-refused",
-      message: `${messagePrefix} url "https://files.example.com/fn.wasm", which the compositionPolicy does not permit (pullModule)`,
+      message: pullRefusal('url "https://files.example.com/fn.wasm"'),
     },
     {
       name: "a manifestURL",
@@ -129,7 +132,9 @@ describe("admission/policy/source-policy", () => {
       refused: pull("https://files.example.com/wasmfn.yaml"),
       requests: 2,
       code: "pull-refused",
-      message: `${messagePrefix} manifestURL "https://files.example.com/wasmfn.yaml", which the compositionPolicy does not permit (pullModule)`,
+      message: pullRefusal(
+        'manifestURL "https://files.example.com/wasmfn.yaml"',
+      ),
     },
     {
       name: "a credential",

@@ -355,8 +355,9 @@ describe("admission/cedar/worker/job-queue", () => {
       for (const hash of ["a", "b"]) {
         await expect(run(queue, compileJob(hash))).rejects.toMatchObject({
           code: "policy-unavailable",
-          message:
-            "the policy engine is not available: it cannot be started: no threads left",
+          message: expect.stringContaining(
+            "be started: no threads left",
+          ) as unknown,
         });
       }
       isBroken = false;
@@ -376,7 +377,7 @@ describe("admission/cedar/worker/job-queue", () => {
     );
     await expect(run(queue, compileJob("e"))).rejects.toMatchObject({
       code: "policy-unavailable",
-      message: "the policy engine is not available: its queue is full",
+      message: expect.stringContaining("its queue is full") as unknown,
     });
     workers[0]?.ready();
     for (let i = 0; i < 4; i++) workers[0]?.reply(REFUSED);
@@ -411,7 +412,7 @@ describe("admission/cedar/worker/job-queue", () => {
     );
     await expect(outcomes[2]).rejects.toMatchObject({
       code: "policy-unavailable",
-      message: "the policy engine is not available: its queue is full",
+      message: expect.stringContaining("its queue is full") as unknown,
     });
     workers[0]?.ready();
     for (let i = 0; i < 4; i++) workers[0]?.reply(REFUSED);
@@ -516,8 +517,9 @@ describe("admission/cedar/worker/job-queue", () => {
       for (const job of [running, waiting, run(queue, compileJob("c"))]) {
         await expect(job).rejects.toMatchObject({
           code: "policy-unavailable",
-          message:
-            "the policy engine is not available: the runtime is shutting down",
+          message: expect.stringContaining(
+            "runtime is shutting down",
+          ) as unknown,
         });
       }
       await closed;

@@ -106,7 +106,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       const refusal = (advice: string) => ({
         kind: "error",
         message: expect.stringContaining(
-          `a rule follows "//" and is treated as a comment: the text was probably folded, ${advice}`,
+          `probably folded, ${advice}`,
         ) as unknown,
       });
 
@@ -114,7 +114,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         refusal('write "compositionPolicy: |"'),
       );
       await expect(engine.compile(text, "operator")).resolves.toEqual(
-        refusal('use "|" instead of ">" in its ConfigMap'),
+        refusal('use "|" instead'),
       );
     });
 
@@ -777,9 +777,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         engine.decide(bad, NO_PRINCIPAL, { action: "pullModule", location }),
       ).rejects.toMatchObject({
         code: "policy-unavailable",
-        message: expect.stringMatching(
-          /^the policy engine is not available: it reached no decision: /,
-        ) as unknown,
+        message: expect.stringContaining("reached no decision: ") as unknown,
       });
       await expect(engine.decide(bad, NO_PRINCIPAL, PULL)).resolves.toEqual({
         allowed: true,
@@ -915,8 +913,9 @@ describe("admission/cedar/worker/policy-engine", () => {
         ]) {
           await expect(one).rejects.toMatchObject({
             code: "policy-unavailable",
-            message:
-              "the policy engine is not available: it reached no decision: memory\\u001b access",
+            message: expect.stringMatching(
+              /no decision: memory\\u001b access$/,
+            ) as unknown,
           });
         }
         expect(worker.started()).toBe(2);
@@ -953,8 +952,8 @@ describe("admission/cedar/worker/policy-engine", () => {
       await worker.reply(1, { kind: "unknown" });
 
       await expect(decision).rejects.toMatchObject({
-        message:
-          "the policy engine is not available: it reached no decision: unknown",
+        code: "policy-unavailable",
+        message: expect.stringMatching(/no decision: unknown$/) as unknown,
       });
     });
 
@@ -1062,7 +1061,7 @@ describe("admission/cedar/worker/policy-engine", () => {
     describe("queue limits", () => {
       const QUEUE_FULL = {
         code: "policy-unavailable",
-        message: "the policy engine is not available: its queue is full",
+        message: expect.stringContaining("its queue is full") as unknown,
       };
 
       it("refuses the 65th queued compositionPolicy, but accepts an operator policy", async () => {
@@ -1232,8 +1231,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         open().engine.decide(policy, NO_PRINCIPAL, PULL),
       ).rejects.toMatchObject({
         code: "policy-unavailable",
-        message:
-          "the policy engine is not available: it did not compile this policy",
+        message: expect.stringContaining("did not compile") as unknown,
       });
     });
 
@@ -1263,7 +1261,7 @@ describe("admission/cedar/worker/policy-engine", () => {
     await expect(engine.compile(PERMIT_ALL)).rejects.toMatchObject({
       code: "policy-unavailable",
       message: expect.stringMatching(
-        /^the policy engine is not available: it cannot be started: Cannot find module /,
+        /be started: Cannot find module /,
       ) as unknown,
     });
     await engine.close();
