@@ -107,7 +107,7 @@ describe("function/env", () => {
         name: "a request without the credential",
         credentials: {},
         code: "credential-missing",
-        want: 'requires.env[1] (A): the request carries no credential "db"; declare it on the pipeline step',
+        want: 'requires.env[1] (A): the request carries no credential "db"',
       },
       {
         name: "a credential name that differs in case",

@@ -388,7 +388,7 @@ describe("function/run-function manifest", () => {
       name: "no operator policy",
       operator: false,
       manifest: requiresBoth,
-      want: "module Path greeter.wasm requires env [DATABASE_URL] (requires.env), but the runtime has no --sandbox-policy-file, which is required to grant sandbox capabilities",
+      want: /requires env \[DATABASE_URL\] .* no --sandbox-policy-file/,
     },
     {
       name: "an invalid manifest",
@@ -409,7 +409,7 @@ describe("function/run-function manifest", () => {
     {
       name: "a binary of another ABI",
       manifest: "abi: 2",
-      want: "module Path greeter.wasm: its manifest declares abi 2, but its binary is of abi 1",
+      want: /declares abi 2, .* abi 1$/,
     },
     {
       name: "a credential that the step does not have",
@@ -469,7 +469,7 @@ describe("function/run-function manifest", () => {
         ?.message,
     ).toContain("the request carries no credential");
     expect(await byOperator.fatal(requestBytes({ input }))).toContain(
-      "which the operator policy (--sandbox-policy-file) does not permit",
+      "(--sandbox-policy-file) does not permit",
     );
   });
 

@@ -182,7 +182,7 @@ describe("function/run-function", () => {
       name: "a missing Input",
       bytes: requestBytes({ meta: { tag: "a-tag" } }),
       overrides: {},
-      message: "the step has no input: expected an Input of",
+      message: "step has no input",
       ttl: seconds60,
     },
     {

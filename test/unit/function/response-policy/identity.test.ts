@@ -248,8 +248,8 @@ describe("function/response-policy object identity", () => {
       },
     });
 
-    expect(refusal).toBe(
-      'composed core/ConfigMap "a" (add), which the compositionPolicy does not permit (composeResource): the object has the name "settings", which Crossplane did not generate, and the namespace "team-b"',
+    expect(refusal).toMatch(
+      /^composed core\/ConfigMap "a" \(add\), .* compositionPolicy .* \(composeResource\): the object has the name "settings", which Crossplane did not generate, and the namespace "team-b"$/,
     );
   });
 

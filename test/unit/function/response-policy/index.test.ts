@@ -115,6 +115,10 @@ const nothing = rule("forbid", "composeResource");
 const noReads = rule("forbid", "requireResource");
 const byComposition = (action: string) =>
   `, which the compositionPolicy does not permit (${action})`;
+const byOperator = (action: string) =>
+  `, which the operator policy (--sandbox-policy-file) does not permit (${action})`;
+const withoutKind = (action: string) =>
+  ` states no apiVersion or kind, so the policies cannot evaluate it (${action})`;
 
 describe("function/response-policy composeResource", () => {
   const M = "module Path greeter.wasm";
@@ -198,7 +202,7 @@ describe("function/response-policy composeResource", () => {
       composition: rule("permit", "composeResource"),
       operator: nothing,
       after: { resources: { deployment } },
-      want: `${M} composed apps/Deployment "deployment" (add), which the operator policy (--sandbox-policy-file) does not permit (composeResource)`,
+      want: `${M} composed apps/Deployment "deployment" (add)${byOperator("composeResource")}`,
     },
     {
       name: "apiVersion /v1 is the core group",
@@ -211,7 +215,7 @@ describe("function/response-policy composeResource", () => {
       name: "refuses a resource without a kind",
       composition: rule("permit", "composeResource"),
       after: { resources: { a: { resource: { apiVersion: "v1" } } } },
-      want: `${M}: composed resource "a" states no apiVersion or kind, so the policies cannot evaluate it (composeResource)`,
+      want: `${M}: composed resource "a"${withoutKind("composeResource")}`,
     },
     {
       name: "a forbid that errors denies",
@@ -317,7 +321,7 @@ describe("function/response-policy requireResource", () => {
       name: "refuses a selector without a kind",
       composition: rule("permit", "requireResource"),
       requirements: { resources: { db: { apiVersion: "v1" } } },
-      want: `${M}: required resource "db" states no apiVersion or kind, so the policies cannot evaluate it (requireResource)`,
+      want: `${M}: required resource "db"${withoutKind("requireResource")}`,
     },
     {
       name: "evaluates requirements before the desired state",
@@ -337,7 +341,7 @@ describe("function/response-policy requireResource", () => {
       composition: nothing,
       operator: noReads,
       requirements: { resources: { db: byName("x") } },
-      want: `${M} required core/Secret "x" (requirements.resources["db"]), which the operator policy (--sandbox-policy-file) does not permit (requireResource)`,
+      want: `${M} required core/Secret "x" (requirements.resources["db"])${byOperator("requireResource")}`,
     },
     {
       name: "exposes selector labels to the policy",

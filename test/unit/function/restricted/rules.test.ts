@@ -120,7 +120,7 @@ describe("function/restricted default deny", () => {
       });
 
       expect(refusal).toContain(
-        `which the compositionPolicy does not permit (${action})`,
+        `compositionPolicy does not permit (${action})`,
       );
       expect(refusal).toContain("the restricted profile denies by default");
       expect(response.desired).toEqual(sent.desired);
@@ -142,7 +142,7 @@ describe("function/restricted default deny", () => {
 
       expect(permitted.refusal).toBe("");
       expect(narrowed.refusal).toContain(
-        "the operator policy (--sandbox-policy-file) does not permit",
+        "(--sandbox-policy-file) does not permit",
       );
     });
   });

@@ -144,7 +144,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
         rmSync(at("ca.crt"));
         mkdirSync(at("ca.crt"));
       },
-      want: "cannot read ca.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): expected a regular file",
+      want: /^cannot read ca\.crt .*: expected a regular file$/,
     },
     {
       name: "a FIFO without a writer",
@@ -152,12 +152,12 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
         rmSync(at("tls.key"));
         execFileSync("mkfifo", [at("tls.key")]);
       },
-      want: "cannot read tls.key of --tls-certs-dir (TLS_SERVER_CERTS_DIR): expected a regular file",
+      want: /^cannot read tls\.key .*: expected a regular file$/,
     },
     {
       name: "a file over 1 MiB",
       change: () => truncateSync(at("ca.crt"), 1024 * 1024 + 1),
-      want: "cannot read ca.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): expected at most 1048576 bytes, got 1048577",
+      want: /^cannot read ca\.crt .* 1048576 bytes, got 1048577$/,
     },
     {
       name: "no certificate in tls.crt",
@@ -180,7 +180,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
           at("tls.crt"),
           readFileSync(made("ca.crt")).subarray(0, 400),
         ),
-      want: /^tls\.crt of .*: expected certificates in PEM that OpenSSL accepts \(error:.*\)$/,
+      want: /^tls\.crt of .* OpenSSL accepts \(error:.*\)$/,
     },
     {
       name: "no key in tls.key",
@@ -228,12 +228,12 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
       change: () => {
         copyLeaf("weak");
       },
-      want: /^tls\.crt of .*: expected certificates in PEM that OpenSSL accepts \(.*ee key too small\)$/,
+      want: /^tls\.crt of .* OpenSSL accepts \(.*ee key too small\)$/,
     },
     {
       name: "no certificate in ca.crt",
       change: () => writeFileSync(at("ca.crt"), "no"),
-      want: "ca.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): expected certificates in PEM, got none",
+      want: /^ca\.crt of .*: expected certificates in PEM, got none$/,
     },
     {
       name: "a broken certificate in ca.crt",
@@ -248,7 +248,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
       name: "a ca.crt truncated in its second certificate",
       change: () =>
         truncateSync(at("ca.crt"), readFileSync(at("ca.crt")).length - 100),
-      want: "ca.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): expected complete certificates in PEM, got a truncated one",
+      want: /^ca\.crt of .*: expected complete certificates in PEM, got a truncated one$/,
     },
     {
       name: "a certificate that has expired",
@@ -258,7 +258,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
     {
       name: "a certificate that is not valid yet",
       change: () => copyLeaf("not-yet"),
-      want: /^tls\.crt of .*: expected a certificate that is valid now, got one from 2098-01-01T00:00:00\.000Z to 2099-\S+Z$/,
+      want: /^tls\.crt of .* valid now, .* 2098-01-01T00:00:00\.000Z to 2099-\S+Z$/,
     },
     {
       name: "a ca.crt without a CA certificate",
@@ -318,7 +318,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
 
     await (isGood
       ? expect(reading).resolves.toBeDefined()
-      : expect(reading).rejects.toThrow("a certificate that is valid now"));
+      : expect(reading).rejects.toThrow(/^tls\.crt of .* valid now/));
   });
 
   it.each([

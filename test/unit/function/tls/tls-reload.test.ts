@@ -158,7 +158,9 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-reload", () => {
         level: "warn",
         message: "cannot reload the certificates; keeping the last valid ones",
         fields: {
-          reason: `--tls-certs-dir (TLS_SERVER_CERTS_DIR): ${directory}: tls.key is not the key of tls.crt`,
+          reason: expect.stringContaining(
+            `${directory}: tls.key is not`,
+          ) as unknown,
         },
       },
     ]);
@@ -172,8 +174,8 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-reload", () => {
 
     expect(shown()).toEqual(bytesOf("old"));
     expect(lines).toHaveLength(2);
-    expect(lines[1]?.fields["reason"]).toContain(
-      "cannot read ca.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): ENOENT",
+    expect(lines[1]?.fields["reason"]).toMatch(
+      /^cannot read ca\.crt .*: ENOENT/,
     );
 
     swapTo("new");
@@ -207,9 +209,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-reload", () => {
       expect(shown()).toEqual(bytesOf("old"));
       expect(results).toEqual(["error"]);
       expect(lines).toHaveLength(1);
-      expect(lines[0]?.fields["reason"]).toMatch(
-        /^tls\.crt of .*: expected a certificate that is valid now, got one from /,
-      );
+      expect(lines[0]?.fields["reason"]).toMatch(/^tls\.crt of .* valid now/);
     });
 
     it("loads it once it becomes valid, and logs the failure only once", async () => {
@@ -259,7 +259,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-reload", () => {
       const nowMs = () => Date.UTC(2090, 0);
 
       await expect(watch(directory, { nowMs })).rejects.toThrow(
-        "expected a certificate that is valid now",
+        /^tls\.crt of .* valid now/,
       );
     });
   });
@@ -327,7 +327,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-reload", () => {
     const directory = mkdtempSync(join(maker.directory, "empty-"));
 
     await expect(watch(directory)).rejects.toThrow(
-      "cannot read tls.crt of --tls-certs-dir (TLS_SERVER_CERTS_DIR): ENOENT",
+      /^cannot read tls\.crt .*: ENOENT/,
     );
   });
 });

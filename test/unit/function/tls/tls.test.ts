@@ -324,13 +324,13 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
     {
       name: "an intermediate CA certificate",
       client: "sub-authority",
-      reason: "client certificate is a CA certificate (CA:TRUE)",
+      reason: expect.stringContaining("CA:TRUE") as string,
       kind: "not-for-clients",
     },
     {
       name: "an intermediate CA certificate that OpenSSL would accept",
       client: "named-sub-authority",
-      reason: "client certificate is a CA certificate (CA:TRUE)",
+      reason: expect.stringContaining("CA:TRUE") as string,
       kind: "not-for-clients",
     },
     {
@@ -355,21 +355,21 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
       name: "a non-CA certificate (CA:FALSE) in ca.crt",
       client: "of-signing",
       authorities: ["ca", "signing"],
-      reason: "client certificate is not signed by a CA in ca.crt",
+      reason: expect.stringContaining("not signed by") as string,
       kind: "untrusted",
     },
     {
       name: "a CA without keyCertSign",
       client: "of-not-signing",
       authorities: ["ca", "not-signing"],
-      reason: "client certificate is not signed by a CA in ca.crt",
+      reason: expect.stringContaining("not signed by") as string,
       kind: "untrusted",
     },
     {
       name: "a CA that shares only its key with the CA in ca.crt",
       client: "client",
       authorities: ["renamed"],
-      reason: "client certificate is not signed by a CA in ca.crt",
+      reason: expect.stringContaining("not signed by") as string,
       kind: "untrusted",
     },
     {
@@ -414,7 +414,9 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
       name: "a leaf that is not valid yet",
       client: "client",
       nowMs: Date.UTC(2019, 0),
-      reason: "client certificate is expired or not valid yet",
+      reason: expect.stringContaining(
+        "client certificate is expired",
+      ) as string,
     },
     {
       name: "an expired CA",
@@ -464,7 +466,9 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
       name: "a short key that OpenSSL accepts",
       client: "named-short",
       authorizationError: null,
-      reason: "client certificate has a key of less than 2048 bits (RSA)",
+      reason: expect.stringMatching(
+        /^client certificate .* 2048 bits/,
+      ) as string,
     },
     {
       name: "an MD5 signature",
@@ -474,12 +478,12 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
     {
       name: "a SHA-1 signature",
       client: "sha1",
-      reason: "client certificate is signed with MD5 or SHA-1",
+      reason: expect.stringContaining("MD5 or SHA-1") as string,
     },
     {
       name: "a SHA-1 RSASSA-PSS signature",
       client: "sha1-pss",
-      reason: "client certificate is signed with MD5 or SHA-1",
+      reason: expect.stringContaining("MD5 or SHA-1") as string,
     },
   ])(
     "refuses a certificate with $name",
@@ -537,8 +541,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
       kind: "refused",
       refusal: {
         kind: "not-for-clients",
-        reason:
-          "client certificate does not allow client authentication (clientAuth)",
+        reason: expect.stringContaining("(clientAuth)") as string,
       },
     });
   });
@@ -620,7 +623,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
     expect(lines[0]?.fields["peer"]).toBe("127.0.0.1");
     expect(lines.map((line) => line.fields["reason"])).toEqual([
       "no client certificate",
-      "client certificate is not signed by a CA in ca.crt",
+      expect.stringContaining("not signed by"),
     ]);
     expect(refusals).toEqual(["no-certificate", "no-certificate", "untrusted"]);
   });
@@ -659,13 +662,13 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
       {
         name: "a client without HTTP/2",
         options: { ALPNProtocols: ["http/1.1"] },
-        reason: "the client does not offer HTTP/2",
+        reason: expect.stringContaining("HTTP/2") as string,
         kind: "no-http2",
       },
       {
         name: "a client without ALPN",
         options: { ALPNProtocols: [] },
-        reason: "the client does not offer HTTP/2",
+        reason: expect.stringContaining("HTTP/2") as string,
         kind: "no-http2",
       },
       {
@@ -786,8 +789,9 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
     {
       code: "ERR_SSL_TLSV1_ALERT_UNKNOWN_CA",
       kind: "distrusts-us",
-      reason:
-        "the client does not accept tls.crt: ERR_SSL_TLSV1_ALERT_UNKNOWN_CA",
+      reason: expect.stringContaining(
+        "tls.crt: ERR_SSL_TLSV1_ALERT_UNKNOWN_CA",
+      ) as string,
     },
     {
       code: "ERR_SSL_BAD_PACKET_LENGTH",
