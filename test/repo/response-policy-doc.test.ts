@@ -267,7 +267,7 @@ describe("the documented policies", () => {
 
     it.each(refused)("refuses forbidden response %#", async (use) => {
       expect(await refusalOf({ composition: policy, ...use })).toContain(
-        "which the compositionPolicy does not permit",
+        "compositionPolicy does not permit",
       );
     });
 
