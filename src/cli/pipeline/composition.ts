@@ -98,9 +98,27 @@ export function matchesXr(
   );
   if (!wanted.every((name) => name === "" || name === composition.name))
     return false;
-  try {
+  return (
+    matchesType(composition, xr) &&
+    passes(() => {
+      checkLabels(composition, xr);
+    })
+  );
+}
+
+/** Whether a Composition is for the XR's apiVersion and kind. */
+export function matchesType(
+  composition: KubernetesObject,
+  xr: KubernetesObject,
+): boolean {
+  return passes(() => {
     checkType(path(composition.root, "spec", "compositeTypeRef"), xr);
-    checkLabels(composition, xr);
+  });
+}
+
+function passes(check: () => void): boolean {
+  try {
+    check();
     return true;
   } catch (thrown) {
     if (thrown instanceof FileError) return false;

@@ -188,6 +188,27 @@ describe("render, module run and module compare", () => {
     expect(rendered.stderr).toContain("their keys are password, user");
   });
 
+  it.each(["defaultCompositionRef", "enforcedCompositionRef"])(
+    "module compare selects the Composition that the XRD names in %s",
+    async (field) => {
+      const other = {
+        ...composition({ a: null }),
+        metadata: { name: "other" },
+      };
+      const definition = xrd({});
+      definition.spec[field] = { name: "buckets" };
+      write("two.yaml", listOf(other, composition({ a: {} })));
+      write("selecting-xrd.yaml", definition);
+
+      const { code, stdout, stderr } = await run(
+        "module compare old.wasm small.wasm --xrs xr.yaml --composition two.yaml --xrd selecting-xrd.yaml",
+      );
+
+      expect(code, stderr).toBe(0);
+      expect(stdout).toContain("the same");
+    },
+  );
+
   it("validate applies --xrd and --xr-name", async () => {
     write(
       "from.yaml",

@@ -14,6 +14,7 @@ import { filterByXr } from "../../files/recorded-requests.js";
 import { isWasmInput } from "../../files/steps.js";
 import {
   chooseComposition,
+  matchesType,
   matchesXr,
   readPipeline,
   readSteps,
@@ -98,17 +99,20 @@ export async function compositionSamples(
   const otherComposition: string[] = [];
   const withoutStep: string[] = [];
   for (const { name, xr } of selected(all, options)) {
-    if (!compositions.some((one) => matchesXr(one, xr))) {
+    const observed = composed.get(xr) ?? [];
+    // The XRD can default or enforce the Composition, so it is applied before one is chosen.
+    const found = compositions.some((one) => matchesType(one, xr))
+      ? withDefinition(xr, { ...files, observed })
+      : null;
+    if (!found || !compositions.some((one) => matchesXr(one, found.xr))) {
       otherComposition.push(name);
       continue;
     }
     const composition = chooseComposition(
       compositions,
       options.composition,
-      xr,
+      found.xr,
     );
-    const observed = composed.get(xr) ?? [];
-    const found = withDefinition(xr, { ...files, observed });
     const result = await sampleOf(name, found, composition, observed, shared);
     if (result === null) withoutStep.push(name);
     else if (result.kind === "sample") samples.push(result.sample);
