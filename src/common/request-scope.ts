@@ -34,10 +34,10 @@ export function createRequestScope(options: {
 export function withLogFields(
   scope: RequestScope,
   logFields: () => LogFields,
-  witness?: RequestObserver,
+  observer?: RequestObserver,
   demand?: Demand,
 ): RequestScope {
-  return new AnnotatedScope(scope, logFields, witness, demand);
+  return new AnnotatedScope(scope, logFields, observer, demand);
 }
 
 /**
@@ -176,11 +176,11 @@ class AnnotatedScope implements RequestScope {
   constructor(
     scope: RequestScope,
     logFields: () => LogFields,
-    witness?: RequestObserver,
+    observer?: RequestObserver,
     demand?: Demand,
   ) {
     this.demand = demand;
-    this.observer = witness;
+    this.observer = observer;
     this.#scope = scope;
     this.#logFields = logFields;
   }

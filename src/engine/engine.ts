@@ -206,7 +206,7 @@ export function createEngine(
   const maxConcurrentRuns =
     options.maxConcurrentRuns || DEFAULT_CONCURRENT_RUNS;
   const runs = createNativeRuns((thrown) => {
-    logger.error({ err: thrown }, "cannot settle a run");
+    logger.error({ err: thrown }, "cannot report a run's outcome");
   });
   const memoryRelease = createMemoryRelease(() => {
     // A busy process collects garbage by itself, and a full collection would delay its requests.

@@ -144,13 +144,13 @@ function createPasteCheck(parser: Parser, refuse: YamlParseOptions["refuse"]) {
     if (FENCE.test(lexeme)) {
       throw refuse(
         offset,
-        `a Markdown fence (${lexeme.slice(0, 3)}): leave out the lines that begin with it`,
+        `a Markdown fence (${lexeme.slice(0, 3)}): remove the lines that begin with it`,
       );
     }
     const blank = UNICODE_SPACE.exec(lexeme)?.groups?.["blank"];
     if (blank === undefined) return;
     const code = (blank.codePointAt(0) ?? 0).toString(16).toUpperCase();
-    const name = code === "A0" ? "a no-break space" : "another kind of blank";
+    const name = code === "A0" ? "a no-break space" : "a non-ASCII space";
     throw refuse(
       offset,
       `${name} (U+${code.padStart(4, "0")}) where YAML needs an ordinary one: replace it, or put the text in quotes`,

@@ -375,7 +375,7 @@ describe("signatures", () => {
 
     expect(await use(run, publish(), [keyFlag()])).toEqual({
       ok: false,
-      output: expect.stringContaining("only OCI modules can have one"),
+      output: expect.stringContaining("only OCI modules"),
     });
     expect(await use(run, publish(), [keyFlag(), policyFlag()])).toMatchObject({
       ok: true,

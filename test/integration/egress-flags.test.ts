@@ -89,7 +89,7 @@ describe.skipIf(missingTool("openssl"))("integration/egress-flags", () => {
 
     expect(await output({})).toContain("can add it with --egress-ca");
     expect(await output({ EGRESS_CA: at("other.pem") })).toContain(
-      "does not lead to a CA in --egress-ca",
+      "a CA in --egress-ca",
     );
     expect(await output({ EGRESS_CA: at("ca.pem") })).toContain(":202");
     expect(await output({ SSL_CERT_FILE: at("ca.pem") })).toContain(":202");

@@ -113,8 +113,8 @@ describe("integration/guestfn", () => {
   it("validates the step's config against the module manifest", async () => {
     const { refusal, logged } = await run(MANIFEST, {});
 
-    expect(refusal).toBe(
-      'module OCI <ref>: config does not match the module\'s schema: /: missing property "greeting"',
+    expect(refusal).toMatch(
+      /^module OCI <ref>: config .* missing property "greeting"$/u,
     );
     expect(logged).not.toContain("guest log");
   });

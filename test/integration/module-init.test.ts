@@ -125,7 +125,7 @@ describe("integration/module init", () => {
     );
     expect(init("Function Hello", "--lang", "go")).toMatchObject({
       code: 0,
-      stderr: "module init: everything is there already\n",
+      stderr: "module init: all files already exist\n",
     });
     expect(filesIn(folder)).toEqual(before);
   });
@@ -192,9 +192,7 @@ describe("integration/module init", () => {
       const written = readFileSync(join(folder, "module.go"), "utf8");
       const [, shown] = /```go\n(.*?)```/su.exec(textOf("docs/migration.md"));
       expect(shown).toBe(written.replaceAll(/^\/\/ .*\n/gmu, ""));
-      expect(init(folder, "--lang", "go").stderr).toContain(
-        "everything is there",
-      );
+      expect(init(folder, "--lang", "go").stderr).toContain("already exist");
     });
 
     it("keeps an earlier conversion, and warns that it does not run main", () => {

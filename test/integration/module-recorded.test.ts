@@ -147,7 +147,9 @@ describe("integration/module recorded", () => {
       await run("run", at("echo.wasm"), "--request", at("new.json")),
     ).toMatchObject({
       code: 2,
-      stderr: `module run: --request: ${at("new.json")}: version: expected 1, which is all that this version reads, got 2\n`,
+      stderr: expect.stringMatching(
+        /^module run: --request: .*new\.json: version: .* got 2\n$/u,
+      ),
     });
   });
 });

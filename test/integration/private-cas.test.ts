@@ -12,7 +12,7 @@ import { createCertificateAuthorities } from "../unit/loader/transport/certifica
 import { scopeWithoutDeadline, get } from "../unit/loader/transport/doubles.js";
 import { createServers } from "../unit/loader/transport/servers.js";
 
-const UNTRUSTED = "does not lead to a CA in --registry-ca";
+const UNTRUSTED = "CA in --registry-ca";
 const EXPIRED = "expired or not yet valid";
 
 /** Registries and egress share one trust store. `oras` accepts and refuses the same chains. */

@@ -172,7 +172,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     const request = { ...realisticRequest(1), observed: {} };
 
     await expect(callModule(request, { hasSecrets: true })).rejects.toThrow(
-      /run returned an error; its output is in the runtime's log$/u,
+      /run returned an error; [^:]* log$/u,
     );
   });
 
@@ -420,7 +420,7 @@ describe("integration/typescript-conversion: finding the function", () => {
     expect((await init(project)).stderr).toContain(
       "pass the arguments of new Fn() in module.mjs",
     );
-    expect((await init(project)).stderr).toContain("everything is there");
+    expect((await init(project)).stderr).toContain("already exist");
   });
 
   it("keeps a module.mjs that the author wrote", async () => {

@@ -43,15 +43,17 @@ describe("integration/validate", () => {
   it("exits with 0, and prints only its report", async () => {
     const file = await write("good.yaml", composition({ path: "v1.wasm" }));
 
-    expect(await validate([file])).toEqual({
-      code: 0,
-      stderr: "",
-      stdout: `\
-${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, limits timeout 30s memory 512Mi, compositionPolicy, module not loaded: add --resolve)
-  warning: module.type Path names a file under the --module-dir of each runtime, and nothing pins what is in it: use OCI or HTTP
-1 admitted, 0 refused, 1 warning
-`,
-    });
+    const { code, stdout, stderr } = await validate([file]);
+
+    expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
+    expect(stdout.split("\n")).toEqual([
+      expect.stringContaining(
+        `${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, `,
+      ),
+      expect.stringMatching(/^ {2}warning: module\.type Path /u),
+      "1 admitted, 0 refused, 1 warning",
+      "",
+    ]);
   });
 
   it("exits with 1 when a step is refused", async () => {

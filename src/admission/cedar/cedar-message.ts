@@ -57,7 +57,7 @@ function ownHelp(message: string, text: string): string | null {
   if (/^\s*[[{]/u.test(text))
     return "this is JSON, expected rules in Cedar's own language";
   if (/^\s*</u.test(text))
-    return "this is a page of HTML or XML, expected rules in Cedar's own language";
+    return "this is an HTML or XML page, expected rules in Cedar's own language";
   if (/^apiVersion:/mu.test(text))
     return "this is a Kubernetes object, expected the rules alone";
   if (/^invalid token [\u2018-\u201f«»]/u.test(message))

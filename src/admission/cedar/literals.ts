@@ -69,7 +69,7 @@ function repositoryProblem(id: string): string | null {
   if (id.includes("*"))
     return 'a location cannot contain "*": name its prefix instead';
   if (/[?#\s]|^[^/]*@|:\/\/.*@/u.test(id))
-    return "expected registry/repository or scheme://host/path, without user, query or blanks";
+    return "expected registry/repository or scheme://host/path, without user, query or whitespace";
   const scheme = /^(?<scheme>[^/]*):\/\//u.exec(id)?.groups?.["scheme"];
   const rest = scheme === undefined ? id : id.slice(scheme.length + 3);
   const [host = ""] = rest.split("/", 1);

@@ -51,7 +51,7 @@ function readKey(value: JsonValue, path: string): PinnedKey {
     lineOf(required(fields.get(name), at, name), `${at}.${name}`, maxNameChars);
   const id = line("id");
   if (id.trim() !== id)
-    throw invalidAt(`${path}.id`, "expected no blanks around it");
+    throw invalidAt(`${path}.id`, "expected no surrounding whitespace");
   const kind = fields.get("kind") ?? "release";
   if (kind !== "release" && kind !== "person") {
     throw invalidAt(

@@ -72,7 +72,7 @@ const NON_YAML_CONTENT = [
   },
   {
     beginning: /^\s*<(?:!doctype|html|\?xml)/iu,
-    problem: "a page of HTML or XML, expected YAML or JSON",
+    problem: "an HTML or XML page, expected YAML or JSON",
   },
   {
     beginning: /^version https:\/\/git-lfs/u,

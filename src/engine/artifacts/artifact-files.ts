@@ -1,10 +1,11 @@
 import { once } from "node:events";
-import { constants, createWriteStream } from "node:fs";
+import { createWriteStream } from "node:fs";
 import { lstat, open, readdir, rename, utimes } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Readable } from "node:stream";
 
 import type { Digest } from "../../common/ports.js";
+import { READ_NO_FOLLOW } from "../../util/open-flags.js";
 import type { ArtifactStore } from "./artifact-store.js";
 import { type NativeEngine, nativeError } from "../native.js";
 
@@ -15,8 +16,6 @@ import { type NativeEngine, nativeError } from "../native.js";
 const FILE_NAME =
   /^sha256-(?<hex>[0-9a-f]{64})(?:\.(?:by-)?[0-9a-f]{64})?(?<snapshot>\.snapshot)?$/u;
 const CHUNK_BYTES = 1024 * 1024;
-const READ_FLAGS =
-  constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
 export interface ArtifactFile {
   readonly name: string;
@@ -94,7 +93,7 @@ export function createArtifactFiles(
       if (digestOfArtifact(name) === null) return null;
       for (const directory of artifacts.directories()) {
         const path = join(directory, name);
-        const file = await open(path, READ_FLAGS).catch(() => null);
+        const file = await open(path, READ_NO_FOLLOW).catch(() => null);
         const stats = await file?.stat().catch(() => null);
         if (file !== null && stats?.isFile() === true) {
           const stream = file.createReadStream({ highWaterMark: CHUNK_BYTES });

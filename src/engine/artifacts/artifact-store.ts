@@ -178,7 +178,7 @@ function openPrivateDir(
       makePrivateDirs(directory);
     },
     directory,
-    "cannot be made",
+    "cannot be created",
   );
   for (const path of [compiled, directory]) requirePrivate(path, trusted);
   return directory;

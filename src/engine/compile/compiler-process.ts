@@ -172,7 +172,7 @@ export function runCompiler(
       async () => parseOutcome(lines()[0]) ?? (await exited),
     ),
     snapshot: exited.then(({ text }) =>
-      parseSnapshotOutcome(lines()[1], `the compiler has ended: ${text}`),
+      parseSnapshotOutcome(lines()[1], `the compiler exited: ${text}`),
     ),
   };
 }

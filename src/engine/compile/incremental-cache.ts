@@ -4,13 +4,13 @@
  * the reasoning.
  */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
-import { constants } from "node:fs";
 import { lutimes, open, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 
 import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, ModuleHandle, Logger } from "../../common/ports.js";
 import { INCREMENTAL_SUFFIX } from "../../common/cache-names.js";
+import { READ_NO_FOLLOW, WRITE_NO_FOLLOW } from "../../util/open-flags.js";
 import type { ArtifactStore } from "../artifacts/artifact-store.js";
 import type { CompilerOutcome, IncrementalTask } from "./compiler-process.js";
 import type { ArtifactRef } from "../native.js";
@@ -21,7 +21,6 @@ const SEAL_BYTES = 2 * HASH_BYTES;
 const MAX_FILE_BYTES = 256 * 1024 * 1024;
 /** Several files, so that modules in different languages do not evict each other's entries. */
 const FILES_PER_SCOPE = 3;
-const SAFE_OPEN = constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
 /** The modules that may share compiled code: those of one repository, or all local files. */
 export type CompileScope = Pick<ModuleHandle, "repository">;
@@ -169,7 +168,7 @@ async function authenticate(
   path: string,
   macOf: (indexHash: Uint8Array) => Buffer,
 ): Promise<CacheFile> {
-  const file = await open(path, constants.O_RDONLY | SAFE_OPEN);
+  const file = await open(path, READ_NO_FOLLOW);
   try {
     const stats = await file.stat();
     if (!stats.isFile() || stats.size > MAX_FILE_BYTES)
@@ -188,7 +187,7 @@ async function authenticate(
 }
 
 async function writeSeal(path: string, seal: Uint8Array): Promise<void> {
-  const file = await open(path, constants.O_WRONLY | SAFE_OPEN);
+  const file = await open(path, WRITE_NO_FOLLOW);
   try {
     await file.write(seal, 0, SEAL_BYTES, 0);
   } finally {

@@ -241,7 +241,7 @@ function nextQuery(response: HttpResponse, list: URL): string | null {
 /** A registry's 404 has a JSON body. An HTML page suggests a proxy or another kind of server. */
 function htmlPageHint({ status }: HttpResponse, start: Uint8Array): string {
   return status === 404 && sniffContent(start)?.startsWith("a page") === true
-    ? "a page of HTML or XML, so the server may not be a registry"
+    ? "an HTML or XML page, so the server may not be a registry"
     : "";
 }
 

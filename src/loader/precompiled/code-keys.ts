@@ -77,9 +77,9 @@ export async function readSigningKey(flagFile: FlagFile): Promise<KeyObject> {
     key = createPrivateKey(text);
   } catch {
     const got = text.includes("PUBLIC KEY")
-      ? "a public one"
+      ? "a public key"
       : text.includes("ENCRYPTED")
-        ? "one that is encrypted"
+        ? "an encrypted key"
         : "none";
     throw flagFileError(flagFile, `${expected}, got ${got}`);
   }
@@ -87,7 +87,7 @@ export async function readSigningKey(flagFile: FlagFile): Promise<KeyObject> {
   const got = key.asymmetricKeyType ?? "another kind";
   throw flagFileError(
     flagFile,
-    `${expected}, got ${got}: make one with \`openssl genpkey -algorithm ed25519\``,
+    `${expected}, got ${got}: generate one with \`openssl genpkey -algorithm ed25519\``,
   );
 }
 

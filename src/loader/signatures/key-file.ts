@@ -73,19 +73,19 @@ export async function readKeyFile<T extends object>(
   if (/PRIVATE KEY-----/iu.test(text)) throw unexpected("a private key");
   const blocks = [...text.matchAll(PEM_BLOCK)];
   if (blocks.length !== text.split(/-----BEGIN /iu).length - 1)
-    throw unexpected("a block that is cut off");
+    throw unexpected("a truncated PEM block");
   if (blocks.length === 0) throw unexpected("none");
   const keys = blocks.map(({ groups }) => {
     const label = groups?.["label"]?.toUpperCase() ?? "";
     if (label !== "PUBLIC KEY" && label !== "RSA PUBLIC KEY")
-      throw unexpected(`a block called ${escaped(label, 40)}`);
+      throw unexpected(`a PEM block of type ${escaped(label, 40)}`);
     const der = Buffer.from(groups?.["body"] ?? "", "base64");
     const type = label === "PUBLIC KEY" ? "spki" : "pkcs1";
     let key: KeyObject;
     try {
       key = createPublicKey({ key: der, format: "der", type });
     } catch {
-      throw unexpected(`a block called ${label} that is not a valid key`);
+      throw unexpected(`a PEM block of type ${label} that is not a valid key`);
     }
     const accepted = accept(key);
     if (typeof accepted === "string") throw unexpected(accepted);

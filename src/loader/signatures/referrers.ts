@@ -71,7 +71,7 @@ export async function* findEvidence(
     for (const referrer of selected) seen.add(referrer.digest);
     yield* inBatches(selected, (referrer) => signaturesIn(repo, referrer));
     if (selected.length < unseen.length)
-      yield invalid(`it has more referrers than the ${MAX_BUNDLES} looked at`);
+      yield invalid(`only its first ${MAX_BUNDLES} referrers were checked`);
   }
   yield* underSigTag(repo, digest);
 }

@@ -228,7 +228,8 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
       // Verify the signature before any module bytes are downloaded or used.
       if (signature !== null) {
         const { signatures } = deps;
-        if (signatures === null) throw new Error("nothing to verify with");
+        if (signatures === null)
+          throw new Error("no signature keys are configured");
         await signatures.check(image.digest, repositories, signature, scope);
       }
       const { manifest: manifestLayer } = image;

@@ -3,7 +3,7 @@ import { closeSync, fstatSync, openSync, readSync, rmSync } from "node:fs";
 import path from "node:path";
 import { errnoOf } from "../../common/errors.js";
 import { writeFileAtomicSync } from "../../util/atomic-file.js";
-import { READ_NO_FOLLOW } from "./open-flags.js";
+import { READ_NO_FOLLOW } from "../../util/open-flags.js";
 
 const FILE_NAME = "salt";
 const SALT_BYTES = 32;
@@ -25,7 +25,7 @@ export function openSalt(directory: string): Buffer {
   }
   const made = readSalt(filePath);
   if (made.kind === "ok") return made.salt;
-  throw new Error(`the salt is ${made.kind} although it was just made`);
+  throw new Error(`the salt is ${made.kind} immediately after its creation`);
 }
 
 type ReadSalt =

@@ -18,7 +18,7 @@ const OTHERS_WRITE_BITS = 0o022;
  */
 export function openCacheDir(cacheDir: string, name: string): string {
   const directory = path.resolve(cacheDir, name);
-  attempt(() => makePrivateDirs(directory), directory, "cannot be made");
+  attempt(() => makePrivateDirs(directory), directory, "cannot be created");
   checkOwner(path.resolve(cacheDir));
   const stats = attempt(
     () => lstatSync(directory),

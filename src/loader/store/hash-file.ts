@@ -4,7 +4,7 @@ import { type FileHandle, open } from "node:fs/promises";
 import type { Digest } from "../../common/ports.js";
 import { errnoOf } from "../../common/errors.js";
 import type { LoaderErrorCode } from "../error.js";
-import { READ_NO_FOLLOW } from "./open-flags.js";
+import { READ_NO_FOLLOW } from "../../util/open-flags.js";
 
 /** A digest, or the reason why hashing failed. */
 export type HashResult =

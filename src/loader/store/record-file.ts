@@ -1,5 +1,5 @@
 import { open } from "node:fs/promises";
-import { READ_NO_FOLLOW } from "./open-flags.js";
+import { READ_NO_FOLLOW } from "../../util/open-flags.js";
 
 /** A parsed JSON record and its modification time. */
 export interface RecordFile {

@@ -3,7 +3,7 @@ import type { BigIntStats } from "node:fs";
 import { type FileHandle, lstat, open, unlink } from "node:fs/promises";
 import type { Digest } from "../../common/ports.js";
 import { errnoOf } from "../../common/errors.js";
-import { READ_NO_FOLLOW } from "./open-flags.js";
+import { READ_NO_FOLLOW } from "../../util/open-flags.js";
 
 /** The result of verifying a file against a digest. */
 export type Verification =

@@ -7,7 +7,7 @@ export interface SniffedStream {
 
 /** Describes unexpected content for an error message. */
 export interface Received {
-  /** For example `a page of HTML or XML`; null if not recognised. */
+  /** For example `an HTML or XML page`; null if not recognised. */
   readonly kind: string | null;
   /**
    * For example `received 512 bytes`. Belongs in the error's detail, because the size of a
@@ -62,7 +62,7 @@ function kindOf(head: Buffer): string | null {
   if (head.length === 0) return "an empty response";
   if (head[0] === 0x1f && head[1] === 0x8b) return "compressed by gzip";
   const text = head.toString().trimStart();
-  if (text.startsWith("<")) return "a page of HTML or XML";
+  if (text.startsWith("<")) return "an HTML or XML page";
   return text.startsWith("version https://git-lfs")
     ? "a Git LFS pointer instead of the file"
     : null;

@@ -381,7 +381,7 @@ describe.skipIf(!haveDockerRegistry())(
       },
       {
         flags: ["--compiled-code-key", "ci.pub"],
-        want: "expected an Ed25519 private key in PEM, got a public one",
+        want: "expected an Ed25519 private key in PEM, got a public key",
       },
       {
         flags: ["--compiled-code-key", "ci.pem", "--cpu", "z80"],

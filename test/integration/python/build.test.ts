@@ -75,7 +75,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
         'abi: 2\nname: "my-function"\nversion: 0.1.0\n',
       );
       expect((await shell(INIT, dir)).output).toBe(
-        "module init: everything is there already\n./build\nfunction-wasm module run out/my-function.wasm\n",
+        "module init: all files already exist\n./build\nfunction-wasm module run out/my-function.wasm\n",
       );
     });
 

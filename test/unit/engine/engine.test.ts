@@ -406,7 +406,7 @@ describe("engine/engine run", () => {
     expect(await second).toEqual(Buffer.from("second"));
     expect(lines).toContainEqual({
       level: "error",
-      message: "cannot settle a run",
+      message: "cannot report a run's outcome",
       fields: { err: full },
     });
   });

@@ -4,7 +4,7 @@ import { parseGoDuration } from "../../../src/admission/index.js";
 
 const SECOND = 1_000_000_000n;
 
-describe("util/duration", () => {
+describe("util/formats/duration", () => {
   it.each([
     { text: "0", want: 0n },
     { text: "-0", want: 0n },

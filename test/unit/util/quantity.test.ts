@@ -5,7 +5,7 @@ import { parseQuantity } from "../../../src/admission/index.js";
 const MI = 1n << 20n;
 const GI = 1n << 30n;
 
-describe("util/quantity", () => {
+describe("util/formats/quantity", () => {
   it.each([
     { text: "0", want: 0n },
     { text: "00012", want: 12n },

@@ -13,7 +13,7 @@ function read(bytes: number[], end = bytes.length) {
   return { value: readVarint(cursor, end), at: cursor.at };
 }
 
-describe("util/varint", () => {
+describe("util/formats/varint", () => {
   it("encodes the example of the protobuf specification", () => {
     expect(encodeVarint(150)).toEqual([0x96, 0x01]);
   });

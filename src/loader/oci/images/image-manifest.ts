@@ -126,7 +126,7 @@ function imageManifestOf(
 function readDocument(bytes: Uint8Array): JsonObject {
   const head = Buffer.from(bytes.subarray(0, 1024)).toString("utf8").trim();
   if (head === "") throw notAManifest("an empty response");
-  if (head.startsWith("<")) throw notAManifest("a page of HTML or XML");
+  if (head.startsWith("<")) throw notAManifest("an HTML or XML page");
   const parsed = parseStrictJson(bytes);
   if (parsed.kind === "error")
     throw withDetail(

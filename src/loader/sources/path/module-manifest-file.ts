@@ -12,7 +12,7 @@ import { digestOf } from "../../chunks.js";
 import { LoaderError, type LoaderErrorCode } from "../../error.js";
 import { MAX_MODULE_MANIFEST_BYTES } from "../../limits.js";
 import { createPathSource } from "./path.js";
-import { READ_NO_FOLLOW } from "../../store/open-flags.js";
+import { READ_NO_FOLLOW } from "../../../util/open-flags.js";
 
 /** Reads module manifests from files. */
 export interface ModuleManifestFiles {

@@ -64,9 +64,9 @@ describe("admission/cedar/literals", () => {
     ["ghcr.io/secure:v1", 'omit the tag or digest: "ghcr.io/secure"'],
     ["ghcr.io/secure@sha256:ab", 'tag or digest: "ghcr.io/secure"'],
     ["reg:5000/a/b:V1@sha256:ab", 'tag or digest: "reg:5000/a/b"'],
-    ["https://example.com/a?b", "without user, query or blanks"],
-    ["https://me@example.com/a", "without user, query or blanks"],
-    ["me@ghcr.io/a", "without user, query or blanks"],
+    ["https://example.com/a?b", "without user, query or whitespace"],
+    ["https://me@example.com/a", "without user, query or whitespace"],
+    ["me@ghcr.io/a", "without user, query or whitespace"],
     ["library/nginx", "expected a registry first"],
     ["/example", "expected a host"],
   ])("refuses the non-canonical location %s", (id, want) => {

@@ -236,7 +236,7 @@ describe("admission/cedar/validation", () => {
       {
         name: "an HTML page",
         text: "<!DOCTYPE html>",
-        want: "line 1: unexpected token `<` (expected `@` or identifier); this is a page of HTML or XML, expected rules in Cedar's own language",
+        want: "line 1: unexpected token `<` (expected `@` or identifier); this is an HTML or XML page, expected rules in Cedar's own language",
       },
       {
         name: "a whole ConfigMap",

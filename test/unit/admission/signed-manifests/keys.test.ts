@@ -28,7 +28,7 @@ describe("admission/signed-manifests/keys", () => {
     [
       "whitespace around the id",
       [{ ...key, id: " a" }],
-      "[0].id: expected no blanks around it",
+      "[0].id: expected no surrounding whitespace",
     ],
     ["a duplicate id", [key, key], '[1].id: "a" is in [0].id already'],
     [

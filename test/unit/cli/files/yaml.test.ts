@@ -308,7 +308,7 @@ describe("cli/files/yaml", () => {
     {
       name: "an HTML page",
       text: "\n<!DOCTYPE html>\n<html></html>\n",
-      want: "line 1: a page of HTML or XML, expected YAML or JSON",
+      want: "line 1: an HTML or XML page, expected YAML or JSON",
     },
     {
       name: "a Git LFS pointer",

@@ -168,7 +168,7 @@ describe("engine/artifacts/artifact-store opening", () => {
 
     expect(error.code).toBe("load-failed");
     expect(error.message).toMatch(
-      /\(--cache-dir\).* (?:cannot be made \(ENOTDIR: .*\)|got another file type)$/,
+      /\(--cache-dir\).* (?:cannot be created \(ENOTDIR: .*\)|got another file type)$/,
     );
   });
 
@@ -180,7 +180,7 @@ describe("engine/artifacts/artifact-store opening", () => {
     expect(error.code).toBe("load-failed");
     expect(error.message).toBe(
       `cannot open the cache directory (--cache-dir): \`/proc/none/cache/compiled/${HASH}\` ` +
-        "cannot be made (ENOENT: no such file or directory, mkdir '/proc/none')",
+        "cannot be created (ENOENT: no such file or directory, mkdir '/proc/none')",
     );
   });
 });

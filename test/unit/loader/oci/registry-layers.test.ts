@@ -327,7 +327,7 @@ describe("loader/oci/registry: distribution protocol", () => {
     {
       kind: "manifests" as const,
       response: { status: 404, body: "<html>" },
-      want: ": HTTP 404 Not Found (a page of HTML or XML, so the server may not be a registry)",
+      want: ": HTTP 404 Not Found (an HTML or XML page, so the server may not be a registry)",
     },
     {
       kind: "blobs" as const,
@@ -356,7 +356,7 @@ describe("loader/oci/registry: distribution protocol", () => {
     const error = await failureOf(pull(rig.loader(), source));
 
     expect(error.message).toContain(
-      `the response for the tag is a page of HTML or XML, module.oci.expectedDigest is ${expectedDigest}`,
+      `the response for the tag is an HTML or XML page, module.oci.expectedDigest is ${expectedDigest}`,
     );
   });
 

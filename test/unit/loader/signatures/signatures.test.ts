@@ -219,7 +219,7 @@ describe("loader/signatures: refuses a module", () => {
 
     expect(await createChecks().verdict()).toMatchObject({
       message: expect.stringMatching(
-        /; it has more referrers than the 101 looked at$/u,
+        /; only its first 101 referrers were checked$/u,
       ) as unknown,
     });
   });

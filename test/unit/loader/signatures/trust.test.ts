@@ -108,17 +108,17 @@ describe("loader/signatures/trust", () => {
     [
       "a certificate",
       "-----BEGIN CERTIFICATE-----\nc2VjcmV0\n-----END CERTIFICATE-----",
-      "a block called CERTIFICATE",
+      "a PEM block of type CERTIFICATE",
     ],
     [
       "a truncated key",
       spki(p256.publicKey).slice(0, 60),
-      "a block that is cut off",
+      "a truncated PEM block",
     ],
     [
       "an invalid key",
       "-----BEGIN PUBLIC KEY-----\nc2VjcmV0\n-----END PUBLIC KEY-----",
-      "a block called PUBLIC KEY that is not a valid key",
+      "a PEM block of type PUBLIC KEY that is not a valid key",
     ],
   ])("refuses %s without quoting its contents", async (_name, text, got) => {
     const refusal = await refusalOf(text);

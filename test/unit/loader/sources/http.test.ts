@@ -128,7 +128,7 @@ describe("loader/sources/http", () => {
       {
         name: "an HTML page",
         body: "\n<!doctype html><title>Sign in</title>",
-        want: "a page of HTML or XML",
+        want: "an HTML or XML page",
       },
       {
         name: "a gzip file",

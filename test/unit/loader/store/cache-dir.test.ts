@@ -71,7 +71,7 @@ describe("loader/store/cache-dir", () => {
     {
       name: "a dangling symbolic link",
       put: (at: string) => symlinkSync("nothing", at),
-      want: "cannot be made (EEXIST)",
+      want: "cannot be created (EEXIST)",
     },
   ])("refuses $name", ({ put, want }) => {
     const cacheDir = makeDir();
@@ -84,7 +84,7 @@ describe("loader/store/cache-dir", () => {
 
   it("refuses a path where no directory can be created", () => {
     expect(() => openCacheDir("/proc/self/nowhere", "blobs")).toThrow(
-      refusal("`/proc/self/nowhere/blobs` cannot be made (ENOENT)"),
+      refusal("`/proc/self/nowhere/blobs` cannot be created (ENOENT)"),
     );
   });
 
@@ -93,7 +93,7 @@ describe("loader/store/cache-dir", () => {
     writeFileSync(file, "");
 
     expect(() => openCacheDir(file, "blobs")).toThrow(
-      refusal(`\`${file}/blobs\` cannot be made (ENOTDIR)`),
+      refusal(`\`${file}/blobs\` cannot be created (ENOTDIR)`),
     );
   });
 

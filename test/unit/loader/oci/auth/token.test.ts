@@ -201,7 +201,7 @@ describe("loader/oci/auth/token", () => {
     {
       name: "an HTML body",
       body: "<html>",
-      got: ", got a page of HTML or XML",
+      got: ", got an HTML or XML page",
     },
     { name: "truncated JSON", body: `{"token":"hunter2"` },
     { name: "a JSON string instead of an object", body: `"token"` },

@@ -220,7 +220,7 @@ describe("loader/oci/images/image-manifest", () => {
       {
         name: "an HTML page",
         text: "\n<!doctype html><p>sign in",
-        want: "expected an image manifest, got a page of HTML or XML",
+        want: "expected an image manifest, got an HTML or XML page",
       },
       {
         name: "invalid JSON",
