@@ -26,7 +26,7 @@ import {
   type InputCeilings,
   isTenantStep,
 } from "./input.js";
-import type { JsonObject } from "../util/json.js";
+import type { JsonObject } from "../util/formats/json.js";
 import { createManifestCache } from "./manifest/manifest-cache.js";
 import type { ModuleManifest } from "./manifest/manifest.js";
 import { findValidationErrors } from "./validation-errors.js";

@@ -1,4 +1,8 @@
-import { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
+import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+} from "../util/formats/json.js";
 
 /** An object key or a list index. */
 export type PathSegment = string | number;

@@ -2,7 +2,7 @@ import type { FieldLookup, PathSegment } from "./composite.js";
 import { AdmissionError } from "./error.js";
 import { formatFieldPath, missingText, readFieldPath } from "./field-path.js";
 import { type Fields, invalid } from "./fields.js";
-import { isJsonObject, type JsonValue } from "../util/json.js";
+import { isJsonObject, type JsonValue } from "../util/formats/json.js";
 
 /** The XR field that holds the module's configuration. */
 export interface ConfigFrom {

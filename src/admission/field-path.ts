@@ -4,7 +4,7 @@ import {
   appendFieldPath,
   isIdentifier,
   joinFieldPath,
-} from "../util/field-path.js";
+} from "../util/formats/field-path.js";
 import type { FieldLookup, PathSegment } from "./composite.js";
 import { type Fields, invalidAt, textField } from "./fields.js";
 

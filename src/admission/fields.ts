@@ -1,8 +1,12 @@
 import { quoted } from "../common/errors.js";
-import { joinFieldPath } from "../util/field-path.js";
+import { joinFieldPath } from "../util/formats/field-path.js";
 import { AdmissionError } from "./error.js";
-import { parseGoDuration } from "../util/duration.js";
-import { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
+import { parseGoDuration } from "../util/formats/duration.js";
+import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+} from "../util/formats/json.js";
 import { nearestName } from "./nearest.js";
 
 /** The fields that an object in the Input may have. */

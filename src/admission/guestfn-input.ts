@@ -5,7 +5,7 @@ import {
   type JsonObject,
   type JsonValue,
   member,
-} from "../util/json.js";
+} from "../util/formats/json.js";
 
 const GROUP = "guestfn.crossplane.io/";
 const FIELD_PATH = /^(?:spec|status)[.[]/u;

@@ -28,7 +28,10 @@ export {
 } from "./composite.js";
 export { requireConfig, type ConfigFrom } from "./config-from.js";
 export { deepFreeze } from "../util/deep-freeze.js";
-export { parseGoDuration, type DurationResult } from "../util/duration.js";
+export {
+  parseGoDuration,
+  type DurationResult,
+} from "../util/formats/duration.js";
 export { AdmissionError, type AdmissionErrorCode } from "./error.js";
 export { formatFieldPath, parseFieldPath } from "./field-path.js";
 export { isName } from "./fields.js";
@@ -38,7 +41,11 @@ export {
   type InputCeilings,
   isTenantStep,
 } from "./input.js";
-export { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
+export {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+} from "../util/formats/json.js";
 export type { ModuleChoice } from "./module-choice.js";
 export type { ProfileName, RestrictedProfile } from "./profile.js";
 export { profileRefusal, type ResourceBodies } from "./policy/fixed-rules.js";
@@ -75,6 +82,9 @@ export {
   checkAbi,
   checkRuntimeAndConfig,
 } from "./policy/compatibility-checks.js";
-export { parseQuantity, type QuantityResult } from "../util/quantity.js";
+export {
+  parseQuantity,
+  type QuantityResult,
+} from "../util/formats/quantity.js";
 export { guestfnConfigWarning, guestfnHint } from "./guestfn-input.js";
 export { ANY_CREDENTIAL } from "./manifest/manifest.js";

@@ -16,7 +16,7 @@ import {
   readFields,
 } from "./fields.js";
 import { guestfnHint } from "./guestfn-input.js";
-import type { JsonObject, JsonValue } from "../util/json.js";
+import type { JsonObject, JsonValue } from "../util/formats/json.js";
 import { type LimitCeilings, limitFields, readRunLimits } from "./limits.js";
 import { type ModuleChoice, readModuleChoice } from "./module-choice.js";
 import {

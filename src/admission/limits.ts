@@ -10,8 +10,8 @@ import {
   objectField,
   readFields,
 } from "./fields.js";
-import type { JsonValue } from "../util/json.js";
-import { parseQuantity } from "../util/quantity.js";
+import type { JsonValue } from "../util/formats/json.js";
+import { parseQuantity } from "../util/formats/quantity.js";
 
 /** The operator's ceilings. The `…Text` fields hold the flag values as written, for messages. */
 export interface LimitCeilings {

@@ -14,7 +14,7 @@ import {
   readFields,
   textField,
 } from "./fields.js";
-import type { JsonValue } from "../util/json.js";
+import type { JsonValue } from "../util/formats/json.js";
 import {
   httpSource,
   ociSource,

@@ -4,7 +4,7 @@ import type { CompositeResource, FieldLookup } from "./composite.js";
 import { AdmissionError } from "./error.js";
 import { missingText } from "./field-path.js";
 import { describe, textField } from "./fields.js";
-import { isJsonObject, type JsonValue } from "../util/json.js";
+import { isJsonObject, type JsonValue } from "../util/formats/json.js";
 import type { FromChoice } from "./module-choice.js";
 import {
   httpSource,

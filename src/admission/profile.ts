@@ -4,7 +4,7 @@ import {
   RESPONSE_FIELDS,
   type ResponseLimits,
 } from "./limits.js";
-import type { JsonValue } from "../util/json.js";
+import type { JsonValue } from "../util/formats/json.js";
 
 export type ProfileName = "restricted";
 

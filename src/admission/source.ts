@@ -1,6 +1,6 @@
 import { quoted } from "../common/errors.js";
 import type { ModuleSource, Parsed, SourceParsers } from "../common/ports.js";
-import { joinFieldPath } from "../util/field-path.js";
+import { joinFieldPath } from "../util/formats/field-path.js";
 import { AdmissionError } from "./error.js";
 import {
   describeWithoutText,
@@ -13,7 +13,7 @@ import {
   readFields,
   textField,
 } from "./fields.js";
-import type { JsonValue } from "../util/json.js";
+import type { JsonValue } from "../util/formats/json.js";
 
 /** The operator's settings that constrain module sources. */
 export interface SourceCeilings {

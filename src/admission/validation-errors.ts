@@ -2,7 +2,11 @@ import { FIELD_OF_TYPE } from "../common/describe-source.js";
 import { AdmissionError } from "./error.js";
 import { namesIn } from "./fields.js";
 import type { AdmittedInput } from "./input.js";
-import { isJsonObject, type JsonObject, type JsonValue } from "../util/json.js";
+import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+} from "../util/formats/json.js";
 
 export interface ValidationResult {
   /** In validation order; the server reports only the first. Empty = the Input is valid. */

@@ -1,9 +1,9 @@
 import { resolve } from "node:path";
 
-import { parseGoDuration } from "../util/duration.js";
-import { nameSyntax, segmentSyntax } from "../util/manifest-names.js";
+import { parseGoDuration } from "../util/formats/duration.js";
+import { nameSyntax, segmentSyntax } from "../util/formats/manifest-names.js";
 import { parseProxy, type Proxy } from "../util/proxies.js";
-import { parseQuantity } from "../util/quantity.js";
+import { parseQuantity } from "../util/formats/quantity.js";
 import {
   parseInsecureHosts,
   parseMirrors,

@@ -1,6 +1,9 @@
 import { isIP } from "node:net";
 
-import { hasDotSegment, hasEncodedSeparator } from "../util/ambiguous-path.js";
+import {
+  hasDotSegment,
+  hasEncodedSeparator,
+} from "../util/formats/ambiguous-path.js";
 import { quoted } from "../common/errors.js";
 import { type FailureText, refused } from "./failure.js";
 

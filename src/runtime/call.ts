@@ -4,7 +4,7 @@ import {
   type RunFunctionResponse,
   RunFunctionResponseSchema,
 } from "../gen/run_function_pb.js";
-import { fromBinary } from "../util/protobuf-decode.js";
+import { fromBinary } from "../util/formats/protobuf-decode.js";
 
 /**
  * Calls a function in this process, without a deadline.

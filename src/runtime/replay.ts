@@ -9,7 +9,7 @@ import type {
 } from "../gen/run_function_pb.js";
 import type { ResolvedModule } from "../loader/index.js";
 import type { Replay, RunEgress } from "../common/ports.js";
-import { isJsonObject, member } from "../util/json.js";
+import { isJsonObject, member } from "../util/formats/json.js";
 import { callFunction } from "./call.js";
 import type { Runtime } from "./create.js";
 import { noMetrics } from "./noop.js";

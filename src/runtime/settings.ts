@@ -29,7 +29,7 @@ import {
 import type { Clock, ModuleSource, SourceParsers } from "../common/ports.js";
 import { readProxyBypass } from "../util/proxies.js";
 import { createTrustContext } from "../util/trusted-cas.js";
-import { asUtf8 } from "../util/utf8.js";
+import { asUtf8 } from "../util/formats/utf8.js";
 
 /** A command's configuration, and where each value came from. */
 export interface Settings extends Config {

@@ -1,6 +1,6 @@
 import { BlockList, isIP } from "node:net";
 import { domainToASCII } from "node:url";
-import { isLoopbackHost } from "./canonical-host.js";
+import { isLoopbackHost } from "./formats/canonical-host.js";
 
 /** An HTTP proxy that supports CONNECT tunnels. */
 export interface Proxy {

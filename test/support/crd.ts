@@ -6,7 +6,7 @@ import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
-} from "../../src/util/json.js";
+} from "../../src/util/formats/json.js";
 
 /** The fields of a CustomResourceDefinition that validation needs. */
 export interface Crd {

@@ -1,4 +1,4 @@
-import { encodeVarint, readVarint } from "../../util/varint.js";
+import { encodeVarint, readVarint } from "../../util/formats/varint.js";
 
 const memorySection = 5;
 const headerBytes = 8;

@@ -1,4 +1,4 @@
-import { isJsonObject, type JsonValue } from "../../util/json.js";
+import { isJsonObject, type JsonValue } from "../../util/formats/json.js";
 import { deepest, fail, type Failure, failureText } from "./failure.js";
 import {
   entriesIn,

@@ -3,7 +3,7 @@ import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
-} from "../../util/json.js";
+} from "../../util/formats/json.js";
 import { nearestName } from "../nearest.js";
 import type { ManifestPurpose } from "../manifest/manifest.js";
 import { currentDraft, type Draft, draftOf } from "./draft.js";

@@ -1,4 +1,4 @@
-import { isJsonObject, type JsonValue } from "../../util/json.js";
+import { isJsonObject, type JsonValue } from "../../util/formats/json.js";
 import { counted, fail } from "./failure.js";
 import { countIn, type Keyword } from "./keyword.js";
 import type { Budget } from "./budget.js";

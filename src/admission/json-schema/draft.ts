@@ -1,4 +1,4 @@
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import { type Keyword, unexpectedValue } from "./keyword.js";
 import { keywords } from "./keywords.js";
 import {

@@ -1,5 +1,5 @@
 import { quoted } from "../../common/errors.js";
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import { pointerText, type InstanceLocation } from "./location.js";
 
 /** A validation failure. */

@@ -5,7 +5,7 @@ import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
-} from "../../util/json.js";
+} from "../../util/formats/json.js";
 import type { Pattern } from "./pattern.js";
 import { escapeKey } from "./location.js";
 import type { Check, Schema } from "./schema.js";

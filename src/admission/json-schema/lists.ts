@@ -1,4 +1,4 @@
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import { canonicalText } from "./canonical.js";
 import { counted, fail } from "./failure.js";
 import {

@@ -1,4 +1,4 @@
-import type { JsonObject } from "../../util/json.js";
+import type { JsonObject } from "../../util/formats/json.js";
 import { schemaError, unexpectedValue } from "./keyword.js";
 
 /** An index of a document's `$id` and `$anchor` values, for resolving `$ref`. */

@@ -3,7 +3,7 @@ import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
-} from "../../util/json.js";
+} from "../../util/formats/json.js";
 import { fieldNames } from "./canonical.js";
 import { fail, type Failure } from "./failure.js";
 import {

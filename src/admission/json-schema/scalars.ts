@@ -1,5 +1,5 @@
 import { quoted } from "../../common/errors.js";
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import { canonicalText } from "./canonical.js";
 import { isMultiple } from "./decimal.js";
 import { fail, numberText, valueText } from "./failure.js";

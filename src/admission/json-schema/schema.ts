@@ -1,4 +1,4 @@
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import { quoted } from "../../common/errors.js";
 import { fail, type Failure } from "./failure.js";
 import type { Format } from "./formats.js";

@@ -1,5 +1,5 @@
 import { ownField } from "../fields.js";
-import { isJsonObject, type JsonValue } from "../../util/json.js";
+import { isJsonObject, type JsonValue } from "../../util/formats/json.js";
 import { readDocument } from "./document.js";
 
 /**

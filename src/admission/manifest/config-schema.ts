@@ -1,4 +1,4 @@
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import type { ConfigSchema, ManifestPurpose } from "./manifest.js";
 import { compileSchema } from "../json-schema/compile.js";
 import { type Failure, failureText } from "../json-schema/failure.js";

@@ -1,7 +1,7 @@
-import { joinFieldPath } from "../../util/field-path.js";
+import { joinFieldPath } from "../../util/formats/field-path.js";
 import { AdmissionError } from "../error.js";
 import { describe, invalidAt, objectField, readFields } from "../fields.js";
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import type { Declarations, ManifestPurpose } from "./manifest.js";
 import { lineOf, listOf, required } from "./values.js";
 

@@ -1,6 +1,6 @@
-import { asUtf8, whyNotUtf8 } from "../../util/utf8.js";
+import { asUtf8, whyNotUtf8 } from "../../util/formats/utf8.js";
 import { invalid } from "../fields.js";
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import { parseJson } from "./json-document.js";
 import { parseYaml } from "./yaml-document.js";
 

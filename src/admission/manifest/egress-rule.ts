@@ -1,6 +1,6 @@
 import { quoted } from "../../common/errors.js";
 import type { EgressRule, Parsed } from "../../common/ports.js";
-import { joinFieldPath } from "../../util/field-path.js";
+import { joinFieldPath } from "../../util/formats/field-path.js";
 import type { AdmissionError } from "../error.js";
 import {
   describe,
@@ -10,7 +10,7 @@ import {
   objectField,
   readFields,
 } from "../fields.js";
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import { parseHost, parseHostPattern } from "./host.js";
 import { egressMethods } from "./manifest.js";
 import { parsePathPrefix } from "./path-prefix.js";

@@ -1,4 +1,4 @@
-import { canonicalHost } from "../../util/canonical-host.js";
+import { canonicalHost } from "../../util/formats/canonical-host.js";
 import { quoted } from "../../common/errors.js";
 import type { Parsed } from "../../common/ports.js";
 

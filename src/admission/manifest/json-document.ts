@@ -1,6 +1,6 @@
 import { errorText, escaped, quoted } from "../../common/errors.js";
 import { invalid } from "../fields.js";
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import { maxLevels, tooDeep } from "./levels.js";
 
 /**

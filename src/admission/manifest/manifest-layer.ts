@@ -1,6 +1,6 @@
 import type { Parsed } from "../../common/ports.js";
 import { ownField } from "../fields.js";
-import { isJsonObject } from "../../util/json.js";
+import { isJsonObject } from "../../util/formats/json.js";
 import { readDocument } from "./document.js";
 import type { ModuleManifest } from "./manifest.js";
 import { readModuleManifest } from "./read-manifest.js";

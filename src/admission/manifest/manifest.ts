@@ -1,5 +1,5 @@
 import type { EgressRule } from "../../common/ports.js";
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 
 /** The HTTP methods that an egress rule may list. */
 export const egressMethods = [

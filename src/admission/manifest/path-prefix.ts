@@ -1,7 +1,7 @@
 import {
   hasDotSegment,
   hasEncodedSeparator,
-} from "../../util/ambiguous-path.js";
+} from "../../util/formats/ambiguous-path.js";
 import { quoted } from "../../common/errors.js";
 import type { Parsed } from "../../common/ports.js";
 

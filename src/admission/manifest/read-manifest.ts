@@ -15,7 +15,7 @@ import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
-} from "../../util/json.js";
+} from "../../util/formats/json.js";
 import { compileConfigSchema } from "./config-schema.js";
 import { readDeclarations } from "./declarations.js";
 import { readDocument } from "./document.js";

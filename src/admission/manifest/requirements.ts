@@ -1,7 +1,7 @@
 import type { EgressRule } from "../../common/ports.js";
-import { joinFieldPath } from "../../util/field-path.js";
+import { joinFieldPath } from "../../util/formats/field-path.js";
 import { describe, invalidAt, objectField, readFields } from "../fields.js";
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import { readEgressRule } from "./egress-rule.js";
 import type { EnvBinding, Requirements } from "./manifest.js";
 import {

@@ -1,6 +1,6 @@
-import { joinFieldPath } from "../../util/field-path.js";
+import { joinFieldPath } from "../../util/formats/field-path.js";
 import { describe, invalid, invalidAt } from "../fields.js";
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 
 /** The Kubernetes length limit for credential names and keys. */
 export const maxNameChars = 253;

@@ -9,10 +9,13 @@ import {
 } from "yaml";
 
 import { escaped, quoted } from "../../common/errors.js";
-import { isMergeKey, yamlDocuments } from "../../util/yaml-documents.js";
+import {
+  isMergeKey,
+  yamlDocuments,
+} from "../../util/formats/yaml-documents.js";
 import type { AdmissionError } from "../error.js";
 import { invalid } from "../fields.js";
-import type { JsonObject, JsonValue } from "../../util/json.js";
+import type { JsonObject, JsonValue } from "../../util/formats/json.js";
 import { maxLevels, tooDeep } from "./levels.js";
 
 /**

@@ -1,6 +1,6 @@
 import { AdmissionError } from "../error.js";
 import { guestfnConfigWarning } from "../guestfn-input.js";
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import {
   guestfnCompatibility,
   isRuntimeTooOld,

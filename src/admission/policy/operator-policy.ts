@@ -2,7 +2,7 @@ import { readBoundedFile } from "../../util/bounded-file.js";
 import { errorText } from "../../common/errors.js";
 import { loadAndWatch, type WatchedValue } from "../../util/watched-file.js";
 import type { Logger } from "../../common/ports.js";
-import { asUtf8, whyNotUtf8 } from "../../util/utf8.js";
+import { asUtf8, whyNotUtf8 } from "../../util/formats/utf8.js";
 import {
   maxPolicyBytes,
   type CompiledPolicy,

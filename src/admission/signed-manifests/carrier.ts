@@ -5,7 +5,7 @@ import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
-} from "../../util/json.js";
+} from "../../util/formats/json.js";
 import { parseJson } from "../manifest/json-document.js";
 import { canonicalBytes, digestOf } from "./canonical.js";
 import { PresenceError } from "./error.js";
@@ -17,7 +17,7 @@ import {
   readSignedManifest,
 } from "./read-manifest.js";
 import type { Digest } from "../../common/ports.js";
-import { fromBase64, signedBytes } from "../../util/dsse.js";
+import { fromBase64, signedBytes } from "../../util/formats/dsse.js";
 
 /** A manifest whose signature was verified with a pinned key. */
 export interface VerifiedManifest {

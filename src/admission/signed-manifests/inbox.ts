@@ -3,7 +3,7 @@ import { open, readdir, stat } from "node:fs/promises";
 import path from "node:path";
 
 import { readUpTo } from "../../util/bounded-file.js";
-import { asUtf8 } from "../../util/utf8.js";
+import { asUtf8 } from "../../util/formats/utf8.js";
 
 /** One byte more than the 3 MiB carrier limit, which is enough to detect an oversized file. */
 const maxBytes = 3 * 1024 * 1024 + 1;

@@ -3,7 +3,7 @@ import { createPublicKey, type KeyObject } from "node:crypto";
 import { escaped } from "../../common/errors.js";
 import { readDocument } from "../manifest/document.js";
 import { describe, invalid, invalidAt, readFields } from "../fields.js";
-import { isJsonObject, type JsonValue } from "../../util/json.js";
+import { isJsonObject, type JsonValue } from "../../util/formats/json.js";
 import {
   listOf,
   lineOf,

@@ -1,5 +1,5 @@
 import { quoted } from "../../common/errors.js";
-import type { JsonValue } from "../../util/json.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import { canonicalBytes, frontendSize } from "./canonical.js";
 import { invalid, PresenceError } from "./error.js";
 import {

@@ -10,9 +10,9 @@ import {
 } from "yaml";
 
 import { errorText, escaped, quoted } from "../../common/errors.js";
-import { joinFieldPath } from "../../util/field-path.js";
-import { Anchors, isMergeKey } from "../../util/yaml-documents.js";
-import type { JsonValue } from "../../util/json.js";
+import { joinFieldPath } from "../../util/formats/field-path.js";
+import { Anchors, isMergeKey } from "../../util/formats/yaml-documents.js";
+import type { JsonValue } from "../../util/formats/json.js";
 import { composeYaml } from "../manifest/yaml-document.js";
 import { invalid, PresenceError } from "./error.js";
 

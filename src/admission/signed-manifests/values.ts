@@ -1,6 +1,9 @@
 import { quoted } from "../../common/errors.js";
-import { joinFieldPath } from "../../util/field-path.js";
-import { nameSyntax, segmentSyntax } from "../../util/manifest-names.js";
+import { joinFieldPath } from "../../util/formats/field-path.js";
+import {
+  nameSyntax,
+  segmentSyntax,
+} from "../../util/formats/manifest-names.js";
 import { describe } from "../fields.js";
 import { nearestName } from "../nearest.js";
 import { invalid, type PresenceError } from "./error.js";

@@ -1,7 +1,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { listed, printable } from "../../common/errors.js";
-import { isJsonObject } from "../../util/json.js";
+import { isJsonObject } from "../../util/formats/json.js";
 import { FileError } from "./error.js";
 
 /** A possibly absent value from a file, with its location for error messages. */

@@ -1,6 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { isJsonObject } from "../../util/json.js";
+import { isJsonObject } from "../../util/formats/json.js";
 import type { OnObjectSource, ObjectSource } from "./yaml.js";
 
 /** Maps the fields of parsed objects to their line numbers. */

@@ -1,4 +1,4 @@
-import { isJsonObject } from "../../util/json.js";
+import { isJsonObject } from "../../util/formats/json.js";
 import { type Field, list, member, objectOrEmpty } from "./fields.js";
 
 /**

@@ -23,7 +23,7 @@ import {
   type RecordedRequest,
   type RecordingGap,
 } from "../../function/recording/index.js";
-import { isJsonObject } from "../../util/json.js";
+import { isJsonObject } from "../../util/formats/json.js";
 import { FileError } from "./error.js";
 import { fieldList, objectOrEmpty } from "./fields.js";
 import { byNameAndAge, type Gap, gapText, nameOf } from "./current-requests.js";

@@ -1,6 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { isJsonObject } from "../../util/json.js";
+import { isJsonObject } from "../../util/formats/json.js";
 import { type Field, childPath } from "./fields.js";
 import type { KubernetesObject } from "./kubernetes-object.js";
 

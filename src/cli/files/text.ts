@@ -3,7 +3,7 @@ import { readdir, stat } from "node:fs/promises";
 import { extname, join } from "node:path";
 
 import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
-import { asUtf8, whyNotUtf8 } from "../../util/utf8.js";
+import { asUtf8, whyNotUtf8 } from "../../util/formats/utf8.js";
 import { FileError } from "./error.js";
 
 /** Maximum size of an input file: ten times the size limit of a Kubernetes object. */

@@ -10,8 +10,8 @@ import {
 } from "yaml";
 
 import { quoted } from "../../common/errors.js";
-import { Anchors, isMergeKey } from "../../util/yaml-documents.js";
-import { isJsonObject } from "../../util/json.js";
+import { Anchors, isMergeKey } from "../../util/formats/yaml-documents.js";
+import { isJsonObject } from "../../util/formats/json.js";
 import type { FileError } from "./error.js";
 import { readPlainScalar, roundedInteger, type ScalarValue } from "./scalar.js";
 

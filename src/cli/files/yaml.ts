@@ -2,7 +2,7 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { type Document, LineCounter } from "yaml";
 
 import { escaped, quoted } from "../../common/errors.js";
-import { yamlDocuments } from "../../util/yaml-documents.js";
+import { yamlDocuments } from "../../util/formats/yaml-documents.js";
 import { FileError } from "./error.js";
 import { childPath } from "./fields.js";
 import { splitJsonStream } from "./json-stream.js";

@@ -1,6 +1,6 @@
 import { createReadStream } from "node:fs";
 
-import { asUtf8 } from "../../util/utf8.js";
+import { asUtf8 } from "../../util/formats/utf8.js";
 import { readStreamBytes } from "../files/text.js";
 
 /** Maximum size of a signed manifest file. */

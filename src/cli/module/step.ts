@@ -7,7 +7,7 @@ import { commandFlags } from "../../config/flag-groups.js";
 import { createRequestScope } from "../../common/request-scope.js";
 import { jsonLine } from "../common/json-line.js";
 import { readSettings, schemeOptions } from "../../runtime/settings.js";
-import { parseGoDuration } from "../../util/duration.js";
+import { parseGoDuration } from "../../util/formats/duration.js";
 import type { ModuleHost } from "../common/host.js";
 import { requireRuntime } from "./shared/manifest-file.js";
 import { openPublisher } from "../common/open-publisher.js";

@@ -7,7 +7,7 @@ import {
 } from "../../gen/run_function_pb.js";
 import { RenderError } from "./error.js";
 import { functionModuleHint } from "./functions.js";
-import { fromBinary } from "../../util/protobuf-decode.js";
+import { fromBinary } from "../../util/formats/protobuf-decode.js";
 
 /** Calls the functions of a pipeline. */
 export interface FunctionClient {

@@ -4,7 +4,7 @@ import { escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { objectOrEmpty } from "../files/fields.js";
 import { jsonFilesBelow, readFileText } from "../files/text.js";
-import { isJsonObject } from "../../util/json.js";
+import { isJsonObject } from "../../util/formats/json.js";
 
 /** The kind whose schema a function requires. */
 export interface SchemaSelector {

@@ -5,7 +5,7 @@ import { COMPOSITE_LABEL, generatedName } from "../../function/index.js";
 import { RenderError } from "../pipeline/error.js";
 import { objectOrEmpty, textOrEmpty, without } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
-import { isJsonObject } from "../../util/json.js";
+import { isJsonObject } from "../../util/formats/json.js";
 import {
   isName,
   NAME_RULE,

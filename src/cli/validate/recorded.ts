@@ -15,7 +15,7 @@ import {
 } from "../files/current-requests.js";
 import { isOfModule, type Recording } from "../files/recorded-requests.js";
 import type { PipelineStep, FoundInput } from "../files/steps.js";
-import { isJsonObject } from "../../util/json.js";
+import { isJsonObject } from "../../util/formats/json.js";
 
 /** Returns the Inputs of the recorded requests, using the newest request per XR and step. */
 export function recordedInputs(requests: readonly Recording[]): FoundInput[] {

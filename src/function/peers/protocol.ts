@@ -7,7 +7,11 @@ import { hkdfSync } from "node:crypto";
 import { quoted } from "../../common/errors.js";
 import type { Digest } from "../../common/ports.js";
 import { digestOfArtifact } from "../../engine/index.js";
-import { isJsonObject, type JsonValue, member } from "../../util/json.js";
+import {
+  isJsonObject,
+  type JsonValue,
+  member,
+} from "../../util/formats/json.js";
 
 export const CODE_PATH = "/v1/code/";
 export const PSK_IDENTITY = "function-wasm";

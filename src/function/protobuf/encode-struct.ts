@@ -1,4 +1,4 @@
-import type { JsonObject, JsonValue } from "../../util/json.js";
+import type { JsonObject, JsonValue } from "../../util/formats/json.js";
 import { tag } from "./struct.js";
 
 /**

@@ -9,7 +9,7 @@ import {
   type Cursor,
   readVarint,
   VARINT_TRUNCATED,
-} from "../../util/varint.js";
+} from "../../util/formats/varint.js";
 import { FunctionError } from "../error.js";
 
 /** Protobuf's wire types; 6 and 7 do not exist. */

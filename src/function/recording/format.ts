@@ -2,7 +2,7 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../common/errors.js";
 import type { Digest, ModuleSource, Parsed } from "../../common/ports.js";
-import { isJsonObject } from "../../util/json.js";
+import { isJsonObject } from "../../util/formats/json.js";
 
 const KIND = "RecordedRequest";
 const GAP_KIND = "UnrecordedRequest";

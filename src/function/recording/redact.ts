@@ -1,6 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { appendFieldPath } from "../../util/field-path.js";
+import { appendFieldPath } from "../../util/formats/field-path.js";
 import { REDACTED_MARKER, REDACTED_MARKER_BASE64 } from "./format.js";
 import {
   forEachSecret,

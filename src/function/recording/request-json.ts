@@ -10,7 +10,7 @@ import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
 import { decodeStruct, type ValueCount } from "../protobuf/struct.js";
 import { WireReader, wireType, type WireRange } from "../protobuf/wire.js";
-import { fromBinary } from "../../util/protobuf-decode.js";
+import { fromBinary } from "../../util/formats/protobuf-decode.js";
 
 /**
  * Maximum total number of values in all resources, the context and the Input. Each takes up to 200

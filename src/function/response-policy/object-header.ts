@@ -1,5 +1,5 @@
 import { resourceKindOf, type ResourceKind } from "../../admission/index.js";
-import type { Cursor } from "../../util/varint.js";
+import type { Cursor } from "../../util/formats/varint.js";
 import { tag } from "../protobuf/struct.js";
 import { findValue } from "../protobuf/struct-path.js";
 import { contentOf } from "../protobuf/value-content.js";

@@ -1,4 +1,4 @@
-import { type Cursor, readVarint } from "../../util/varint.js";
+import { type Cursor, readVarint } from "../../util/formats/varint.js";
 import { tag } from "../protobuf/struct.js";
 import type { WireRange } from "../protobuf/wire.js";
 

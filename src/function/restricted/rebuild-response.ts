@@ -15,7 +15,7 @@ import {
   StatusSchema,
   TargetSchema,
 } from "../../gen/run_function_pb.js";
-import { fromBinary } from "../../util/protobuf-decode.js";
+import { fromBinary } from "../../util/formats/protobuf-decode.js";
 import { FunctionError } from "../error.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
 import {

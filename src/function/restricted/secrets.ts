@@ -8,7 +8,7 @@ import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
-} from "../../util/json.js";
+} from "../../util/formats/json.js";
 import {
   embedsSecret,
   isSecretObject,

@@ -4,7 +4,7 @@ import { createSecureContext } from "node:tls";
 
 import { readBoundedFile } from "../../util/bounded-file.js";
 import { errorText } from "../../common/errors.js";
-import { asUtf8 } from "../../util/utf8.js";
+import { asUtf8 } from "../../util/formats/utf8.js";
 import { FunctionError } from "../error.js";
 import {
   isWithinDates,

@@ -1,7 +1,11 @@
 import type { Digest, RequestScope } from "../../common/ports.js";
 import { parseDigest } from "../reference/digest.js";
 import { LoaderError, refuse } from "../error.js";
-import { isJsonObject, type JsonValue, member } from "../../util/json.js";
+import {
+  isJsonObject,
+  type JsonValue,
+  member,
+} from "../../util/formats/json.js";
 import {
   type ImageManifest,
   readImageManifest,

@@ -22,7 +22,7 @@ import {
   type JsonObject,
   type JsonValue,
   member,
-} from "../../util/json.js";
+} from "../../util/formats/json.js";
 import {
   buildCodeArtifact,
   CODE_ARTIFACT,

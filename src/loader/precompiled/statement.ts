@@ -2,14 +2,18 @@ import { type KeyObject, sign, verify } from "node:crypto";
 
 import type { Digest, ModuleKind } from "../../common/ports.js";
 import { parseDigest } from "../reference/digest.js";
-import { readEnvelope, signedBytes, writeEnvelope } from "../../util/dsse.js";
+import {
+  readEnvelope,
+  signedBytes,
+  writeEnvelope,
+} from "../../util/formats/dsse.js";
 import { parseStrictJson } from "../oci/images/strict-json.js";
 import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
   member,
-} from "../../util/json.js";
+} from "../../util/formats/json.js";
 
 /** The signed description of precompiled code. */
 export interface CodeStatement {

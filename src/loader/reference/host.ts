@@ -1,4 +1,7 @@
-import { canonicalHost, isLoopbackHost } from "../../util/canonical-host.js";
+import {
+  canonicalHost,
+  isLoopbackHost,
+} from "../../util/formats/canonical-host.js";
 import { quoted } from "../../common/errors.js";
 import type { Parsed } from "../../common/ports.js";
 

@@ -3,14 +3,18 @@ import { type KeyObject, verify } from "node:crypto";
 
 import { errorText, escaped, quoted } from "../../common/errors.js";
 import type { Digest, Signer } from "../../common/ports.js";
-import { fromBase64, readEnvelope, signedBytes } from "../../util/dsse.js";
+import {
+  fromBase64,
+  readEnvelope,
+  signedBytes,
+} from "../../util/formats/dsse.js";
 import { parseStrictJson } from "../oci/images/strict-json.js";
 import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
   member,
-} from "../../util/json.js";
+} from "../../util/formats/json.js";
 
 /** The current trust material for signature verification. */
 export interface Trust {

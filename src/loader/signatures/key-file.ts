@@ -3,7 +3,7 @@ import { createHash, createPublicKey, type KeyObject } from "node:crypto";
 
 import { readBoundedFile } from "../../util/bounded-file.js";
 import { errorText, escaped } from "../../common/errors.js";
-import { asUtf8 } from "../../util/utf8.js";
+import { asUtf8 } from "../../util/formats/utf8.js";
 import { type LoaderError, refuse } from "../error.js";
 
 /** A file path and the flag that specified it. */

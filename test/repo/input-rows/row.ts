@@ -2,7 +2,7 @@ import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
-} from "../../../src/util/json.js";
+} from "../../../src/util/formats/json.js";
 
 /** A test Input. */
 export interface InputRow {

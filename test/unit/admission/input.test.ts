@@ -8,7 +8,7 @@ import {
   type AdmittedInput,
   type InputCeilings,
 } from "../../../src/admission/input.js";
-import type { JsonObject, JsonValue } from "../../../src/util/json.js";
+import type { JsonObject, JsonValue } from "../../../src/util/formats/json.js";
 import { sourceParsers } from "../../support/source-parsers.js";
 
 const CEILINGS: InputCeilings = {

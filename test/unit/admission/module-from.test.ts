@@ -5,7 +5,7 @@ import {
 } from "../../../src/admission/composite.js";
 import { AdmissionError } from "../../../src/admission/error.js";
 import { admitInput } from "../../../src/admission/input.js";
-import type { JsonObject, JsonValue } from "../../../src/util/json.js";
+import type { JsonObject, JsonValue } from "../../../src/util/formats/json.js";
 import type { FromChoice } from "../../../src/admission/module-choice.js";
 import { readModuleFrom } from "../../../src/admission/module-from.js";
 import { sourceParsers } from "../../support/source-parsers.js";

@@ -5,7 +5,7 @@ import {
   admitInput,
   type InputCeilings,
 } from "../../../src/admission/input.js";
-import type { JsonObject, JsonValue } from "../../../src/util/json.js";
+import type { JsonObject, JsonValue } from "../../../src/util/formats/json.js";
 import { findValidationErrors } from "../../../src/admission/validation-errors.js";
 import { sourceParsers } from "../../support/source-parsers.js";
 

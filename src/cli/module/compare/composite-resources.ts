@@ -1,6 +1,6 @@
 import { locationOf } from "../../../common/describe-source.js";
 import { escaped, listed, quoted } from "../../../common/errors.js";
-import { appendFieldPath } from "../../../util/field-path.js";
+import { appendFieldPath } from "../../../util/formats/field-path.js";
 import type { Pair } from "../../common/options.js";
 import { FileError } from "../../files/error.js";
 import { list, path } from "../../files/fields.js";

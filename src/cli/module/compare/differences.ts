@@ -12,11 +12,11 @@ import {
   type RunFunctionResponse,
   Target,
 } from "../../../gen/run_function_pb.js";
-import { appendFieldPath } from "../../../util/field-path.js";
+import { appendFieldPath } from "../../../util/formats/field-path.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import { severityName } from "../../pipeline/pipeline.js";
 import { compare } from "../../pipeline/requirements.js";
-import { isJsonObject } from "../../../util/json.js";
+import { isJsonObject } from "../../../util/formats/json.js";
 
 /** One difference between two responses. */
 export interface Difference {

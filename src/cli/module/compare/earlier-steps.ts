@@ -7,7 +7,7 @@ import {
 } from "../../../gen/run_function_pb.js";
 import type { Runtime } from "../../../runtime/create.js";
 import { replay } from "../../../runtime/replay.js";
-import { fromBinary } from "../../../util/protobuf-decode.js";
+import { fromBinary } from "../../../util/formats/protobuf-decode.js";
 import { objectOrEmpty } from "../../files/fields.js";
 import type { FunctionClient } from "../../pipeline/function-client.js";
 import {

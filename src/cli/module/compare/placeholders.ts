@@ -9,7 +9,7 @@ import {
   REDACTED_MARKER,
   REDACTED_MARKER_BASE64,
 } from "../../../function/recording/index.js";
-import { appendFieldPath } from "../../../util/field-path.js";
+import { appendFieldPath } from "../../../util/formats/field-path.js";
 import { objectOrEmpty } from "../../files/fields.js";
 import { pathsText } from "../../files/recorded-requests.js";
 import type { Sample } from "./samples.js";

@@ -33,7 +33,7 @@ import type { Pool } from "../../pipeline/requirements.js";
 import { secretData } from "../../pipeline/secrets.js";
 import { idleXr } from "../../pipeline/xr/stored-xr.js";
 import type { Print } from "../../common/exit-code.js";
-import { isJsonObject } from "../../../util/json.js";
+import { isJsonObject } from "../../../util/formats/json.js";
 
 /** The options that describe the module's request. */
 export interface RunRequestOptions extends RequestOptions {

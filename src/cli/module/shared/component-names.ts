@@ -1,6 +1,6 @@
 import type { FileHandle } from "node:fs/promises";
 
-import { readVarint } from "../../../util/varint.js";
+import { readVarint } from "../../../util/formats/varint.js";
 
 /** A component's top-level import and export names, in declaration order. */
 export interface ComponentNames {

@@ -2,7 +2,7 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { type Condition, Status } from "../../../gen/run_function_pb.js";
 import { objectOrEmpty } from "../../files/fields.js";
-import { isJsonObject } from "../../../util/json.js";
+import { isJsonObject } from "../../../util/formats/json.js";
 
 /**
  * A fixed `lastTransitionTime`: the field is required, and requests and output must be

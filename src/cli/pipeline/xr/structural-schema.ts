@@ -5,8 +5,8 @@ import {
   AdmissionError,
   compileConfigSchema,
 } from "../../../admission/index.js";
-import { appendFieldPath } from "../../../util/field-path.js";
-import { isJsonObject } from "../../../util/json.js";
+import { appendFieldPath } from "../../../util/formats/field-path.js";
+import { isJsonObject } from "../../../util/formats/json.js";
 import { objectOrEmpty, without } from "../../files/fields.js";
 
 /** Fills in defaults from the outside in, so that a default can contain defaults. */

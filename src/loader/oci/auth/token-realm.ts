@@ -1,7 +1,7 @@
 import { isIP } from "node:net";
 import { escaped } from "../../../common/errors.js";
 import type { Parsed } from "../../../common/ports.js";
-import { isLoopbackHost } from "../../../util/canonical-host.js";
+import { isLoopbackHost } from "../../../util/formats/canonical-host.js";
 
 /**
  * Registries whose token server is on another host, reached over https on the default port. Other

@@ -1,5 +1,5 @@
 import type { Parsed } from "../../../common/ports.js";
-import { asUtf8 } from "../../../util/utf8.js";
+import { asUtf8 } from "../../../util/formats/utf8.js";
 import type { IsPlainHttp } from "../../reference/registry-scheme.js";
 import {
   basicCredential,
@@ -7,7 +7,7 @@ import {
   parseBasicAuth,
   tokenCredential,
 } from "../auth/basic-auth.js";
-import { isJsonObject } from "../../../util/json.js";
+import { isJsonObject } from "../../../util/formats/json.js";
 import type { Credential } from "./credential.js";
 import {
   type DockerConfigKey,

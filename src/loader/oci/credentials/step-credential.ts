@@ -1,6 +1,6 @@
 import { quoted } from "../../../common/errors.js";
 import type { Parsed } from "../../../common/ports.js";
-import { asUtf8 } from "../../../util/utf8.js";
+import { asUtf8 } from "../../../util/formats/utf8.js";
 import type { IsPlainHttp } from "../../reference/registry-scheme.js";
 import { basicCredential, decodeUtf8 } from "../auth/basic-auth.js";
 import type { Credential, StepCredential } from "./credential.js";

@@ -2,7 +2,11 @@ import { quoted } from "../../../common/errors.js";
 import type { Digest } from "../../../common/ports.js";
 import { parseDigest } from "../../reference/digest.js";
 import { type LoaderError, refuse } from "../../error.js";
-import { isJsonObject, type JsonValue, member } from "../../../util/json.js";
+import {
+  isJsonObject,
+  type JsonValue,
+  member,
+} from "../../../util/formats/json.js";
 
 /**
  * An OCI content descriptor. `urls` and `data` are ignored, so that content comes only from the

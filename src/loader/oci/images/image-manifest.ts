@@ -7,7 +7,7 @@ import {
   type JsonObject,
   type JsonValue,
   member,
-} from "../../../util/json.js";
+} from "../../../util/formats/json.js";
 import {
   type Descriptor,
   readAnnotations,

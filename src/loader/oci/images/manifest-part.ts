@@ -1,5 +1,9 @@
 import type { Digest } from "../../../common/ports.js";
-import { isJsonObject, type JsonValue, member } from "../../../util/json.js";
+import {
+  isJsonObject,
+  type JsonValue,
+  member,
+} from "../../../util/formats/json.js";
 import type { Image } from "./image.js";
 import type { PackedModules } from "./packed-modules.js";
 import { parseStrictJson } from "./strict-json.js";

@@ -1,6 +1,6 @@
 import { errorText, escaped, quoted } from "../../../common/errors.js";
 import type { Parsed } from "../../../common/ports.js";
-import type { JsonValue } from "../../../util/json.js";
+import type { JsonValue } from "../../../util/formats/json.js";
 
 const MAX_DEPTH = 32;
 /** Parse time depends on the number of values. Real manifests have a few dozen, rarely hundreds. */

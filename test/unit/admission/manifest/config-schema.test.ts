@@ -3,7 +3,7 @@ import { Ajv2020 } from "ajv/dist/2020.js";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import type { JsonValue } from "../../../../src/util/json.js";
+import type { JsonValue } from "../../../../src/util/formats/json.js";
 import { compileConfigSchema } from "../../../../src/admission/manifest/config-schema.js";
 
 const LIMIT_EXCEEDED =

@@ -1,4 +1,4 @@
-import type { JsonValue } from "../../../../src/util/json.js";
+import type { JsonValue } from "../../../../src/util/formats/json.js";
 import type {
   ManifestPurpose,
   ModuleManifest,

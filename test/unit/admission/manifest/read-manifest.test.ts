@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { stringify } from "yaml";
 import { describe, expect, it } from "vitest";
 
-import type { JsonValue } from "../../../../src/util/json.js";
+import type { JsonValue } from "../../../../src/util/formats/json.js";
 import { readModuleManifest } from "../../../../src/admission/manifest/read-manifest.js";
 import { manifestWith, readLayer, refusalOf, utf8 } from "./fixtures.js";
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 
 import { AdmissionError } from "../../../../src/admission/index.js";
 import { runtimeCompatibility } from "../../../../src/admission/manifest/compatibility.js";
-import type { JsonValue } from "../../../../src/util/json.js";
+import type { JsonValue } from "../../../../src/util/formats/json.js";
 import {
   checkAbi,
   checkRuntimeAndConfig,

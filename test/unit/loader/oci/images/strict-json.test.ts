@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseStrictJson } from "../../../../../src/loader/oci/images/strict-json.js";
-import { member } from "../../../../../src/util/json.js";
+import { member } from "../../../../../src/util/formats/json.js";
 
 const nested = (levels: number) => "[".repeat(levels) + "]".repeat(levels);
 

@@ -6,7 +6,7 @@ import {
   readVarint,
   VARINT_OVERFLOW,
   VARINT_TRUNCATED,
-} from "../../../src/util/varint.js";
+} from "../../../../src/util/formats/varint.js";
 
 function read(bytes: number[], end = bytes.length) {
   const cursor = { bytes: Uint8Array.from(bytes), at: 0 };

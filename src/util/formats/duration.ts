@@ -1,4 +1,4 @@
-import { quoted } from "../common/errors.js";
+import { quoted } from "../../common/errors.js";
 
 /** A duration in nanoseconds, or a parse error. */
 export type DurationResult =

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { parseGoDuration } from "../../../src/admission/index.js";
+import { parseGoDuration } from "../../../../src/admission/index.js";
 
 const SECOND = 1_000_000_000n;
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { asUtf8, whyNotUtf8 } from "../../../src/util/utf8.js";
+import { asUtf8, whyNotUtf8 } from "../../../../src/util/formats/utf8.js";
 
 describe("utf8", () => {
   const marked = Buffer.from("\uFEFFa\né€𝄞", "utf16le");

@@ -1,4 +1,4 @@
-import { quoted } from "../common/errors.js";
+import { quoted } from "../../common/errors.js";
 
 /** A size in bytes, or a parse error. */
 export type QuantityResult =

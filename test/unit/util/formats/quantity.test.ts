@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { parseQuantity } from "../../../src/admission/index.js";
+import { parseQuantity } from "../../../../src/admission/index.js";
 
 const MI = 1n << 20n;
 const GI = 1n << 30n;
