@@ -93,7 +93,7 @@ describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
       cwd: join(dir, language, "greeter"),
       env: {
         ...process.env,
-        CARGO_TARGET_DIR: join(root, "build/examples-http"),
+        CARGO_TARGET_DIR: join(root, "build/examples"),
       },
     });
   }

@@ -49,7 +49,7 @@ const examples = [
     language: "rust",
     isSkipped: () => missingTool("rustc"),
     invalidLabel: "config.labels.team: expected a string, got number",
-    env: { CARGO_TARGET_DIR: join(root, "build/examples-rust") },
+    env: { CARGO_TARGET_DIR: join(root, "build/examples") },
     /** Adds the helpers' tests to the template's, and returns the test command. */
     async addTests(dir: string): Promise<string> {
       await copyTests("rust/wasmfn_tests.rs", join(dir, "src/wasmfn_tests.rs"));

@@ -201,7 +201,7 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
       code: 2,
       stdout: "",
       stderr: expect.stringMatching(
-        /^module pull: --manifest-file .* ".*\/gone"\n$/u,
+        /^module pull: --manifest-file .* ".*\/gone" does not exist\n$/u,
       ),
     });
     expect(await readdir(dir)).not.toContain("x.wasm");

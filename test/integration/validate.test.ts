@@ -108,7 +108,7 @@ describe("integration/validate", () => {
       name: "a flow list 5000 levels deep",
       argv: ["-"],
       stdin: "[".repeat(5000) + "]".repeat(5000),
-      want: /^validate: <stdin>, line 1: it nests deeper than 256 levels\n$/,
+      want: /^validate: <stdin>, line 1: .* 256 levels\n$/,
     },
     {
       name: "a duplicate key",

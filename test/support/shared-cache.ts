@@ -1,6 +1,6 @@
 /**
- * A user cache that the test files of one run share. TypeScript modules have the same interpreter
- * code, so the incremental cache compiles it only for the first of them.
+ * A user cache that the test files of one run share, so that a module which several of them use is
+ * compiled once. The same holds for the interpreter that all TypeScript modules contain.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

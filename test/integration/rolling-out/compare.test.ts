@@ -8,7 +8,7 @@ import { guest } from "../../support/guests.js";
 import { missingTool } from "../../support/tools.js";
 import {
   composition,
-  LEFT_OUT_BYTES,
+  REDACTED_BASE64,
   NOT_FOR_C,
   type Recorded,
   TIME,
@@ -18,9 +18,9 @@ import {
 import { useInProcessWorkspace } from "./in-process.js";
 
 const WITH_SECRETS = {
-  observed: { db: { connectionDetails: { password: LEFT_OUT_BYTES } } },
+  observed: { db: { connectionDetails: { password: REDACTED_BASE64 } } },
   request: {
-    credentials: { db: { credentialData: { data: { key: LEFT_OUT_BYTES } } } },
+    credentials: { db: { credentialData: { data: { key: REDACTED_BASE64 } } } },
     desired: {
       resources: {
         login: {

@@ -8,6 +8,7 @@ import { addRenderCommand } from "../../../src/cli/render.js";
 import { addValidateCommand } from "../../../src/cli/validate.js";
 import { captureWrites } from "../../support/captured-writes.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
+import { SHARED_CACHE } from "../../support/shared-cache.js";
 import { useWorkspace } from "./workspace.js";
 
 /** Commands share the process's working directory, output streams and exit code. */
@@ -35,7 +36,7 @@ function splitArguments(line: string): string[] {
 async function runCommand(argv: string[], at: (name: string) => string) {
   const program = createProgram({
     PATH: process.env["PATH"],
-    XDG_CACHE_HOME: at("cache"),
+    ...SHARED_CACHE,
     DOCKER_CONFIG: at("."),
   });
   const cwd = process.cwd();

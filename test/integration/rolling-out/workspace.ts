@@ -14,9 +14,10 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll } from "vitest";
 
 import { root } from "../../repo/committed-files.js";
+import { SHARED_CACHE } from "../../support/shared-cache.js";
 
 export const TIME = "2026-12-24T10:11:12.345Z";
-export const LEFT_OUT_BYTES = Buffer.from("(left out)").toString("base64");
+export const REDACTED_BASE64 = Buffer.from("(left out)").toString("base64");
 
 /**
  * Creates a temporary directory for a test suite, with helpers to write files and run the program
@@ -49,7 +50,7 @@ export function useWorkspace() {
       (resolve) => {
         const env = {
           PATH: `${at("bin")}:${process.env["PATH"] ?? ""}`,
-          XDG_CACHE_HOME: at("cache"),
+          ...SHARED_CACHE,
           DOCKER_CONFIG: dir,
         };
         execFile(
