@@ -1,7 +1,8 @@
 import { beforeAll, describe, expect, it } from "vitest";
 
 import { cannedModule } from "../support/canned-module.js";
-import { composition, useWorkspace, xr } from "./rolling-out/workspace.js";
+import { useInProcessWorkspace } from "./rolling-out/in-process.js";
+import { composition, xr } from "./rolling-out/workspace.js";
 
 const FLAG = "--module-from-profile restricted";
 const POLICY = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
@@ -13,7 +14,7 @@ const HOOK = {
 };
 const resource = { apiVersion: "v1", kind: "ConfigMap" };
 
-const { record, run, write } = useWorkspace();
+const { record, run, write } = useInProcessWorkspace();
 beforeAll(async () => {
   const adding = (name: string) => ({
     desired: { resources: { [name]: { resource } } },
@@ -41,7 +42,7 @@ beforeAll(async () => {
     });
 });
 
-describe.concurrent("integration/restricted profile", () => {
+describe("integration/restricted profile", () => {
   it.each([
     { args: "good.wasm", code: 0, want: "permits only adding resources" },
     { args: "squat.wasm --xr xr.yaml", code: 1, want: "(name-prefix)" },
