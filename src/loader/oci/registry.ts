@@ -4,7 +4,7 @@ import { hideRedirectedContent } from "../cache/blobs.js";
 import { readBounded, streamBounded } from "../transport/bounded-body.js";
 import { statusErrorAfterRedirects } from "../transport/status.js";
 import type { HttpResponse } from "../transport/transport.js";
-import { sniffContent } from "../transport/content-sniffing.js";
+import { HTML_PAGE, sniffContent } from "../transport/content-sniffing.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../limits.js";
 import { refuse, withDetail, withRedirect } from "../error.js";
 import type { Authorizer } from "./auth/authorizer.js";
@@ -240,8 +240,8 @@ function nextQuery(response: HttpResponse, list: URL): string | null {
 
 /** A registry's 404 has a JSON body. An HTML page suggests a proxy or another kind of server. */
 function htmlPageHint({ status }: HttpResponse, start: Uint8Array): string {
-  return status === 404 && sniffContent(start)?.startsWith("a page") === true
-    ? "an HTML or XML page, so the server may not be a registry"
+  return status === 404 && sniffContent(start) === HTML_PAGE
+    ? `${HTML_PAGE}, so the server may not be a registry`
     : "";
 }
 

@@ -1,3 +1,6 @@
+/** The description of markup. Callers compare with it. */
+export const HTML_PAGE = "an HTML or XML page";
+
 /** A byte stream that records its size and first bytes, to explain a digest mismatch afterwards. */
 export interface SniffedStream {
   readonly chunks: AsyncIterable<Uint8Array>;
@@ -62,7 +65,7 @@ function kindOf(head: Buffer): string | null {
   if (head.length === 0) return "an empty response";
   if (head[0] === 0x1f && head[1] === 0x8b) return "compressed by gzip";
   const text = head.toString().trimStart();
-  if (text.startsWith("<")) return "an HTML or XML page";
+  if (text.startsWith("<")) return HTML_PAGE;
   return text.startsWith("version https://git-lfs")
     ? "a Git LFS pointer instead of the file"
     : null;

@@ -52,6 +52,19 @@ beforeEach(async () => {
 afterEach(() => registry.close());
 
 describe("cli/module/push", () => {
+  it("refuses --cpu without --compiled-code-key", async () => {
+    const dir = await dirOf({ "greeter.wasm": WASM });
+
+    const result = await push([
+      join(dir, "greeter.wasm"),
+      target("v1"),
+      "--cpu=x86-64-v3",
+    ]);
+
+    expect(result).toMatchObject({ code: 2, stdout: "" });
+    expect(result.stderr).toMatch(/--cpu .*--compiled-code-key/u);
+  });
+
   it("publishes a module with its wasmfn.yaml, and prints the Input snippet", async () => {
     const dir = await dirOf({ "greeter.wasm": WASM, "wasmfn.yaml": MANIFEST });
 

@@ -322,7 +322,7 @@ describe("loader/oci/registry: distribution protocol", () => {
     {
       kind: "manifests" as const,
       response: { status: 200, body: "<html>" },
-      want: "HTML or XML (got sha256:",
+      want: "HTML or XML page (got sha256:",
     },
     {
       kind: "manifests" as const,
@@ -332,7 +332,7 @@ describe("loader/oci/registry: distribution protocol", () => {
     {
       kind: "blobs" as const,
       response: { status: 200, body: "<html>" },
-      want: `HTML or XML (got ${digestOf(Buffer.from("<html>"))}; received 6 of ${WASM.length} bytes)`,
+      want: `HTML or XML page (got ${digestOf(Buffer.from("<html>"))}; received 6 of ${WASM.length} bytes)`,
     },
     {
       kind: "blobs" as const,

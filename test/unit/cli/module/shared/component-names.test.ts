@@ -103,6 +103,11 @@ describe("cli/module/shared/component-names", () => {
       want: /invalid integer$/,
     },
     {
+      name: "a truncated length",
+      bytes: component([3, 0xff]),
+      want: /unexpected end of file$/,
+    },
+    {
       name: "an overlong length encoding",
       bytes: component([3, 0xff, 0xff, 0xff, 0xff, 0xff, 0]),
       want: /invalid integer$/,
