@@ -7,8 +7,8 @@ type Address = ipaddr.IPv4 | ipaddr.IPv6;
 export interface AddressDecision {
   readonly isAllowed: boolean;
   /**
-   * The `dialAddress` rule that decided, or the name of the range that is blocked by default.
-   * Logged for the operator.
+   * The `dialAddress` rule that allowed or blocked the address, or the name of the range that is
+   * blocked by default. Logged for the operator.
    */
   readonly decidedBy: string | null;
 }
@@ -72,7 +72,7 @@ function isPublic(address: Address): boolean {
   const range = address.range();
   if (address instanceof ipaddr.IPv4)
     return range === "unicast" && address.toString() !== AZURE_PLATFORM;
-  // For these two ranges, the embedded IPv4 address decides.
+  // For IPv4-mapped and NAT64 addresses, only the embedded IPv4 address determines the result.
   if (range === "ipv4Mapped" || address.match(NAT64)) return true;
   return range === "unicast" && address.match(GLOBAL_IPV6);
 }

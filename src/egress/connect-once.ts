@@ -3,8 +3,9 @@ import type { Socket } from "node:net";
 import type { buildConnector } from "undici";
 
 /**
- * Gives undici one existing socket. Undici reconnects when a connection ends early, which would
- * bypass the address check. It also misses a response that arrives before the connector returns.
+ * Creates an undici connector that supplies one existing socket, once. Undici reconnects when a
+ * connection ends early, which would bypass the address check. Undici also misses a response that
+ * arrives before the connector returns.
  */
 export function connectOnce(socket: Socket): buildConnector.connector {
   let isUsed = false;

@@ -24,7 +24,7 @@ export interface Connection {
   readonly client: Client;
   readonly poolKey: PoolKey;
   readonly dialled: Dialled;
-  /** Call before each request. */
+  /** Resets the `100 Continue` filter. Call before each request. */
   expectResponse(): void;
   /** Whether part of a request is still buffered, because the server responded without reading it. */
   isWriting(): boolean;
@@ -93,7 +93,8 @@ export function createConnectionPool(): ConnectionPool {
     },
     keep(connection) {
       if (connection.client.destroyed) return;
-      // A buffered body would outlive its charge to the run.
+      // A request body that is still buffered would stay in memory after it stops counting against
+      // the run's memory limit.
       if (isClosed || idle.size >= MAX_IDLE || connection.isWriting())
         connection.close();
       else idle.add(connection);

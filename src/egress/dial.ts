@@ -20,7 +20,7 @@ export type OpenSocket = (address: string, port: number) => Socket;
 export interface Dialler {
   readonly findAddresses: FindAddresses;
   readonly openSocket: OpenSocket;
-  /** The CAs that HTTPS trusts. */
+  /** Returns the TLS context with the trusted CAs. */
   readonly secureContext: () => SecureContext;
   /** Whether `--egress-ca` is set. */
   readonly hasCustomCa?: boolean;
@@ -29,7 +29,9 @@ export interface Dialler {
 
 /** The address that a request connected to or was blocked from, for the audit log. */
 export interface Dialled {
-  /** With a proxy, the first address that was checked; null if the name did not resolve locally. */
+  /**
+   * With a proxy, the first address that was checked; null if the hostname did not resolve locally.
+   */
   readonly address: string | null;
   readonly decidedBy: string | null;
   readonly proxy: Proxy | null;
@@ -107,7 +109,10 @@ export async function dial(
 /** Builds an error message from a description of the peer. */
 type DescribePeer = (format: (peer: string) => string) => FailureText;
 
-/** The operator chose the proxy, so its address is not checked. Modules never see its name. */
+/**
+ * The operator chose the proxy, so its address is not checked. Modules never see the proxy's
+ * hostname.
+ */
 async function connectToProxy(
   dialler: Dialler,
   { url }: Proxy,
@@ -163,7 +168,10 @@ async function closingOnFailure(
   }
 }
 
-/** Only the resolver's own errors count: a module can cause a timeout in the lookup queue. */
+/**
+ * Whether DNS failed to resolve the hostname. A timeout in the lookup queue is excluded, because a
+ * module can cause one.
+ */
 function isUnresolvable(thrown: unknown): boolean {
   const code = errnoOf(thrown instanceof EgressFailure ? thrown.cause : null);
   return ["ENOTFOUND", "EAI_AGAIN", "EAI_FAIL"].includes(code);

@@ -12,7 +12,7 @@ import { EgressFailure } from "./failure.js";
 /** Resolves a hostname to all its addresses. Rejects with an error code such as ENOTFOUND. */
 export type FindAddresses = (host: string) => Promise<readonly string[]>;
 
-/** The timeout of a module's request. */
+/** The maximum wait for a lookup, equal to the timeout of a module's HTTP request. */
 const MAX_WAIT_MS = 10_000;
 
 /**

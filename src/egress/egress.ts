@@ -25,7 +25,7 @@ export interface EgressOptions {
   readonly openSocket?: OpenSocket;
   /** Set by `--egress-ca`. By default, HTTPS trusts Node's CAs and the system's. */
   readonly secureContext?: SecureContext;
-  /** For SSL_CERT_FILE, SSL_CERT_DIR and NODE_EXTRA_CA_CERTS. */
+  /** The environment from which SSL_CERT_FILE, SSL_CERT_DIR and NODE_EXTRA_CA_CERTS are read. */
   readonly env?: Readonly<Record<string, string | undefined>>;
   /** By default, requests connect directly. */
   readonly proxy?: EgressProxy;

@@ -76,7 +76,7 @@ export async function exchange(
   }
 }
 
-/** Only the operator's credentials go to the proxy. */
+/** Ensures that the proxy receives only the operator's proxy credentials, never a module's. */
 function forProxy(headers: Headers, proxy: Proxy | null): Headers {
   if (proxy === null) return headers;
   const others = withoutHeaders(headers, ["proxy-authorization"]);
@@ -129,7 +129,7 @@ function collect(
     onResponseEnd: complete,
     onResponseError(_, error) {
       clearTimeout(timer);
-      // These statuses have no body, but undici expects the one that Content-Length describes.
+      // 204 and 304 responses have no body, but undici waits for one if Content-Length is set.
       if (status === 204 || status === 304) complete();
       else reject(error);
     },

@@ -5,8 +5,8 @@ const UNTRUSTED_CA =
   /^(?:DEPTH_ZERO_|SELF_SIGNED_|UNABLE_TO_|CERT_UNTRUSTED$|CERT_SIGNATURE_FAILURE$)/u;
 
 /**
- * An error message. A plain string must not quote the request or a redirect; a message that does
- * needs a `summary` that does not.
+ * An error message. A plain string must not quote the request or a redirect. A message that quotes
+ * either needs a `summary` without the quoted text.
  */
 export type FailureText =
   string | { readonly message: string; readonly summary: string };
@@ -50,7 +50,7 @@ export function overBudget(message: string): EgressFailure {
   return new EgressFailure("budget", message);
 }
 
-/** One of the module's wasi:http timeouts expired. */
+/** Builds the failure for an expired wasi:http timeout that the module set. */
 export function timedOut(
   phase: "between-bytes" | "connect" | "first-byte",
 ): EgressFailure {

@@ -2,7 +2,10 @@ import { LRUCache } from "lru-cache";
 
 import type { Clock, Digest } from "../common/ports.js";
 
-/** More than can be active concurrently. An evicted module starts again with a full bucket. */
+/**
+ * The number of token buckets kept, which exceeds the number of modules that can be active
+ * concurrently. An evicted module starts again with a full bucket.
+ */
 const MAX_MODULES = 10_000;
 const MINUTE_MS = 60_000;
 

@@ -53,7 +53,10 @@ export function nextHop(
   return becomesGet(hop.method, response.status) ? asGet(next) : next;
 }
 
-/** A header value has one character per byte. The URL parser would encode each as UTF-8 again. */
+/**
+ * Percent-encodes non-ASCII bytes. A header value has one character per byte, and the URL parser
+ * would encode each character as UTF-8 again.
+ */
 function percentEncodeBytes(value: string): string {
   return value.replace(
     /[\u0080-\u00ff]/gu,

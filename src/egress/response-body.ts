@@ -23,7 +23,10 @@ export class ResponseBody {
     return new Uint8Array(this.#buffer ?? new ArrayBuffer(0), 0, this.#length);
   }
 
-  /** Starts the next response of the same request, which reuses the memory already charged. */
+  /**
+   * Empties the buffer for the next response in a redirect chain, reusing the memory already
+   * charged to the run.
+   */
   clear(): void {
     this.#length = 0;
   }

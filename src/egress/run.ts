@@ -60,11 +60,14 @@ interface Trace {
   dialled: Dialled | null;
 }
 
-/** Per run, including redirects that are followed. */
+/** The maximum number of requests per run, including redirects that are followed. */
 const MAX_REQUESTS = 16;
 const MAX_REDIRECTS = 5;
 const MAX_LOGGED_CHARS = 512;
-/** An estimate for a request in flight: its socket, TLS state, parser, and headers in both directions. */
+/**
+ * The estimated memory of a request in flight: its socket, TLS state, parser, and headers in both
+ * directions.
+ */
 const REQUEST_OVERHEAD_BYTES = 256 * 1024;
 const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
 

@@ -55,14 +55,14 @@ export function parseTarget(text: string, base?: URL): Target {
 }
 
 /**
- * Describes the host in errors. IP addresses are hidden, because one from a redirect may be unknown
- * to the module.
+ * Describes the host in errors. IP addresses are hidden, because a redirect may lead to an address
+ * that the module does not know.
  */
 export function hostText({ host, isAddress }: Target): string {
   return isAddress ? "an IP address" : `host ${quoted(host)}`;
 }
 
-/** A failure's text that names the target's host in its message and omits it from its summary. */
+/** Builds a failure text whose message names the target's host and whose summary omits the host. */
 export function aboutHost(
   target: Target,
   format: (host: string) => string,

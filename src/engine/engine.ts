@@ -45,14 +45,14 @@ const SMALL_LIMIT_BYTES = 128 * 1024 * 1024;
 const ARTIFACT_KEY_BYTES = 32;
 /** Cancelled runs stop within one epoch tick, but a bulk memory instruction can take longer. */
 const CLOSE_WAIT_MS = 2_000;
-/** Hashing this much blocks the event loop for about a millisecond. */
+/** Hashing this many bytes blocks the event loop for about a millisecond. */
 const MAX_INLINE_HASH_BYTES = 384 * 1024;
 
 /** Sizes are in bytes, times in milliseconds. */
 export interface EngineOptions {
   /** Holds `compiled/`; created with mode 0700 when missing. */
   readonly cacheDir: string;
-  /** Key for the artifacts' HMAC; `null` = a random one for this process. */
+  /** The key for the artifacts' HMAC; `null` = a random key for this process. */
   readonly artifactKey: Uint8Array | null;
   /**
    * Load artifacts of earlier processes without verifying their HMAC, if no other user can write to
@@ -79,7 +79,7 @@ export interface EngineOptions {
   readonly maxTotalCompileMemoryBytes?: number;
   /** Whether a snapshot is postponed when it would delay a compile. Default false. */
   readonly preemptsSnapshots?: boolean;
-  /** Null, the default, lets compiled code fill the cache between sweeps. */
+  /** The disk cache quota. Null, the default, lets compiled code fill the cache between sweeps. */
   readonly quota?: CacheQuota | null;
   /**
    * The maximum number of concurrent compiles of large modules, at least 1. Small modules have
@@ -209,7 +209,8 @@ export function createEngine(
     logger.error({ err: thrown }, "cannot report a run's outcome");
   });
   const memoryRelease = createMemoryRelease(() => {
-    // A busy process collects garbage by itself, and a full collection would delay its requests.
+    // A busy process collects garbage by itself, and a forced full collection would delay its
+    // requests.
     if (slots.running === 0) returnMemory();
     else addon.trimMemory();
   });
@@ -372,7 +373,7 @@ export function createEngine(
     snapshotsSettled: async () => await snapshots?.settled(),
     forgetUntrustedCode: () => published.forgetUntrusted(),
 
-    // A closed engine has no threads, and its run reports the shutdown.
+    // A closed engine has no threads for hashing. The subsequent run reports the shutdown.
     hashRequest: async (bytes, context) =>
       closed || bytes.length <= MAX_INLINE_HASH_BYTES
         ? native.hashRequest(bytes, context)
@@ -487,9 +488,9 @@ function capMemory(
 }
 
 /**
- * The share of `--max-total-run-memory` that a run reserves. From {@link SMALL_LIMIT_BYTES} up, the
- * egress allowance is not reserved: it is only a few percent of the limit, yet would halve the
- * number of runs that fit in twice the limit.
+ * The share of `--max-total-run-memory` that a run reserves. For memory limits of
+ * {@link SMALL_LIMIT_BYTES} or more, the egress allowance is not reserved: it adds only a few
+ * percent, but a total of twice the limit would then fit one run instead of two.
  */
 function reservedBytes(
   { egress, limits: { memoryBytes } }: RunRequest,

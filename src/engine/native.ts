@@ -1,6 +1,6 @@
 /**
- * The only module that loads the addon. It declares every value that crosses the boundary, with
- * fields in the order of the Rust structs in `native/wasmtime-node/src/`.
+ * The only source file that loads the native addon. It declares every value passed to or from the
+ * addon, with fields in the order of the Rust structs in `native/wasmtime-node/src/`.
  */
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
@@ -191,8 +191,8 @@ export interface NativeEngine {
   /** Lets the guest write the request's body, which then arrives through {@link EgressCallback}. */
   requestBody(requestId: number): void;
   /**
-   * Charges bytes to the run until the request has its response. A false result fails the run,
-   * unless it has already ended.
+   * Charges bytes to the run's memory until the request has its response. A false result fails the
+   * run, unless the run has already ended.
    */
   charge(requestId: number, bytes: number): boolean;
   /** Stops a run at its next epoch tick. Does nothing if the run has ended. */

@@ -15,7 +15,8 @@ export function returnMemory(): void {
   collectGarbage ??= findCollector();
   collectGarbage();
   loadAddon().trimMemory();
-  // V8 frees collected buffers on another thread, and the addon's in a later turn of the event loop.
+  // V8 frees collected buffers on another thread, and the addon's buffers in a later event-loop
+  // turn.
   setTimeout(() => loadAddon().trimMemory(), TRIM_DELAY_MS).unref();
 }
 

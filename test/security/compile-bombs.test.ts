@@ -71,8 +71,8 @@ describe("security/compile-bombs", () => {
     expect(engine.compileAttempts()).toBe(compiled);
   });
 
-  // These may or may not compile. Either way, the compile must finish in bounded time and run only
-  // once.
+  // These modules may or may not compile. Either way, the compile must finish in bounded time and
+  // run only once.
   it.each([
     { name: "15,000 nested blocks", make: () => nestedBlocks(15_000) },
     { name: "500,000 nested blocks", make: () => nestedBlocks(500_000) },

@@ -95,7 +95,7 @@ describe.each(["p2", "p3"] as const)(
       expect(error.message).toMatch(OUT_OF_MEMORY);
     });
 
-    it("stops a run at the host call that exceeds the budget", async () => {
+    it("stops a run at the host call that exceeds the host memory budget", async () => {
       const body = repeat(200, steps.holdFields) + steps.get;
       const send = vi.fn<RunEgress["send"]>();
 
@@ -104,7 +104,7 @@ describe.each(["p2", "p3"] as const)(
       expect(send).not.toHaveBeenCalled();
     });
 
-    it("releases the charge for resources that the guest drops", async () => {
+    it("stops counting resources against the budget once the guest drops them", async () => {
       expect(await call(repeat(1_000, steps.dropFields))).toHaveLength(0);
     });
 
@@ -147,7 +147,7 @@ describe.each(["p2", "p3"] as const)(
         want: "no egress is granted to this module",
       },
       {
-        name: "no rule admits it",
+        name: "no rule admits the request",
         egress: () => grant(["GET"]),
         before: "",
         want: "no rule for an IP address admits POST /",
@@ -182,7 +182,7 @@ describe("security/host-memory", () => {
     expect(error.message).toMatch(OUT_OF_MEMORY);
   });
 
-  it("charges the stacks of a component's concurrent tasks", async () => {
+  it("counts the stacks of a component's concurrent tasks against the memory limit", async () => {
     const call = async (tasks: number) =>
       await engine.call(await taskChain(tasks), { memoryBytes });
 
@@ -190,7 +190,7 @@ describe("security/host-memory", () => {
     expect((await refusal(call(24))).message).toMatch(OUT_OF_MEMORY);
   });
 
-  it("counts a failed run as a memory denial", async () => {
+  it("records a memory denial metric for a run that exceeds the host memory budget", async () => {
     const memoryDenied = vi.fn();
     const counting = await startEngine({
       metrics: { ...noMetrics, memoryDenied },
@@ -207,7 +207,7 @@ describe("security/host-memory", () => {
     { limitMiB: 16, totalMiB: 48, want: 2 },
     { limitMiB: 128, totalMiB: 384, want: 3 },
   ])(
-    "starts $want runs of $limitMiB MiB with an egress grant in a total of $totalMiB MiB",
+    "starts $want concurrent $limitMiB MiB runs with egress when total run memory is $totalMiB MiB",
     async ({ limitMiB, totalMiB, want }) => {
       const inFlight: number[] = [];
       const bounded = await startEngine({

@@ -104,7 +104,7 @@ describe("security/instances", () => {
     lease.release();
   });
 
-  it("refuses a 7 KB component of 990 × 990 nested instances that compiles to megabytes", async () => {
+  it("refuses a 7 KB component with 990 × 990 nested instances, which compiles to megabytes of code", async () => {
     const bytes = await assembleText(nestedInstances(990));
     expect(bytes.length).toBeLessThan(7_000);
     const resident = watchResident();

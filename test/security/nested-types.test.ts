@@ -63,7 +63,7 @@ describe("security/nested-types", () => {
     expect(again.outcome).toMatchObject({ reason: { code: "module-invalid" } });
   });
 
-  // Each type refers to the previous one. Parsing does not recurse, but walking the types does.
+  // Each type refers to the previous type. Parsing does not recurse, but walking the types does.
   const chains = [
     {
       name: "nested lists in the log function",

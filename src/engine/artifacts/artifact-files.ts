@@ -61,7 +61,7 @@ export function createArtifactFiles(
 ): ArtifactFiles {
   async function authenticate(filePath: string, name: string): Promise<void> {
     const isSnapshot = FILE_NAME.exec(name)?.groups?.["snapshot"] !== undefined;
-    // An empty snapshot records that the module has none.
+    // An empty snapshot file records that the module has no snapshot.
     if (isSnapshot && (await lstat(filePath)).size === 0) return;
     // The HMAC covers the digest and the suffixes, so a file is valid under one name only.
     const digest = name.replace("-", ":") as Digest;

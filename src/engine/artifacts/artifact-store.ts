@@ -25,18 +25,21 @@ const WORLD_WRITE = 0o002;
 const WORLD_MODE_BITS = 0o007;
 const FALLBACK_PREFIX = "function-wasm-artifacts-";
 
-/** The directories that hold compiled artifacts. Each engine compatibility hash has its own. */
+/** The directories that hold compiled artifacts, one per engine compatibility hash. */
 export interface ArtifactStore {
   /** The absolute path of the directory that new artifacts are written to. */
   readonly directory: string;
   /** Every directory that may hold artifacts, the current one first. */
   directories(): readonly string[];
   /**
-   * The paths at which a module's artifact may be stored. Artifacts written before a fallback
-   * remain usable.
+   * The paths at which a module's artifact may be stored. Artifacts written before the switch to a
+   * fallback directory remain usable.
    */
   pathsOf(digest: Digest): readonly string[];
-  /** The final path of an artifact that was written to `path`; it may not exist. */
+  /**
+   * The final path of an artifact that was written to the temporary `path`. The final file may not
+   * exist.
+   */
   pathBeside(path: string, digest: Digest): string;
   /** A unique path in the current directory for the compiler's output. */
   temporaryPath(): string;
@@ -61,7 +64,7 @@ export interface ArtifactStore {
  * Opens or creates `<cacheDir>/compiled/<hash>` and removes stale temporary files.
  *
  * The directory must be private to this user. Anyone with write access could replace the compiler's
- * output before it is sealed.
+ * output before it is sealed with an HMAC.
  * @throws EngineError load-failed
  */
 export function openArtifactStore(
@@ -198,8 +201,9 @@ function attempt<T>(call: () => T, path: string, failure: string): T {
 }
 
 /**
- * Removes group and world access from a directory. If its contents are to be trusted without an
- * artifact key, it is refused instead, unless only the pod's `fsGroup` had access.
+ * Removes group and world access from a directory. If the contents are to be trusted without an
+ * artifact key, a directory with such access is refused instead, unless only the pod's `fsGroup`
+ * had access.
  */
 function requirePrivate(path: string, trusted: boolean): void {
   const stat = attempt(() => lstatSync(path), path, "cannot be inspected");

@@ -22,9 +22,9 @@ import {
 } from "../native.js";
 
 /**
- * Precompiled (AOT) code from registries. Downloaded code is sealed with this server's artifact
- * key, under a name that includes the signing key's fingerprint. Lookups therefore stop finding it
- * once that key is no longer trusted.
+ * Precompiled (AOT) code from registries. Downloaded code is sealed with an HMAC under this
+ * server's artifact key, and its file name includes the signing key's fingerprint. Lookups
+ * therefore stop finding the code once the signing key is no longer trusted.
  */
 export interface PrecompiledModules {
   /** The paths at which a module's precompiled code may be stored, for every trusted key. */
@@ -32,8 +32,8 @@ export interface PrecompiledModules {
   /** The compatibility hashes that this CPU can run, fastest first. */
   readonly compatibilityHashes: readonly string[];
   /**
-   * Downloads and maps the code that the search found. Resolves to null if it is unusable or no
-   * longer needed. Never rejects.
+   * Downloads and memory-maps the code that the registry search found. Resolves to null if the code
+   * is unusable or no longer needed. Never rejects.
    * @param isWanted called once the code has arrived
    */
   fetch(

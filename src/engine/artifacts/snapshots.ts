@@ -76,7 +76,10 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
   const builder = createArtifactBuilder(native, artifacts, compiler, logger);
   /** Modules compiled by an earlier process that are queued for a snapshot. */
   const waiting = new Set<Digest>();
-  /** Background snapshots run one at a time, so a new module waits for at most one of them. */
+  /**
+   * Background snapshots run one at a time, so a new module's compile waits for at most one
+   * snapshot.
+   */
   const serially = pLimit(1);
   const pending = new Set<Promise<void>>();
 

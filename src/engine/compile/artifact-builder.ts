@@ -35,7 +35,10 @@ export interface BuildOptions extends Pick<
   readonly isKept?: boolean;
   /** See {@link CompileExtras.onSnapshot}. */
   readonly onSnapshot?: ((taken: SnapshotResult) => void) | undefined;
-  /** If the result is valid in its scope only, it is sealed under {@link scopedRef}. */
+  /**
+   * Enables incremental compilation. An artifact that is valid only in its cache scope is sealed
+   * under {@link scopedRef}.
+   */
   readonly incremental?: IncrementalCompile | undefined;
   readonly logFields: LogFields;
 }

@@ -21,7 +21,7 @@ interface JobRequirements extends Partial<Omit<QueuedJob, "preempt">> {
   readonly demand?: Demand | undefined;
   /** The cache space that the job reserves. */
   readonly disk?: { readonly digest: Digest; readonly bytes: number };
-  /** Whether another job may kill this one once only its snapshot remains to be taken. */
+  /** Whether another job may kill this job once its only remaining work is the snapshot. */
   readonly isPreemptible?: boolean;
 }
 
@@ -49,7 +49,7 @@ export interface CompileJobs {
   ): Promise<CompilerOutcome>;
   /** Resolves when all jobs submitted so far have ended. */
   idle(): Promise<void>;
-  /** Kills running jobs and refuses the rest. */
+  /** Kills running jobs and refuses queued and future jobs. */
   close(): void;
   readonly isClosed: boolean;
 }

@@ -14,7 +14,7 @@ export interface QueuedJob {
 
 /**
  * A queue of compiler jobs that is round-robin by tenant and starts a job only when enough memory
- * is free. A job that would wait behind a snapshot preempts it.
+ * is free. A job that would wait for a running snapshot preempts that snapshot.
  */
 export function createCompileQueue(
   maxConcurrent: number,

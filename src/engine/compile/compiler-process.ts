@@ -14,8 +14,8 @@ const MEBIBYTE = 1024 * 1024;
 const MAX_REASON_CHARS = 1_000;
 const POLL_INTERVAL_MS = 10_000;
 /**
- * Consecutive polls without CPU use. Counting polls instead of time ignores periods in which the
- * server itself was paused.
+ * The number of consecutive polls without CPU use after which the compiler is considered stalled.
+ * Counting polls instead of time ignores periods in which the server itself was paused.
  */
 const MAX_IDLE_POLLS = 12;
 
@@ -75,7 +75,7 @@ export interface IncrementalTask {
 interface IncrementalReport {
   readonly hits: number;
   readonly misses: number;
-  /** The index of the input that belongs to an earlier version of the module. */
+  /** The index of the input cache file that belongs to an earlier version of the module. */
   readonly predecessor: number | null;
   /** `null` = there is no output file. */
   readonly indexHash: string | null;
@@ -177,7 +177,10 @@ export function runCompiler(
   };
 }
 
-/** Waits for the process to exit. Resolves to the failure to report if it printed no outcome. */
+/**
+ * Waits for the process to exit. Resolves to the failure to report if the process printed no
+ * outcome.
+ */
 async function waitForExit(
   job: CompilerJob,
   closing: AbortSignal,
@@ -288,7 +291,7 @@ function parseOutcome(line: string | undefined): CompilerOutcome | null {
     };
   }
   if (typeof message !== "string") return null;
-  // The compiler escapes its own messages, but not those that it passes on from libraries.
+  // The compiler escapes its own error messages, but not messages from libraries.
   const text = printable(message, MAX_REASON_CHARS);
   switch (code) {
     case "invalid":

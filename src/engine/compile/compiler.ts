@@ -108,13 +108,13 @@ export interface CompileExtras {
   readonly incremental?: IncrementalCompile | undefined;
   /** Log fields of the request that started the compile. */
   readonly logFields?: LogFields;
-  /** Defaults to the platform's demand. */
+  /** The tenants that need the compile, for fair scheduling. Defaults to the platform. */
   readonly demand?: Demand | undefined;
   /** Whether the compile only produces a snapshot for a module that is already compiled. */
   readonly isForSnapshot?: boolean | undefined;
 }
 
-/** The variants that were written; `null` for one that was not. */
+/** The precompiled code variants; `null` for a variant that was not written. */
 export interface PackedVariants {
   readonly plain: PackedCode | null;
   readonly snapshot: PackedCode | null;
@@ -151,7 +151,7 @@ export interface CompilerOptions {
   readonly maxResponseBytes: number;
   /** The maximum number of concurrent compiles of large modules. */
   readonly maxConcurrentCompiles: number;
-  /** See `EngineOptions` for this option and the next two. */
+  /** See `EngineOptions` for this option and the two that follow it. */
   readonly maxTotalCompileMemoryBytes?: number;
   readonly preemptsSnapshots?: boolean;
   readonly quota?: CacheQuota | null;
@@ -303,8 +303,8 @@ export function createCompiler(
   };
 
   /**
-   * Reads the cache only after leaving the queue, so that a compile finds the entries of the one
-   * before it.
+   * Reads the incremental cache only after the job leaves the queue, so that a compile finds the
+   * entries that the previous compile wrote.
    */
   async function compileIncrementally(
     module: ModuleFile,

@@ -1,7 +1,7 @@
 /**
- * The parent's half of the incremental compilation cache: it chooses and authenticates the files that the
- * compiler reads. The file format is in `native/wasmtime-compile/src/incremental.rs`; decision 0014 has
- * the reasoning.
+ * The parent process's side of the incremental compilation cache: it chooses and authenticates the
+ * files that the compiler reads. The file format is in
+ * `native/wasmtime-compile/src/incremental.rs`; decision 0014 has the reasoning.
  */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 import { lutimes, open, rename, rm } from "node:fs/promises";
@@ -19,10 +19,16 @@ const HASH_BYTES = 32;
 /** The file header: the hash of the index, then the HMAC. */
 const SEAL_BYTES = 2 * HASH_BYTES;
 const MAX_FILE_BYTES = 256 * 1024 * 1024;
-/** Several files, so that modules in different languages do not evict each other's entries. */
+/**
+ * Each cache scope keeps several files, so that modules in different languages do not evict each
+ * other's entries.
+ */
 const FILES_PER_SCOPE = 3;
 
-/** The modules that may share compiled code: those of one repository, or all local files. */
+/**
+ * A cache scope: the modules that may share compiled code, either those of one repository or all
+ * local files.
+ */
 export type CompileScope = Pick<ModuleHandle, "repository">;
 
 /** Starts a compile that reads and updates the cache files of one scope. */
@@ -35,8 +41,8 @@ export type IncrementalCache = (
 export interface IncrementalCompile {
   readonly scope: CompileScope;
   /**
-   * Whether the result is valid in its scope only. The parent decides this from what it passed to the
-   * compiler, never from what the compiler reports.
+   * Whether the artifact is valid only in its cache scope. The parent process decides this from the
+   * inputs that it gave the compiler, never from the compiler's report.
    */
   readonly isScoped: boolean;
   /** Call just before the compiler starts. */
@@ -60,7 +66,7 @@ interface CacheFile {
   readonly usedAtMs: number;
 }
 
-/** The name of an artifact that only one scope may run, on disk and in its HMAC. */
+/** The name, on disk and in the HMAC, of an artifact that only one cache scope may run. */
 export function scopedRef(
   { filePath, digest }: ArtifactRef,
   scope: CompileScope,
@@ -88,7 +94,8 @@ export function createIncrementalCache({
         .update(context)
         .update(indexHash)
         .digest();
-    // Winch splits the artifact in two, and versions without this cache must not find such an artifact.
+    // A Winch compile splits the artifact in two, and releases that predate the incremental cache
+    // must not find a split artifact.
     let isScoped = compiler === "winch";
     let paths: readonly string[] = [];
     /** Most recently used first. */

@@ -21,7 +21,7 @@ import type { Snapshots } from "../artifacts/snapshots.js";
 
 /** Adds compiled artifacts to the module store and attaches their snapshots. */
 export interface ArtifactLoader {
-  /** Maps an artifact and stores it under `key`. Resolves to `null` on success. */
+  /** Memory-maps an artifact and stores it under `key`. Resolves to `null` on success. */
   load(
     artifact: ArtifactRef,
     key: Digest,
@@ -30,7 +30,10 @@ export interface ArtifactLoader {
   ): Promise<ModuleFailure | UnusableArtifact | null>;
   /** Stores mapped precompiled code. Returns false if its signing key is no longer trusted. */
   addPrecompiled(code: FetchedModule, job: LoadJob): boolean;
-  /** Attaches the snapshot of a module that was first loaded by a step with `snapshot: off`. */
+  /**
+   * Attaches the snapshot of a module that was first loaded by a pipeline step with `snapshot:
+   * off`.
+   */
   attachDeferredSnapshot(
     module: NativeModule,
     found: ModuleHandle,
@@ -113,8 +116,9 @@ export function createArtifactLoader(
 
       const usage = usageOf(artifact, mapped, demand);
       const lease = store.add(key, mapped, null, usage);
-      // Waiting callers take their leases in this turn of the event loop. Without this lease, a
-      // store full of leased modules would evict the module first, and they would reload it forever.
+      // Waiting callers take their leases in this event-loop turn. Without this temporary lease, a
+      // store full of leased modules would evict the module first, and the callers would reload it
+      // forever.
       setImmediate(() => {
         lease.release();
       });
@@ -155,8 +159,8 @@ export function createArtifactLoader(
 }
 
 /**
- * The tenant that is charged for a loaded module, and the size. A Go module's snapshot is about as
- * large as its code.
+ * Returns the tenant that is charged for a loaded module, and the size charged. A Go module's size
+ * is doubled, because its snapshot is about as large as its code.
  */
 function usageOf(
   { filePath }: ArtifactRef,

@@ -53,7 +53,7 @@ interface Flight {
 
 /**
  * Tries memory, the disk cache, precompiled code and a local compile, in that order. Concurrent
- * loads of one digest share a single flight, and permanent failures are cached.
+ * loads of one digest are merged (single-flight), and permanent failures are cached.
  */
 export function createCompiledModules(
   parts: CompiledModulesParts,
@@ -87,7 +87,10 @@ export function createCompiledModules(
     },
   };
 
-  /** Prefers scoped code, because the shared code may be another scope's baseline code. */
+  /**
+   * Prefers code from the module's own cache scope, because the code shared by digest may be
+   * another scope's baseline code.
+   */
   function leaseFor(
     module: ModuleHandle,
     scope: RequestScope,
@@ -112,7 +115,7 @@ export function createCompiledModules(
     flight.demand.join(demandOf(scope));
     flight.race.join(module);
     const failure = await waitFor(flight, module, scope);
-    // Another scope's cache entries may have caused the failure.
+    // Another cache scope's incremental cache entries may have caused the failure.
     const { key } = flight.progress;
     const applies = key === module.digest || key === scopedKey(module);
     if (failure?.kind === "unloadable" && applies)

@@ -9,7 +9,7 @@ import { nativeError } from "../native.js";
  */
 export type LoadFailure = FetchFailure | ModuleFailure;
 
-/** Every waiting caller's download failed. The next caller's may succeed. */
+/** Every waiting caller's download failed. A later caller's download may succeed. */
 export interface FetchFailure {
   readonly kind: "unfetched";
 }
@@ -18,7 +18,7 @@ export interface FetchFailure {
 export interface ModuleFailure {
   readonly kind: "unloadable";
   readonly code: EngineErrorCode;
-  /** The same on every call and replica. */
+  /** Identical on every call and replica. */
   readonly reason: string;
   /** Details that can differ between calls. Logged only. */
   readonly detail: string | undefined;

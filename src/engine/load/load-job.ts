@@ -83,7 +83,7 @@ export interface LoadProgress {
 export type LoadStage = (job: LoadJob) => Promise<LoadFailure | null>;
 
 /**
- * The cache key for code and failures that depend on one scope's incremental cache. All other
+ * The cache key for code and failures that depend on one cache scope's incremental cache. All other
  * results are keyed by digest.
  */
 export function scopedKey({

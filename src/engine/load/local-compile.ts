@@ -27,7 +27,7 @@ import {
 } from "./load-job.js";
 import type { Upgrades } from "./upgrades.js";
 
-/** Limits recompiles when another process replaces the artifact before this one loads it. */
+/** Limits recompiles when another process replaces the artifact before this process loads it. */
 const MAX_ATTEMPTS = 2;
 
 type CheckedModule = Extract<CompilerOutcome, { kind: "done" }>;
@@ -70,16 +70,20 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
     { module, race }: LoadJob,
     isBaseline: boolean,
   ): IncrementalCompile | undefined {
-    // An edit changes most compiled functions of a Go module, and Winch reuses only components.
+    // An edit changes most compiled functions of a Go module, and Winch can reuse code only for
+    // components.
     if (fromGo || sizeBytes <= SMALL_MODULE_BYTES) return undefined;
     if (isBaseline && moduleKind !== "component") return undefined;
-    // A tenant can reference a digest in another tenant's repository and supply the bytes from
-    // their own.
+    // A tenant can reference a digest in another tenant's repository and supply the bytes from its
+    // own repository.
     if (!race.isDeliveredBy(module.repository)) return undefined;
     return incremental?.(module, isBaseline ? "winch" : "cranelift");
   }
 
-  /** Compiles the module, and records in `job.progress` whether the result is shared or scoped. */
+  /**
+   * Compiles the module, and records in `job.progress` whether the artifact is shared by digest or
+   * limited to its cache scope.
+   */
   async function compile(
     module: ModuleFile,
     checked: CheckedModule,

@@ -15,8 +15,8 @@ export interface ModuleStore {
    */
   lease(digest: Digest, user?: Tenant): StoredLease | null;
   /**
-   * Adds and leases a module, replacing any module with the same digest. The store owns both, and
-   * disposes of the replaced one when its last lease ends.
+   * Adds and leases a module, replacing any module with the same digest. The store owns the new and
+   * the replaced module, and disposes of the replaced module when its last lease ends.
    * @param signedBy the key that signed the precompiled code; null, the default, for locally
    * compiled code
    */
@@ -56,7 +56,8 @@ export interface ModuleStoreBounds {
 
 /**
  * Idle modules are evicted after ten minutes, or immediately without `keepsIdle`. When a limit is
- * exceeded, the store evicts the least recently used idle module of the tenant that uses the most.
+ * exceeded, the store evicts the least recently used idle module of the tenant with the highest
+ * usage.
  */
 export function createModuleStore(
   { keepsIdle, maxBytes = 0, maxModules }: ModuleStoreBounds,

@@ -4,7 +4,10 @@ import type { CompiledModulesParts, LoadStage } from "./load-job.js";
 
 /** How long the search for precompiled code may take before a local compile starts too. */
 const SEARCH_HEAD_START_MS = 1_000;
-/** The same limit for its download. A 77 MB module's code takes 2 s from a nearby registry. */
+/**
+ * How long the download of precompiled code may take before a local compile starts too. A 77 MB
+ * module's code takes 2 s from a nearby registry.
+ */
 const DOWNLOAD_HEAD_START_MS = 3_000;
 
 interface PrecompiledRaceParts extends Pick<CompiledModulesParts, "published"> {

@@ -2,9 +2,9 @@
 import type { RequestFailure } from "../../common/ports.js";
 
 /**
- * Describes the first failed request, for a result. Later failures are omitted: with concurrent
- * requests, which of them precede the end of the run varies between calls.
- * @param shown the message so far
+ * Describes the first failed request, for the function result. Later failures are omitted, because
+ * the set of concurrent requests that fail before the run ends varies between calls.
+ * @param shown the error message so far
  * @returns null if no request failed, or `shown` already contains the reason
  */
 export function egressNote(
@@ -19,7 +19,7 @@ export function egressNote(
   return `an HTTP request failed: ${reason}`;
 }
 
-/** The full reasons that `shown` does not contain, for the log. */
+/** Returns the full failure reasons that the error message `shown` omits, for the log. */
 export function egressDetail(
   failures: readonly RequestFailure[],
   shown: string,

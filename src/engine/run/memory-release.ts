@@ -1,4 +1,7 @@
-/** Smaller amounts are reused by the next run. `report.rs` omits the report below this size. */
+/**
+ * Less host memory than this is not released, because the next run reuses it. `report.rs` omits the
+ * report below this size.
+ */
 const MIN_RUN_BYTES = 4 * 1024 * 1024;
 const MIN_TOTAL_BYTES = 8 * 1024 * 1024;
 const DELAY_MS = 1_000;

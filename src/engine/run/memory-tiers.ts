@@ -8,9 +8,9 @@ const GROWTH = 4;
 const TIER_TTL_MS = 600_000;
 
 /**
- * Sizes the memory that a tenant's run gets and reserves. The first tier is far below
- * `limits.memory`. A run that is denied memory is repeated with the next tier, which is then cached
- * for that tenant and module.
+ * Chooses how much memory a tenant's run gets and reserves, from tiers of increasing size. The
+ * first tier is far below `limits.memory`. A run that is denied memory is repeated with the next
+ * tier, which is then cached for that tenant and module.
  */
 export class MemoryTiers {
   readonly #tiers: LRUCache<string, number>;

@@ -258,10 +258,12 @@ function runError(
 ): EngineError {
   const text = guestText(failure, report?.lines ?? []);
   const egressFailures = report?.egressFailures ?? [];
-  // Omitted after a limit or deadline, because which requests had failed by then depends on timing.
+  // Failed HTTP requests are omitted after a limit or deadline, because which requests had failed
+  // by then depends on timing.
   const causes = ENDED_BY_MODULE.has(failure.kind) ? egressFailures : [];
   const hasSecrets = (text !== "" || causes.length > 0) && request.hasSecrets();
-  // Withheld, not redacted: a module can quote a secret in any encoding, truncated or in parts.
+  // The guest's text is withheld, not redacted: a module can quote a secret in any encoding,
+  // truncated or in parts.
   const isWithheld = text !== "" && hasSecrets;
   const isRunError = failure.kind === "guest";
   let reason = explain(failure, request);

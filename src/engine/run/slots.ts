@@ -27,13 +27,18 @@ export interface SlotRequest {
   readonly memoryBytes: number;
 }
 
-/** For the first two limits, 0 = unbounded. */
+/** For `maxConcurrentRuns` and `maxTotalRunMemoryBytes`, 0 = unbounded. */
 export interface SlotOptions {
   readonly maxConcurrentRuns: number;
   readonly maxTotalRunMemoryBytes: number;
-  /** The largest memory limit of a run, which tenants leave free for the platform. */
+  /**
+   * The largest memory limit of a run. Tenants must leave this much memory free for the platform.
+   */
   readonly maxRunMemoryBytes: number;
-  /** Concurrent runs of one tenant. Runs share the workers in time slices, so this bounds its CPU share. */
+  /**
+   * The maximum number of concurrent runs per tenant. Runs share the workers in time slices, so
+   * this bounds a tenant's CPU share.
+   */
   readonly maxTenantRuns: number;
 }
 
@@ -86,7 +91,8 @@ export function createSlots(
         request,
         tenant,
         group: tenant === null ? request.module : `tenant ${tenant}`,
-        // Capped at the total, because a larger request would never fit. Such a run runs alone.
+        // Capped at the total run memory, because a larger request would never fit. A capped run
+        // runs alone.
         need: {
           runs: 1,
           memoryBytes: Math.min(request.memoryBytes, maxMemoryBytes),
@@ -149,7 +155,7 @@ export function createSlots(
       else stepRuns.set(request.stepKey, left);
       if (tenant !== null) {
         share.count(tenant, need, -1);
-        // Runs that were queued during this one start before the tenant's next.
+        // Runs that were queued while this run was active start before this tenant's next run.
         queue.endTurn(group);
       }
       startWaiters();
@@ -250,12 +256,12 @@ interface Waiter {
 }
 
 /**
- * Returns a function whose promise resolves at the end of the current event loop turn, for all
+ * Returns a function whose promise resolves at the end of the current event-loop turn, for all
  * callers in that turn together.
  *
  * Runs that start together wake the sandbox thread once. Starting each run while requests are still
- * being read wakes it every time, which costs more than a tiny guest: a third of all CPU time at 64
- * concurrent requests.
+ * being read wakes the thread every time, which costs more than running a tiny guest: a third of
+ * all CPU time at 64 concurrent requests.
  */
 export function createTurnEnd(): () => Promise<void> {
   let end: Promise<void> | null = null;

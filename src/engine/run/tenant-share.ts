@@ -8,7 +8,10 @@ export interface RunResources {
 
 const RESOURCES = ["runs", "memoryBytes"] as const;
 
-/** Tracks the tenants' part of the slots and memory. The rest is kept free for the platform. */
+/**
+ * Tracks the tenants' share of the run slots and run memory. The rest is kept free for the
+ * platform.
+ */
 export class TenantShare {
   readonly #max: Readonly<RunResources>;
   readonly #total: RunResources = { runs: 0, memoryBytes: 0 };
@@ -35,9 +38,9 @@ export class TenantShare {
   }
 
   /**
-   * Whether a tenant may start a run. An additional run must leave as much free as the tenant would
-   * then hold, so each tenant leaves room for the next. A run larger than the share starts only
-   * when no other tenant run is active.
+   * Whether a tenant may start a run. A tenant that already has a run must leave at least as much
+   * capacity free as it would then hold, so there is room for another tenant. A run larger than the
+   * tenants' share starts only when no other tenant run is active.
    */
   admits(tenant: string, need: RunResources): boolean {
     if (this.#total.runs === 0) return true;

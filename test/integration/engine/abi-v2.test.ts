@@ -54,11 +54,14 @@ describe("integration/engine/abi-v2", () => {
       guest: "v2/import-p3",
       want: ["hello world"],
     },
-  ])("runs a component whose run is $name", async ({ guest, want }) => {
-    const response = await engine.call(guest);
+  ])(
+    "runs a component whose `run` export is $name",
+    async ({ guest, want }) => {
+      const response = await engine.call(guest);
 
-    expect(messages(response)).toEqual(want);
-  });
+      expect(messages(response)).toEqual(want);
+    },
+  );
 
   it("passes a 5 MB request to the guest byte for byte", async () => {
     const detail = Buffer.alloc(5_000_000, "x");
@@ -131,17 +134,20 @@ describe("integration/engine/abi-v2", () => {
   it.each([
     { guest: "v2/wrapped", kind: "inner", level: "info" },
     { guest: "v2/wrapped-fewer-levels", kind: "component", level: "error" },
-  ])("runs $guest as kind $kind and maps its log levels", async (row) => {
-    const { logger, lines } = createLogCollector();
+  ])(
+    "compiles $guest as module kind $kind and maps its log levels",
+    async (row) => {
+      const { logger, lines } = createLogCollector();
 
-    await engine.call(row.guest, { logger });
+      await engine.call(row.guest, { logger });
 
-    const compiled = engine.lines.findLast(
-      ({ message }) => message === "compiled",
-    );
-    expect(compiled?.fields["kind"]).toBe(row.kind);
-    expect(lines.map(({ level }) => level)).toEqual([row.level]);
-  });
+      const compiled = engine.lines.findLast(
+        ({ message }) => message === "compiled",
+      );
+      expect(compiled?.fields["kind"]).toBe(row.kind);
+      expect(lines.map(({ level }) => level)).toEqual([row.level]);
+    },
+  );
 
   it("counts all memories of a component against one limit", async () => {
     const component = await assembleText(manyMemories(64));

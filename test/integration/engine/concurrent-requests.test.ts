@@ -53,7 +53,7 @@ describe("integration/engine/concurrent wasi:http requests", () => {
     { aMs: 30, bMs: 0 },
     { aMs: 400, bMs: 0 },
   ])(
-    "reports the first request's error when the two fail after $aMs and $bMs ms",
+    "reports the first request's error when two requests fail after $aMs ms and $bMs ms",
     async ({ aMs, bMs }) => {
       const result = await resultOf(
         () => sleep(aMs, failure("a failed")),
@@ -64,7 +64,7 @@ describe("integration/engine/concurrent wasi:http requests", () => {
     },
   );
 
-  it("reports the second request's error when the first succeeds later", async () => {
+  it("reports the second request's error when the first request succeeds later", async () => {
     const result = await resultOf(
       () => sleep(30, OK),
       () => sleep(0, failure("b failed")),

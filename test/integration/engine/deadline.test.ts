@@ -248,7 +248,8 @@ describe("integration/engine/deadline", () => {
       ),
     );
 
-    // Each run gets 300 ms on the only thread. If waiting were charged, all would end after 300 ms.
+    // Each run gets 300 ms on the only thread. If wait time counted against the timeout, all runs
+    // would end after 300 ms.
     expect(ms).toBeGreaterThan(4 * 300);
     lease.release();
     await singleWorker.close();

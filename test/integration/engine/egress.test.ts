@@ -18,7 +18,10 @@ const REFUSAL = {
   afterRedirect: false,
 } as const;
 
-/** How a guest's HTTP request reaches the egress client and its response returns, for each ABI. */
+/**
+ * Tests how a guest's HTTP request reaches the egress client and how the response returns, for each
+ * ABI.
+ */
 describe("integration/engine/egress", () => {
   let engine: TestEngine;
   beforeAll(async () => {
@@ -95,7 +98,7 @@ describe("integration/engine/egress", () => {
   );
 
   it.each(["v1/http", "p2/http", "p3/http"])(
-    "reports why a request failed, also without a grant: %s",
+    "reports why an HTTP request failed, even without an egress grant: %s",
     async (guest) => {
       const reported: unknown[] = [];
       const onEgressFailures = (failures: unknown) => reported.push(failures);

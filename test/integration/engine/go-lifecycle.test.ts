@@ -92,7 +92,7 @@ describe.skipIf(missingTool("go"))(
       };
     }
 
-    it("postpones its snapshot for another compile, and then serves a tenant from it", async () => {
+    it("postpones a snapshot for another compile, and then serves a tenant from the snapshot", async () => {
       const engine = await startEngine({
         preemptsSnapshots: true,
         maxTotalRunMemoryBytes: 1024 * MiB,
@@ -116,7 +116,7 @@ describe.skipIf(missingTool("go"))(
           }),
         ).join();
       expect(await ask("warm")).toBe("true");
-      // It keeps 140 MiB, which takes more than the first two memory tiers.
+      // The guest retains 140 MiB, which exceeds the first two memory tiers.
       expect(await ask("allocate 0 140")).toMatch(/^\d+ after/u);
       expect(await ask("warm")).toBe("true");
     });
@@ -133,7 +133,7 @@ describe.skipIf(missingTool("go"))(
         expect(await module.ask("warm")).toBe("true");
       });
 
-      it("gives each run its own environment and /tmp, and keeps the snapshot", async () => {
+      it("gives each run its own environment and /tmp, and still starts from the snapshot", async () => {
         expect(await module.ask("environment", { env })).toBe(
           "/GREETING=hunter2=a",
         );
@@ -145,7 +145,7 @@ describe.skipIf(missingTool("go"))(
         expect(await module.ask("tmp")).toMatch(/no such file/iu);
       });
 
-      it("starts the module itself for a variable that Go's runtime reads", async () => {
+      it("skips the snapshot when the environment sets a Go runtime variable such as GOGC", async () => {
         const env = [{ name: "GOGC", value: "50" }];
 
         expect(await module.ask("warm", { env })).toBe("false");
@@ -163,7 +163,7 @@ describe.skipIf(missingTool("go"))(
         );
       });
 
-      it("retries with Go's default collector when a run is denied memory", async () => {
+      it("retries with Go's default garbage collector settings when a run is denied memory", async () => {
         module.misses.length = 0;
 
         await module.ask("allocate 16 48", { memoryBytes: 64 * MiB });
@@ -175,7 +175,7 @@ describe.skipIf(missingTool("go"))(
         ["GET", 2, "ok"],
         ["POST", 1, "run-memory"],
       ])(
-        "sends a %s %i times when the run is then denied memory",
+        "sends a %s request %i time(s) when the run is denied memory after the request",
         async (method, times, want) => {
           let sent = 0;
           const egress: RunEgress = {
@@ -200,7 +200,7 @@ describe.skipIf(missingTool("go"))(
       );
     });
 
-    it("postpones collection without a snapshot too, and still retries when denied memory", async () => {
+    it("postpones garbage collection even without a snapshot, and retries when denied memory", async () => {
       const { ask, engine, misses } = await load("plain", false);
       onTestFinished(() => engine.close());
 
@@ -215,7 +215,7 @@ describe.skipIf(missingTool("go"))(
       ["caches", "it responds differently to another request"],
       ["breaks", "the sample is not JSON"],
     ])(
-      "keeps the state before the warm-up of a module that %s",
+      "snapshots the `%s` guest without its warm-up, because %s",
       async (behaviour, reason) => {
         const { ask, engine, misses, warmUpSkipped } = await load(behaviour);
         onTestFinished(() => engine.close());
@@ -227,7 +227,7 @@ describe.skipIf(missingTool("go"))(
       },
     );
 
-    it("starts a module that does not opt in with its environment", async () => {
+    it("initializes a module with the run's environment unless it opts in to snapshots for runs with grants", async () => {
       const { ask, engine, misses } = await load("declines");
       onTestFinished(() => engine.close());
 
@@ -251,7 +251,7 @@ describe.skipIf(missingTool("go"))(
         /no snapshot.*does not opt in/u,
       ],
     ])(
-      "module run reports whether a %s module with `%s` has a snapshot",
+      "`module run` reports whether the `%s` guest has a snapshot when its manifest has `%s`",
       async (behaviour, manifest, note) => {
         await writeFile(join(dir, "wasmfn.yaml"), `abi: 1\n${manifest}\n`);
         const policy = join(dir, "policy.cedar");

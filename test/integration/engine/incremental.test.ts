@@ -37,7 +37,7 @@ import {
   padded,
 } from "../../support/interpreter-module.js";
 
-/** Some unchanged functions miss because of a Cranelift bug; see decision 0014. */
+/** Some unchanged functions miss the cache because of a Cranelift bug; see decision 0014. */
 const MOST_FUNCTIONS = INTERPRETER_FUNCTIONS * 0.6;
 const TEAM_A = "registry.example.org/team-a/fn";
 const TEAM_B = "registry.example.org/team-b/fn";
@@ -160,7 +160,7 @@ describe.each([
     expect(engine.compiles()).toBe(2);
   });
 
-  it("shares no entries between repositories and local files", async () => {
+  it("shares no cache entries between repositories and local files", async () => {
     const engine = await start(options);
     await run(engine, "one", TEAM_A);
 
@@ -182,7 +182,7 @@ describe.each([
     expect(await run(engine, "second")).toMatchObject({ hits: 0 });
   });
 
-  it("compiles once per repository when two request a digest concurrently", async () => {
+  it("compiles once per repository when two repositories request the same digest concurrently", async () => {
     const engine = await start(options);
     await run(engine, "one", TEAM_A);
 
@@ -202,7 +202,7 @@ describe.each([
     expect(lastCompile(engine)).toMatchObject({ hits: 0 });
   });
 
-  it("does not use a scope for bytes that another repository supplied", async () => {
+  it("writes no cache file for a repository when another repository supplied the module's bytes", async () => {
     const engine = await start(options);
     const ofA = await publish(engine, await interpreterModule("one"), TEAM_A);
     const claimed = {
@@ -216,7 +216,7 @@ describe.each([
     expect(await cacheFiles(engine)).toEqual([]);
   });
 
-  it("ignores a file that was copied from another scope", async () => {
+  it("ignores a cache file that was copied from another repository's scope", async () => {
     const engine = await start(options);
     await run(engine, "one", TEAM_B, "b");
     const ofB = await onlyCacheFile(engine);
@@ -311,7 +311,7 @@ describe.each([
     expect(last.size).toBeLessThan(size * 1.05);
   });
 
-  it("keeps the three most recently used interpreters of a scope", async () => {
+  it("keeps cache files for a repository's three most recently used interpreters", async () => {
     const engine = await start(options);
     for (const interpreter of "abc")
       await run(engine, "one", TEAM_A, interpreter);
@@ -347,7 +347,7 @@ describe.each([
 });
 
 describe("incremental compilation", () => {
-  it("shares an artifact by digest when no entries were available to its compile", async () => {
+  it("shares an artifact by digest when its compile had no cache entries to reuse", async () => {
     const engine = await start();
     await run(engine, "one", TEAM_A);
 
@@ -358,7 +358,7 @@ describe("incremental compilation", () => {
     expect(engine.compiles() + restarted.compiles()).toBe(1);
   });
 
-  it("does not run a scoped artifact that was renamed to the shared name", async () => {
+  it("does not run a repository-scoped artifact that was renamed to the shared file name", async () => {
     const engine = await start();
     await run(engine, "one", TEAM_A);
     await run(engine, "second", TEAM_A);
@@ -381,7 +381,7 @@ describe("incremental compilation", () => {
     expect(engine.compileAttempts()).toBe(0);
   });
 
-  it("keeps its entries and leaves no temporary file when the compiler crashes", async () => {
+  it("keeps its cache entries and leaves no temporary file when the compiler crashes", async () => {
     const engine = await start();
     await run(engine, "one", TEAM_A);
     const bytes = await interpreterModule("crash", "a");
@@ -399,7 +399,7 @@ describe("incremental compilation", () => {
     expect(hits).toBeGreaterThan(MOST_FUNCTIONS);
   });
 
-  it("caches a failure after code reuse only for its own repository", async () => {
+  it("caches the failure of a compile that reused code only for the same repository", async () => {
     const engine = await start();
     await run(engine, "one", TEAM_A);
     const invalid = padded(await guest("v2/import-wasi-signature"));
@@ -413,7 +413,7 @@ describe("incremental compilation", () => {
     expect(engine.compileAttempts()).toBe(3);
   });
 
-  it("replaces baseline code with optimized code in every version", async () => {
+  it("replaces baseline code with optimized code for every version of a module", async () => {
     const engine = await start({ fastFirstCompile: true });
     const loads = () =>
       engine.lines.filter(({ message }) => message === "module loaded").length;
@@ -435,7 +435,7 @@ describe("incremental compilation", () => {
     expect(lastCompile(engine).hits).toBeGreaterThanOrEqual(MOST_FUNCTIONS);
   });
 
-  it("gives the same result for a split component as for the whole one", async () => {
+  it("gives the same result whether or not the compiler splits a component", async () => {
     const split = await start(WORKLOADS.fewRuns);
     const whole = await startEngine(WORKLOADS.fewRuns);
     engines.push(whole);

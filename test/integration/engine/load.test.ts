@@ -59,7 +59,7 @@ describe("integration/engine/load", () => {
     lease.release();
   });
 
-  it("describes each lease by its caller's name for the module", async () => {
+  it("describes each lease with the module name that its caller used", async () => {
     const bytes = await guest("v1/hello");
     const first = await engine.write(bytes);
     const second = await engine.write(bytes);
@@ -136,7 +136,7 @@ describe("integration/engine/load", () => {
     expect(again.outcome).toMatchObject({ reason: { code: "module-invalid" } });
   });
 
-  it("uses each caller's name for an invalid module in the error", async () => {
+  it("reports an invalid module under the name that each caller used", async () => {
     const bytes = await guest("shape/no-run");
     const first = await engine.write(bytes);
     const second = await engine.write(bytes);

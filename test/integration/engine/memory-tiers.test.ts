@@ -19,7 +19,7 @@ describe("memory tiers for tenant runs", () => {
   const count = (prefix) =>
     metrics.counted.filter((event) => event.startsWith(prefix)).length;
 
-  it("runs that use little memory reserve less than their limit", async () => {
+  it("reserves less than the memory limit for a run that uses little memory", async () => {
     const sleeper = await engine.load("wasi/poll-hour");
     const memoryBytes = 512 * MiB;
 
@@ -31,7 +31,7 @@ describe("memory tiers for tenant runs", () => {
     await Promise.all(runs.map((run) => run.cancel()));
   });
 
-  it("a run that needs more memory is repeated up to its limit, and counted once", async () => {
+  it("repeats a run with more memory, up to its limit, and counts it once in metrics", async () => {
     const grower = await engine.load("hostile/grow-loop");
     const limit = { memoryBytes: 200 * MiB };
     const asPlatform = messages(await engine.run(grower, limit));

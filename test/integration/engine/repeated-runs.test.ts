@@ -16,7 +16,7 @@ describe("integration/engine/repeated runs", () => {
     { methods: ["POST", "GET"], attempts: 1 },
     { methods: ["OPTIONS"], attempts: 1 },
   ])(
-    "makes $attempts attempts when a tenant's run is denied memory after $methods",
+    "makes $attempts attempt(s) when a tenant's run is denied memory after HTTP requests with methods $methods",
     async ({ attempts, methods }) => {
       const sent: string[] = [];
       const egress: RunEgress = {

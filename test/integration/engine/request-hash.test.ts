@@ -84,7 +84,7 @@ function withoutTag(bytes: Uint8Array) {
 }
 
 describe("request hash: properties", () => {
-  it("is the same for any order of map entries and any tag", async () => {
+  it("does not depend on the order of map entries or on meta.tag", async () => {
     await fc.assert(
       fc.asyncProperty(request, random, name, async (bytes, next, tag) => {
         const message = withoutTag(bytes);
@@ -98,7 +98,7 @@ describe("request hash: properties", () => {
     );
   });
 
-  it("changes with every edit of a byte that is not in the tag", async () => {
+  it("changes when any byte outside meta.tag changes", async () => {
     const edit = fc.tuple(
       fc.noBias(fc.nat()),
       fc.integer({ min: 1, max: 255 }),
@@ -111,7 +111,7 @@ describe("request hash: properties", () => {
           const edited = Uint8Array.from(bytes);
           edited[position % bytes.length] ^= mask;
           if ((await keyOf(edited)) !== key) continue;
-          // `meta` is the first field, and `tag` the first in it.
+          // `meta` is the request's first field, and `tag` is the first field of `meta`.
           expect(position % bytes.length).toBeLessThan(4 + bytes[3]);
           expect(position % bytes.length).toBeGreaterThanOrEqual(4);
         }

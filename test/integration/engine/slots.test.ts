@@ -85,7 +85,8 @@ describe("integration/engine/slots", () => {
     runs.push(done("modest", engine.run(modest)));
     await Promise.all(runs);
 
-    // One greedy run already holds the slot, and another may be first in the rotation.
+    // One run of the `greedy` module already holds the slot, and another may be first in the
+    // round-robin order.
     expect(order.indexOf("modest")).toBeLessThanOrEqual(2);
   });
 
@@ -124,7 +125,7 @@ describe("integration/engine/slots", () => {
     expect(order).toEqual(["other step", "same step"]);
   });
 
-  it("names limits.concurrency when the deadline passes while waiting for the step", async () => {
+  it("names limits.concurrency when the deadline passes while a run waits for its step's limit", async () => {
     await start({});
     const lease = await engine.load("hostile/loop-run");
     const step = { concurrency: 1, stepKey: "narrow" };

@@ -91,7 +91,7 @@ describe.skipIf(missingTool("go"))(
       return lease;
     }
 
-    /** The same module as a step with `snapshot: off` loads it. */
+    /** Loads the same module the way a step with `snapshot: off` does. */
     async function withoutSnapshot(behaviour: string): Promise<ModuleLease> {
       const file = await shared.write(await build(behaviour, behaviour));
       return await shared.engine.load(file, scope(), false);
@@ -130,7 +130,8 @@ describe.skipIf(missingTool("go"))(
       expect(withEnv.get("environment")).toBe("hello");
     });
 
-    // This limitation is documented. It also reveals which runs start from the snapshot.
+    // Repeated random values are a documented limitation. They also reveal which runs start from
+    // the snapshot.
     it("repeats random values drawn during initialization, only in runs that start from the snapshot", async () => {
       const lease = await snapshotted("tells");
 
@@ -158,7 +159,7 @@ describe.skipIf(missingTool("go"))(
       ["keeps", 0, []],
       ["speaks", 1, ["started"]],
     ])(
-      "snapshots a module that %s after %i warm-up calls, without changing its responses or logs",
+      "snapshots the `%s` guest after %i warm-up call(s), without changing its responses or logs",
       async (behaviour, warmUpCalls, want) => {
         const lease = await snapshotted(behaviour);
 
@@ -174,7 +175,7 @@ describe.skipIf(missingTool("go"))(
       },
     );
 
-    it("does not warm up a module that keeps its first config", async () => {
+    it("does not warm up a module that retains the config of its first request", async () => {
       const engine = await start();
       const lease = await engine.load(await build("configures"));
       await snapshotEnded(engine, "snapshot taken");
@@ -182,7 +183,7 @@ describe.skipIf(missingTool("go"))(
       expect(await callModule(engine, lease, "probe")).toBe("true");
     });
 
-    it("takes a snapshot for a step although another loaded the module with `snapshot: off`", async () => {
+    it("takes a snapshot for one step even if another step loaded the module with `snapshot: off`", async () => {
       const misses: string[] = [];
       const snapshotMissed = (reason: string) => void misses.push(reason);
       const engine = await start({ metrics: { ...noMetrics, snapshotMissed } });
@@ -238,7 +239,7 @@ describe.skipIf(missingTool("go"))(
       ["spins", "it does not start (timeout"],
       ["swells", "it does not start (memory"],
     ])(
-      "runs a module that %s during initialization without a snapshot, logs why, and does not retry",
+      "runs the `%s` guest without a snapshot, logs the reason (%s), and does not retry",
       async (behaviour, reason) => {
         const artifactKey = Buffer.alloc(32, 7);
         const cacheDir = join(dir, `cache-${behaviour}`);
@@ -317,7 +318,7 @@ describe.skipIf(missingTool("go"))(
       expect(await artifactPaths(engine.cacheDir)).toHaveLength(2);
     });
 
-    it("adds a snapshot to a cache without one, and reuses it after a restart", async () => {
+    it("adds a missing snapshot to an existing cache, and reuses it after a restart", async () => {
       const artifactKey = Buffer.alloc(32, 7);
       const cacheDir = join(dir, "kept");
       const module = await build("repeats", "kept");

@@ -9,9 +9,9 @@ import {
 import { assembleText } from "../../support/guests.js";
 
 /**
- * A component with the structure of componentize-py's: a main module, two shared libraries, a shim and a
- * fixup. It logs a line, and returns a result whose message has one letter from each way to reach a
- * library. With a non-empty request it traps.
+ * A component structured like componentize-py output: a main module, two shared libraries, a shim
+ * module and a fixup module. It logs a line, and returns a result whose message has one letter for
+ * each way of accessing a library. It traps on a non-empty request.
  */
 function component({ library = "", end = "" } = {}) {
   const sharedLibrary = (name, letter) => `

@@ -96,7 +96,7 @@ describe("struct-to-json", () => {
     );
   });
 
-  it("accepts a damaged message only if the reference library reads the same value", async () => {
+  it("accepts a corrupted message only if the reference library reads the same value", async () => {
     const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), {
       minLength: 1,
       maxLength: 3,
@@ -164,9 +164,12 @@ describe("struct-to-json", () => {
       bytes: encode({ a: "\0".repeat(2 * MiB) }),
       want: "a: expected at most 8388608 bytes of JSON",
     },
-  ])("refuses with: $want", async ({ bytes, want }) => {
-    expect((await call("t", bytes)).error).toContain(want);
-  });
+  ])(
+    "refuses invalid protobuf with the error $want",
+    async ({ bytes, want }) => {
+      expect((await call("t", bytes)).error).toContain(want);
+    },
+  );
 });
 
 describe("struct-from-json", () => {
@@ -182,7 +185,7 @@ describe("struct-from-json", () => {
     );
   });
 
-  it("accepts damaged JSON only if JSON.parse reads the same value", async () => {
+  it("accepts corrupted JSON only if JSON.parse reads the same value", async () => {
     const edit = fc.tuple(
       fc.nat(),
       fc.nat(2),
@@ -219,7 +222,7 @@ describe("struct-from-json", () => {
       json: `{}${" ".repeat(8 * MiB)}`,
       want: "expected at most 8388608 bytes of JSON",
     },
-  ])("refuses with: $want", async ({ json, want }) => {
+  ])("refuses invalid JSON with the error $want", async ({ json, want }) => {
     expect((await call("f", json)).error).toContain(want);
   });
 });
@@ -228,7 +231,7 @@ describe("limits of the Struct conversions", () => {
   const nested = (levels: number) =>
     `${'{"a":'.repeat(levels)}1${"}".repeat(levels)}`;
 
-  it("converts 120 levels and refuses 121, in both directions", async () => {
+  it("converts 120 levels of nesting and refuses 121, in both directions", async () => {
     const { ok } = await call("f", nested(120));
     const length = (size: number) => [(size & 0x7f) | 0x80, size >> 7];
     const field = (tag: number, bytes: number[]) => [
@@ -248,7 +251,7 @@ describe("limits of the Struct conversions", () => {
     );
   });
 
-  it("charges the time to limits.timeout", async () => {
+  it("counts conversion time against limits.timeout", async () => {
     const message = encode({
       a: Array.from({ length: 20_000 }, (_, i) => i / 3),
     });
@@ -258,7 +261,7 @@ describe("limits of the Struct conversions", () => {
     expect(error.code).toBe("run-timeout");
   });
 
-  it("charges the result to limits.memory", async () => {
+  it("counts the conversion result against limits.memory", async () => {
     // The guest's memory holds the message and the JSON (7 MiB). The host's copy of the JSON does not fit.
     const message = encode({ a: "\0".repeat(MiB) });
 
@@ -270,7 +273,7 @@ describe("limits of the Struct conversions", () => {
     );
   });
 
-  it("refuses a component that imports another signature", async () => {
+  it("refuses a component that imports struct-to-json with the wrong signature", async () => {
     const wasm = await wrapText(
       `(module (import "$root" "struct-to-json" (func (param i32))) (memory (export "memory") 1)
         (func (export "cabi_realloc") (param i32 i32 i32 i32) (result i32) (i32.const 0))

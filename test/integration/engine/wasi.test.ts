@@ -23,22 +23,38 @@ describe("integration/engine/wasi", () => {
   afterAll(() => engine.close());
 
   it.each([
-    { name: "one argument", guest: "wasi/args", want: "function" },
+    { name: "one command-line argument", guest: "wasi/args", want: "function" },
     { name: "no environment", guest: "wasi/environ", want: "00000000" },
-    { name: "both clocks", guest: "wasi/clock", want: "00000001" },
+    {
+      name: "the wall and monotonic clocks",
+      guest: "wasi/clock",
+      want: "00000001",
+    },
     { name: "an empty stdin", guest: "wasi/stdin", want: "00000000" },
-    { name: "one directory", guest: "wasi/prestat", want: "00000001" },
+    {
+      name: "one preopened directory",
+      guest: "wasi/prestat",
+      want: "00000001",
+    },
     { name: "no files", guest: "wasi/path-open", want: "00000000" },
     { name: "ENOENT", guest: "wasi/missing-file", want: "0000002c" },
     { name: "no sockets", guest: "wasi/sock", want: "00000000" },
     { name: "a working sleep", guest: "wasi/poll-short", want: "00000001" },
-    { name: "one argument (0.2)", guest: "p2/environment", want: "function" },
     {
-      name: "clocks and randomness (0.2)",
+      name: "one command-line argument (WASI 0.2)",
+      guest: "p2/environment",
+      want: "function",
+    },
+    {
+      name: "clocks and randomness (WASI 0.2)",
       guest: "p2/clocks-random",
       want: "00000001",
     },
-    { name: "one directory (0.2)", guest: "p2/preopens", want: "00000001" },
+    {
+      name: "one preopened directory (WASI 0.2)",
+      guest: "p2/preopens",
+      want: "00000001",
+    },
     { name: "no-entry (0.2)", guest: "p2/missing-file", want: "00141414" },
   ])("gives a guest $name", async ({ guest, want }) => {
     const response = await engine.call(guest);

@@ -24,8 +24,8 @@ beforeAll(() => {
 afterAll(() => cas.remove());
 
 /**
- * A rig whose server has a certificate for `altNames` and responds with the SNI name that it
- * received.
+ * A test egress client whose server has a certificate for `altNames` and responds with the SNI name
+ * that it received.
  */
 async function secureRig(altNames: string, options: object = {}) {
   const server = createServer(

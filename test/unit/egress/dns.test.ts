@@ -35,7 +35,7 @@ function turn(): Promise<void> {
 }
 
 describe("egress/dns", () => {
-  it("looks up unknown hostnames one at a time, without delaying known fast ones", async () => {
+  it("looks up new hostnames one at a time, without delaying hostnames known to resolve quickly", async () => {
     const { complete, lookups, find } = scripted();
     void find("quick");
     await complete("quick", 10);

@@ -17,7 +17,7 @@ function budget(limitBytes = Infinity) {
 }
 
 describe("egress memory", () => {
-  it("reads the body of an admitted request only", async () => {
+  it("reads a request body only after the request is admitted", async () => {
     const run = (await rigs.http(echo)).open();
     const body = vi.fn(() => Promise.resolve(Buffer.from("hello")));
     const post = (url: string) =>
@@ -31,7 +31,7 @@ describe("egress memory", () => {
     expect(body).toHaveBeenCalledOnce();
   });
 
-  it("sends nothing when the run ends before the body", async () => {
+  it("sends nothing when the run ends before the module finishes the request body", async () => {
     const rig = await rigs.http(echo);
 
     const result = await rig.send({
@@ -66,7 +66,7 @@ describe("egress memory", () => {
     },
   );
 
-  it("charges a response in one-byte chunks by its size, and frees it on release", async () => {
+  it("charges a response that arrives in one-byte chunks by its total size, and frees it on release", async () => {
     const chunks = "1\r\nx\r\n".repeat(100 * KiB);
     const rig = await rigs.tcp((socket) => {
       socket.once("data", () =>

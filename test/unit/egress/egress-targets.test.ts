@@ -5,8 +5,8 @@ import { rule, textOf, useRigs } from "./rig.js";
 const rigs = useRigs();
 
 /**
- * Known SSRF bypasses. In each test a rule admits the host, and the rig routes every address to its
- * local server, which must not be reached.
+ * Known SSRF bypasses. In each test a rule admits the host, and the test client routes every
+ * address to a local server, which must not be reached.
  */
 const literals = [
   ["IPv4-mapped metadata", "http://[::ffff:a9fe:a9fe]/"],
@@ -58,7 +58,7 @@ const invalidUrls = [
   ["another scheme", "https://api.example.com/", "admits https on port 443"],
 ] as const;
 
-/** Some servers normalize these to a different path. */
+/** Paths that some servers normalize to a different path. */
 const ambiguous = [
   ["percent-encoded slash", "http://api.example.com/v1/..%2fadmin"],
   ["percent-encoded backslash", "http://api.example.com/v1/..%5Cadmin"],

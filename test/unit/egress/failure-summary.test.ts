@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { rule, useRigs } from "./rig.js";
 
 /**
- * Represents a secret. Not `hunter2`, which fails the leak check, because hosts and paths are
- * logged.
+ * Represents a secret. `hunter2` would fail the test suite's secret-leak check, because hosts and
+ * paths are logged.
  */
 const MARK = "marked";
 const HOST = `${MARK}.example.com`;

@@ -36,7 +36,7 @@ describe("egress: valid but unusual responses", () => {
     expect(rig.dialled).toHaveLength(1);
   });
 
-  it("limits the number of 100 responses", async () => {
+  it("limits the number of 100 Continue responses", async () => {
     const rig = await sending(CONTINUE.repeat(9) + ok(""));
 
     expect(textOf(await rig.send(API))).toContain("too many interim");
@@ -76,14 +76,17 @@ describe("egress: valid but unusual responses", () => {
   it.each([
     ["UTF-8", Buffer.from("/ü?ü").toString("latin1"), "/%C3%BC?%C3%BC"],
     ["Latin-1", "/ü", "/%FC"],
-  ])("follows a Location in %s byte for byte", async (_, location, want) => {
-    const rig = await rigs.http(({ url }, response) => {
-      if (url === "/") response.writeHead(302, { location });
-      response.end(url === "/" ? undefined : url);
-    });
+  ])(
+    "follows a Location header encoded in %s byte for byte",
+    async (_, location, want) => {
+      const rig = await rigs.http(({ url }, response) => {
+        if (url === "/") response.writeHead(302, { location });
+        response.end(url === "/" ? undefined : url);
+      });
 
-    expect(textOf(await rig.send(API))).toBe(want);
-  });
+      expect(textOf(await rig.send(API))).toBe(want);
+    },
+  );
 });
 
 describe("egress: a module's wasi:http timeouts", () => {
@@ -122,7 +125,7 @@ describe("egress: a module's wasi:http timeouts", () => {
     expect(result).toMatchObject(expired("between-bytes", "read"));
   });
 
-  it("lets a steady body take longer than each timeout", async () => {
+  it("allows a steadily streaming body to take longer in total than each timeout", async () => {
     const rig = await rigs.http((_, response) => {
       const timer = setInterval(() => response.write("x"), 50);
       setTimeout(() => {

@@ -86,7 +86,7 @@ const API = { url: "https://api.example.com/" };
 
 describe("egress proxy: https", () => {
   it.each(["http", "https"])(
-    "tunnels by hostname through an %s proxy, which alone gets the credentials",
+    "tunnels by hostname through an %s proxy, and sends the proxy credentials only to the proxy",
     async (scheme) => {
       const url = `${scheme}://me:hunter2@proxy.corp:3128`;
       const { proxy, rig } = await tunnelRig(hello, proxyOptions({ url }), {
@@ -110,7 +110,7 @@ describe("egress proxy: https", () => {
     ["https://other.example.com/", "no rule for host"],
     ["https://db.example.com/", "is blocked for modules"],
   ])(
-    "refuses %s before it contacts the proxy, also as a redirect",
+    "refuses %s before contacting the proxy, also as a redirect target",
     async (url, want) => {
       const { proxy, rig } = await tunnelRig(
         (_, response) => response.writeHead(302, { location: url }).end(),
@@ -140,7 +140,7 @@ describe("egress proxy: https", () => {
       want: "queue timed out",
     },
   ])(
-    "after $error.message with resolvesNames $resolvesNames: $want",
+    "returns $want when the DNS lookup fails with $error.message and resolvesNames is $resolvesNames",
     async ({ error, resolvesNames, want }) => {
       const { proxy, rig } = await tunnelRig(hello, {
         ...proxyOptions({ resolvesNames }),

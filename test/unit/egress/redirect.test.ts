@@ -118,7 +118,7 @@ describe("egress/redirect", () => {
     { status: 307, method: "POST", becomes: "POST", body: true },
     { status: 308, method: "PATCH", becomes: "PATCH", body: true },
   ])(
-    "follows a $status after $method with $becomes",
+    "follows a $status redirect of a $method request with a $becomes request",
     async ({ becomes, body, method, status }) => {
       const { rig, seen } = await redirecting("/next", status);
       const request: EgressRequest = {

@@ -75,7 +75,8 @@ export interface RigOptions extends Partial<
 type Options = Omit<RigOptions, "port">;
 
 /**
- * Registers hooks that close all servers and rigs after each test, and returns factories for them.
+ * Registers hooks that close all test servers and egress clients after each test, and returns
+ * factories for both.
  */
 export function useRigs() {
   let servers: Servers;

@@ -64,7 +64,7 @@ interface FakeRun {
   done(response: Buffer | null, report?: RunReport): void;
 }
 
-/** Waits two event loop turns, because a run starts at the end of a turn. */
+/** Waits two event-loop turns, because a run starts at the end of an event-loop turn. */
 async function settle(): Promise<void> {
   await turn();
   await turn();

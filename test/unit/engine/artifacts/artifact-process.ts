@@ -35,9 +35,9 @@ export type ArtifactStop =
   | { readonly kind: "half-compiled"; readonly sizeBytes: number }
   /** After the compiler has written the whole file, before sealing. */
   | { readonly kind: "compiled" }
-  /** After this many bytes of the trailer are written. */
+  /** After this many bytes of the HMAC trailer are written. */
   | { readonly kind: "half-sealed"; readonly trailerBytes: number }
-  /** After the trailer is written and synced. */
+  /** After the HMAC trailer is written and synced. */
   | { readonly kind: "sealed" }
   /** After the artifact is renamed to its final name. */
   | { readonly kind: "renamed" };

@@ -58,7 +58,7 @@ const WAIT_TIMEOUT_MS = 25_000;
 let root: string;
 let bytes: Uint8Array;
 let module: ModuleFile;
-/** The size of the compiler's output, without the trailer. */
+/** The size of the compiler's output, without the HMAC trailer. */
 let compiledBytes: number;
 /** The engine's compatibility hash. */
 let hash: string;
@@ -202,7 +202,7 @@ describe("engine/artifacts/artifact-store after a process was killed", () => {
   });
 
   it.each(STOPS)(
-    "ignores the partial file and recompiles if the kill came when $name",
+    "ignores the partial file and recompiles if the process was killed when $name",
     async ({ name, left }) => {
       const { files, call, sweep } = cache(name);
       const leftovers = async () =>
@@ -221,7 +221,7 @@ describe("engine/artifacts/artifact-store after a process was killed", () => {
     },
   );
 
-  it("reuses the artifact if the kill came after the rename", async () => {
+  it("reuses the artifact if the process was killed after the rename", async () => {
     const { runUntil, files, call } = cache("renamed");
     const stopped = await runUntil({ kind: "renamed" });
     await stopped.kill();
@@ -239,7 +239,7 @@ describe("engine/artifacts/artifact-store after a process was killed", () => {
       },
     ]),
   )(
-    "with $trust, rejects a partial file under the artifact's name, left when $name",
+    "with $trust, rejects a partial file at the artifact's path from a process killed when $name",
     async ({ name, trust, options }) => {
       const { artifactPath, call } = cache(`${name} ${trust}`);
       mkdirSync(join(artifactPath(), ".."), { recursive: true, mode: 0o700 });
@@ -300,7 +300,7 @@ describe("engine/artifacts/artifact-store with two concurrent processes", () => 
       want: reused,
     },
   ] as const)(
-    "both load the module when one pauses after it $name",
+    "both processes load the module when one pauses after it $name",
     async ({ name, stop, want }) => {
       const { runUntil, files, call } = cache(`one ${name}`);
       const slow = await runUntil(stop);
@@ -313,7 +313,7 @@ describe("engine/artifacts/artifact-store with two concurrent processes", () => 
     },
   );
 
-  it("falls back to a temporary directory when the other process sweeps its temporary file", async () => {
+  it("falls back to a temporary directory when one process's cleanup deletes the other's temporary file", async () => {
     const { runUntil, files, call, sweep } = cache("swept");
     const suspended = await runUntil({ kind: "compiled" });
     sweep();
@@ -333,7 +333,7 @@ describe("engine/artifacts/artifact-store with two concurrent processes", () => 
     expect(await call()).toEqual(fresh);
   });
 
-  it("both load the module when they have different artifact keys", async () => {
+  it("both processes load the module when they have different artifact keys", async () => {
     const { runUntil, files, call } = cache("keys");
     const slow = await runUntil({ kind: "renamed" });
 

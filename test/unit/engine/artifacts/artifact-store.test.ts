@@ -110,7 +110,7 @@ describe("engine/artifacts/artifact-store opening", () => {
     },
   );
 
-  it("with --trust-cache-dir, accepts a directory that the kubelet opened to fsGroup and resets its mode", () => {
+  it("with --trust-cache-dir, accepts a directory that the kubelet made accessible to fsGroup and resets its mode", () => {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     for (const path of [dirname(directory), directory]) chmodSync(path, 0o2770);
 
@@ -120,7 +120,7 @@ describe("engine/artifacts/artifact-store opening", () => {
       expect(modeOf(path)).toBe(0o700);
   });
 
-  it("with --trust-cache-dir, refuses a directory that is open to a group the process is not in", () => {
+  it("with --trust-cache-dir, refuses a directory accessible to a group that the process is not in", () => {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     chmodSync(directory, 0o2770);
     vi.spyOn(process, "getegid").mockReturnValue(4_000_001);
@@ -189,7 +189,11 @@ describe("engine/artifacts/artifact-store whyUntrusted", () => {
   it.each([
     { name: "is private to its owner", mode: 0o700, want: null },
     { name: "others can read", mode: 0o755, want: null },
-    { name: "the kubelet opened to fsGroup", mode: 0o2775, want: null },
+    {
+      name: "the kubelet made accessible to fsGroup",
+      mode: 0o2775,
+      want: null,
+    },
     {
       name: "is world-writable",
       mode: 0o2777,
@@ -200,7 +204,7 @@ describe("engine/artifacts/artifact-store whyUntrusted", () => {
       mode: 0o770,
       want: /^its group can write to it \(\d+\)$/,
     },
-  ])("evaluates a directory that $name", ({ mode, want }) => {
+  ])("decides whether to trust a directory that $name", ({ mode, want }) => {
     mkdirSync(cacheDir, { recursive: true });
     chmodSync(cacheDir, mode);
 

@@ -229,7 +229,7 @@ describe("engine/compile/compiler-process compile", () => {
     expect(existsSync(artifact())).toBe(false);
   });
 
-  it("escapes module names that it quotes in errors", async () => {
+  it("escapes names from the module when it quotes them in errors", async () => {
     const name = String.raw`a\1b[31m\0d\0a\e2\80\ae`;
     const job = await jobOn(
       `(module (func) (export "${name}" (func 0)) (export "${name}" (func 0)))`,
@@ -255,7 +255,7 @@ describe.each([
     },
     { name: "different size", change: { sizeBytes: 7 } },
   ] satisfies { name: string; change: Partial<CompilerJob> }[])(
-    "fails as changed when the file does not match the job: $name",
+    "reports a changed file when the file does not match the job: $name",
     async ({ change }) => {
       const job = await jobOn("(module)", { task: task(), ...change });
 
@@ -285,7 +285,7 @@ describe("engine/compile/compiler-process artifact", () => {
   it.each([
     { name: "its directory is missing", path: "missing/artifact" },
     { name: "the path already exists", path: "m.wasm" },
-  ])("fails as unwritable when $name", async ({ path }) => {
+  ])("reports an unwritable artifact when $name", async ({ path }) => {
     const job = await jobOn("(module)", {
       task: compileTask("core", join(dir, path)),
     });
@@ -619,15 +619,18 @@ describe("engine/compile/compiler-process start", () => {
       },
       want: "ENOMEM",
     },
-  ])("fails as unavailable when $name", async ({ arrange, want }) => {
-    arrange();
+  ])(
+    "reports the compiler as unavailable when $name",
+    async ({ arrange, want }) => {
+      arrange();
 
-    expect(await run(jobOf())).toEqual({
-      kind: "unavailable",
-      text: `cannot start the compiler (${want})`,
-      detail: expect.stringMatching(/^spawn /) as string,
-    });
-  });
+      expect(await run(jobOf())).toEqual({
+        kind: "unavailable",
+        text: `cannot start the compiler (${want})`,
+        detail: expect.stringMatching(/^spawn /) as string,
+      });
+    },
+  );
 });
 
 describe("engine/compile/compiler-process closing", () => {

@@ -336,7 +336,7 @@ describe("engine/compile/compiler queues", () => {
 describe("engine/compile/compiler checks", () => {
   const modulePath = (name: string) => join(dir, name);
 
-  it("do not wait for compiles", async () => {
+  it("a check does not wait for compiles", async () => {
     useFakeCompiler(scriptThatWaits());
     const { compiler } = open();
     const small = moduleOfSize("small", SMALL_BYTES);
@@ -358,7 +358,7 @@ describe("engine/compile/compiler checks", () => {
     expect(isAlive(pidOf(artifact("large-1")))).toBe(true);
   });
 
-  it("do not delay compiles", async () => {
+  it("a check does not delay compiles", async () => {
     useFakeCompiler(scriptThatWaits("modulePath"));
     const { compiler } = open();
     for (const name of ["a", "b", "c"])
@@ -375,21 +375,26 @@ describe("engine/compile/compiler checks", () => {
   it.each([
     { name: "small", sizeBytes: 1 },
     { name: "large", sizeBytes: SMALL_BYTES + 1 },
-  ])("of $name modules run two at a time", async ({ sizeBytes }) => {
-    useFakeCompiler(scriptThatWaits("modulePath"));
-    const { compiler } = open({ maxConcurrentCompiles: 8 });
-    for (const name of ["a", "b", "c"])
-      void compiler.check(moduleOfSize(name, sizeBytes));
-    await until(() => ["a", "b"].every((name) => hasStarted(modulePath(name))));
-    expect(hasStarted(modulePath("c"))).toBe(false);
+  ])(
+    "runs at most two checks of $name modules at a time",
+    async ({ sizeBytes }) => {
+      useFakeCompiler(scriptThatWaits("modulePath"));
+      const { compiler } = open({ maxConcurrentCompiles: 8 });
+      for (const name of ["a", "b", "c"])
+        void compiler.check(moduleOfSize(name, sizeBytes));
+      await until(() =>
+        ["a", "b"].every((name) => hasStarted(modulePath(name))),
+      );
+      expect(hasStarted(modulePath("c"))).toBe(false);
 
-    process.kill(pidOf(modulePath("a")), "SIGKILL");
+      process.kill(pidOf(modulePath("a")), "SIGKILL");
 
-    await until(() => hasStarted(modulePath("c")));
-    expect(isAlive(pidOf(modulePath("b")))).toBe(true);
-  });
+      await until(() => hasStarted(modulePath("c")));
+      expect(isAlive(pidOf(modulePath("b")))).toBe(true);
+    },
+  );
 
-  it("are refused when 256 are already waiting", async () => {
+  it("refuses a check when 256 are already waiting", async () => {
     useFakeCompiler(scriptThatWaits("modulePath"));
     const { compiler } = open();
     const waiting = Array.from({ length: 258 }, () =>
@@ -474,9 +479,9 @@ describe("engine/compile/compiler tenants", () => {
     );
   });
 
-  it("starts a compile only when its memory is free", async () => {
+  it("starts a compile only when enough compile memory is free", async () => {
     useFakeCompiler(scriptThatWaits());
-    // Each may use 320 + 24 × 10 MiB.
+    // Each compile may use 320 + 24 × 10 MiB.
     const { compiler } = open({
       maxConcurrentCompiles: 3,
       maxTotalCompileMemoryBytes: 1200 * MiB,
@@ -491,7 +496,7 @@ describe("engine/compile/compiler tenants", () => {
     await until(() => hasStarted(artifact("c")));
   });
 
-  it("refuses a module whose compile can never fit", async () => {
+  it("refuses a module whose compile needs more than the total compile memory", async () => {
     const { compiler } = open({ maxTotalCompileMemoryBytes: 500 * MiB });
 
     expect(await start(compiler, "a", "a")).toEqual({

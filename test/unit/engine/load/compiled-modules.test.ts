@@ -306,7 +306,7 @@ describe("engine/load/compiled-modules baseline code", () => {
 
   const onDisk = `/cache/${large.digest}.quick`;
 
-  it("stores baseline code under its own name and seal when no optimized code is needed", async () => {
+  it("stores baseline code under a separate file name and HMAC when no optimized code is needed", async () => {
     const parts = setUp(0, {
       ...{ fastFirstCompile: true, quickCodeOnDisk: "enough" },
     });
@@ -524,7 +524,7 @@ describe("engine/load/compiled-modules full store", () => {
     expect(store.lease(m1.digest)?.module).toBe(held.module);
   });
 
-  it("evicts a module that finishes compiling after its callers have left", async () => {
+  it("evicts a module that finishes compiling after its callers have stopped waiting", async () => {
     const parts = setUp(1);
     await parts.loader.load(m1, scope());
     const end = slowCompile(parts);
@@ -1049,7 +1049,7 @@ describe("engine/load/compiled-modules deadlines and cancellation", () => {
     expect(store.size).toBe(1);
   });
 
-  it("caches a failure that occurs after all callers have left", async () => {
+  it("caches a failure that occurs after all callers have stopped waiting", async () => {
     const parts = setUp();
     const end = slowCompile(parts);
     const early = refusal(parts.loader.load(m1, scope(10)));
@@ -1095,7 +1095,7 @@ describe("engine/load/compiled-modules precompiled code", () => {
     findCode: vi.fn(findCode),
   });
 
-  it("uses precompiled code without checking or compiling the module, and counts it", async () => {
+  it("uses precompiled code without checking or compiling the module, and records a metric", async () => {
     const parts = setUp(0, { trustsCi: true });
     const module = withCodeSearch(() => Promise.resolve(found));
 
@@ -1120,7 +1120,7 @@ describe("engine/load/compiled-modules precompiled code", () => {
       "refused",
     ],
   ])(
-    "compiles locally when the search returns %s, and counts it as %s",
+    "compiles locally when the search for precompiled code returns %s, and records the outcome %s",
     async (search, as) => {
       const parts = setUp(0, { trustsCi: true });
 
@@ -1134,7 +1134,7 @@ describe("engine/load/compiled-modules precompiled code", () => {
     },
   );
 
-  it("starts a local compile when the search takes more than a second", async () => {
+  it("starts a local compile when the search for precompiled code takes more than a second", async () => {
     const parts = setUp(0, { trustsCi: true });
     const search = deferred<PrecompiledLookup>();
     const loaded = parts.loader.load(
@@ -1154,7 +1154,7 @@ describe("engine/load/compiled-modules precompiled code", () => {
     expect(store.lease(m1.digest)?.module).toBe(lease.module);
   });
 
-  it("uses slow precompiled code when the local compile fails", async () => {
+  it("uses precompiled code that arrives late when the local compile fails", async () => {
     const parts = setUp(0, { trustsCi: true });
     parts.check.mockResolvedValueOnce(noModule);
     const search = deferred<PrecompiledLookup>();

@@ -76,7 +76,7 @@ describe("engine/run/native-runs start", () => {
 });
 
 describe("engine/run/native-runs run IDs", () => {
-  it("wrap around at 32 bits", () => {
+  it("wraps run IDs around at 32 bits", () => {
     const { start } = setUp({ lastId: MAX_U32 - 2 });
 
     const ids = [start(), start(), start(), start()].map(({ id }) => id);
@@ -84,7 +84,7 @@ describe("engine/run/native-runs run IDs", () => {
     expect(ids).toEqual([MAX_U32 - 1, MAX_U32, 0, 1]);
   });
 
-  it("skip IDs that are still in use", () => {
+  it("skips run IDs that are still in use", () => {
     const { runs, start } = setUp({ maxId: 4 });
     const busy = [start(), start()];
     const short = [start(), start()];
@@ -100,7 +100,7 @@ describe("engine/run/native-runs run IDs", () => {
     for (const { ended } of later) expect(ended).not.toHaveBeenCalled();
   });
 
-  it("are unique for a run that starts inside another run's callback", () => {
+  it("assigns a unique ID to a run that starts inside another run's callback", () => {
     const { runs, start } = setUp({ maxId: 1 });
     const next = vi.fn<RunEnded>();
     const first = start(

@@ -139,7 +139,7 @@ describe("engine/run/run", () => {
     { name: "a report", report: reportOf() },
     { name: "nothing", report: null },
   ])(
-    "returns an empty response when the addon reports $name and neither a response nor a failure",
+    "returns an empty response when the addon passes $name, with neither a response nor a failure",
     async ({ report }) => {
       const parts = setUp();
 
@@ -229,7 +229,7 @@ describe("engine/run/run failures", () => {
     { kind: "guest", hasSecrets: false, want: "" },
     { kind: "timeout", hasSecrets: false, want: "" },
   ])(
-    "appends crash text only for a crash without secrets: $kind, secrets $hasSecrets",
+    "appends crash text only when a module without secrets crashes: $kind, hasSecrets $hasSecrets",
     async ({ kind, hasSecrets, want }) => {
       const [withoutStderr, withStderr] = await Promise.all(
         [[], [{ source: "stderr" as const, message: "panic: boom", pairs: [] }]]
@@ -259,7 +259,7 @@ describe("engine/run/run failures", () => {
     expect(error.detail).toBe("guest error: cannot parse hunter2");
   });
 
-  it("does not look for secrets after a success or a failure without guest text", async () => {
+  it("does not call hasSecrets after a success, or after a failure without guest text", async () => {
     const [succeeding, failing] = [setUp(), setUp()];
 
     const outcomes = Promise.allSettled([succeeding.start(), failing.start()]);
@@ -417,7 +417,7 @@ describe("engine/run/run guest output", () => {
     { name: "succeeded", report: reportOf(), level: "info" },
     { name: "failed", report: failed("trap"), level: "warn" },
   ])(
-    "on stderr is logged at level $level when the run $name",
+    "logs stderr at level $level when the run $name",
     async ({ report, level }) => {
       const parts = setUp();
       const lines = [{ source: "stderr" as const, message: "hi", pairs: [] }];
@@ -456,7 +456,7 @@ describe("engine/run/run guest output", () => {
       want: { status: "rejected", reason: { code: "run-trap" } },
     },
   ])(
-    "blocks neither the slot nor the caller when the logger throws: $name",
+    "releases the slot and settles the call when the logger throws: $name",
     async ({ response, report, want }) => {
       const full = new Error("the log is full");
       const broken = () => {
@@ -529,7 +529,7 @@ describe("engine/run/run overdue", () => {
     },
   );
 
-  it("does not count credited wait time against the timeout", async () => {
+  it("does not count wait time that the addon excludes against the timeout", async () => {
     const parts = setUp();
     const result = parts.start();
     await vi.advanceTimersByTimeAsync(900);
@@ -542,7 +542,7 @@ describe("engine/run/run overdue", () => {
   });
 
   it.each([2, 5_000])(
-    "times out only after the timeout plus the credited wait time: %d ms",
+    "extends the timeout by %d ms of excluded wait time",
     async (waitedMs) => {
       const parts = setUp();
       let isSettled = false;

@@ -704,7 +704,7 @@ describe("engine/run/slots createTurnEnd", () => {
     expect(order).toEqual(["a", "b", "c"]);
   });
 
-  it("returns a new promise in a later turn", async () => {
+  it("returns a new promise in a later event-loop turn", async () => {
     const turnEnd = createTurnEnd();
     const first = turnEnd();
     await first;
@@ -763,12 +763,12 @@ describe("engine/run/slots tenants", () => {
       memoryBytes: 128,
     },
     {
-      name: "memory without limits",
+      name: "memory (even at the largest memory limit)",
       options: { maxTotalRunMemoryBytes: 1536 },
       memoryBytes: 512,
     },
   ])(
-    "three tenants leave $name for a fourth and for the platform",
+    "three tenants that flood the queue leave $name for a fourth tenant and for the platform",
     async ({ options, memoryBytes }) => {
       const { enqueue } = open({ ...options, maxTenantRuns: 100 });
       const hostile = ["a", "b", "c"].flatMap((tenant) =>
@@ -803,7 +803,7 @@ describe("engine/run/slots tenants", () => {
     expect(platform.outcome).toBe("runs");
   });
 
-  it("a tenant's large run is not starved by small ones", async () => {
+  it("a tenant's large run is not starved by small runs", async () => {
     const { enqueue } = open({ maxTotalRunMemoryBytes: 1536 });
     const small = ["a", "b", "c"].flatMap((tenant) =>
       flood(enqueue, tenant, 30, { memoryBytes: 128 }),
@@ -828,7 +828,7 @@ describe("engine/run/slots tenants", () => {
     expect([running(computing), running(fetching)]).toEqual([4, 10]);
   });
 
-  it("names the tenant's share when a deadline passes", async () => {
+  it("names the tenant's share in the error when a waiting run's deadline passes", async () => {
     const { enqueue } = open();
     flood(enqueue, "a", 4);
     const late = enqueue("late", {}, tenantScope("a", scope(100)));
