@@ -13,7 +13,7 @@ import {
 import { withDigest } from "./images/images.js";
 import type { Puller, Registry } from "./registry.js";
 
-/** The repository to query, with the caller's credential and request scope. */
+/** The repository to query, with the caller's credential, deadline and cancellation. */
 export interface RepositoryContext {
   readonly registry: Registry;
   readonly puller: Puller;

@@ -6,7 +6,10 @@ const MAX_BYTES = 4 * 1024;
 const MAX_ERRORS = 2;
 const MAX_CODE_CHARS = 60;
 const MAX_MESSAGE_CHARS = 160;
-/** Only this prefix of a secret is searched for, because a response may echo a truncated secret. */
+/**
+ * The length of the secret prefix that is searched for, because a response may echo a truncated
+ * secret.
+ */
 const SECRET_PREFIX_CHARS = 16;
 
 /**
@@ -42,12 +45,12 @@ export async function readErrorText(
   try {
     return safeErrorText(await readStart(response, MAX_BYTES), secrets);
   } catch {
-    // The caller reports the status. The body's text is optional.
+    // Ignore read errors: the caller reports the status, and the body's text is optional.
     return "";
   }
 }
 
-/** Also checks the form-encoded version of each secret. */
+/** Whether the text contains any of the secrets, verbatim or form-encoded. */
 function containsAnySecret(text: string, secrets: readonly string[]): boolean {
   return secrets.some(
     (secret) =>
@@ -117,7 +120,10 @@ function lineOf(value: unknown, maxChars: number): string {
   return typeof value === "string" ? escaped(oneLine(value), maxChars) : "";
 }
 
-/** Also drops a final full stop, because the text is embedded in another message. */
+/**
+ * Formats the text as one line without a final full stop, because it is embedded in another
+ * message.
+ */
 function oneLine(text: string): string {
   return text.replace(/\s+/gu, " ").trim().replace(/\.$/u, "");
 }

@@ -21,7 +21,7 @@ export interface Puller {
     "registry" | "repository" | "location" | "tag" | "digest"
   >;
   readonly credential: Credential | null;
-  /** A non-secret stand-in for the credential, used in cache keys. */
+  /** A non-secret identifier of the credential, used in cache keys. */
   readonly identity: string;
 }
 
@@ -31,7 +31,7 @@ export interface DeliveredManifest {
   readonly contentType: string | null;
   /** The `Docker-Content-Digest` header; null if absent, which is common. */
   readonly claimedDigest: string | null;
-  /** Whether the registry required the puller's credential. */
+  /** Whether the registry required the caller's credential. */
   readonly usedCredential: boolean;
   /**
    * The escaped host that sent the manifest after a cross-origin redirect; null if the registry
@@ -77,8 +77,8 @@ export interface Registry {
     scope: RequestScope,
   ): Promise<DeliveredManifest>;
   /**
-   * Checks with one HEAD request that a manifest or blob exists and that the puller may access it.
-   * A redirect to storage counts as success.
+   * Checks with one HEAD request that a manifest or blob exists and that the caller may access it.
+   * A redirect to blob storage is treated as success.
    * @param reference a digest, or for a manifest also a tag
    */
   check(
@@ -138,7 +138,7 @@ export function createRegistry(
       response.url.origin === url.origin ? null : escaped(response.url.host);
     if (isSuccess(response, method))
       return { response, usedCredential, redirectedTo };
-    // Elsewhere a 5xx is an outage. Here 501 means that the registry lacks the API.
+    // A 5xx normally means an outage, but 501 here means that the registry lacks the referrers API.
     if (response.status === 501 && path.startsWith("referrers/")) {
       await response.discard();
       throw refuse("registry-refused", "the registry has no referrers API");
@@ -227,7 +227,7 @@ export function createRegistry(
 
 /** Returns the query string of the `Link: rel="next"` URL, if that URL belongs to the same list. */
 function nextQuery(response: HttpResponse, list: URL): string | null {
-  // Other links, such as `rel="first"`, may precede it.
+  // Other links, such as `rel="first"`, may precede the next-page link.
   const links = response.headers("link").join(", ");
   const target = /<(?<target>[^<>]*)>[^<]*;\s*rel="?next"?/iu.exec(links)
     ?.groups?.["target"];
@@ -238,7 +238,10 @@ function nextQuery(response: HttpResponse, list: URL): string | null {
   return isSameList ? url.search.slice(1) : null;
 }
 
-/** A registry's 404 has a JSON body. An HTML page suggests a proxy or another kind of server. */
+/**
+ * Returns a hint if a 404 has an HTML body. A registry's 404 has a JSON body, so HTML suggests a
+ * proxy or another kind of server.
+ */
 function htmlPageHint({ status }: HttpResponse, start: Uint8Array): string {
   return status === 404 && sniffContent(start) === HTML_PAGE
     ? `${HTML_PAGE}, so the server may not be a registry`

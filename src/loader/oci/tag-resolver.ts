@@ -23,19 +23,22 @@ interface ResolvedDigest {
   readonly redirectedTo: string | null;
 }
 
-/** A lookup result that yields the tag's image, or shows that it has none. */
+/**
+ * A lookup result that provides the tag's manifest or cached image, or reports that the manifest
+ * contains no module.
+ */
 export type ImageLookup = ResolvedDigest &
   (
     | { readonly kind: "manifest"; readonly manifest: FetchedManifest }
-    /** This puller has pulled the image before, and it is cached. */
+    /** The image was pulled before from this repository with this credential, and is cached. */
     | { readonly kind: "image"; readonly image: Image }
     /** The manifest was pulled under this tag before, and contains no module. */
     | { readonly kind: "refusal"; readonly refusal: LoaderError }
   );
 
 /**
- * `digest`: the manifest was pulled under this tag before, but not cached because it did not match
- * the expected digest.
+ * Any result of a tag lookup. The kind `digest` means that the manifest was pulled under this tag
+ * before, but was not cached because it did not match the expected digest.
  */
 export type TagLookup =
   ImageLookup | (ResolvedDigest & { readonly kind: "digest" });
@@ -86,7 +89,7 @@ export function createTagResolver({
   readonly images: Images;
   readonly pointers: PointerStore;
 }): TagResolver {
-  /** Keyed by tag and puller. */
+  /** Keyed by tag and credential. */
   const lastResolutions = new LRUCache<string, LastResolution>({
     max: MAX_CACHE_ENTRIES,
   });
@@ -179,7 +182,10 @@ export function createTagResolver({
   };
 }
 
-/** Includes the puller's identity, because a tag may resolve differently for each credential. */
+/**
+ * The cache key of a tag lookup. It includes the credential's identity, because a tag may resolve
+ * differently for each credential.
+ */
 export function lookupKey(ref: TagReference, { identity }: Puller): string {
   return `${identity} ${pointerKey(ref)}`;
 }

@@ -44,8 +44,8 @@ import {
 export interface ResolvedTag {
   readonly image: Image;
   /**
-   * Warns users that the registry was unreachable and an earlier resolution was used; otherwise
-   * null.
+   * A warning for users that the registry was unreachable and an earlier resolution was used;
+   * otherwise null.
    */
   readonly warning: Warning | null;
 }
@@ -72,8 +72,9 @@ export interface TagOptions {
   /** How long a resolution is reused. With 0, every request queries the registry. */
   readonly resolveIntervalMs: number;
   /**
-   * Maximum age of an earlier resolution that is used while the registry is unreachable. The
-   * operator disables this fallback with 0, and the caller with null.
+   * Maximum age of an earlier resolution that is used while the registry is unreachable. Both 0 and
+   * null disable this fallback. With 0, the operator's setting, errors name --max-tag-staleness;
+   * with null they do not.
    */
   readonly maxStalenessMs: number | null;
   /**
@@ -112,7 +113,7 @@ interface Reusable {
 interface Outage {
   /** The digest used during the outage. */
   readonly digest: Digest;
-  /** Whether a response has carried the warning to users. */
+  /** Whether a function response has already included the outage warning. */
   isReported: boolean;
 }
 
@@ -143,8 +144,9 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
   /** The last digest of each tag, used to log when a tag moves. */
   const lastDigests = new LRUCache<string, Digest>({ max: MAX_CACHE_ENTRIES });
   /**
-   * Records that a step's expected digest names a part of the manifest instead of the manifest
-   * itself. Keyed by both digests. Cached because only a freshly fetched manifest can be searched.
+   * Records that a step's expected digest identifies content within the manifest, such as a layer,
+   * instead of the manifest itself. Keyed by the resolved and expected digests. Cached because only
+   * a freshly fetched manifest can be searched.
    */
   const mispinnedParts = new LRUCache<string, ManifestPart>({
     max: MAX_CACHE_ENTRIES,
@@ -166,7 +168,7 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
         mismatch("the tag resolves to other content on another server"),
         redirectedTo,
       );
-    // The digest of a generated page changes with every response.
+    // Keep a generated page's digest out of the message, because it changes with every response.
     const page =
       result.kind === "manifest" ? sniffContent(result.manifest.bytes) : null;
     if (page !== null)
@@ -174,7 +176,8 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
         mismatch(`the response for the tag is ${page}`),
         `got ${digest}`,
       );
-    // Whether the part is known depends on this replica's cache.
+    // The hint goes in the error's detail, because its availability depends on this replica's
+    // cache.
     const part = await partOf(result, expected, puller);
     return withDetail(
       mismatch(`the tag resolves to ${digest}`),
@@ -247,7 +250,8 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
     if (known === undefined) return null;
     if (clock.monotonicMs() - known.startedAtMs >= options.resolveIntervalMs)
       return null;
-    // The tag and the expected digest may both have been updated.
+    // Query the registry on a mismatch, because the tag and the expected digest may both have been
+    // updated.
     if (expected !== null && expected !== known.digest) return null;
     const { digest } = known;
     const { at, identity } = puller;
@@ -312,7 +316,8 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
         "tag resolves to a new digest",
       );
     lastDigests.set(key, digest);
-    // Only steps without an expected digest fall back to the pointer, so only they update it.
+    // Only steps without an expected digest fall back to the tag's stored last digest (its
+    // pointer), so only they update it.
     if (expected === null) await pointers.write(key, digest, startedAtUnixMs);
     return { image, warning: null };
   }
@@ -423,8 +428,8 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
   }
 
   /**
-   * Revokes cached access after the registry refuses a puller, so that a later outage does not
-   * restore it.
+   * Revokes cached access after the registry refuses a caller, so that the fallback during a later
+   * outage does not restore that access.
    */
   async function revokeAccess(
     ref: TagReference,

@@ -11,7 +11,7 @@ const OPEN_MS = 5_000;
 const RECENT_RESPONSE_WINDOW_MS = 90_000;
 /** A timeout shorter than this is not counted as a server failure. */
 const MIN_COUNTED_TIMEOUT_MS = 2_000;
-/** Timers can fire slightly early. */
+/** Tolerance for timers that fire slightly early. */
 const EARLY_MS = 50;
 const MAX_SERVERS = 1_000;
 
@@ -21,9 +21,9 @@ interface RecordedFailure {
 }
 
 /**
- * Circuit breaker: after a timeout or connection failure, requests to that server fail fast for 5
- * s. An unreachable registry then delays one request instead of all of them. Any HTTP status is a
- * response.
+ * Circuit breaker: after a timeout or connection failure, requests to that server fail fast for
+ * 5 s. An unreachable registry then delays one request instead of all of them. An HTTP error status
+ * does not open the circuit.
  *
  * If the server responded recently, the circuit opens only for the failing path. Otherwise a tenant
  * could block a shared server by naming a path that hangs, such as a proxy route to their own

@@ -1,4 +1,4 @@
-/** The description of markup. Callers compare with it. */
+/** The description of HTML or XML content. Exported so that callers can compare against it. */
 export const HTML_PAGE = "an HTML or XML page";
 
 /** A byte stream that records its size and first bytes, to explain a digest mismatch afterwards. */

@@ -3,15 +3,15 @@ import { onRequestEnd } from "../../common/request-scope.js";
 import { type LoaderError, refuse, timedOut } from "../error.js";
 import type { Phase } from "./failure.js";
 
-/** Aborts an HTTP exchange when its scope is cancelled or its deadline passes. */
+/** Aborts an HTTP exchange when the request is cancelled or its deadline passes. */
 export interface ExchangeWatch {
   /** The abort reason is the LoaderError that the exchange fails with. */
   readonly signal: AbortSignal;
   /** The current phase, used in the timeout message. */
   phase: Phase;
-  /** Aborts the exchange for a reason other than the scope. */
+  /** Aborts the exchange for a reason other than cancellation or the deadline. */
   abort(error: LoaderError): void;
-  /** Stops watching the scope. Call it when the exchange ends. */
+  /** Stops watching for cancellation and the deadline. Call it when the exchange ends. */
   stop(): void;
 }
 

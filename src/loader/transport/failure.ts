@@ -11,7 +11,10 @@ export type Phase = "headers" | "body";
 interface Explanation {
   readonly code: LoaderErrorCode;
   readonly reason: string;
-  /** Whether the error's name depends on timing, and so belongs in the detail. */
+  /**
+   * Whether the underlying error code depends on timing, and so belongs in the error's detail
+   * instead of its message.
+   */
   readonly nameVaries?: boolean;
 }
 

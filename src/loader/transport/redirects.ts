@@ -170,7 +170,7 @@ function headersFor(target: URL, request: HttpRequest): HttpRequest["headers"] {
   );
 }
 
-/** Omits user info and query, which may contain secrets. */
+/** Formats a URL for messages, omitting user info and query, which may contain secrets. */
 function locationOf(url: URL): string {
   return escaped(`${url.origin}${url.pathname}`);
 }

@@ -4,7 +4,7 @@ import { LoaderError, timedOut } from "../error.js";
 import type { Send } from "./transport.js";
 
 /**
- * Fails a request whose response headers do not arrive within `timeoutMs`. Only the scope's
+ * Fails a request whose response headers do not arrive within `timeoutMs`. Only the caller's
  * deadline limits the response body.
  */
 export function withResponseTimeout(
@@ -18,7 +18,7 @@ export function withResponseTimeout(
       innerScope.cancel();
     });
     const timer = { hasFired: false };
-    // If the scope's deadline comes first, the inner transport reports that timeout itself.
+    // If the caller's deadline comes first, the inner transport reports that timeout itself.
     const isSooner = timeoutMs < scope.deadlineAtMs - clock.monotonicMs();
     const stopTimer = startTimer(isSooner ? timeoutMs : Infinity, () => {
       timer.hasFired = true;

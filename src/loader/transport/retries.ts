@@ -20,7 +20,8 @@ const MAX_BACKOFF_MS = 60_000;
 /** Minimum time that must remain before the deadline for another attempt. */
 const MIN_ATTEMPT_MS = 100;
 /**
- * A failure that took this long is unlikely to be transient, so it is reported instead of retried.
+ * A failure that took at least this long is unlikely to be transient, so it is reported instead of
+ * retried.
  */
 const SLOW_FAILURE_MS = 2_000;
 const RETRYABLE_STATUSES = [408, 500, 502, 503, 504];

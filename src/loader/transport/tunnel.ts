@@ -124,14 +124,18 @@ export function createTunnel(
   });
 }
 
-/** Attributes TLS failures to the proxy: they would otherwise read like those of the server behind it. */
+/**
+ * Creates a connector that attributes TLS failures to the proxy. They would otherwise look like
+ * failures of the server behind it.
+ */
 export function proxyConnector(
   { name }: Proxy,
   options: buildConnector.BuildOptions,
   hasCustomCa: boolean,
 ): buildConnector.connector {
   const connect = buildConnector(options);
-  // Undici's own server name can be an IP address, or the host of a forwarded request.
+  // Clear the TLS server name (SNI) that undici chose, because it can be an IP address or the host
+  // of a forwarded request.
   return (target, callback) =>
     connect({ ...target, servername: "" }, (error, socket) => {
       if (error === null) return callback(null, socket);

@@ -108,7 +108,8 @@ export function createTransport(
         hostOf(url),
         "headers",
       );
-    // Each scheme has one proxy. Bulk transfers have their own connections, so that they cannot delay tag lookups.
+    // The key need not include the proxy, because each scheme has only one. Bulk transfers have
+    // their own connections, so that they cannot delay tag lookups.
     const key = [
       route.kind,
       url.protocol,
@@ -357,7 +358,7 @@ function toResponse(
           signal: AbortSignal.timeout(DISCARD_TIMEOUT_MS),
         });
       } catch {
-        // The body is destroyed either way.
+        // Ignore the error: the body is destroyed even if draining fails.
       }
       await untilReusable();
     },

@@ -58,7 +58,8 @@ export function byteReader(chunks: AsyncIterable<Uint8Array>): ByteReader {
       try {
         await iterator.return?.();
       } catch {
-        // The caller has either finished reading or already has a more specific error.
+        // Ignore the error: the caller has either finished reading or already has a more specific
+        // error.
       }
     },
   };

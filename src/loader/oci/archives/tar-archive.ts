@@ -36,7 +36,8 @@ const KINDS: ReadonlyMap<string, TarEntryKind> = new Map([
 const MAX_ENTRIES = 1000;
 const MAX_EXTENDED_BYTES = 64 * 1024;
 /**
- * Total for all extended headers, about 1 KB per entry. Parsing them is the most expensive step.
+ * Limit on the total size of all extended headers, about 1 KB per entry. Parsing extended headers
+ * is the most expensive step.
  */
 const MAX_TOTAL_EXTENDED_BYTES = 1024 * 1024;
 
@@ -159,7 +160,8 @@ function entryOf({ typeflag, sizeBytes }: TarHeader, name: string): TarEntry {
       `has an entry ${quoted(name)} of type ${quoted(typeflag)}${typeflag === "S" ? ", a sparse file" : ""}`,
     );
   }
-  // Tar implementations disagree on whether the next block is data or a header.
+  // If a non-file entry has a size, tar implementations disagree on whether the next block is data
+  // or a header.
   if (kind !== "file" && sizeBytes > 0)
     throw badArchive(`has a ${kind} ${quoted(name)} with data`);
   return { name, kind, sizeBytes };

@@ -31,8 +31,8 @@ function paxNameOf(
   if (bytes === undefined) return null;
   const records = parsePaxRecords(bytes);
   refuseSparse(records);
-  // A size too large for the basic header exceeds every limit anyway. Some writers repeat the
-  // header's size here.
+  // Accept a pax size only if it repeats the basic header's size, as some writers do. A size too
+  // large for the basic header exceeds every limit anyway.
   const size = records.get("size");
   if (size !== undefined && size !== String(header.sizeBytes))
     throw badArchive(
@@ -55,7 +55,7 @@ export function checkGlobalHeader(bytes: Uint8Array): void {
   }
 }
 
-/** The stored data of a sparse file differs from its content. */
+/** Refuses sparse files, because their stored data differs from their content. */
 function refuseSparse(records: ReadonlyMap<string, string>): void {
   for (const keyword of records.keys()) {
     if (keyword.startsWith("GNU.sparse."))

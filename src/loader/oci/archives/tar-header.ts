@@ -73,8 +73,8 @@ function latin1(block: Uint8Array, start: number, length: number): string {
 }
 
 /**
- * Returns null for other encodings, such as GNU base-256, which is needed only for sizes far above
- * any module limit.
+ * Parses an octal field. Returns null for other encodings, such as GNU base-256, which is needed
+ * only for sizes far above any module limit.
  */
 function octal(
   block: Uint8Array,

@@ -11,13 +11,13 @@ import {
 import { refuse, withDetail } from "../../error.js";
 
 const FRAME_MAGIC = 0xfd2fb528;
-/** The low four bits can have any value. */
+/** The magic number of a skippable frame. Its low four bits can have any value. */
 const SKIPPABLE_FRAME_MAGIC = 0x184d2a50;
-/** As in `native/wasmtime-compile/src/unzstd.rs`. */
+/** The exit code for invalid input. Must match `native/wasmtime-compile/src/unzstd.rs`. */
 const EXIT_INVALID = 3;
 /**
- * Shared by all loaders in this process. Layers are downloaded first, so a slow registry cannot
- * hold a slot.
+ * Limit on concurrent decompression processes, shared by all loaders in this process. Layers are
+ * downloaded first, so a slow registry cannot occupy a process slot.
  */
 const MAX_PROCESSES = 4;
 
@@ -84,7 +84,8 @@ async function* decompress(
       sourceErrors.push(thrown);
     }
   }
-  // A write fails only when the process has exited, and its exit status has the reason.
+  // Ignore write errors: a write fails only when the process has exited, and its exit status gives
+  // the reason.
   pipeline(source(), child.stdin as Writable).catch(() => undefined);
   if (signal?.aborted === true) kill();
   signal?.addEventListener("abort", kill);

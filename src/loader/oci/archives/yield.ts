@@ -1,8 +1,9 @@
 const waiting: (() => void)[] = [];
 
 /**
- * Yields to the event loop, resuming one waiter per turn. Call it before each slice of a long
- * computation. Other work then waits for at most one slice, however many computations are running.
+ * Yields to the event loop, resuming one waiter per event-loop turn. Call it before each slice of a
+ * long computation. Other work then waits for at most one slice, however many computations are
+ * running.
  */
 export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => {
@@ -13,6 +14,6 @@ export function yieldToEventLoop(): Promise<void> {
 
 function next(): void {
   waiting.shift()?.();
-  // An immediate scheduled from within an immediate runs in the next turn.
+  // A `setImmediate` call from within a `setImmediate` callback runs in the next event-loop turn.
   if (waiting.length > 0) setImmediate(next);
 }

@@ -38,7 +38,10 @@ export interface AuthorizedResponse {
   readonly errorTextOf: (bodyStart: Uint8Array) => string;
 }
 
-/** Authenticates to registries when challenged, and caches the grants. */
+/**
+ * Authenticates to registries when challenged, and caches the resulting `Authorization` headers
+ * (grants).
+ */
 export interface Authorizer {
   /**
    * Sends a request to a registry, anonymously unless a grant is cached. On a 401, authenticates as
@@ -213,7 +216,8 @@ export function createAuthorizer(
         credentialFiles,
         grant !== undefined && grant.source !== DIRECT,
       );
-    // Omit the body, because the server may be reachable only from this machine.
+    // Omit the redirect target's response body, because that server may be reachable only from this
+    // machine.
     return withDetail(
       refuse(
         "registry-auth-failed",
@@ -254,7 +258,10 @@ function withGrant(request: HttpRequest, grant: Grant | undefined) {
   return { ...request, headers: { ...request.headers, authorization } };
 }
 
-/** A grant of the credential itself, valid until the registry refuses it. */
+/**
+ * Creates a grant that sends the credential itself instead of an issued token. It is valid until
+ * the registry refuses it.
+ */
 function directGrant(authorization: string): Grant {
   return {
     authorization,
@@ -314,7 +321,7 @@ function scopeOf(context: AuthContext, { params }: Challenge): string {
   const { actions, repository } = context;
   const own = `repository:${repository}`;
   const challenged = params.get("scope") ?? "";
-  // Otherwise the HEAD before a push would get a read-only token.
+  // Widen a pull-only scope. Otherwise the HEAD request before a push would get a read-only token.
   return challenged === "" || challenged === `${own}:pull`
     ? `${own}:${actions}`
     : challenged;

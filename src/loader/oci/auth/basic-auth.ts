@@ -1,7 +1,7 @@
 import type { Parsed } from "../../../common/ports.js";
 import type { Credential } from "../credentials/credential.js";
 
-/** More than any server accepts in a header. */
+/** The maximum credential length, which is more than any server accepts in a header. */
 const MAX_CHARS = 64 * 1024;
 /** Standard or URL-safe alphabet, with or without padding. */
 const BASE64 = /^[A-Za-z0-9+/_-]*={0,2}$/u;

@@ -9,7 +9,7 @@ export interface Grant {
   readonly authorization: string;
   /** Whether the grant is a credential, or was obtained with one. */
   readonly usedCredential: boolean;
-  /** Comparable to `Clock.monotonicMs`. */
+  /** The expiry time, on the `Clock.monotonicMs` clock. */
   readonly expiresAtMs: number;
   /** Identifies how the grant was obtained. Grants with the same source are interchangeable. */
   readonly source: string;
@@ -23,9 +23,10 @@ export interface GrantCache {
   /** Deletes the entry only if it is still this grant, so that a newer one survives. */
   invalidate(key: string, grant: Grant | undefined): void;
   /**
-   * Single-flight: concurrent callers with the same `source` share one call of `start`. Each caller
-   * stops waiting when its own scope ends, while the call continues for the others. Unlike with
-   * `createSingleFlight`, a missed deadline counts as an outage.
+   * Deduplicates token requests: concurrent callers with the same `source` share one call of
+   * `start`. Each caller stops waiting when it is cancelled or its deadline passes, while the call
+   * continues for the others. Unlike `createSingleFlight`, this reports a missed deadline as an
+   * outage.
    * @param tokenServer the host, for error messages
    * @throws LoaderError resolve-cancelled, registry-unreachable, and any error from `start`
    */

@@ -110,7 +110,7 @@ function parseRealm(realm: string, registry: string): Parsed<URL> {
       `${registry} directs token requests to a realm that is not an http or https URL`,
     );
   }
-  // A `#` alone leaves no trace in the parts of a URL.
+  // Check the raw string for `#`, because an empty fragment does not appear in `url.hash`.
   if (url.username !== "" || url.password !== "" || realm.includes("#")) {
     return error(
       `${registry} directs token requests to ${serverOf(url)} by a URL with user info or a fragment`,
@@ -128,8 +128,8 @@ function unknownRealmError(registry: string, url: URL) {
 }
 
 /**
- * The host is correct but the scheme is http, typically because the server sits behind a
- * TLS-terminating proxy.
+ * The error for a realm with the correct host but an http scheme, typically because the server is
+ * behind a TLS-terminating proxy.
  */
 function plainHttpRealmError(registry: string, url: URL) {
   return error(

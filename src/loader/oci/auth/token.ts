@@ -14,7 +14,10 @@ import { readErrorText } from "../registry-error-text.js";
 export interface TokenRequest {
   /** Normalized, as in an OciReference. Used in error messages. */
   readonly registry: string;
-  /** Already validated for this credential. Its query string is preserved. */
+  /**
+   * The token endpoint, already validated as allowed to receive this credential. Its query string
+   * is preserved.
+   */
   readonly realm: URL;
   /** Null if the challenge has no `service`. */
   readonly service: string | null;
@@ -165,7 +168,8 @@ async function tokenRequestError(
 ): Promise<LoaderError> {
   const { credential, realm, registry } = request;
   const { status } = response;
-  // A redirect may have led to a server that only this machine can reach.
+  // Do not quote a redirect target's response, because that server may be reachable only from this
+  // machine.
   const mayQuote = request.mayQuote && response.url.host === realm.host;
   const serverText = await readErrorText(response, secretsOf(credential));
   const quote = mayQuote ? serverText : "";
@@ -211,7 +215,7 @@ function parseObject(bytes: Uint8Array): ReadonlyMap<string, unknown> {
   }
 }
 
-/** Some servers send the number as a string, or 0 if the lifetime is unknown. */
+/** Parses `expires_in`. Some servers send it as a string, or send 0 if the lifetime is unknown. */
 function lifetimeSecondsOf(expiresIn: unknown): number {
   const seconds =
     typeof expiresIn === "string" && /^[0-9]{1,10}$/u.test(expiresIn)

@@ -32,7 +32,10 @@ const NAME = /^[A-Za-z0-9._-]+$/u;
 const TIMEOUT_MS = 10_000;
 const MAX_STDOUT_BYTES = 64 * 1024;
 const MAX_STDERR_BYTES = 4 * 1024;
-/** The output of every helper that has no credential; see docker/docker-credential-helpers. */
+/**
+ * The message that all helpers print when they have no credential; see
+ * docker/docker-credential-helpers.
+ */
 const NOT_FOUND = "credentials not found in native keychain";
 /** The user name that marks an identity token; see docker/cli. */
 const TOKEN_USER = "<token>";
@@ -191,8 +194,8 @@ function resultOf(
 }
 
 /**
- * Docker's helpers print errors to stdout. Output with a brace may be partial JSON with a secret,
- * so it is dropped.
+ * Extracts an error message from stdout, where Docker's helpers print errors. Output that contains
+ * a brace is dropped, because it may be partial JSON with a secret.
  */
 function errorIn(stdout: Buffer): string {
   return stdout.includes("{") ? "" : stdout.toString().trim();
@@ -217,7 +220,7 @@ function parseFields(stdout: Buffer): { Username?: unknown; Secret?: unknown } {
     const value: unknown = JSON.parse(decodeUtf8(stdout) ?? "");
     return typeof value === "object" && value !== null ? value : {};
   } catch {
-    // The parser's error would quote the secret.
+    // Discard the parser's error, because it would quote the secret.
     return {};
   }
 }

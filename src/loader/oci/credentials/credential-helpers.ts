@@ -25,7 +25,7 @@ export interface CredentialHelpers {
 const RESULT_TTL_MS = 5 * 60_000;
 const FAILURE_TTL_MS = 10_000;
 const MAX_CACHE_ENTRIES = 500;
-/** Each run is a process, and any tenant who names a registry can start one. */
+/** Limits concurrent helper processes, because any tenant can start one by naming a registry. */
 const MAX_CONCURRENT_RUNS = 4;
 
 interface CacheEntry {
@@ -33,7 +33,7 @@ interface CacheEntry {
   readonly expiresAtMs: number;
 }
 
-/** @param run for tests */
+/** @param run replaces the helper runner in tests */
 export function createCredentialHelpers(
   env: HelperEnv,
   clock: Clock,

@@ -40,7 +40,7 @@ export interface Credentials {
   ): Promise<Credential | null>;
 }
 
-/** The scheme options determine each registry's default port. */
+/** The inherited plain-HTTP options determine each registry's default port. */
 export interface CredentialsOptions extends Pick<
   SchemeOptions,
   "insecureHosts" | "registryCas"
@@ -48,8 +48,8 @@ export interface CredentialsOptions extends Pick<
   /** The result of `dockerConfigFileOf`; null if there is none. */
   readonly dockerConfigFile: string | null;
   /**
-   * Locates further credential files. Also the environment of credential helpers, including their
-   * PATH.
+   * The environment that is used to locate further credential files. It is also passed to
+   * credential helpers and supplies their PATH.
    */
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;

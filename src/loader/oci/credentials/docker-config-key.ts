@@ -121,7 +121,7 @@ function canonicalRegistry(
   return parsed.kind === "ok" ? parsed.value.registry : null;
 }
 
-/** `port` includes its colon, or is "" if absent. */
+/** Splits `host:port`. The returned `port` includes its colon, or is "" if absent. */
 function splitPort(text: string): { name: string; port: string } {
   const { name = "", port } = HOST_AND_PORT.exec(text)?.groups ?? {};
   return { name, port: port === undefined ? "" : `:${port}` };

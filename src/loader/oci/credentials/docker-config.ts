@@ -33,7 +33,7 @@ export type AuthEntry = { readonly key: DockerConfigKey } & (
   | { readonly kind: "credential"; readonly credential: Credential }
   /** No secret: access is anonymous, or the secret is in the credential store. */
   | { readonly kind: "empty" }
-  /** `problem` never quotes the entry. */
+  /** An invalid entry. `problem` never quotes its content. */
   | { readonly kind: "problem"; readonly problem: string }
 );
 
@@ -106,7 +106,7 @@ function parseObject(text: Uint8Array): Parsed<Fields> {
   try {
     value = JSON.parse(json);
   } catch {
-    // The parser's error would quote the input.
+    // Discard the parser's error, because it would quote the input.
     return error("it is not JSON");
   }
   return isJsonObject(value) ? ok(value) : error("expected a JSON object");

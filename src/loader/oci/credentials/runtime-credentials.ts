@@ -39,7 +39,10 @@ export type RuntimeCredentialFor = (
   scope: RequestScope,
 ) => Promise<Credential | null>;
 
-/** How messages name the files. Their paths must not be revealed to a step's author. */
+/**
+ * The names of the credential files in error messages. Their paths must not be revealed to a step's
+ * author.
+ */
 const FILE_LABELS: Readonly<Record<CredentialFileKind, string>> = {
   docker: "the runtime's Docker config (DOCKER_CONFIG)",
   containers: "the runtime's auth.json (REGISTRY_AUTH_FILE)",
@@ -48,9 +51,10 @@ const FILE_LABELS: Readonly<Record<CredentialFileKind, string>> = {
 const DOCKER_HUB_URL = "https://index.docker.io/v1/";
 
 /**
- * Runs the helper that Docker would run: the registry's `credHelpers` entry, or else `credsStore`.
- * Falls back to `auths` if there is no helper or it has no credential. Docker reads `auths` only in
- * the first case, but a configured secret should not be silently ignored.
+ * Creates the lookup for the runtime's credentials. It runs the helper that Docker would run: the
+ * registry's `credHelpers` entry, or else `credsStore`. It falls back to `auths` if there is no
+ * helper or the helper has no credential. Docker reads `auths` only if there is no helper, but a
+ * configured secret should not be silently ignored.
  *
  * The returned function throws LoaderError pull-credential-invalid, resolve-cancelled or
  * still-resolving.
@@ -94,7 +98,8 @@ export function createRuntimeCredentials({
     const config = file.current();
     if (config.kind === "error") {
       if (kind === "docker") throw invalidConfigError(config.message);
-      // The file may belong to another user, because XDG_RUNTIME_DIR survives a user switch.
+      // Skip the file instead of failing. It may belong to another user, because XDG_RUNTIME_DIR
+      // survives a user switch.
       warnOnce(
         { file: filePath, reason: config.message },
         "skipping an unreadable credential file",
@@ -153,9 +158,10 @@ function helperFor(
 }
 
 /**
- * `docker login` leaves an empty entry when it saves the secret in the store. Without an entry,
- * there is no sign that the store had a secret. A config copied from another machine, whose store
- * is not installed here, must not block pulls of public modules.
+ * Whether `credsStore` is known to hold the secret. `docker login` leaves an empty `auths` entry
+ * when it saves the secret there. Without that entry, a missing store is not an error: a config
+ * copied from another machine, whose store is not installed here, must not block pulls of public
+ * modules.
  */
 function hasSecretInStore(entry: AuthEntry | null): boolean {
   return entry?.kind === "empty";

@@ -13,7 +13,7 @@ export interface Artifact {
 
 /** A raw layer: not archived or compressed. */
 export type ArtifactLayer =
-  /** Too large to keep in memory, so its bytes stay in a file. */
+  /** A layer that is too large to keep in memory, so its bytes stay in a file. */
   | {
       readonly kind: "module";
       readonly digest: Digest;
@@ -73,8 +73,8 @@ export function buildArtifact(options: {
   const configBytes = jsonBytes({
     created: options.created.toISOString(),
     architecture: "wasm",
-    // A core module is always wasip1, regardless of its imports: the layout defines no other value
-    // for it.
+    // A core module is always wasip1, regardless of its imports: the CNCF layout defines no other
+    // value for it.
     os: module.abi === 1 ? "wasip1" : "wasip2",
     layerDigests: layers.map(({ digest }) => digest),
     ...(module.abi === 1 ? {} : { component: componentConfig(module) }),
@@ -99,7 +99,7 @@ function moduleManifestLayer(bytes: Uint8Array): ArtifactLayer {
   return { kind: "module-manifest", digest: digestOf(bytes), bytes };
 }
 
-/** The layout requires this field for components. */
+/** Builds the config metadata that the CNCF layout requires for components. */
 function componentConfig(module: PublishedModule & { readonly abi: 2 }) {
   const { exports, imports } = module.component;
   return { exports, imports };

@@ -45,7 +45,7 @@ import {
 /** Loads OCI image manifests by digest from memory, disk or the registry. */
 export interface Images {
   /**
-   * Returns the image with this digest. Needs no network if the image is cached and the puller's
+   * Returns the image with this digest. Needs no network if the image is cached and the caller's
    * access is verified. Access that required a credential is re-verified periodically; while the
    * registry is unreachable, the earlier verification stays valid.
    * @throws LoaderError, without the module's name in the message
@@ -57,8 +57,8 @@ export interface Images {
    */
   cached(digest: Digest, puller: Puller): Promise<Image | null>;
   /**
-   * Caches a manifest that the registry has just sent to this puller. For an index, also fetches
-   * its image.
+   * Caches a manifest that the registry has just returned for this repository and credential. For
+   * an index, also fetches its image.
    * @throws LoaderError, without the module's name in the message
    */
   add(
@@ -67,12 +67,12 @@ export interface Images {
     scope: RequestScope,
   ): Promise<Image>;
   /**
-   * Call this after the registry has confirmed the digest for this puller. If the puller has pulled
-   * the image before, renews its access and returns the image. Returns null if the manifest must be
-   * fetched.
+   * Renews cached access and returns the image, if it was pulled before from this repository with
+   * this credential. Returns null if the manifest must be fetched. Call this only after the
+   * registry has confirmed the digest for `puller`.
    */
   renewAccess(digest: Digest, puller: Puller): Promise<Image | null>;
-  /** Revokes the puller's cached access after the registry has refused it. */
+  /** Revokes cached access to the digest after the registry has refused `puller`. */
   revokeAccess(digest: Digest, puller: Puller): Promise<void>;
 }
 
@@ -82,8 +82,8 @@ export interface FetchedManifest extends DeliveredManifest {
 }
 
 /**
- * The content behind a digest. An index can list any image, even one from another repository, so
- * the index and the image are fetched and access-checked separately.
+ * The parsed manifest or index for a digest. An index can list any image, even one from another
+ * repository, so the index and the image are fetched and access-checked separately.
  */
 type ManifestEntry =
   | { readonly kind: "image"; readonly image: Image }
@@ -147,7 +147,7 @@ export function createImages(parts: ImagesDependencies): Images {
     { at }: Puller,
   ): ManifestEntry {
     const { bytes, contentType, digest, redirectedTo } = fetched;
-    // Hashed, because the registry controls the header and it can be tens of KB.
+    // Hash the key, because the registry controls the Content-Type header, which can be tens of KB.
     const key = partsDigest([digest, contentType ?? ""]);
     try {
       const refusal = parseErrors.get(key);
@@ -204,7 +204,9 @@ export function createImages(parts: ImagesDependencies): Images {
     }
   }
 
-  /** Finds a cached image that contains the digest, among those that this puller may access. */
+  /**
+   * Finds a cached image that lists the digest, considering only images that `puller` may access.
+   */
   async function ownerOf(
     digest: Digest,
     puller: Puller,
@@ -220,8 +222,9 @@ export function createImages(parts: ImagesDependencies): Images {
   }
 
   /**
-   * Verifies access with the registry. A puller's first access fetches the manifest even if it is
-   * cached, because any registry can claim to have a digest. Later checks need only a HEAD request.
+   * Verifies access with the registry. The first access with a repository and credential fetches
+   * the manifest even if it is cached, because any registry can claim to have a digest. Later
+   * checks need only a HEAD request.
    */
   async function queryRegistry(
     digest: Digest,
@@ -248,7 +251,8 @@ export function createImages(parts: ImagesDependencies): Images {
     // Require the digest header, because a maintenance page may respond with 200 to everything.
     if (claimedDigest !== digest)
       return await queryRegistry(digest, null, puller, scope);
-    // Valid for this puller only. Only a download establishes that a manifest is public.
+    // Record access for this repository and credential only. A manifest is marked public only after
+    // a download.
     await proofs.prove(accessRequest(digest, puller), false);
     return pulledBefore;
   }
@@ -283,7 +287,8 @@ export function createImages(parts: ImagesDependencies): Images {
         );
         return local;
       }
-      // A replica without the module reports the same message.
+      // Keep the original message, so that it matches that of a replica that has not cached the
+      // module.
       throw withDetail(
         refuse("access-unproven", thrown.message, thrown),
         "it is in the cache, but this step's permission to pull it could not be verified",

@@ -12,16 +12,16 @@ import type { Layer } from "./image.js";
 import type { Puller, Registry } from "../registry.js";
 
 /**
- * Verifies that a puller may read a layer. Access to a manifest is not enough: a manifest can list
- * any digest, including a cached module from another tenant's private repository. The manifest's
- * repository must prove that it has the layer.
+ * Verifies that a caller may read a layer. Access to a manifest is not enough: a manifest can list
+ * any digest, including a cached module from another tenant's private repository. The layer must be
+ * confirmed to exist in the manifest's repository.
  */
 export interface LayerAccess {
   /**
-   * Returns the layer's origin. Until access is verified, the layer must be downloaded even if it
-   * is cached. Access is verified when the puller downloads the layer from the repository, or when
-   * a HEAD request confirms a layer that the same registry has served before. Layer access does not
-   * expire; only manifest access is re-verified.
+   * Returns the layer's download source. Until access is verified, the layer must be downloaded
+   * even if it is cached. Access is verified when the caller downloads the layer from the
+   * repository, or when a HEAD request confirms a layer that the same registry has served before.
+   * Layer access does not expire; only manifest access is re-verified.
    * @throws LoaderError, without the module's name in the message
    */
   originOf(
@@ -51,14 +51,14 @@ export function createLayerAccess(
     const blob = await registry.blob(digest, sizeBytes, puller, scope);
     const { chunks, redirectedTo } = blob;
     return {
-      // Do not describe cross-origin content, which would reveal it to an attacker who controls the
-      // redirect.
+      // Do not sniff cross-origin content, because the description would reveal it to an attacker
+      // who controls the redirect.
       ...(redirectedTo === null ? sniffStream(chunks, sizeBytes) : { chunks }),
       redirectedTo,
       discard: () => blob.discard(),
       async verified() {
-        // Record the puller's access first. With only the second record, the next request would
-        // send a HEAD.
+        // Record the caller's access first. If only the registry-wide record existed, the next
+        // request would send a HEAD request.
         await proofs.prove(accessRequest(layer, puller), !blob.usedCredential);
         await proofs.prove(servedByRegistry(layer, puller), true);
       },
@@ -126,8 +126,8 @@ function accessRequest(
 }
 
 /**
- * The record that the registry has served the layer from any repository to any puller. Its location
- * ends with a slash, so it cannot collide with a repository.
+ * The access record meaning that the registry has served the layer, from any repository and with
+ * any credential. Its location ends with a slash, so it cannot collide with a repository.
  */
 function servedByRegistry({ digest }: Layer, { at }: Puller): AccessRequest {
   return { location: `${at.registry}/`, digest, identity: ANONYMOUS };

@@ -9,8 +9,8 @@ import type { PackedModules } from "./packed-modules.js";
 import { parseStrictJson } from "./strict-json.js";
 
 /**
- * A part of a manifest or index whose digest users pin by accident: a layer, the config, a child
- * manifest or an unpacked module.
+ * Content that users pin by mistake instead of the manifest or index that contains it: a layer, the
+ * config, a child manifest or an unpacked module.
  */
 export interface ManifestPart {
   /** A phrase for error messages, such as `a layer`. */
@@ -20,7 +20,9 @@ export interface ManifestPart {
 
 const CHILD: ManifestPart = { name: "a manifest", whole: "index" };
 
-/** Returns the part of a manifest or index that has this digest, or null. */
+/**
+ * Returns the layer, config or child manifest that has this digest in a manifest or index, or null.
+ */
 export function partInManifest(
   bytes: Uint8Array,
   digest: Digest,

@@ -4,7 +4,10 @@ import { LoaderError, refuse, withDetail } from "../../error.js";
 import type { ManifestPart } from "./manifest-part.js";
 import type { Puller, Registry } from "../registry.js";
 
-/** The manifest or index that contains a digest, and the part that the digest names. */
+/**
+ * The manifest or index that contains a digest, and which of its contents (such as a layer) the
+ * digest identifies.
+ */
 export interface Owner {
   readonly digest: Digest;
   readonly part: ManifestPart;
@@ -14,9 +17,10 @@ export interface Owner {
 const HTTP_STATUS = /: HTTP \d{3}\b/u;
 
 /**
- * Adds a hint about what the digest names to the error of a manifest GET. Users often pin a layer's
- * digest, and registries respond to that with 404, 400 or 500, or with the layer itself. Uses only
- * HEAD requests, which do not count as pulls. Never rejects.
+ * Adds a hint to the error of a failed manifest GET, explaining what the digest identifies. Users
+ * often pin a layer's digest, and registries respond to that with 404, 400 or 500, or with the
+ * layer itself. Uses only HEAD requests, which do not count against pull rate limits. Never
+ * rejects.
  * @param owner the cached manifest that contains the digest; null if none does
  */
 export async function explainMissing(
@@ -54,7 +58,8 @@ export async function explainMissing(
       : [`the tag ${tag ?? ""} resolves to ${escaped(tagged)}`]),
   );
   if (owner === null) return error;
-  // Only a replica that has the owner in its cache knows this.
+  // This hint goes in the error's detail, because only a replica that has cached the containing
+  // manifest can produce it.
   const { name, whole } = owner.part;
   return withDetail(
     error,

@@ -8,6 +8,7 @@ export function partsDigest(parts: Iterable<string | Uint8Array>): string {
     // Length-prefix each part, so that different splits of the same bytes hash differently.
     pieces.push(Buffer.from(`${bytes.length}:`), bytes);
   }
-  // Hash in one call, because the overhead of each call equals hashing a small credential.
+  // Hash everything in one call, because each call's overhead costs as much as hashing a small
+  // credential.
   return hash("sha256", Buffer.concat(pieces), "hex");
 }

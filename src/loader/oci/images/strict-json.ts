@@ -3,7 +3,10 @@ import type { Parsed } from "../../../common/ports.js";
 import type { JsonValue } from "../../../util/formats/json.js";
 
 const MAX_DEPTH = 32;
-/** Parse time depends on the number of values. Real manifests have a few dozen, rarely hundreds. */
+/**
+ * Limits the number of values, which determines parse time. Real manifests have a few dozen values,
+ * rarely hundreds.
+ */
 const MAX_DELIMITERS = 10_000;
 
 /**
@@ -32,7 +35,8 @@ export function parseStrictJson(
     // JSON.parse is not recursive, so deep nesting cannot overflow the stack.
     value = JSON.parse(text) as JsonValue;
   } catch (thrown) {
-    // The parser quotes the text, which may be an error page with a request ID.
+    // Keep the parser's error out of the message: it quotes the input, which may be an error page
+    // with a request ID.
     return {
       kind: "error",
       message: "it is not JSON",

@@ -37,8 +37,8 @@ export async function uploadBlob(
       attemptScope,
     );
     if (headResponse.status === 200) return headResponse;
-    // Upload after any other status, including a redirect or an error. Uploading is harmless, and
-    // unlike HEAD its responses have error text.
+    // Upload the blob if HEAD returned any other status, including a redirect or an error.
+    // Uploading is harmless, and unlike HEAD responses, upload responses include error text.
     await headResponse.discard();
     expectedStatus = 202;
     const opened = await openUpload(repository, attemptScope);

@@ -67,7 +67,7 @@ describe("loader/oci/registry: credentials", () => {
     { name: "with a credential", credentials: "regcred" },
     { name: "anonymously", credentials: null },
   ])(
-    "does not contact an unknown token server that the registry names, $name",
+    "does not contact an unknown token server named in the challenge when pulling $name",
     async ({ credentials }) => {
       const other = await rig.registry();
       challenge(registry, `Bearer realm="${other.url}/t",service="x"`);
@@ -165,7 +165,7 @@ describe("loader/oci/registry: credentials", () => {
       usableS: 270,
     },
   ])(
-    "reuses the token from $fields for $usableS s",
+    "caches a token for $usableS s when the token response is $fields",
     async ({ fields, usableS }) => {
       const source = publicModule();
       challenge(registry, `Bearer realm="${registry.url}/token"`);
@@ -327,25 +327,30 @@ describe("loader/oci/registry: credentials", () => {
       location: "http://[::ffff:7f00:1]:PORT/blob",
       want: 'HOST: redirect to an invalid host (redirected to http://[::ffff:7f00:1]:PORT/blob; host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address)',
     },
-  ])("names the refused redirect target: $location", async (row) => {
-    const { port } = new URL(registry.url);
-    const source = publicModule();
-    registry.intercept(({ method, path }) =>
-      method === "GET" && path.includes("/blobs/")
-        ? {
-            status: 302,
-            headers: { location: row.location.replace("PORT", port) },
-          }
-        : "pass",
-    );
+  ])(
+    "names the target in the error when it refuses a redirect to $location",
+    async (row) => {
+      const { port } = new URL(registry.url);
+      const source = publicModule();
+      registry.intercept(({ method, path }) =>
+        method === "GET" && path.includes("/blobs/")
+          ? {
+              status: 302,
+              headers: { location: row.location.replace("PORT", port) },
+            }
+          : "pass",
+      );
 
-    const message = textWithDetail(await failureOf(pull(rig.loader(), source)));
+      const message = textWithDetail(
+        await failureOf(pull(rig.loader(), source)),
+      );
 
-    const want = row.want
-      .replace("HOST", registry.authority)
-      .replace("PORT", port);
-    expect(message.endsWith(`: ${want}`), message).toBe(true);
-  });
+      const want = row.want
+        .replace("HOST", registry.authority)
+        .replace("PORT", port);
+      expect(message.endsWith(`: ${want}`), message).toBe(true);
+    },
+  );
 
   it.each(["the runtime's", "a step's"])(
     "an entry without a secret does not affect other entries in %s Docker config",
@@ -454,7 +459,7 @@ describe("loader/oci/registry: credentials", () => {
   });
 
   it.each(["org-b/x", "org-a-b/x", "org/org-a"])(
-    "does not use the credential of org-a for %s",
+    "does not use a credential scoped to org-a for the repository %s",
     async (repository) => {
       const { authority } = registry;
       const auths = { [`${authority}/org-a`]: { auth: LOGIN_AUTH } };

@@ -51,7 +51,7 @@ describe("loader/oci/registry-error-text", () => {
       want: "no",
     },
     {
-      name: "ignores JSON of another shape",
+      name: "ignores JSON that is not a registry error",
       body: `{"secret": "hunter2 of another server"}`,
       want: "",
     },

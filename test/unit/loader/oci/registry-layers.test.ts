@@ -339,14 +339,17 @@ describe("loader/oci/registry: distribution protocol", () => {
       response: { status: 200, body: WASM.subarray(0, 9) },
       want: `; received 9 of ${WASM.length} bytes)`,
     },
-  ])("describes unexpected content from $kind: $want", async (row) => {
-    const { pinned: source } = publish();
-    overrideGets(row.kind, row.response);
+  ])(
+    "describes unexpected content from the $kind endpoint in the error: $want",
+    async (row) => {
+      const { pinned: source } = publish();
+      overrideGets(row.kind, row.response);
 
-    const error = await failureOf(pull(rig.loader(), source));
+      const error = await failureOf(pull(rig.loader(), source));
 
-    expect(textWithDetail(error)).toContain(row.want);
-  });
+      expect(textWithDetail(error)).toContain(row.want);
+    },
+  );
 
   it("describes unexpected content in place of a tag's manifest", async () => {
     const { manifestDigest: expectedDigest } = publish();
@@ -360,7 +363,7 @@ describe("loader/oci/registry: distribution protocol", () => {
     );
   });
 
-  it("names a missing module manifest", async () => {
+  it("names the module manifest in the error when its blob is missing", async () => {
     const { pinned: source } = publish();
     overrideGets("blobs", { status: 200, body: WASM }, { status: 404 });
 
@@ -373,7 +376,7 @@ describe("loader/oci/registry: distribution protocol", () => {
   });
 
   describe("limits the response size of", () => {
-    it.each(["pinned", "tagged"] as const)("a manifest, %s", async (kind) => {
+    it.each(["pinned", "tagged"] as const)("a %s manifest", async (kind) => {
       const source = publish()[kind];
       const { body, sent } = endless();
       overrideGets("manifests", { status: 200, body });
@@ -951,7 +954,7 @@ describe("loader/oci/registry: TLS", () => {
     { name: "configured", isConfigured: true },
     { name: "not configured", isConfigured: false },
   ])(
-    "sends the credential to an https token server only if it is configured: $name",
+    "sends the credential only to a configured https token server (server is $name)",
     async ({ isConfigured }) => {
       const tokens = await rig.registry({ tls });
       const login = { username: "u", password: "hunter2" };

@@ -383,23 +383,26 @@ describe("loader/oci/registry: secrets", () => {
       entry: { registrytoken: `${SECRET}\n` },
       arrange: () => undefined,
     },
-  ])("appear in no message, log line or file after $name", async (row) => {
-    const source = privateModule();
-    await row.arrange();
-    const credentialOf = regcred({ [registry.authority]: row.entry });
-    const loading = rig.loader();
+  ])(
+    "appear in no message, log line or file (scenario: $name)",
+    async (row) => {
+      const source = privateModule();
+      await row.arrange();
+      const credentialOf = regcred({ [registry.authority]: row.entry });
+      const loading = rig.loader();
 
-    const pulling = pull(loading, source, credentialOf);
+      const pulling = pull(loading, source, credentialOf);
 
-    if (row.isPulled) expect((await pulling).bytes).toEqual(WASM);
-    else expectNoSecretIn(everythingIn(await failureOf(pulling)));
-    expectNoSecretIn(inspect(loading.lines, { depth: 9 }));
-    expectNoSecretIn(inspect(loading.counted));
-    const files = await filesIn(rig.cacheDir);
-    if (row.isPulled) expect(files.size).toBeGreaterThan(3);
-    for (const [name, content] of files)
-      expectNoSecretIn(`${name} ${content.toString("latin1")}`);
-  });
+      if (row.isPulled) expect((await pulling).bytes).toEqual(WASM);
+      else expectNoSecretIn(everythingIn(await failureOf(pulling)));
+      expectNoSecretIn(inspect(loading.lines, { depth: 9 }));
+      expectNoSecretIn(inspect(loading.counted));
+      const files = await filesIn(rig.cacheDir);
+      if (row.isPulled) expect(files.size).toBeGreaterThan(3);
+      for (const [name, content] of files)
+        expectNoSecretIn(`${name} ${content.toString("latin1")}`);
+    },
+  );
 
   it("do not leak from an invalid Docker config", async () => {
     const dockerConfigFile = rig.file("config.json", `{"auths": ${SECRET}`);

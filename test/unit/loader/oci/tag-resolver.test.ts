@@ -113,7 +113,8 @@ describe("loader/oci/tag-resolver", () => {
       "registry-auth-failed",
       "registry-auth-failed",
     ]);
-    // The pointer does not help either: it records the tag's digest, not who may access it.
+    // The outage fallback also refuses this caller: the tag's stored digest does not record who may
+    // access it.
     world.registry.intercept(() => status(503));
     const offline = await refusalOf(loader.load({ user: "mallory" }));
     expect(offline.detail).toMatch(/refused the last request/u);

@@ -219,7 +219,7 @@ function authenticatedAs(user: string): PullContext {
   return { credentialOf: () => data, redirectPolicy: null };
 }
 
-/** Returns the warning's text and marks it as reported, as a response would. */
+/** Returns the warning's text and marks it as reported, as sending a function response would. */
 function reportWarning(warning: Warning | null): string | null {
   warning?.markReported();
   return warning?.text ?? null;

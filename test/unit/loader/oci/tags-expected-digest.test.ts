@@ -52,7 +52,7 @@ describe("loader/oci/tags: expectedDigest", () => {
     );
   });
 
-  it("explains an expected digest that names a layer or the config", async () => {
+  it("adds a hint to the error when the expected digest identifies a layer or the config", async () => {
     const world = await openTagWorld();
     const { manifestDigest, layerDigest } = world.publish("one");
     const configDigest = world.registry.addBlob(Buffer.from("{}"));
@@ -75,7 +75,7 @@ describe("loader/oci/tags: expectedDigest", () => {
     expect(config).toBe(wantFor(configDigest, "the config"));
   });
 
-  it("explains an expected digest that names a manifest in the index", async () => {
+  it("adds a hint to the error when the expected digest identifies a manifest in the index", async () => {
     const world = await openTagWorld();
     const { manifestDigest } = world.publish("one");
     const index = world.registry.addManifest(
@@ -188,7 +188,7 @@ describe("loader/oci/tags: expectedDigest", () => {
       { name: "with a tag", tag: ":v1", hasTag: true },
       { name: "without a tag", tag: "", hasTag: false },
     ])(
-      "is explained, including the tag's digest if there is a tag: $name",
+      "fails with a hint, which includes the tag's digest if there is a tag: $name",
       async ({ tag, hasTag }) => {
         const world = await openTagWorld();
         const { layerDigest, manifestDigest } = world.publish("one");
@@ -209,7 +209,7 @@ describe("loader/oci/tags: expectedDigest", () => {
         );
         expect(unknown.message).not.toContain("is a layer or config blob");
         expect(unknown.message.endsWith(end)).toBe(true);
-        // A GET by the tag would count as a pull.
+        // A manifest GET by tag would count against the pull rate limit.
         expect(world.requests()).not.toContain("GET manifests/v1");
       },
     );
@@ -259,7 +259,7 @@ describe("loader/oci/tags: expectedDigest", () => {
   });
 
   describe("with a digest in the reference", () => {
-    it("requires both digests to be equal, without contacting the registry", async () => {
+    it("requires the reference's digest to equal expectedDigest, without contacting the registry", async () => {
       const { world, digest, loader } = await openWarmWorld();
       const at = `${world.ref}@${digest}`;
 
@@ -278,7 +278,7 @@ describe("loader/oci/tags: expectedDigest", () => {
   });
 
   describe("while the registry is unreachable", () => {
-    it("serves the expected module from the cache, regardless of the pointer", async () => {
+    it("serves the expected module from the cache, regardless of the tag's last known digest", async () => {
       const world = await openTagWorld();
       const first = world.publish("one").manifestDigest;
       await world.open().load({ expectedDigest: first });
@@ -293,7 +293,7 @@ describe("loader/oci/tags: expectedDigest", () => {
       expect((await loader.load()).content).toBe("two");
     });
 
-    it("has no pointer to fall back to if only steps with expectedDigest loaded the tag", async () => {
+    it("has no last known digest to fall back to if only steps with expectedDigest loaded the tag", async () => {
       const world = await openTagWorld();
       const { manifestDigest } = world.publish("one");
       const loader = world.open();
@@ -385,7 +385,7 @@ describe("loader/oci/tags: tag updates", () => {
     });
   });
 
-  it("a late response to an earlier lookup does not move the pointer back", async () => {
+  it("a late response to an earlier lookup does not revert the tag's last known digest", async () => {
     const world = await openTagWorld();
     const first = world.publish("one").manifestDigest;
     const gate = createGate();

@@ -72,7 +72,7 @@ describe("loader/oci/tags: outage fallback", () => {
         want: /no response in time/u,
       },
       {
-        name: "token service down",
+        name: "a token server outage",
         fail: ({ world: { registry } }) => {
           registry.requireBearer(null);
           registry.intercept(({ path }) =>
@@ -141,7 +141,7 @@ describe("loader/oci/tags: outage fallback", () => {
       name: string;
       respond: () => ScriptedResponse;
       want: LoaderErrorCode;
-      /** The code when expectedDigest is set. Defaults to `want`. */
+      /** The expected error code when expectedDigest is set. Defaults to `want`. */
       wantExpecting?: LoaderErrorCode;
     }>([
       ...[

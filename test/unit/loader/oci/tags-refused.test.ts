@@ -26,7 +26,7 @@ const user = LOGIN.username;
 
 describe("loader/oci/tags: after the registry refuses a tag", () => {
   it.each([401, 403])(
-    "HTTP %d forces the credential to re-verify access to the tag's digest",
+    "re-verifies the credential's access to the tag's digest after HTTP %d",
     async (code) => {
       const world = await openTagWorld();
       const { manifestDigest } = world.publish("one");
@@ -52,7 +52,7 @@ describe("loader/oci/tags: after the registry refuses a tag", () => {
     { name: "with a credential", login: LOGIN, options: { user } },
     { name: "anonymously", login: null, options: {} },
   ])(
-    "discards the --tag-resolve-interval entry that was resolved $name",
+    "discards the resolution cached under --tag-resolve-interval for a tag pulled $name",
     async ({ login, options }) => {
       const world = await openTagWorld();
       world.publish("one");

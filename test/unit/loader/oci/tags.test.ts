@@ -42,7 +42,7 @@ describe("loader/oci/tags: fallback to the last known digest", () => {
       );
     });
 
-    it("the pointer exists but its manifest is not cached", async () => {
+    it("the tag's last digest is known but its manifest is not cached", async () => {
       const { world, digest } = await openWarmWorld();
       rmSync(path.join(world.cacheDir, "manifests"), { recursive: true });
       const loader = world.open();
@@ -75,7 +75,7 @@ describe("loader/oci/tags: fallback to the last known digest", () => {
         at: (host: string) =>
           `${host.replace("127.0.0.1", "localhost")}/a/b:v1`,
       },
-    ])("the only pointer is for $name", async ({ at }) => {
+    ])("a last digest is known only for $name", async ({ at }) => {
       const { world, loader } = await openWarmWorld();
       world.registry.intercept(() => status(503));
 
@@ -156,7 +156,7 @@ describe("loader/oci/tags: fallback to the last known digest", () => {
       expect.stringContaining(`using ${digest}`),
       null,
     ]);
-    // Another process reaches the registry and moves the shared pointer.
+    // Another process reaches the registry and updates the tag's digest in the shared cache.
     isDown = false;
     loader.advance(5_001);
     const second = world.publish("two").manifestDigest;
@@ -211,7 +211,7 @@ describe("loader/oci/tags: the outage warning", () => {
 
   afterEach(() => rig.close());
 
-  it("is repeated until one response has reported it", async () => {
+  it("is repeated until one function response has included it", async () => {
     registry.addModule("a/b", { wasm: WASM, tag: "v1" });
     const source = tagged(`${registry.authority}/a/b:v1`);
     const loading = rig.loader();
@@ -221,7 +221,7 @@ describe("loader/oci/tags: the outage warning", () => {
     const first = await warningOf(loading, source);
     const second = await warningOf(loading, source);
     const third = await warningOf(loading, source);
-    // One report is enough for all callers.
+    // Once one caller has reported the warning, no other caller receives it.
     second?.markReported();
     const after = await warningOf(loading, source);
 

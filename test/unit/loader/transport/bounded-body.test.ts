@@ -55,7 +55,7 @@ describe("loader/transport/bounded-body", () => {
     { lengths: ["5"], want: "got 5 bytes" },
     { lengths: ["1", "5"], want: "got 5 bytes" },
   ])(
-    "rejects without reading when Content-Length is $lengths",
+    "rejects without reading the body when Content-Length ($lengths) exceeds the limit",
     async ({ lengths, want }) => {
       const response = fakeResponse({
         headers: { "content-length": lengths },
@@ -152,7 +152,7 @@ describe("loader/transport/bounded-body", () => {
       { name: "one byte each", chunks: ones(10_100), wantChunksRead: 10_040 },
       // The large chunk raises the limit by 100 chunks.
       {
-        name: "one byte each after a large one",
+        name: "one byte each after a large chunk",
         chunks: [new Uint8Array(25_600), ...ones(10_200)],
         wantChunksRead: 10_140,
       },
@@ -180,9 +180,12 @@ describe("loader/transport/bounded-body", () => {
     );
 
     it.each([
-      { name: "10,000 of one byte, then the rest", chunks: ones(10_000) },
       {
-        name: "13 bytes each",
+        name: "10,000 one-byte chunks, then one large chunk",
+        chunks: ones(10_000),
+      },
+      {
+        name: "chunks of 13 bytes each",
         chunks: Array.from({ length: 10_082 }, () => bytes("a".repeat(13))),
       },
       { name: "exactly at the chunk limit", chunks: ones(10_039) },

@@ -56,7 +56,7 @@ describe("loader/transport/circuit-breaker", () => {
     );
   });
 
-  it("does not extend the 5 s when it rejects a request", async () => {
+  it("does not extend the 5 s open period when it rejects a request", async () => {
     const last = fakeResponse();
     const { sendTo, clock } = breaker(connectionError, last);
 
@@ -156,9 +156,12 @@ describe("loader/transport/circuit-breaker", () => {
       { hadMs: 1_990, opens: false },
       { hadMs: 2_000, opens: true },
       { hadMs: 4_900, opens: true },
-    ])("opens after a wait of $hadMs ms: $opens", async ({ hadMs, opens }) => {
-      expect(await opensAfter(endsAtMs - hadMs, endsAtMs)).toBe(opens);
-    });
+    ])(
+      "opens the circuit only if the request waited at least 2 s (waited $hadMs ms, opens: $opens)",
+      async ({ hadMs, opens }) => {
+        expect(await opensAfter(endsAtMs - hadMs, endsAtMs)).toBe(opens);
+      },
+    );
   });
 
   it.each([
@@ -196,7 +199,7 @@ describe("loader/transport/circuit-breaker", () => {
       expect(requests).toHaveLength(4);
     });
 
-    it("counts a response that arrived while another path was hanging", async () => {
+    it("treats the server as healthy if it responded while another path was hanging", async () => {
       const clock = manualClock();
       const last = fakeResponse();
       const sendTo = withCircuitBreaker(async ({ url }) => {
@@ -229,7 +232,7 @@ describe("loader/transport/circuit-breaker", () => {
       );
     });
 
-    it("does not count a response from another server", async () => {
+    it("does not treat a response from another server as a sign of health", async () => {
       const { sendTo } = breaker(fakeResponse(), connectionError);
       await sendTo("https://other.test/a");
 
@@ -275,7 +278,7 @@ describe("loader/transport/circuit-breaker", () => {
     expect(requests).toHaveLength(1_002);
   });
 
-  it("forwards the request and the scope", async () => {
+  it("forwards the request and its RequestScope to the inner transport", async () => {
     const scope = scopeWithoutDeadline();
     const request = get("https://h.test/a");
     const given: unknown[] = [];

@@ -59,23 +59,26 @@ const USER_INFO =
   "h.test: redirect with a user name or password (redirected to https://h.test/a)";
 
 describe("loader/transport/redirects", () => {
-  it.each([301, 302, 303, 307, 308])("follows %d", async (status) => {
-    const moved = redirect("https://other.test/b?sig=hunter2", status);
-    const last = fakeResponse();
-    const send = scriptedSend(moved, last);
+  it.each([301, 302, 303, 307, 308])(
+    "follows an HTTP %d redirect",
+    async (status) => {
+      const moved = redirect("https://other.test/b?sig=hunter2", status);
+      const last = fakeResponse();
+      const send = scriptedSend(moved, last);
 
-    const got = await withRedirects(send, admitAll)(
-      get("https://h.test/a"),
-      scopeWithoutDeadline(),
-    );
+      const got = await withRedirects(send, admitAll)(
+        get("https://h.test/a"),
+        scopeWithoutDeadline(),
+      );
 
-    expect(got).toMatchObject({ status: last.status, url: last.url });
-    expect(moved.discards).toBe(1);
-    expect(send.requests[1]).toEqual(get("https://other.test/b?sig=hunter2"));
-  });
+      expect(got).toMatchObject({ status: last.status, url: last.url });
+      expect(moved.discards).toBe(1);
+      expect(send.requests[1]).toEqual(get("https://other.test/b?sig=hunter2"));
+    },
+  );
 
   it.each([200, 204, 300, 304, 305, 400])(
-    "does not follow %d",
+    "does not follow HTTP %d",
     async (status) => {
       const first = redirect("https://other.test/", status);
 
@@ -101,7 +104,7 @@ describe("loader/transport/redirects", () => {
   });
 
   it.each(["POST", "PUT", "PATCH"] as const)(
-    "returns the redirect of a %s to the caller",
+    "returns the redirect to the caller for a %s request",
     async (method) => {
       const first = redirect("https://h.test/b");
 
@@ -124,7 +127,7 @@ describe("loader/transport/redirects", () => {
       want: "https://other.test/b",
     },
     { location: "\\\\other.test\\b", want: "https://other.test/b" },
-  ])("resolves $location", async ({ location, want }) => {
+  ])("resolves the redirect location $location", async ({ location, want }) => {
     const send = scriptedSend(redirect(location), fakeResponse());
     const admitted: string[] = [];
     const follow = withRedirects(send, (url) => {
@@ -158,16 +161,19 @@ describe("loader/transport/redirects", () => {
       to: "https://h.test:444/b",
       want: CROSS_ORIGIN_HEADERS,
     },
-  ])("forwards only the headers allowed for $name", async ({ to, want }) => {
-    const send = scriptedSend(redirect(to), fakeResponse());
+  ])(
+    "forwards only the permitted headers on a redirect to $name",
+    async ({ to, want }) => {
+      const send = scriptedSend(redirect(to), fakeResponse());
 
-    await withRedirects(send, admitAll)(
-      get("https://h.test/a", { headers: HEADERS }),
-      scopeWithoutDeadline(),
-    );
+      await withRedirects(send, admitAll)(
+        get("https://h.test/a", { headers: HEADERS }),
+        scopeWithoutDeadline(),
+      );
 
-    expect(send.requests[1]?.headers).toEqual(want);
-  });
+      expect(send.requests[1]?.headers).toEqual(want);
+    },
+  );
 
   it("treats another scheme as another origin", async () => {
     const send = scriptedSend(redirect("https://h.test/b"), fakeResponse());
@@ -280,7 +286,7 @@ describe("loader/transport/redirects", () => {
       location: "https://[::ffff:127.0.0.1]/a",
       want: 'h.test: redirect to an invalid host (redirected to https://[::ffff:7f00:1]/a; host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address)',
     },
-  ])("refuses $location", async ({ location, want }) => {
+  ])("refuses a redirect to $location", async ({ location, want }) => {
     const moved = redirect(location);
     const admitted: URL[] = [];
 
@@ -319,7 +325,7 @@ describe("loader/transport/redirects", () => {
     expect(moved.discards).toBe(1);
   });
 
-  it("forwards the scope", async () => {
+  it("forwards the RequestScope to the inner transport", async () => {
     const scope = scopeWithoutDeadline();
     const scopes: unknown[] = [];
     const send = scriptedSend(redirect("/b"), fakeResponse());
@@ -340,7 +346,7 @@ describe("loader/transport/redirects", () => {
     ];
 
     it.each(failures)(
-      "describes the failure of a redirect target in the detail only: %s",
+      "reports a redirect target's failure only in the error's detail: %s",
       async (code, text) => {
         const failure = new LoaderError(code, text);
         const send = scriptedSend(
@@ -462,7 +468,7 @@ describe("loader/transport/redirects, through the loader: a failing redirect tar
   ];
 
   it.each(targets)(
-    "produces the same message when $name",
+    "fails with the same generic message when $name",
     async ({ start }) => {
       const target = await start();
       const loading = rig.loader();
@@ -481,7 +487,7 @@ describe("loader/transport/redirects, through the loader: a failing redirect tar
     },
   );
 
-  it("produces the same message for the next caller", async () => {
+  it("fails with the same generic message for a second pull that is redirected to the same target", async () => {
     const stopped = await rig.registry();
     await stopped.stop();
     const loading = rig.loader();

@@ -35,7 +35,7 @@ describe("loader/transport/response-timeout", () => {
     });
   });
 
-  it("leaves an earlier scope deadline to the inner transport", async () => {
+  it("lets the inner transport enforce the caller's deadline when it precedes the timeout", async () => {
     const scope = createRequestScope({
       deadlineAtMs: clock.monotonicMs() + 5_000,
     });
@@ -88,7 +88,7 @@ describe("loader/transport/response-timeout", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it("sends with a cancelled scope if the caller has already cancelled", async () => {
+  it("passes on the cancellation if the caller has already cancelled", async () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     scope.cancel();
     const { send, scopes } = fakeTransport();
@@ -136,7 +136,7 @@ describe("loader/transport/response-timeout", () => {
     expect(outcome.error).toBe(reset);
   });
 
-  it("unsubscribes from the scope when the request fails", async () => {
+  it("removes its cancellation listener when the request fails", async () => {
     const { scope, listeners } = countingScope();
     const send = withResponseTimeout(
       () => Promise.reject(new LoaderError("tls-failed", "x")),

@@ -55,12 +55,15 @@ describe("loader/transport/retries", () => {
     await expect(run([error])).rejects.toBe(error);
   });
 
-  it.each(["POST", "PATCH"] as const)("does not retry a %s", async (method) => {
-    const first = fakeResponse({ status: 503 });
+  it.each(["POST", "PATCH"] as const)(
+    "does not retry a %s request",
+    async (method) => {
+      const first = fakeResponse({ status: 503 });
 
-    expect((await run([first], { method })).result).toBe(first);
-    await expect(run([unreachable], { method })).rejects.toBe(unreachable);
-  });
+      expect((await run([first], { method })).result).toBe(first);
+      await expect(run([unreachable], { method })).rejects.toBe(unreachable);
+    },
+  );
 
   it("does not retry a request with skipRetry", async () => {
     const first = fakeResponse({ status: 503 });
@@ -78,7 +81,7 @@ describe("loader/transport/retries", () => {
     expect(result).toBe(first);
   });
 
-  it.each(["HEAD", "PUT"] as const)("retries a %s", async (method) => {
+  it.each(["HEAD", "PUT"] as const)("retries a %s request", async (method) => {
     const last = fakeResponse();
 
     expect((await run([unreachable, last], { method })).result).toBe(last);
@@ -148,7 +151,7 @@ describe("loader/transport/retries", () => {
     { name: "fits", leftMs: 2_100, wantPausesMs: [2_000] },
     { name: "does not fit", leftMs: 2_099, wantPausesMs: [] },
   ])(
-    "honours Retry-After only within the deadline: the delay $name",
+    "retries after Retry-After only if the delay fits within the deadline (delay $name)",
     async ({ leftMs, wantPausesMs }) => {
       const busy = fakeResponse({
         status: 429,
@@ -268,7 +271,7 @@ describe("loader/transport/retries sleep", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it("rejects immediately if the scope is already cancelled", async () => {
+  it("rejects immediately if the request is already cancelled", async () => {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     scope.cancel();
 
@@ -278,7 +281,7 @@ describe("loader/transport/retries sleep", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  it("unsubscribes from the scope when it resolves", async () => {
+  it("removes its cancellation listener when it resolves", async () => {
     const unsubscribe = vi.fn();
     const scope = {
       ...createRequestScope({ deadlineAtMs: Infinity }),

@@ -89,18 +89,23 @@ describe.skipIf(missingTool("openssl"))("loader/transport/tunnel", () => {
   it.each([
     { host: "localhost", want: "does not verify, --registry-ca names a CA" },
     { host: "127.0.0.1", want: "is for another host" },
-  ])("names the proxy when its certificate $want", async ({ host, want }) => {
-    const proxy = await start(() => ({ status: 500 }), leaf);
-    const url = `https://${proxy.authority.replace("localhost", host)}`;
-    const transport = create({ HTTPS_PROXY: url }, { "127.0.0.1": ca });
+  ])(
+    "names the proxy in the error for an invalid proxy certificate: $want",
+    async ({ host, want }) => {
+      const proxy = await start(() => ({ status: 500 }), leaf);
+      const url = `https://${proxy.authority.replace("localhost", host)}`;
+      const transport = create({ HTTPS_PROXY: url }, { "127.0.0.1": ca });
 
-    await expect(textOf(transport, "https://reg.test/")).rejects.toMatchObject({
-      code: "tls-failed",
-      message: expect.stringContaining(
-        `the proxy ${url}: the TLS certificate ${want}`,
-      ) as string,
-    });
-  });
+      await expect(
+        textOf(transport, "https://reg.test/"),
+      ).rejects.toMatchObject({
+        code: "tls-failed",
+        message: expect.stringContaining(
+          `the proxy ${url}: the TLS certificate ${want}`,
+        ) as string,
+      });
+    },
+  );
 
   it("treats a proxy that closes the connection as an outage", async () => {
     const port = await servers.tcp((socket) =>
@@ -156,7 +161,7 @@ describe.skipIf(missingTool("openssl"))("loader/transport/tunnel", () => {
     { forward: 405, want: 403 },
     { forward: 407, want: 407 },
   ])(
-    "treats $forward for a forwarded request as the proxy's refusal",
+    "treats HTTP $forward for a forwarded request as the proxy's refusal",
     async ({ forward, want }) => {
       const proxy = await start((_, kind) => ({
         status: kind === "connect" ? 403 : forward,

@@ -85,41 +85,44 @@ describe.skipIf(missingTool("openssl"))(
     });
 
     it.each([
-      { name: "no CA at all", casFor: () => ({}) },
+      { name: "no CA", casFor: () => ({}) },
       {
-        name: "the CA of another host only",
+        name: "its CA only for another host",
         casFor: () => ({ "127.0.0.1": ca.one }),
       },
       {
-        name: "the CA of another port only",
+        name: "its CA only for another port",
         casFor: (port: number) => ({ [`localhost:${port + 1}`]: ca.one }),
       },
       {
-        name: "another CA",
+        name: "a different CA",
         casFor: () => ({ localhost: ca.two }),
         hasCa: true,
       },
       {
-        name: "another CA for this port",
+        name: "a different CA for this port",
         casFor: (port: number) => ({
           localhost: ca.one,
           [`localhost:${port}`]: ca.two,
         }),
         hasCa: true,
       },
-    ])("does not trust a host with $name", async ({ casFor, hasCa }) => {
-      const port = await serve(leaf.ofOne);
-      const hint = hasCa
-        ? "its chain does not lead to a CA in --registry-ca for this host"
-        : "--registry-ca names a CA to trust for this host";
+    ])(
+      "does not trust a server when configured with $name",
+      async ({ casFor, hasCa }) => {
+        const port = await serve(leaf.ofOne);
+        const hint = hasCa
+          ? "its chain does not lead to a CA in --registry-ca for this host"
+          : "--registry-ca names a CA to trust for this host";
 
-      await expect(
-        fetchText(`https://localhost:${port}/`, casFor(port)),
-      ).rejects.toMatchObject({
-        code: "tls-failed",
-        message: `localhost:${port}: the TLS certificate does not verify, ${hint} (UNABLE_TO_GET_ISSUER_CERT_LOCALLY)`,
-      });
-    });
+        await expect(
+          fetchText(`https://localhost:${port}/`, casFor(port)),
+        ).rejects.toMatchObject({
+          code: "tls-failed",
+          message: `localhost:${port}: the TLS certificate does not verify, ${hint} (UNABLE_TO_GET_ISSUER_CERT_LOCALLY)`,
+        });
+      },
+    );
 
     it("does not reuse one host's CA for another host", async () => {
       const one = await serve(leaf.ofOne);

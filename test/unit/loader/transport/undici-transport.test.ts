@@ -686,7 +686,7 @@ describe("loader/transport/undici-transport", () => {
         sent: "HTTP/1.1 200 OK\r\nx: y\r\n",
       },
     ])(
-      "stops waiting for $name at the scope's deadline",
+      "stops waiting for $name at the request deadline",
       async ({ scheme, sent }) => {
         const port = await raw(sent, "keep-open");
         const send = create().send(
@@ -702,7 +702,7 @@ describe("loader/transport/undici-transport", () => {
       },
     );
 
-    it("stops reading a slow body at the scope's deadline", async () => {
+    it("stops reading a slow body at the request deadline", async () => {
       const port = await servers.http((_, response) => {
         const dripping = setInterval(() => response.write("a"), 5);
         response.on("close", () => clearInterval(dripping));
@@ -721,7 +721,7 @@ describe("loader/transport/undici-transport", () => {
       await untilClosed();
     });
 
-    it("stops waiting for a free connection at the scope's deadline", async () => {
+    it("stops waiting for a free connection at the request deadline", async () => {
       const port = await servers.http(() => undefined);
       const transport = create();
       const send = (scope: RequestScope) =>
@@ -748,7 +748,7 @@ describe("loader/transport/undici-transport", () => {
         scope: () => cancelledScope(),
         want: "resolve-cancelled",
       },
-    ])("sends nothing if the scope $name", async ({ scope, want }) => {
+    ])("sends nothing if the request $name", async ({ scope, want }) => {
       const port = await servers.http((_, response) => response.end());
 
       await expect(sendTo(port, { scope: scope() })).rejects.toMatchObject({
@@ -797,7 +797,7 @@ describe("loader/transport/undici-transport", () => {
       await untilClosed();
     });
 
-    it("unsubscribes from the scope when the body ends", async () => {
+    it("removes its cancellation listener when the body ends", async () => {
       const port = await servers.http((_, response) => response.end("x"));
       let listeners = 0;
       const scope: RequestScope = {

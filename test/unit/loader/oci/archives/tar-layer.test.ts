@@ -84,7 +84,7 @@ describe("loader/oci/archives/tar-layer", () => {
         layer: tar(...Array.from({ length: 999 }, () => OTHER), FN),
       },
       {
-        name: "an archive with GNU's padding to 10 KiB records",
+        name: "an archive padded to 10 KiB records, as GNU tar writes it",
         layer: Buffer.concat([tar(FN), Buffer.alloc(20 * 512)]),
       },
       { name: "gzip", layer: gzipSync(tar(FN)) },
@@ -287,12 +287,12 @@ describe("loader/oci/archives/tar-layer", () => {
         want: `${TAR_PREFIX}has an entry whose extended header specifies a different size`,
       },
       {
-        name: "a global size",
+        name: "a global pax header that sets size",
         layer: tar(pax({ size: "5" }, "g"), FN),
         want: `${TAR_PREFIX}has a size in a global extended header`,
       },
       ...["path", "linkpath"].map((keyword) => ({
-        name: `a global ${keyword}`,
+        name: `a global pax header that sets ${keyword}`,
         layer: tar(pax({ [keyword]: "fn.wasm" }, "g"), OTHER),
         want: `${TAR_PREFIX}has a ${keyword} in a global extended header`,
       })),
@@ -407,7 +407,7 @@ describe("loader/oci/archives/tar-layer", () => {
         want: "bytes after its end",
       },
       {
-        name: "a byte after the end",
+        name: "a byte after the end-of-archive marker",
         layer: Buffer.concat([tar(FN), Buffer.alloc(5000), Buffer.from("x")]),
         want: "bytes after its end",
       },
@@ -438,7 +438,7 @@ describe("loader/oci/archives/tar-layer", () => {
         want: "the layer has trailing bytes after its gzip data",
       },
       {
-        name: "a second archive after zeros, which Node would ignore",
+        name: "a second archive after gzip and zero bytes, which Node would ignore",
         layer: Buffer.concat([
           gzipSync(tar(FN)),
           Buffer.alloc(3),

@@ -19,7 +19,7 @@ const STOPPED = {
 
 const spawned = vi.hoisted(() => ({
   children: [] as ChildProcesses.ChildProcess[],
-  /** Started instead of the real program. */
+  /** A command to start instead of the real decompressor. */
   command: null as [string, ...string[]] | null,
 }));
 vi.mock("node:child_process", async (original) => {
@@ -108,7 +108,7 @@ describe("the zstd child process", () => {
     { script: "kill -SEGV $$", detail: "SIGSEGV" },
     { script: "echo no memory >&2; exit 1", detail: "exit code 1; no memory" },
   ])(
-    "reports load-failed, not an invalid layer, after $detail",
+    "reports load-failed, not an invalid layer, when it ends with $detail",
     async ({ script, detail }) => {
       spawned.command = ["/bin/sh", "-c", script];
 
@@ -119,7 +119,7 @@ describe("the zstd child process", () => {
     },
   );
 
-  it("reports a missing program and frees the slot", async () => {
+  it("reports a missing executable and releases its concurrency slot", async () => {
     spawned.command = ["/nonexistent/wasmtime-compile"];
 
     for (let i = 0; i <= MAX_PROCESSES; i += 1) {
@@ -131,7 +131,7 @@ describe("the zstd child process", () => {
     }
   });
 
-  it("waits for a slot while four others run", async () => {
+  it("is queued while four other zstd processes run", async () => {
     const first = read();
     const others = Array.from({ length: MAX_PROCESSES - 1 }, () => read());
     await Promise.all([first, ...others].map((module) => module.next()));

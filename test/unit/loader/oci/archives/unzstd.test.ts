@@ -22,12 +22,15 @@ const HELLO = zstdFrame([rawBlock(Buffer.from("hello"), true)]);
 
 describe("loader/oci/archives/unzstd", () => {
   describe("decodes output of the reference encoder", () => {
-    it.each(REFERENCE_FRAMES)("$name ($made)", async ({ content, base64 }) => {
-      const bytes = Buffer.from(base64, "base64");
+    it.each(REFERENCE_FRAMES)(
+      "$name (encoded with $made)",
+      async ({ content, base64 }) => {
+        const bytes = Buffer.from(base64, "base64");
 
-      expect((await decompress(bytes)).equals(content)).toBe(true);
-      expect((await decompress(bytes, 1)).equals(content)).toBe(true);
-    });
+        expect((await decompress(bytes)).equals(content)).toBe(true);
+        expect((await decompress(bytes, 1)).equals(content)).toBe(true);
+      },
+    );
 
     const compress: unknown = Reflect.get(zlib, "zstdCompressSync");
     it.runIf(typeof compress === "function")(
@@ -282,7 +285,7 @@ describe("loader/oci/archives/unzstd", () => {
       expect(source.readBytes()).toBeLessThan(MIB);
     });
 
-    // libzstd skips the window check when it gets such a frame in one call.
+    // libzstd skips the window check when it receives a complete small frame in one call.
     it.each([1, 1000])(
       "a large window in a small frame, in chunks of %i bytes",
       async (chunkBytes) => {
@@ -328,7 +331,8 @@ describe("loader/oci/archives/unzstd", () => {
       await expect(result).rejects.toThrow("it has too many blocks");
     });
 
-    // Without limits, a decoder would spend minutes on each of these, or never finish.
+    // Without limits, a decoder would spend minutes on each of the following inputs, or never
+    // finish.
     it("Huffman weights whose FSE states consume no bits", async () => {
       const table = [0xf0, 0x03];
       const weights = [4, ...table, 0xff, 0xff];
@@ -369,7 +373,7 @@ describe("loader/oci/archives/unzstd", () => {
         for (const { at, byte } of changes) bytes[4 + (at % 900)] = byte;
         return bytes;
       });
-    // Each frame starts a process, so fill all four slots in every run.
+    // Each frame starts a process, so decode four frames per run to use the full concurrency limit.
     const batch = fc.array(mutated, { minLength: 4, maxLength: 4 });
 
     await fc.assert(

@@ -137,14 +137,17 @@ describe("loader/oci/auth/authorizer", () => {
       challenges: [`Basic realm="x", ${BEARER.replace("Bearer", "bearer")}`],
     },
     { name: "in two headers", challenges: [`Basic realm="x"`, BEARER] },
-  ])("prefers Bearer to Basic $name", async ({ challenges }) => {
-    const { authorizer, seen } = setUp(bearerRegistry(...challenges));
+  ])(
+    "prefers Bearer to Basic when both are offered $name",
+    async ({ challenges }) => {
+      const { authorizer, seen } = setUp(bearerRegistry(...challenges));
 
-    await get(authorizer, { credential: BASIC });
+      await get(authorizer, { credential: BASIC });
 
-    expect(seen()).toContain(`GET ghcr.io/token ${BASIC_HEADER}`);
-    expect(seen().at(-1)).toBe("GET ghcr.io/v2/ Bearer hunter2-t1");
-  });
+      expect(seen()).toContain(`GET ghcr.io/token ${BASIC_HEADER}`);
+      expect(seen().at(-1)).toBe("GET ghcr.io/v2/ Bearer hunter2-t1");
+    },
+  );
 
   it.each([
     {
@@ -364,13 +367,13 @@ describe("loader/oci/auth/authorizer", () => {
       want: `ghcr.io refused the credential${NOT_FOUND_HINT} (UNAUTHORIZED: sign in)`,
     },
     {
-      name: "an identity token meets a Basic challenge",
+      name: "the credential is an identity token and the challenge is Basic",
       challenges: ["Basic"],
       credential: IDENTITY,
       want: "ghcr.io does not accept an identity token: it requires basic",
     },
     {
-      name: "a password meets unsupported schemes",
+      name: "the challenges offer only unsupported schemes for a password",
       challenges: ["Negotiate, NTLM"],
       credential: BASIC,
       want: passwordNotAccepted("negotiate, ntlm"),

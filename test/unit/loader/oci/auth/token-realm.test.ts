@@ -142,7 +142,7 @@ describe("loader/oci/auth/token-realm", () => {
   });
 
   it.each(["ghcr.io", "reg.test:8443"])(
-    "suggests X-Forwarded-Proto when %s names itself over http",
+    "suggests X-Forwarded-Proto when %s advertises its own host as an http realm",
     (registry) => {
       const realm = `http://${registry}/token`;
 
@@ -234,16 +234,19 @@ describe("loader/oci/auth/token-realm", () => {
     { server: "https://169.254.169.254" },
     { server: "https://10.0.0.1" },
     { server: "https://[fd00::1]" },
-  ])("refuses $server even for anonymous requests", ({ server }) => {
-    const admitted = admitAnonymousRealm(`${server}/t`, "ghcr.io");
+  ])(
+    "refuses the token server $server even for anonymous requests",
+    ({ server }) => {
+      const admitted = admitAnonymousRealm(`${server}/t`, "ghcr.io");
 
-    expect(admitted).toEqual({
-      kind: "error",
-      message: expect.stringContaining(
-        `to ${server}, which is not known`,
-      ) as string,
-    });
-  });
+      expect(admitted).toEqual({
+        kind: "error",
+        message: expect.stringContaining(
+          `to ${server}, which is not known`,
+        ) as string,
+      });
+    },
+  );
 
   it.each([
     { url: "https://ghcr.io/v2/", registry: "ghcr.io", want: true },

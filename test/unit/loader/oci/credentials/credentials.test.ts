@@ -190,7 +190,7 @@ describe("loader/oci/credentials/credentials", () => {
       ]);
     });
 
-    it("fails when credsStore is missing and an empty entry shows that it has the secret", async () => {
+    it("fails when credsStore is not installed and an empty auths entry shows that the secret is stored there", async () => {
       writeConfig({ auths: { "a.io": {} }, credsStore: "desktop" });
 
       await expect(create()("a.io/x")).rejects.toMatchObject({

@@ -117,7 +117,7 @@ describe("loader/oci/credentials/docker-config-file", () => {
     { name: "file", at: () => file },
     { name: "directory", at: () => path.join(dir, "x", "config.json") },
     {
-      name: "directory because a file has its name",
+      name: "directory, because the parent path is a regular file",
       at: () => {
         writeFileSync(file, "");
         return path.join(file, "config.json");
@@ -227,7 +227,7 @@ describe("loader/oci/credentials/docker-config-file", () => {
       want: NOT_REGULAR,
     },
     {
-      name: "a FIFO without blocking",
+      name: "a FIFO (without blocking)",
       make: () => void execFileSync("mkfifo", [file]),
       want: NOT_REGULAR,
     },

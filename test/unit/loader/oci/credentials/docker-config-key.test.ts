@@ -94,9 +94,12 @@ describe("loader/oci/credentials/docker-config-key", () => {
     { key: "*.docker.io", ref: "nginx", want: true },
     { key: "*.example.com/org-a", ref: "a.example.com/org-a/x", want: true },
     { key: "*.example.com/org-a", ref: "a.example.com/org-b/x", want: false },
-  ])("the key $key matches $ref: $want", ({ key, ref, want }) => {
-    expect(findIn([key], ref)).toBe(want ? key : null);
-  });
+  ])(
+    "matching the config key $key against the reference $ref yields $want",
+    ({ key, ref, want }) => {
+      expect(findIn([key], ref)).toBe(want ? key : null);
+    },
+  );
 
   it.each([
     { name: "an empty key", key: "" },

@@ -46,7 +46,7 @@ describe("loader/oci/images/artifact", () => {
     ]);
   });
 
-  it("records a component's imports and exports, as the layout requires", () => {
+  it("records a component's imports and exports, as the CNCF layout requires", () => {
     const artifact = build({ module: COMPONENT });
 
     expect(text(artifact.config.bytes)).toBe(

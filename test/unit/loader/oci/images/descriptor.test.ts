@@ -28,14 +28,20 @@ describe("loader/oci/images/descriptor", () => {
   it.each([
     { size: 0, annotations: null },
     { size: Number.MAX_SAFE_INTEGER, annotations: {} },
-  ])("reads a size of $size and no annotations", ({ size, annotations }) => {
-    const descriptor = readDescriptor({ ...GOOD, size, annotations }, "config");
+  ])(
+    "parses a descriptor with size $size and no annotations",
+    ({ size, annotations }) => {
+      const descriptor = readDescriptor(
+        { ...GOOD, size, annotations },
+        "config",
+      );
 
-    expect(descriptor).toMatchObject({
-      sizeBytes: size,
-      annotations: new Map(),
-    });
-  });
+      expect(descriptor).toMatchObject({
+        sizeBytes: size,
+        annotations: new Map(),
+      });
+    },
+  );
 
   it.each([
     { value: null, want: "layers[0]: expected an object, got nothing" },
@@ -77,9 +83,12 @@ describe("loader/oci/images/descriptor", () => {
       value: { ...GOOD, annotations: { a: {} } },
       want: 'layers[0].annotations["a"]: expected text, got an object',
     },
-  ])("refuses: $want", ({ value, want }) => {
-    expect(() => readDescriptor(value, "layers[0]")).toThrow(
-      expect.objectContaining({ code: "artifact-invalid", message: want }),
-    );
-  });
+  ])(
+    "refuses an invalid descriptor with the error: $want",
+    ({ value, want }) => {
+      expect(() => readDescriptor(value, "layers[0]")).toThrow(
+        expect.objectContaining({ code: "artifact-invalid", message: want }),
+      );
+    },
+  );
 });

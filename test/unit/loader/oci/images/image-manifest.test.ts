@@ -194,7 +194,7 @@ describe("loader/oci/images/image-manifest", () => {
     });
 
     it.each([{ document: MANIFEST }, { document: UNTYPED }])(
-      "or an ambiguous document with both layers and manifests",
+      "disguised as an image manifest, with both layers and manifests",
       ({ document }) => {
         const both = { ...document, manifests: [] };
 
@@ -303,7 +303,7 @@ describe("loader/oci/images/image-manifest", () => {
       expect(refusal(Buffer.from(text), OCI)).toMatch(starting(want));
     });
 
-    it("only more than 128 layers, accepting exactly 128", () => {
+    it("a manifest with more than 128 layers, but accepts exactly 128", () => {
       const layers = Array.from({ length: 128 }, () => layer("a/b"));
 
       expect(read({ ...MANIFEST, layers }).layers).toHaveLength(128);

@@ -57,7 +57,7 @@ describe("loader/oci/images: a single-image index, as pushed by docker build", (
     expect(world.requests().slice(before)).toEqual(["HEAD manifests/v1"]);
   });
 
-  it("does not give access to a cached image that the index's repository lacks", async () => {
+  it("refuses a cached image that an index lists but the index's repository does not contain", async () => {
     const world = await openTagWorld();
     const image = world.publish("one").manifestDigest;
     await world.open().load();

@@ -94,7 +94,7 @@ describe("loader/oci/images: another server responds in place of the registry", 
     },
   );
 
-  it("a successful anonymous HEAD renews access only for the puller that sent it", async () => {
+  it("a successful anonymous HEAD renews access only for the caller that sent it", async () => {
     const { source, owner } = privateModule();
     const own = { ...source, credentials: "regcred" };
     const first = rig.loader();
@@ -108,7 +108,7 @@ describe("loader/oci/images: another server responds in place of the registry", 
           }
         : "pass",
     );
-    // The new loader has no cached grant, so its first request is anonymous.
+    // The new loader has no cached authorization, so its first request is anonymous.
     const loading = rig.loader();
     loading.advance(RECHECK_MS);
 
@@ -130,7 +130,7 @@ describe("loader/oci/images: another server responds in place of the registry", 
   });
 
   it.each(impostors)(
-    "$name does not prove that an attacker's repository has a private layer",
+    "$name does not give an attacker's repository access to a private layer",
     async ({ respondTo }) => {
       const { source, owner } = privateModule("a/private");
       const loading = rig.loader();

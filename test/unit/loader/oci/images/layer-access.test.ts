@@ -24,7 +24,7 @@ describe("loader/oci/images/layer-access: a forged manifest with a wrong layer s
   it.each([
     { name: "a module", tarBytes: null, forgedLayer: "module" },
     {
-      name: "a packed module",
+      name: "a module in a tar layer",
       tarBytes: tar({ name: "fn.wasm", data: WASM }),
       forgedLayer: "module",
     },

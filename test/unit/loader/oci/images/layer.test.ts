@@ -29,7 +29,7 @@ describe("loader/oci/images/layer", () => {
     { types: [WASM, GUESTFN], module: 0, form: "wasm", manifest: 1 },
     { types: [GUESTFN, OCTETS], module: 1, form: "wasm", manifest: 0 },
     { types: [TAR, GUESTFN], module: 0, form: "tar", manifest: 1 },
-    // Published for both runtimes.
+    // An artifact with both a guestfn module manifest and this runtime's module manifest.
     { types: [WASM, GUESTFN, MANIFEST], module: 0, form: "wasm", manifest: 2 },
     {
       types: ["text/plain", TAR, WASM],
@@ -60,7 +60,7 @@ describe("loader/oci/images/layer", () => {
       manifest: 1,
     })),
   ])(
-    "selects layer $module as $form from $types",
+    "selects the layer at index $module as a $form module from the media types $types",
     ({ types, module, form, manifest }) => {
       const layers = types.map(descriptor);
 
@@ -136,7 +136,7 @@ describe("loader/oci/images/layer", () => {
       want: `a module: got "${MANIFEST}", expected`,
     },
     {
-      name: "an artifact with only the empty placeholder",
+      name: "an artifact with only the OCI empty placeholder layer",
       types: [EMPTY],
       want: `a module: got "${EMPTY}", expected`,
     },

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { partsDigest } from "../../../../../src/loader/oci/images/parts-digest.js";
 
 describe("loader/oci/images/parts-digest", () => {
-  it("returns an opaque key that depends on the parts, their boundaries and their order", () => {
+  it("returns an opaque key that depends on the inputs, their boundaries and their order", () => {
     const key = partsDigest(["ghcr.io", "planted"]);
 
     expect(partsDigest(["ghcr.io", "planted"])).toBe(key);

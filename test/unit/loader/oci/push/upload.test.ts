@@ -197,7 +197,7 @@ describe("loader/oci/push/upload", () => {
 
   describe("a failed upload", () => {
     it.each(["POST uploads", "PUT uploads"])(
-      "restarts from the existence check after a failure at %s",
+      'restarts from the blob existence check when the request "%s" fails',
       async (requestKind) => {
         store.blobs.set(sha256(MODULE_MANIFEST), MODULE_MANIFEST);
         store.blobs.set(
@@ -571,7 +571,7 @@ function push(target: Partial<PushTarget>, sendElsewhere: Send = sendInScope) {
       ...target,
     },
     {
-      // Retries like the publisher's `send`.
+      // Retry requests in the same way as the publisher's `send`.
       send: withRetries(
         (request, scope) =>
           sendInScope(
