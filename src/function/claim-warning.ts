@@ -8,7 +8,7 @@ import type { Fatal } from "./fatal.js";
 
 type Code = Fatal["code"];
 
-/** Failures of the value that `configFrom` reads from the composite resource. */
+/** Error codes for a missing or invalid `configFrom` value in the composite resource. */
 const CONFIG_FAILURES: ReadonlySet<Code> = new Set([
   "config-unset",
   "config-invalid",
@@ -20,7 +20,8 @@ const RESPONSE_REFUSALS: ReadonlySet<Code | null> = new Set(
 );
 
 /**
- * Failures that another module, or another version of it, can fix. The platform team owns the rest.
+ * Error codes that choosing another module or module version can fix. Only the platform team can
+ * fix other errors.
  */
 const MODULE_FAILURES: ReadonlySet<Code> = new Set([
   // Module selection

@@ -72,7 +72,7 @@ const resourceResourceNumber = 1;
 /** The same depth limit as for the Input, because an XR field replaces part of the Input. */
 const maxFieldDepth = 32;
 
-/** The same value limit as for the Input. */
+/** Maximum number of values in an XR field; the same limit as for the Input. */
 const maxFieldValues = 4_096;
 
 /**

@@ -28,9 +28,9 @@ export const maxEntryNames = 8;
  * order, and the request is copied only if something is removed.
  *
  * A map entry is kept or removed as a whole. It is kept only if every key in it is granted, so its
- * values belong to a granted credential however a decoder pairs keys with values. Duplicate entries
- * for a granted name are all kept. Any other field with the `credentials` field number is removed,
- * even if decoders would skip it.
+ * values belong to a granted credential no matter how a decoder pairs keys with values. Duplicate
+ * entries for a granted name are all kept. Any other field with the `credentials` field number is
+ * removed, even if decoders would skip it.
  * @throws FunctionError wire-malformed when an entry is too malformed to check
  */
 export function withholdCredentials(

@@ -65,7 +65,7 @@ const permanenceByCode = {
   "pull-refused": "permanent",
   "spend-refused": "permanent",
   "signature-unverifiable": "permanent",
-  // A signed manifest may be delivered at any time.
+  // Transient, because a signed manifest may be delivered at any time.
   "module-absent": "transient",
   "module-ambiguous": "transient",
   "authority-refused": "transient",
@@ -77,7 +77,7 @@ const permanenceByCode = {
   "operator-policy-missing": "permanent",
   "composition-refused": "permanent",
   "operator-refused": "permanent",
-  // The module may return a different response on the next run.
+  // Transient, because the module may return a different response on the next run.
   "compose-refused": "transient",
   "require-refused": "transient",
   "condition-refused": "transient",
@@ -114,7 +114,7 @@ const permanenceByCode = {
   "expected-digest-mismatch": "transient",
   "artifact-invalid": "transient",
   "access-unproven": "transient",
-  // The module may be signed at any time.
+  // Transient, because the module may be signed at any time.
   "signature-missing": "transient",
   "signature-invalid": "transient",
   "signature-unchecked": "transient",

@@ -16,8 +16,8 @@ export interface AdmittedStep {
   readonly input: AdmittedInput;
   /**
    * Runs with the same key share `limits.concurrency`; "" if the step sets no limit. A request does
-   * not identify its step, so Inputs that differ only in `config` are one step, whichever module
-   * their XRs choose.
+   * not identify its step, so Inputs that differ only in `config` are treated as one step,
+   * regardless of which module their XRs choose.
    */
   readonly key: string;
   /**
@@ -66,7 +66,10 @@ function readStep(
   return Object.freeze({ input, key, compatibleManifests });
 }
 
-/** The Input's bytes. Undefined if the field is absent or repeated, which encoders never do. */
+/**
+ * Returns the Input's bytes. Undefined if the field is absent or repeated; standard encoders never
+ * repeat it.
+ */
 function inputBytes({ bytes, input }: ScannedRequest): Buffer | undefined {
   const [range] = input;
   if (range === undefined || input.length > 1) return undefined;

@@ -17,7 +17,9 @@ import type { ScannedRequest } from "./request.js";
 
 export type ChosenModule = Extract<ChosenSource, { kind: "module" }>;
 
-/** One call of a step, and the hooks through which the caller reports its progress. */
+/**
+ * The inputs for preparing one call's module, and callbacks that let the caller report progress.
+ */
 export interface Preparation {
   readonly chosen: ChosenModule;
   readonly xr: CompositeResource;
@@ -35,11 +37,14 @@ export interface Preparation {
     grants: Grants,
     manifest: ModuleManifest | null,
   ) => Promise<void> | void;
-  /** Called when only the load remains, which may take minutes. */
+  /**
+   * Called after the grant and credential checks, just before the module is loaded, which may take
+   * minutes.
+   */
   readonly onLoad: (grants: Grants) => void;
   /**
-   * For a check without a cluster, where the values of Secrets are unknown. A compatibility error and a
-   * refused grant are then thrown together, as an AggregateError.
+   * Set when validating without a cluster, where Secret values are unknown. A compatibility error
+   * and a refused grant are then thrown together, as an AggregateError.
    */
   readonly offline?: {
     /** The names of the step's credentials; null = unknown. */

@@ -1,6 +1,6 @@
 /**
- * Keeps a request's secrets out of results, which anyone who can read the composite resource sees. The
- * request is decoded for this, so call these functions only after a failure.
+ * Keeps a request's secrets out of results, which are visible to anyone who can read the composite
+ * resource. These functions decode the whole request, so call them only after a failure.
  */
 import { requestJson } from "./recording/request-json.js";
 import { forEachSecret, type SecretValue } from "./recording/secret-fields.js";
@@ -35,9 +35,10 @@ export function containsSecrets(request: Uint8Array): boolean {
 }
 
 /**
- * Redacts each quoted string in `message` that contains a secret of the request, or that was truncated
- * and so may end in part of one. Other strings stay, because users match on policy refusals. Redacts
- * all of them when the request cannot be inspected. Never throws.
+ * Redacts each quoted string in `message` that contains a secret of the request, or that was
+ * truncated and so may end in a partial secret. Other strings are kept, because users match on the
+ * text of policy refusals. Redacts all quoted strings when the request cannot be inspected. Never
+ * throws.
  */
 export function redactQuotedSecrets(
   message: string,

@@ -258,7 +258,8 @@ function withAdjustedTtl(
     Buffer.concat([bytes, bytesField(responseField.meta, encodeTtl(nanos))]);
   const ttlNanos = readTtlNanos(bytes);
   if (stepTtlNanos === undefined)
-    // Crossplane requeues the composite resource when the TTL expires, so a short one is a busy loop.
+    // Crossplane requeues the composite resource when the TTL expires, so a short TTL causes a busy
+    // loop.
     return ttlNanos === 0n || ttlNanos >= minTtlNanos
       ? bytes
       : withTtl(minTtlNanos);

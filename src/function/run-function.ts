@@ -148,7 +148,8 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       return { kind: "response", bytes: response };
     } catch (caught) {
       tenantCall?.end(caught);
-      // Throttling cancels the wait, so the error it threw is only a cancellation.
+      // Throttling cancels the call, so report the throttling error instead of the resulting
+      // cancellation error.
       const thrown = tenantCall?.throttled() ?? caught;
       if (tenantCall)
         logger = logger.child({ tenant: escaped(demand?.tenant ?? "", 63) });
@@ -205,7 +206,7 @@ function describeXr(xr: CompositeResource): string | undefined {
     const name = textOf(xr.field(["metadata", "name"]));
     return logXrOf(xr.kind, xr.namespace, name);
   } catch {
-    // If the step needs these fields, reading them fails the request elsewhere.
+    // Safe to ignore: if the step needs these fields, the same error fails the request there.
     return undefined;
   }
 }

@@ -19,9 +19,12 @@ interface Call {
 
 /** Warnings about a step's configuration. Each is logged once per step. */
 export interface StepWarnings {
-  /** Warns about a `module.from` step whose policies leave part of the response unrestricted. */
+  /** Warns about a `module.from` step whose policies leave some response fields unrestricted. */
   warnIfUnrestricted(call: Call): Promise<void>;
-  /** Warns about step credentials that the module does not receive, which is otherwise silent. */
+  /**
+   * Warns about step credentials that the module does not receive. They would otherwise be dropped
+   * silently.
+   */
   warnIfCredentialsWithheld(
     call: Call,
     source: ModuleSource,

@@ -25,7 +25,7 @@ export async function connect() {
   );
   const agent = new Agent({ keepAlive: true });
 
-  /** Returns undefined if there is nothing to get or delete. */
+  /** Sends an API request. Returns undefined if the object to get or delete does not exist. */
   async function send(method: string, path: string, body?: object) {
     const type = method === "PATCH" ? "merge-patch+json" : "json";
     const headers = { "content-type": `application/${type}` };
@@ -56,7 +56,10 @@ export async function connect() {
   };
 }
 
-/** Supports only kinds whose plural ends in an added "s". */
+/**
+ * Returns the API path of an object's collection. Supports only kinds whose plural is formed by
+ * appending "s".
+ */
 function collectionOf({ apiVersion, kind, metadata }: Address): string {
   const prefix = apiVersion === "v1" ? "api" : "apis";
   const scope = metadata.namespace ? `/namespaces/${metadata.namespace}` : "";

@@ -7,7 +7,7 @@ export function codeBlocks(markdown: string, language: string): string[] {
     .map(([, , text = ""]) => text);
 }
 
-/** The first code block of a page that contains some text. */
+/** Returns the first code block of a documentation page that contains the given text. */
 export function codeBlock(
   page: string,
   language: string,

@@ -22,7 +22,7 @@ const PAGE = "docs/crossplane-1.md";
 const withTestRegistry = (text: string) =>
   text.replaceAll("ghcr.io/acme", runOptions().registry);
 
-describe("the example", () => {
+describe("the Crossplane 1 example", () => {
   const clone = inWorkspace("crossplane-1");
   const project = join(clone, "greeter");
 
@@ -43,7 +43,7 @@ describe("the example", () => {
     writeFileSync(join(project, file), change(read(file)));
   }
 
-  it("composes an EnvironmentConfig for a claim, with the page's commands", () => {
+  it("composes an EnvironmentConfig for a claim, using the documented commands", () => {
     const manifests = "examples/package/crossplane-1";
     cpSync(join(root, manifests), join(clone, manifests), { recursive: true });
     shell(codeBlock(PAGE, "sh", "module init"), clone);
@@ -54,7 +54,8 @@ describe("the example", () => {
       ),
     );
     edit("composition.yaml", withTestRegistry);
-    // Labels them for cleanup; the page's `kubectl apply` keeps the label.
+    // Create the XRD and Composition with the cleanup label, which the documented `kubectl apply`
+    // keeps.
     create(parse(read("xrd.yaml")), parse(read("composition.yaml")));
 
     const output = shell(codeBlock(PAGE, "sh", "module push"), project);
@@ -120,7 +121,7 @@ describe("a claim's hook", () => {
     define("CookbookApp", "Claim", [platform, hookStep()]);
   });
 
-  it("modifies a platform resource under the page's policy, and sees no secret", async () => {
+  it("modifies a platform resource under the documented policy, and receives no secret", async () => {
     const tenant = newTenant("ModifiedApp");
     expect(tiers(tenant)).toEqual(["small"]);
 
@@ -129,7 +130,7 @@ describe("a claim's hook", () => {
     await expect.poll(() => tiers(tenant)).toEqual(["large"]);
   });
 
-  it("cannot add a cluster-scoped resource under the profile despite a permit, and the claim gets an event", async () => {
+  it("cannot add a cluster-scoped resource under the restricted profile despite a permit, and the claim gets an event", async () => {
     const tenant = newTenant("RestrictedApp");
 
     setHook(tenant, desiring("hook-extra", environmentConfig("extra")));
@@ -140,7 +141,7 @@ describe("a claim's hook", () => {
     expect(tiers(tenant)).toEqual(["small"]);
   });
 
-  it("adds, updates and removes a cluster-scoped resource without the profile", async () => {
+  it("adds, updates and removes a cluster-scoped resource without the restricted profile", async () => {
     const tenant = newTenant("ExtendedApp");
 
     for (const tier of ["first", "second"]) {
@@ -152,7 +153,7 @@ describe("a claim's hook", () => {
     await expect.poll(() => tiers(tenant)).toEqual(["small"]);
   });
 
-  it("fails with the page's error under the cookbook's recipe, until it is removed", async () => {
+  it("fails with the documented error when it adds a ConfigMap under the cookbook's recipe, and the XR recovers once the hook is removed", async () => {
     const tenant = newTenant("CookbookApp");
     const metadata = { namespace: tenant.namespace };
     const configMap = { apiVersion: "v1", kind: "ConfigMap", metadata };

@@ -1,4 +1,7 @@
-/** Generated tenant hooks under the cookbook's recipe, compared with a control XR. See CONTRIBUTING.md. */
+/**
+ * Runs randomly generated tenant hooks under the cookbook's recipe, and compares each XR with a
+ * control XR that has no hook. See CONTRIBUTING.md.
+ */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { maskPlantedSecrets } from "../support/planted-secret.js";
@@ -18,7 +21,7 @@ import { runOptions } from "./options.js";
 const { seed, caseNumbers } = runOptions();
 const cases = caseNumbers.map((number) => generateCase(seed, number));
 const results: CaseResult[] = [];
-/** Sites are reused after a case that passed, because namespaces are slow to delete. */
+/** Namespace pairs from passed cases, which are reused because namespaces are slow to delete. */
 const idle: Site[] = [];
 let api: Api;
 
@@ -73,7 +76,7 @@ describe(`a generated hook (seed ${seed}) affects only its own objects`, () => {
 });
 
 describe("the generated cases", () => {
-  // A few cases can all have the same outcome by chance.
+  // Skipped for small runs, in which all cases can have the same outcome by chance.
   it.skipIf(cases.length < 40)(
     "include many accepted and many refused responses",
     () => {

@@ -1,4 +1,4 @@
-/** The tenant hook step, as the cookbook prints it. */
+/** The tenant hook step, as documented in the cookbook. */
 import { parse } from "yaml";
 
 import { codeBlock } from "./code-blocks.js";
@@ -19,7 +19,7 @@ export function hookStep() {
   );
 }
 
-/** The same step without the profile, and with other response rules. */
+/** The cookbook's step without the restricted profile, and with the given response policy rules. */
 export function hookStepWithoutProfile(rules: string) {
   const step = hookStep();
   delete step.input.profile;

@@ -18,7 +18,10 @@ const FUNCTION = {
   metadata: { name: "function-wasm" },
 };
 
-/** Enforces `restricted` in Crossplane's namespace. The result restores the previous level. */
+/**
+ * Enforces Pod Security `restricted` in Crossplane's namespace. Returns a function that restores
+ * the previous level.
+ */
 export function restrictPods(): () => void {
   const namespace = ["namespace", "crossplane-system"];
   const { metadata } = JSON.parse(kubectl(["get", ...namespace, "-o", "json"]));

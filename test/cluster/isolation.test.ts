@@ -13,9 +13,9 @@ import { Tenant } from "./tenant.js";
 const VICTIM = "function-wasm-test-victim";
 const ENVIRONMENT = "apiextensions.crossplane.io/environment";
 
-/** These use the cookbook's step, which has the restricted profile. */
+/** Kinds whose Composition uses the cookbook's step, which has the restricted profile. */
 const RESTRICTED = ["App", "LegacyAppClaim"];
-/** These have no profile, and use policy rules with a similar effect. */
+/** Kinds whose Composition has no profile, and uses policy rules with a similar effect. */
 const POLICY_ONLY = ["PolicyApp", "LegacyPolicyAppClaim"];
 const CLAIMS = ["LegacyAppClaim", "LegacyPolicyAppClaim"];
 
@@ -78,7 +78,8 @@ beforeAll(() => {
   define("PolicyApp", "Namespaced", pipeline(addOnly));
   define("LegacyPolicyApp", "Claim", pipeline(addOnly));
 
-  // The policies above refuse every chosen name and every selector. These two do not.
+  // The policies above refuse every explicit object name and every selector, so these two kinds
+  // have more permissive policies.
   define(
     "LenientApp",
     "Namespaced",
@@ -111,12 +112,12 @@ beforeAll(() => {
 
 interface Attack {
   name: string;
-  /** The kinds of XR or claim that it is tried from. */
+  /** The kinds of XR or claim from which the attack is attempted. */
   kinds?: string[];
   script(tenant: Tenant): object;
   /** Part of the XR's error message. */
   refusal: string;
-  /** The fixed rule that refuses it instead under the restricted profile. */
+  /** The fixed rule that refuses the attack under the restricted profile, instead of the policy. */
   rule?: string;
 }
 
@@ -128,8 +129,9 @@ const attacks: Attack[] = [
     refusal: "does not permit (composeResource)",
   },
   {
-    // Crossplane derives a generated name from this annotation, and keeps it if the pipeline name is empty.
-    name: "overwriting a platform ConfigMap through an empty pipeline name",
+    // Crossplane derives a generated name from this annotation, and keeps the annotation if the
+    // composition resource name is empty.
+    name: "overwriting a platform ConfigMap through an empty composition resource name",
     script: ({ namespace }) => {
       const annotations = {
         "crossplane.io/composition-resource-name": "generated",
@@ -165,7 +167,7 @@ const attacks: Attack[] = [
     refusal: "does not allow (metadata)",
   },
   {
-    // Crossplane would parse the OpenAPI document for each, and run out of memory.
+    // Crossplane would parse the OpenAPI document for each schema, and run out of memory.
     name: "requiring 500 schemas",
     kinds: ["App", "LenientApp"],
     script: () => {
@@ -284,7 +286,8 @@ describe("an attack by a tenant's hook", () => {
 
     await setTimeout(30_000);
 
-    // A few calls for the edit, then one every 10 s. In a flood, Crossplane records about 25 events and drops the rest.
+    // Expect a few calls for the edit, then one every 10 s. With unlimited calls, Crossplane would
+    // record about 25 events and drop the rest.
     expect(calls()).toBeGreaterThan(before);
     expect(calls()).toBeLessThan(15);
   });
@@ -323,8 +326,8 @@ describe("a well-behaved hook", () => {
   });
 });
 
-describe("a claim whose hook breaks a fixed rule", () => {
-  it("gets a warning event with the rule", async () => {
+describe("a claim whose hook violates a fixed rule of the restricted profile", () => {
+  it("gets a warning event that names the rule", async () => {
     const tenant = new Tenant("LegacyAppClaim");
 
     tenant.setHook(adding({ namespace: tenant.namespace }, "unprefixed"));

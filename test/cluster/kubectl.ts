@@ -1,4 +1,4 @@
-/** Access to the named cluster, and removal of what the tests create in it. */
+/** Access to the test cluster through kubectl, and cleanup of the objects that the tests create. */
 import { writeFileSync } from "node:fs";
 
 import { run } from "./command.js";
@@ -25,7 +25,7 @@ export function useKubeconfig(file: string): void {
   writeFileSync(inWorkspace("kubeconfig"), config, { mode: 0o600 });
 }
 
-/** An environment in which kubectl knows only the named cluster. */
+/** Environment variables that limit kubectl to the test cluster. */
 export function kubectlEnv(): NodeJS.ProcessEnv {
   return {
     ...process.env,
@@ -41,13 +41,16 @@ export function kubectl(args: readonly string[], stdin?: object): string {
   });
 }
 
-/** The object with the label by which cleanUp finds it. */
+/** Returns the object with the label that cleanUp selects. */
 export function labelled(object: KubeObject): KubeObject {
   const labels = { ...object.metadata.labels, [LABEL]: "true" };
   return { ...object, metadata: { ...object.metadata, labels } };
 }
 
-/** Fails for an object that already exists, so that cleanUp deletes only the tests' own. */
+/**
+ * Creates objects. Fails if one already exists, so that cleanUp deletes only objects that the tests
+ * created.
+ */
 export function create(...objects: KubeObject[]): void {
   const items = objects.map(labelled);
   kubectl(["create", "-f", "-"], { apiVersion: "v1", kind: "List", items });

@@ -1,4 +1,7 @@
-/** `npm run test:cluster`: prepares the named cluster, runs the tests and cleans up. See CONTRIBUTING.md. */
+/**
+ * `npm run test:cluster`: prepares the cluster given on the command line, runs the tests and cleans
+ * up. See CONTRIBUTING.md.
+ */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +16,7 @@ import { WORKSPACE_VARIABLE } from "./workspace.js";
 
 const workspace = mkdtempSync(join(tmpdir(), "cluster-test-"));
 process.env[WORKSPACE_VARIABLE] = workspace;
-// Ctrl-C stops the current child process; this one continues in order to clean up.
+// Ctrl-C stops the current child process; the main process continues in order to clean up.
 process.on("SIGINT", () => log("interrupted"));
 
 try {

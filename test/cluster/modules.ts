@@ -24,7 +24,7 @@ const PUBLISHERS = {
     runModuleCommand("init", inWorkspace(name), "--lang", "typescript");
     await linkInstalled(inWorkspace(name));
     publishProject(name, "greeter", {
-      // With the tutorial's edit.
+      // Apply the source edit that the tutorial describes.
       "src/function.ts": textOf("examples/typescript/src/function.ts").replace(
         "${greeting}, ${name}",
         "${greeting}, dear ${name}",

@@ -1,4 +1,7 @@
-/** The chart's `moduleFromProfile`. It affects every step, so this file sets it and then unsets it. */
+/**
+ * Tests the chart's `moduleFromProfile` value. It affects every step, so this file sets it and then
+ * unsets it.
+ */
 import { expect, it, onTestFinished } from "vitest";
 
 import { crossplaneVersion } from "./crossplane-version.js";
@@ -55,7 +58,10 @@ function overwrite(tenant: Tenant, owner: string): void {
   setHook(tenant, { desired: { resources } });
 }
 
-/** Defines a claim kind whose first revision has a lax hook step, and returns that revision's name. */
+/**
+ * Defines a claim kind whose first CompositionRevision has a permissive hook step, and returns that
+ * revision's name.
+ */
 async function defineWithLaxRevision(): Promise<string> {
   const platform = stepOf("replay-before");
   define("PinnedApp", "Claim", [
@@ -109,7 +115,7 @@ it("moduleFromProfile restricts an old CompositionRevision that a tenant has pin
       }),
   );
 
-  // Without the value, the old revision's policy applies.
+  // While `moduleFromProfile` is unset, the old revision's policy applies.
   overwrite(writer, "first");
   setHook(reader, {}, true);
   await expect.poll(() => victim()["data"]).toEqual({ owner: "first" });

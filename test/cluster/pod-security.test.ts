@@ -4,7 +4,10 @@ import { parse } from "yaml";
 import { textOf } from "../repo/committed-files.js";
 import { kubectl } from "./kubectl.js";
 
-/** Has the API server admit a pod in Crossplane's namespace, where main.ts enforces `restricted`. */
+/**
+ * Submits a pod to the API server for admission in Crossplane's namespace, where main.ts enforces
+ * Pod Security `restricted`.
+ */
 function admit(spec: object): string {
   return kubectl(["create", "--dry-run=server", "-f", "-"], {
     apiVersion: "v1",

@@ -21,7 +21,9 @@ import { NAMESPACE, reportedRequest } from "./render-module.js";
 import { inWorkspace } from "./workspace.js";
 
 const PATIENCE = { timeout: 60_000, interval: 1_000 };
-/** What only a cluster can know about an XR that `render` reads from its source file. */
+/**
+ * Server-populated XR fields, which are missing when `render` reads the XR from its source file.
+ */
 const SERVER_FIELDS = [
   "metadata.uid",
   "metadata.generation",
@@ -133,7 +135,10 @@ function builtByRender(...args: string[]) {
   return reports(parseAllDocuments(stdout).map((one) => one.toJS()));
 }
 
-/** Removes the tag, which is a hash, and fields of the XR. */
+/**
+ * Prepares a report for comparison: removes the request's tag, which is a hash, and the given XR
+ * fields.
+ */
 function comparable(report, xrFields: readonly string[] = []) {
   const copy = structuredClone(report);
   const { meta, observed } = copy.request;
@@ -165,80 +170,84 @@ describe.each([
   { kind: "XRenderNamespaced", scope: "Namespaced" },
   { kind: "XRenderCluster", scope: "Cluster" },
   { kind: "XRenderLegacy", scope: "LegacyCluster" },
-])("the requests for an XR of scope $scope", ({ kind, scope }) => {
-  const { composition, xrd } = definitionsOf(kind, scope);
-  const named = (name: string) =>
-    labelled({
-      ...{ apiVersion: API_VERSION, kind, spec: { absent: null } },
-      metadata: {
-        name,
-        ...(scope === "Namespaced" && { namespace: NAMESPACE }),
-      },
+])(
+  "the requests from render and Crossplane for an XR of scope $scope",
+  ({ kind, scope }) => {
+    const { composition, xrd } = definitionsOf(kind, scope);
+    const named = (name: string) =>
+      labelled({
+        ...{ apiVersion: API_VERSION, kind, spec: { absent: null } },
+        metadata: {
+          name,
+          ...(scope === "Namespaced" && { namespace: NAMESPACE }),
+        },
+      });
+    const xr = named("compared");
+    const stored = () => exported(kind, "compared", "-n", NAMESPACE);
+    const render = (object: object, ...flags: string[]) =>
+      builtByRender(
+        ...[save("xr", object), save("composition", composition)],
+        ...["--xrd", save("xrd", xrd), ...flags],
+      );
+
+    beforeAll(() => {
+      create(xrd, composition);
+      waitFor("Established", xrd);
+      // The first XR of a kind can fail before it reaches the pipeline.
+      for (const one of [named("warm-up"), xr]) {
+        create(one);
+        waitFor("Ready", one);
+      }
     });
-  const xr = named("compared");
-  const stored = () => exported(kind, "compared", "-n", NAMESPACE);
-  const render = (object: object, ...flags: string[]) =>
-    builtByRender(
-      ...[save("xr", object), save("composition", composition)],
-      ...["--xrd", save("xrd", xrd), ...flags],
-    );
 
-  beforeAll(() => {
-    create(xrd, composition);
-    waitFor("Established", xrd);
-    // The first XR of a kind can fail before it reaches the pipeline.
-    for (const one of [named("warm-up"), xr]) {
-      create(one);
-      waitFor("Ready", one);
-    }
-  });
+    it("are equal for a new XR", async () => {
+      const { uid } = stored().metadata;
+      const built = render({ ...xr, metadata: { ...xr.metadata, uid } });
+      const shown = (all) => all.map((one) => comparable(one, SERVER_FIELDS));
 
-  it("are equal for a new XR", async () => {
-    const { uid } = stored().metadata;
-    const built = render({ ...xr, metadata: { ...xr.metadata, uid } });
-    const shown = (all) => all.map((one) => comparable(one, SERVER_FIELDS));
+      await vi.waitFor(() => {
+        const first = sentByCluster(stored())
+          .filter(({ request }) => request.observed.resources === undefined)
+          .toSorted((a, b) => a.step.localeCompare(b.step));
+        expect(built).toHaveLength(2);
+        expect(shown(first.slice(0, 1))).toEqual(shown(built.slice(0, 1)));
+        expect(shown(first.slice(-1))).toEqual(shown(built.slice(-1)));
+      }, PATIENCE);
+    });
 
-    await vi.waitFor(() => {
-      const first = sentByCluster(stored())
-        .filter(({ request }) => request.observed.resources === undefined)
-        .toSorted((a, b) => a.step.localeCompare(b.step));
-      expect(built).toHaveLength(2);
-      expect(shown(first.slice(0, 1))).toEqual(shown(built.slice(0, 1)));
-      expect(shown(first.slice(-1))).toEqual(shown(built.slice(-1)));
-    }, PATIENCE);
-  });
+    it("are equal for an exported XR and its resources", async () => {
+      await vi.waitFor(() => {
+        const current = stored();
+        const sent = sentByCluster(current)
+          .filter(
+            ({ request }) =>
+              request.observed.composite.resource.metadata.resourceVersion ===
+              current.metadata.resourceVersion,
+          )
+          .toSorted((a, b) => a.step.localeCompare(b.step));
+        expect(sent.length).toBeGreaterThanOrEqual(2);
+        // The export includes resources of the other XRs, which both Crossplane and `render` must
+        // ignore.
+        const all = exported(
+          "configmaps",
+          "-n",
+          NAMESPACE,
+          "-l",
+          "crossplane.io/composite",
+        );
 
-  it("are equal for an exported XR and its resources", async () => {
-    await vi.waitFor(() => {
-      const current = stored();
-      const sent = sentByCluster(current)
-        .filter(
-          ({ request }) =>
-            request.observed.composite.resource.metadata.resourceVersion ===
-            current.metadata.resourceVersion,
-        )
-        .toSorted((a, b) => a.step.localeCompare(b.step));
-      expect(sent.length).toBeGreaterThanOrEqual(2);
-      // These include resources of the other XRs, which both sides must ignore.
-      const all = exported(
-        "configmaps",
-        "-n",
-        NAMESPACE,
-        "-l",
-        "crossplane.io/composite",
-      );
+        const built = render(current, "-o", save("observed", all));
 
-      const built = render(current, "-o", save("observed", all));
+        expect(built.map((one) => comparable(one))).toEqual(
+          [sent[0], sent.at(-1)].map((one) => comparable(one)),
+        );
+        expect(built[0].request.observed.resources).toHaveProperty("note");
+      }, PATIENCE);
+    });
+  },
+);
 
-      expect(built.map((one) => comparable(one))).toEqual(
-        [sent[0], sent.at(-1)].map((one) => comparable(one)),
-      );
-      expect(built[0].request.observed.resources).toHaveProperty("note");
-    }, PATIENCE);
-  });
-});
-
-it("the requests for an Operation are equal", async ({
+it("render and Crossplane send equal requests for an Operation", async ({
   onTestFinished,
   skip,
 }) => {

@@ -100,7 +100,7 @@ afterAll(() => {
 });
 
 describe("the response cache", () => {
-  it("serves at least 90% of the calls for settled XRs once both replicas are warm", async () => {
+  it("serves at least 90% of the calls for unchanged XRs once both replicas' caches are warm", async () => {
     await expect
       .poll(() => lookups().filter(({ hits }) => hits >= 50).length, {
         timeout: 300_000,
@@ -130,7 +130,7 @@ describe("the response cache", () => {
       .toContain("green");
   });
 
-  it("shows the module an edit to a composed resource, and corrects its drift", async () => {
+  it("passes an edited composed resource to the module, and corrects the drift", async () => {
     patch("configmap", composed("main")?.metadata.name ?? "", {
       metadata: { annotations: { "example.org/note": "edited" } },
       data: { tier: "drifted" },

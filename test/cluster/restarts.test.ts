@@ -1,4 +1,7 @@
-/** Pods are replaced while XRs with the Go template's module, of over 50 MB, are being edited. */
+/**
+ * Replaces the function's pods while XRs are being edited. The XRs use the Go template's module,
+ * which is over 50 MB.
+ */
 import { setTimeout as delay } from "node:timers/promises";
 
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
@@ -10,7 +13,10 @@ import { publishModules, stepOf } from "./modules.js";
 
 const NAMESPACE = "function-wasm-test-restarts";
 const SYSTEM = ["--namespace", "crossplane-system"];
-/** They are edited in turn, because Crossplane's circuit breaker delays an XR that changes too often. */
+/**
+ * The XRs are edited round-robin, because Crossplane's circuit breaker delays an XR that changes
+ * too often.
+ */
 const XRS = Array.from({ length: 24 }, (_, index) => ({
   apiVersion: API_VERSION,
   kind: "RestartedApp",
@@ -47,7 +53,10 @@ async function editUntil(isDone: () => boolean): Promise<void> {
   while (!isDone());
 }
 
-/** A failed reconcile creates a warning event, or counts in an existing one. */
+/**
+ * Lists the warning events with their counts. A failed reconcile creates an event or increments an
+ * existing event's count.
+ */
 function warnings(): string[] {
   return list("events", "-n", NAMESPACE, "--field-selector=type=Warning").map(
     ({ count, message }) => `${count} × ${message}`,

@@ -23,7 +23,7 @@ const NAMES = Array.from(
   { length: 300 },
   (_, n) => `xr-${String(n).padStart(3, "0")}`,
 );
-/** The new module changes every third XR, so each of these groups has two that it would change. */
+/** The new module changes every third XR, so it would change two XRs in each group of six below. */
 const usesPostgres = (name: string) => NAMES.indexOf(name) % 3 === 0;
 const [PAUSED, MANUAL, DELETED, CANARIES] = [0, 6, 12, 18].map((first) =>
   NAMES.slice(first, first + 6),
@@ -82,7 +82,7 @@ function settledOn(version: "sizes-v1" | "sizes-v2"): string[] {
     .map(({ metadata }) => metadata.name);
 }
 
-/** The XRs whose ConfigMap is not what the old module composes. */
+/** The XRs whose ConfigMap differs from the old module's output. */
 function changedInCluster(): string[] {
   return list("configmaps", "-n", NAMESPACE, "-l", "crossplane.io/composite")
     .filter(({ data }) => data.size !== "small")
@@ -90,7 +90,10 @@ function changedInCluster(): string[] {
     .sort();
 }
 
-/** Steps 1 and 2 of the page. */
+/**
+ * Runs steps 1 and 2 of docs/rolling-out.md: fetches the recorded requests and compares the two
+ * modules.
+ */
 function fetchAndCompare() {
   const [fetch] = codeBlocks(textOf("docs/rolling-out.md"), "sh");
   run("sh", ["-ec", fetch], { cwd: inWorkspace(), env: kubectlEnv() });
@@ -171,7 +174,7 @@ afterAll(() => {
 describe("a rollout", () => {
   let predicted: string[];
 
-  it("is predicted from a complete recording", async () => {
+  it("has its changes predicted by module compare from a complete recording", async () => {
     let report;
     let attempts = 0;
     await expect
@@ -196,7 +199,7 @@ describe("a rollout", () => {
     expect(predicted).toHaveLength(94);
   });
 
-  it("changes only the predicted canaries at first", async () => {
+  it("changes only the predicted canary XRs before it is promoted", async () => {
     release("sizes-v2", "canary");
     patch(CANARIES, { spec: { crossplane: selecting("canary") } });
 

@@ -29,11 +29,11 @@ export const run = component((request, response) => {
     const configMap = { apiVersion: "v1", kind: "ConfigMap", metadata, data };
     setDesired(response, name, configMap, Ready.TRUE);
   };
-  // The platform's ConfigMaps: metadata by pipeline name.
+  // The metadata of the platform's ConfigMaps, by composition resource name.
   const platform = config.object("compose");
   for (const name of Object.keys(platform.value))
     add(name, { tier: "small" }, platform.object(name).value);
-  // These make what the module received visible in the cluster.
+  // Copy data from the request into ConfigMaps, so that tests can see what the module received.
   if (config.boolean("reportContext", false))
     add("context", { context: stableJson(request.context) });
   const noted = config.string("reportNoteOf", "");
@@ -46,7 +46,10 @@ export const run = component((request, response) => {
     add(name, { items: stableJson(items.map((item) => item.resource)) });
 });
 
-/** Maps arrive in random order. Text that depended on it would change on every reconcile. */
+/**
+ * Serializes with sorted keys. Maps arrive in random order, so unsorted JSON would change on every
+ * reconcile.
+ */
 function stableJson(value: unknown): string {
   return JSON.stringify(value, (_, member) =>
     member === null || typeof member !== "object" || Array.isArray(member)

@@ -29,7 +29,7 @@ export class Tenant {
     const metadata = { name: "shop", namespace: this.namespace };
     this.#object = { apiVersion: API_VERSION, kind, metadata };
     createNamespace(this.namespace);
-    // Otherwise its reconciles would slow down later tests.
+    // Clean up after the test, because the XR's reconciles would slow down later tests.
     onTestFinished(() => {
       kubectl(["delete", "namespace", this.namespace, "--wait=false"]);
     });
@@ -53,7 +53,7 @@ export class Tenant {
     return conditions.find((each) => each.type === type);
   }
 
-  /** The ConfigMap that is composed under a pipeline name. */
+  /** Returns the composed ConfigMap with this composition resource name. */
   composed(name: string): KubeObject | undefined {
     return list("configmaps", "-n", this.namespace).find(
       ({ metadata }) =>

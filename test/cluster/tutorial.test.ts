@@ -20,7 +20,7 @@ import { inWorkspace } from "./workspace.js";
 await publishModules("greeter");
 
 describe("the tutorial's module", () => {
-  it("composes for a namespaced XR, with the tutorial's commands", () => {
+  it("composes resources for a namespaced XR, using the tutorial's commands", () => {
     const read = (file: string) =>
       parse(readFileSync(inWorkspace("greeter", file), "utf8"));
     const composition = read("composition.yaml");
@@ -29,7 +29,8 @@ describe("the tutorial's module", () => {
       inWorkspace("greeter/composition.yaml"),
       stringify(composition),
     );
-    // Labels them for cleanup; the tutorial's `kubectl apply` keeps the label.
+    // Create the XRD and Composition with the cleanup label, which the tutorial's `kubectl apply`
+    // keeps.
     create(read("xrd.yaml"), composition);
     const [, section = ""] = textOf("docs/tutorial.md").split(
       "\n## In a cluster\n",
@@ -47,7 +48,7 @@ describe("the tutorial's module", () => {
     );
   });
 
-  it("composes in the default namespace for a cluster-scoped XR", () => {
+  it("composes resources in the default namespace for a cluster-scoped XR", () => {
     define("ClusterGreeting", "Cluster", [stepOf("greeter")]);
     const xr = {
       apiVersion: API_VERSION,
@@ -68,7 +69,7 @@ describe("the tutorial's module", () => {
     ]);
   });
 
-  it("composes in the claim's namespace for a claim", () => {
+  it("composes resources in the claim's namespace for a claim", () => {
     define("LegacyGreeting", "Claim", [stepOf("greeter")]);
     const namespace = "function-wasm-test-greeting";
     createNamespace(namespace);

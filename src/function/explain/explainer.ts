@@ -23,8 +23,8 @@ const MAX_STEPS = 10;
 
 /**
  * Logs the explanation of requests whose XR has the explain annotation, at most one per second. The
- * steps of a pipeline arrive within milliseconds, so steps with other modules are queued. Otherwise
- * only the first step would ever be logged.
+ * steps of a pipeline arrive within milliseconds of each other, so the same XR's steps that use
+ * other modules are queued. Otherwise only the first step would ever be logged.
  */
 export function createExplainLog(logger: Logger): Explainer {
   /** The XR whose steps are being logged; null = the last line is at least a second old. */
@@ -77,7 +77,7 @@ function isAnnotated(
   try {
     return textOf(xr.field(["metadata", "annotations", ANNOTATION])) === "true";
   } catch {
-    // If the step needs the XR's metadata, reading it fails the request elsewhere.
+    // Safe to ignore: if the step needs the XR's metadata, the same error fails the request there.
     return false;
   }
 }

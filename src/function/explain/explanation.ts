@@ -50,7 +50,7 @@ export interface Explanation extends RequestResult {
   readonly omitted: number;
   readonly limits: RunLimits | null;
   readonly profile: ProfileName | null;
-  /** The parts of the request from which the profile removed something, sorted. */
+  /** The sorted paths of the request fields in which the restricted profile hid data. */
   readonly hidden: readonly string[];
   /** Null = the response cache was not used. */
   readonly responseCache: CacheOutcome | null;

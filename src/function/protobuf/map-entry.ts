@@ -13,7 +13,7 @@ import {
 export const entryKeyNumber = 1;
 export const entryValueNumber = 2;
 
-/** A budget that never runs out, so it is safe to share. */
+/** An unlimited field budget. It never runs out, so all scans can share it. */
 const unbounded: FieldBudget = { fields: Infinity };
 
 /** An entry of a protobuf map with string keys. */

@@ -13,8 +13,8 @@ export type ValueLookup =
 
 /**
  * Finds the value at a non-empty `path` in the `google.protobuf.Struct` formed by the byte ranges
- * `struct`. Follows protobuf decoding rules, and skips everything off the path, however large or
- * deep.
+ * `struct`. Follows protobuf decoding rules, and skips all fields outside the path, regardless of
+ * their size or depth.
  * @throws FunctionError wire-malformed
  */
 export function findValue(

@@ -20,7 +20,8 @@ export function contentOf(
   let kind: ScalarKind | ContainerKind = "null";
   let start = 0;
   let end = 0;
-  // Replaced occurrences count towards the limit, or alternating two kinds would bypass it.
+  // Replaced occurrences count towards the limit; otherwise a Value that alternates between two
+  // kinds would bypass it.
   const pieces: WireRange[] = [];
   let firstPiece = 0;
   for (const range of value) {

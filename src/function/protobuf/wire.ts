@@ -94,7 +94,7 @@ export class WireReader {
 
   #readTag(): void {
     const tag = this.#readVarint();
-    // Some decoders drop the upper half of a longer tag and would see another field.
+    // Some decoders truncate a longer tag to 32 bits, and would read a different field number.
     if (tag > 0xffff_ffff) throw malformed("a tag exceeds 32 bits");
     this.wireType = tag & 7;
     this.fieldNumber = tag >>> 3;
@@ -182,8 +182,8 @@ export function* bytesValues(
 export const maxPieces = 64;
 
 /**
- * Appends one occurrence of the field `name` to `pieces`.
- * @throws FunctionError wire-malformed when there are more than `max`
+ * Appends the byte range of one occurrence of the field `name` to `pieces`.
+ * @throws FunctionError wire-malformed when there are more than `max` occurrences
  */
 export function addPiece(
   pieces: WireRange[],
@@ -264,7 +264,10 @@ export function bytesField(fieldNumber: number, value: Uint8Array): Uint8Array {
   return field;
 }
 
-/** Bytes in several parts, so that nested messages are copied only once, at the end. */
+/**
+ * A byte sequence as a list of buffers, so that nested messages are copied only once, when the
+ * buffers are concatenated.
+ */
 export type Chunks = readonly Uint8Array[];
 
 /** Like {@link bytesField}, without copying the value. */
@@ -276,7 +279,10 @@ export function fieldChunks(fieldNumber: number, value: Chunks): Chunks {
   return [head, ...value];
 }
 
-/** Joins messages or fields. `Array.prototype.flat` would take longer than the copy. */
+/**
+ * Concatenates encoded messages or fields. Avoids `Array.prototype.flat`, which is slower than
+ * copying the bytes.
+ */
 export function concatChunks(parts: readonly Chunks[]): Buffer {
   const chunks: Uint8Array[] = [];
   for (const part of parts) for (const chunk of part) chunks.push(chunk);

@@ -1,6 +1,9 @@
 import type { Clock } from "../../common/ports.js";
 
-/** Caps the debt, so that one multi-megabyte request cannot delay later requests for long. */
+/**
+ * Limits how far the CPU budget can go negative, so that one multi-megabyte request cannot delay
+ * later requests for long.
+ */
 const maxDebtMs = 300;
 
 /** A token bucket of CPU time. It starts full. */

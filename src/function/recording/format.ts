@@ -16,7 +16,7 @@ export const REDACTED_MARKER_BASE64 =
 /** This annotation contains a copy of the whole object, so it is always redacted. */
 export const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
 
-/** Identifies the request that a recording or a gap describes. */
+/** Identifies a recorded request, or an unrecorded one (a {@link RecordingGap}). */
 export interface RequestHeader {
   /** UTC, in the format of `Date.toISOString`. */
   readonly time: string;
@@ -52,7 +52,10 @@ export interface RecordingGap extends Omit<RequestHeader, "module"> {
   readonly reason: GapReason;
 }
 
-/** `unlisted` summarizes the gaps that exceed a gap file's line limit. */
+/**
+ * Why a request was not recorded. `unlisted` summarizes the requests beyond a gap file's line
+ * limit.
+ */
 export type GapReason = (typeof GAP_REASONS)[number];
 
 const GAP_REASONS = [
@@ -67,7 +70,10 @@ const GAP_REASONS = [
 /** Matches the name of a gap file. An empty gap file means that the disk was full. */
 export const GAP_FILE = /^gaps-[0-9a-f]{16}\.jsonl$/u;
 
-/** Crossplane reconciles each XR at least hourly, so one without a request for this long is gone. */
+/**
+ * Crossplane reconciles each XR at least hourly, so an XR that is idle this long is presumed
+ * deleted.
+ */
 export const GAP_LIFETIME_MS = 2 * 60 * 60 * 1_000;
 
 export function gapOf(
@@ -146,7 +152,7 @@ export function parseRecordedRequest(
   return { kind: "ok", value: value as unknown as RecordedRequest };
 }
 
-/** Like {@link parseRecordedRequest}, for a line that may also be a gap. */
+/** Like {@link parseRecordedRequest}, but also accepts a {@link RecordingGap}. */
 export function parseRecordingLine(
   value: JsonValue | undefined,
 ): Parsed<RecordedRequest | RecordingGap> {

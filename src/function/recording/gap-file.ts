@@ -32,7 +32,10 @@ export interface Gap {
 }
 
 const maxGaps = 20_000;
-/** Limits the cost of a write. Further gaps are summarized as one `unlisted` line per module. */
+/**
+ * Limits the cost of writing the file. Further unrecorded requests are summarized as one `unlisted`
+ * line per module.
+ */
 const maxLines = 2_000;
 const writeIntervalMs = 1_000;
 

@@ -25,7 +25,7 @@ export function sourceRanges(
 ): (index: number) => { readonly start: number; readonly end: number } {
   const tokens = text.matchAll(TOKEN);
   let token = tokens.next().value;
-  /** How much shorter the normalized text is before `token`. */
+  /** The number of characters that normalization removed before `token`. */
   let removed = 0;
   return (index) => {
     while (token !== undefined && token.index <= index + removed) {

@@ -13,12 +13,15 @@ export interface Pending<T> {
 }
 
 /**
- * Refreshes arrive continuously, so without this cap they would permanently use the whole memory
- * limit.
+ * The fraction of the memory limit that `refresh` requests may use. They arrive continuously, and
+ * would otherwise use all of it.
  */
 const refreshShare = 0.25;
 
-/** Two queues with the newest value of each key, within a memory limit. */
+/**
+ * An `urgent` and a `refresh` queue that keep the newest value of each key, within a shared memory
+ * limit.
+ */
 export class PendingRequests<T> {
   readonly #maxBytes: number;
   readonly #queues = {

@@ -1,6 +1,7 @@
 /**
  * Connection details that providers publish although they are not secret, such as a bucket's name.
- * They are redacted in place, but their copies are not, because those are ordinary XR fields.
+ * The connection detail itself is redacted, but copies of its value elsewhere are kept, because
+ * they are ordinary XR fields.
  */
 
 /**
@@ -33,7 +34,10 @@ const IDENTIFIER = /^[\w.:/,*[\]-]*$/u;
 /** Azure's `user@server`, or an email address. */
 const USER_AT_HOST = /^[\w.+-]+@[\w.-]+$/u;
 
-/** Whether a connection detail has a listed key and a value that is only an identifier. */
+/**
+ * Whether a connection detail's key is in {@link PUBLIC_DETAIL_KEYS} and its value is a plain
+ * identifier.
+ */
 export function isPublicDetail(key: string, value: string): boolean {
   const name = key.toLowerCase();
   if (!PUBLIC_DETAIL_KEYS.has(name)) return false;

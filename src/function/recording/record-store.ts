@@ -65,7 +65,10 @@ const BLOCK_BYTES = 4_096;
 /** Creates a store. The directory is first scanned on the first write. */
 export function createRecordStore(options: RecordStoreOptions): RecordStore {
   const { dir, maxPerModule, maxBytes } = options;
-  /** Files by owner (a module and an XR), least recently written owner first. */
+  /**
+   * Files grouped by owner, which is a (module, XR) pair. The least recently written owner is
+   * first.
+   */
   const owners = new Map<string, Map<string, StoredFile>>();
   let totalBytes = 0;
   let scannedAtMs = -Infinity;

@@ -52,7 +52,9 @@ export interface ExecutedRequest {
 
 /** Keeps the newest request of each XR and step on disk, for `module compare`. */
 export interface Recorder {
-  /** Queues the request, or records a gap if the queue is full. Never throws. */
+  /**
+   * Queues the request for writing, or lists it in the gap file if the queue is full. Never throws.
+   */
   record(request: ExecutedRequest): void;
   close(): Promise<void>;
 }
@@ -71,11 +73,14 @@ interface Queued {
 }
 
 const PRIORITIES = ["urgent", "refresh"] as const;
-/** The minimum size charged per request, because a small Buffer retains its whole shared pool. */
+/**
+ * The minimum size that a request counts for in the memory limit, because a small Buffer retains
+ * its whole shared pool.
+ */
 const minRequestBytes = 8 * 1024;
 /**
- * Crossplane immediately repeats a call with the resources that it required. The delay lets that
- * call replace the first.
+ * When a response requires resources, Crossplane immediately repeats the call with them. This delay
+ * lets the repeated request replace the first.
  */
 const debounceMs = 1_000;
 const retryAfterMs = 10_000;
@@ -84,8 +89,8 @@ const maxKnownSteps = 20_000;
 /**
  * Writes requests to a directory, one at a time and off the event loop. A request is urgent if its
  * XR and step have no file, or a file of another generation, module version or outcome. Urgent
- * requests may use a core for a minute, which covers a rollout. The steady state has only
- * refreshes, which get 1% of a core.
+ * writes may use a full core for a minute, which is enough for a rollout. In the steady state,
+ * writes only refresh existing files and are limited to 1% of a core.
  * @throws FunctionError start-refused when the directory cannot be created or is not writable
  */
 export function createRecorder(
@@ -128,7 +133,8 @@ export function createRecorder(
     const isFull = result === "full";
     if (isFull)
       metrics.requestRecorded(priority === "urgent" ? "dropped" : "skipped");
-    // Update the time of an existing gap, so that it does not expire.
+    // If the request is already listed in the gap file, update its timestamp so that the entry does
+    // not expire.
     let reason: GapReason | undefined = gaps.get(key)?.reason;
     if (priority === "urgent")
       reason = isFull ? "dropped" : retryAtMs === null ? "pending" : "error";

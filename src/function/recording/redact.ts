@@ -107,7 +107,7 @@ function markerFor(shape: SecretShape): string {
     : REDACTED_MARKER;
 }
 
-/** Whether a shape is a protobuf message, whose field names are never redacted. */
+/** Whether a {@link Shape} describes a protobuf message, whose field names are never redacted. */
 function isMessage(shape: Shape): boolean {
   return typeof shape === "object" && !Object.hasOwn(shape, "*");
 }

@@ -48,9 +48,9 @@ export function hashInput(
 }
 
 /**
- * A request has no step name, so a step is identified by its Input and by the number of resources
- * that earlier steps desire. That number is stable only within a generation, because Crossplane
- * lists the resources in the spec.
+ * A request has no step name, so a step is identified by its Input and by the number of desired
+ * resources from earlier steps. That number is stable only within one XR generation, because
+ * Crossplane lists the resources in the XR's spec.
  * @throws FunctionError wire-malformed
  */
 export function identify(

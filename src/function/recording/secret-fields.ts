@@ -4,7 +4,7 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { LAST_APPLIED } from "./format.js";
 import { isPublicDetail } from "./public-details.js";
 
-/** Classifies a part of a request, which determines the secret fields in it. */
+/** A redaction schema: describes which fields of a value in the request hold secrets. */
 export type Shape =
   /** The whole value is secret, with its strings in base64 or in plain text. */
   | "base64"
@@ -23,12 +23,12 @@ export type Shape =
   /** The items of a SecretList, which are Secrets even without a `kind`. */
   | "secrets"
   /**
-   * A protobuf message by field. Unlisted fields hold no secrets. `*` matches every member of a map
-   * or list.
+   * A protobuf message, with a redaction schema per field. Unlisted fields hold no secrets. `*`
+   * matches every member of a map or list.
    */
   | { readonly [field: string]: Shape };
 
-/** The shapes whose whole value is secret. */
+/** The redaction schemas that mark a whole value as secret. */
 export type SecretShape = "applied" | "base64" | "details" | "text";
 
 /** A value in a secret field. */
@@ -70,7 +70,7 @@ const SECRET_OBJECT_FIELDS = new Map<string, Shape>([
 const RESOURCE = { resource: "object", connectionDetails: "details" } as const;
 const STATE = { composite: RESOURCE, resources: { "*": RESOURCE } };
 const RESOURCES = { "*": { items: { "*": RESOURCE } } };
-/** The shape of a whole request. */
+/** The redaction schema of a RunFunctionRequest. */
 export const REQUEST: Shape = {
   observed: STATE,
   desired: STATE,
@@ -176,8 +176,8 @@ function mayBeSecretJson(text: string): boolean {
 }
 
 /**
- * Returns a function that gives the shape of each member of `value`; null = the member holds no
- * secrets.
+ * Returns a function that gives the redaction schema of each member of `value`; null = the member
+ * holds no secrets.
  */
 export function shapesIn(
   value: JsonObject | readonly JsonValue[],

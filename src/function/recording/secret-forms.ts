@@ -22,7 +22,7 @@ const BASE64 = /^[\w+/\s-]*={0,2}\s*$/u;
 const URL_PASSWORD = /^[a-z][\w+.:-]*:\/\/[^/:@]*:(?<password>[^/]*)@/iu;
 
 /**
- * Yields the encodings of a secret. May yield duplicates, and forms shorter than
+ * Yields the encodings of a secret. May yield duplicates, and encodings shorter than
  * {@link minSecretChars}.
  */
 export function* formsOf({
@@ -30,8 +30,8 @@ export function* formsOf({
   isBase64,
   kind,
 }: SecretValue): Generator<Form> {
-  // Match the last-applied annotation only as a whole, because its parts are the object's ordinary
-  // fields.
+  // Match the last-applied annotation only as a whole, because the values inside it also occur as
+  // the object's ordinary fields.
   if (kind === "applied") {
     yield* wholeForms(value.trim());
   } else if (isBase64 && BASE64.test(value)) {
@@ -44,7 +44,9 @@ export function* formsOf({
   }
 }
 
-/** Yields the forms of the whole text, and of its long lines, JSON leaves and URL password. */
+/**
+ * Yields the encodings of the whole text, and of its long lines, JSON leaf values and URL password.
+ */
 function* textForms(untrimmed: string): Generator<Form> {
   const text = untrimmed.trim();
   if (text.length < minSecretChars) return;
@@ -102,8 +104,8 @@ function leavesOf(json: unknown): string[] {
 }
 
 /**
- * The base64 characters that depend only on these bytes, whatever surrounds them. Returns one form
- * for each of the three alignments, in both alphabets.
+ * Returns the base64 substrings that these bytes produce inside any larger encoded value: one for
+ * each of the three byte alignments, in the standard and URL-safe alphabets.
  */
 function base64Forms(bytes: Buffer): Form[] {
   return [0, 1, 2].flatMap((offset) => {

@@ -8,7 +8,7 @@ export interface SecretMatcher {
   /** @throws Error when there are too many secrets */
   add(secret: SecretValue): void;
   /**
-   * Replaces each {@link formsOf form} of a secret in the text with `(left out)`.
+   * Replaces each {@link formsOf encoding} of a secret in the text with `(left out)`.
    * @throws Error when the comparison limit is exceeded
    */
   redact(text: string): string;
@@ -21,18 +21,19 @@ interface Span {
   isBase64: boolean;
 }
 
-/** Forms are indexed by their first characters. */
+/** Each encoding of a secret is indexed by a prefix of this length. */
 const prefixChars = minSecretChars;
 const maxFormChars = 32 * 1024 * 1024;
 /** Maximum total number of character comparisons, which limits the CPU time per request. */
 const maxComparisons = 20_000_000;
 
-/** @param maxForms the limit for all secrets together; a typical secret has about ten forms */
+/** @param maxForms maximum total number of secret encodings; a typical secret has about ten */
 export function createSecretMatcher(maxForms = 100_000): SecretMatcher {
   const known = new Set<string>();
   const formsByPrefix = new Map<string, Form[]>();
   /**
-   * Marks the {@link prefixHash} of each form. This filter skips nearly every position in a text.
+   * Marks the {@link prefixHash} of each secret encoding, so that the search can skip nearly every
+   * position in a text.
    */
   const prefixFilter = new Uint8Array(1 << 16);
   let formChars = 0;

@@ -97,7 +97,7 @@ export function createResponseCache(
   };
 }
 
-/** The cache key's part for everything that a run can observe besides the request. */
+/** The cache key component that covers every input of a run other than the request. */
 function contextOf(
   { digest }: ModuleLease,
   { limits, env }: RunRequest,

@@ -48,7 +48,10 @@ export class ResponseStore {
   readonly #entries = new Map<string, Entry>();
   /** Entries by XR. Every entry is either here or in {@link #evictable}. */
   readonly #current = new Map<string, Current>();
-  /** Superseded and idle entries, oldest first. They still hit until their space is needed. */
+  /**
+   * Superseded and idle entries, oldest first. They still serve cache hits until their space is
+   * needed.
+   */
   readonly #evictable = new Set<Entry>();
   /** The entries of {@link #current}, indexed by tenant. */
   readonly #shares = new Map<
@@ -118,8 +121,8 @@ export class ResponseStore {
   }
 
   /**
-   * The least recently used entry of the tenant that uses the most space. Undefined if that would
-   * be `tenant` with its new entry.
+   * Returns the least recently used entry of the tenant that uses the most space. Undefined if
+   * `tenant` itself would use the most after adding `sizeBytes`.
    */
   #entryOfLargerUser(tenant: Tenant, sizeBytes: number): Entry | undefined {
     const usage = new Map(

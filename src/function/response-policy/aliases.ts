@@ -31,7 +31,8 @@ export function aliasedChanges(
     if (through !== undefined)
       aliased.push({ change: "modify", name, object, through });
   }
-  // Crossplane sends maps in random order, and the first refusal must always be the same.
+  // Sorted, because Crossplane sends maps in random order and the reported refusal must be
+  // deterministic.
   return aliased.sort(byName);
 }
 
@@ -59,7 +60,7 @@ function keyOf({ kind, name }: ObjectIdentity): string {
   return `${kind?.toLowerCase() ?? ""} ${name}`;
 }
 
-/** The composition resource names that write objects of one kind and name. */
+/** The composition resource names that refer to objects with the same kind and name. */
 class Writers {
   readonly #all: string[] = [];
   readonly #byNamespace = new Map<string, string[]>();
@@ -72,8 +73,9 @@ class Writers {
   }
 
   /**
-   * Finds a writer other than `name`. An empty namespace matches every namespace, because the API
-   * server ignores the namespace of a cluster-scoped resource.
+   * Finds a composition resource name other than `name` that refers to the same object. An empty
+   * namespace matches every namespace, because the API server ignores the namespace of a
+   * cluster-scoped resource.
    */
   other(name: string | null, namespace: string): string | undefined {
     const isOther = (writer: string) => writer !== name;

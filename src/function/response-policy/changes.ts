@@ -158,7 +158,10 @@ export function changesBetween(
   return [...changes, ...aliasedChanges(changes, objects)];
 }
 
-/** The changes for one composition resource name whose resource differs. */
+/**
+ * Lists the changes for one composition resource name whose resource differs between the two
+ * states.
+ */
 function changesOf(
   name: string,
   old: ObjectIdentity | undefined,
@@ -169,12 +172,12 @@ function changesOf(
     return old ? [{ change: "remove", name, object: old }] : [];
   if (old?.kind !== now.kind) {
     const changes: DesiredChange[] = [];
-    // A resource without a kind did not exist yet.
+    // An old resource without a kind was never created, so there is nothing to remove.
     if (old && old.kind !== null)
       changes.push({ change: "remove", name, object: old });
     changes.push({ change: "add", name, object: now });
-    // Crossplane tracks resources by composition resource name, so it orphans the observed one
-    // without deleting it.
+    // Crossplane tracks resources by composition resource name, so a kind change orphans the
+    // observed object without deleting it.
     if (
       observed &&
       now.kind !== null &&
@@ -189,7 +192,7 @@ function changesOf(
       });
     return changes;
   }
-  // Renaming a resource before it exists affects both objects.
+  // Renaming a resource that has not been created yet modifies both the old and the new object.
   const objects = isDeepStrictEqual(old, now) ? [now] : [old, now];
   return objects.map((object) => ({ change: "modify", name, object }));
 }

@@ -108,8 +108,9 @@ export class IdentityResolver {
   }
 
   /**
-   * Whether Crossplane generated the object's name. Only the hash in the name is evidence, because
-   * a module can write `generateName`, labels and annotations to an object that it took over.
+   * Whether Crossplane generated the object's name. Only the hash in the name can be trusted,
+   * because a module can write `generateName`, labels and annotations to an object that it took
+   * over.
    */
   #wasGenerated(
     resourceName: string,

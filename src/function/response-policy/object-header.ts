@@ -105,7 +105,10 @@ class Field {
     this.valueTag = valueTag;
   }
 
-  /** Most resources repeat the previous one's value, which is cheaper to compare than to decode. */
+  /**
+   * Decodes the value. Reuses the previous resource's string if the bytes are equal, which is
+   * common and cheaper than decoding.
+   */
   text(bytes: Uint8Array): string {
     const { start, end } = this;
     if (start === end) return "";

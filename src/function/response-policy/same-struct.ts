@@ -36,7 +36,7 @@ export function sameStruct(a: Part, b: Part, quick: QuickCompare): boolean {
   return left !== null && isDeepStrictEqual(left, right);
 }
 
-/** The bytes of a message as chunks. Concatenating them merges its pieces. */
+/** Returns a message's byte ranges as buffers. Concatenating them yields the merged message. */
 export function chunksOf({ bytes, pieces }: Part): Chunks {
   return pieces.map(({ start, end }) => bytes.subarray(start, end));
 }

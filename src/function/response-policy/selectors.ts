@@ -138,7 +138,8 @@ function readSelector(
   }
   const textOf = (range: WireRange) => decodeText(bytes, range);
   const apiVersion = textOf(texts.apiVersion);
-  // Crossplane lists all objects if neither is set, and since 2.4 also for an empty name.
+  // Crossplane lists all objects if the selector has neither a name nor labels, and since 2.4 also
+  // if the name is empty.
   const matchName = (name && textOf(name)) || null;
   return {
     apiVersion,

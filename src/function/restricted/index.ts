@@ -1,8 +1,8 @@
 /**
  * The restricted profile's edits to a request and its response. See docs/restricted-profile.md.
  *
- * Owns: hiding secrets from the module, restoring them, and rebuilding the response from the fields that
- * the runtime has classified.
+ * Owns: hiding secrets from the module, restoring them, and rebuilding the response from only the
+ * fields that the runtime knows.
  * Never: evaluates a change. The rebuilt response goes through the response policy like any other.
  */
 export { rebuildResponse } from "./rebuild-response.js";

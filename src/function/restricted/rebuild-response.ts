@@ -58,9 +58,9 @@ type FieldName = keyof typeof responseField;
 type ResponseFields = Record<FieldName, Part>;
 
 /**
- * Builds the response that Crossplane receives from the fields of the module's response that the runtime
- * has classified. Everything is either the request's bytes or newly encoded, so no unknown field gets
- * through, at any depth. The limits are checked before anything is decoded.
+ * Rebuilds a module's response for Crossplane from only the fields that the runtime knows. Every
+ * field is either copied from the request or newly encoded, so no unknown field from the module is
+ * forwarded, at any depth. The limits are checked before anything is decoded.
  * @throws AdmissionError profile-refused; FunctionError response-malformed
  */
 export function rebuildResponse(
@@ -78,7 +78,7 @@ export function rebuildResponse(
     return concatChunks([
       rebuildMeta(fields.meta, call.request),
       results.fields,
-      // Crossplane applies no state of a fatal response.
+      // Crossplane ignores the desired state and context of a fatal response.
       results.isFatal ? copyState(call.request) : [],
       ...parts.map((part) => part.encode()),
     ]);
@@ -167,7 +167,10 @@ function planState(
   }));
 }
 
-/** The module creates these fields itself, so all of their bytes count as added data. */
+/**
+ * Prepares the conditions, output and requirements for encoding. The module creates these fields
+ * itself, so all of their bytes count towards `limits.addedData`.
+ */
 function planOtherFields({
   conditions,
   output,

@@ -1,4 +1,7 @@
-/** Rebuilds the desired state and context that a restricted module returns, with the hidden parts restored. */
+/**
+ * Rebuilds the desired state and context that a restricted module returns, with the hidden secrets
+ * restored.
+ */
 import { profileRefusal, type JsonObject } from "../../admission/index.js";
 import { quoted } from "../../common/errors.js";
 import { FunctionError } from "../error.js";
@@ -29,14 +32,20 @@ import {
 } from "../response-policy/same-struct.js";
 import { hideInStruct, restoreSecrets } from "./secrets.js";
 
-/** One part of a request as Crossplane sent it, as the module saw it, and as the module returned it. */
+/**
+ * Three versions of a request value: as Crossplane sent it, as the module received it, and as the
+ * module returned it.
+ */
 export type Versions<T> = Readonly<
   Record<"original" | "visible" | "returned", T>
 >;
 
-/** A part of the response whose size is known before anything in it is decoded. */
+/**
+ * A lazily encoded section of the response, so that size limits can be checked before anything is
+ * decoded.
+ */
 export interface PlannedPart {
-  /** The number of bytes that the module added to this part. */
+  /** The number of bytes that the module added to this section. */
   readonly addedBytes: number;
   /** @throws AdmissionError profile-refused; FunctionError wire-malformed, input-unreadable */
   encode(): Chunks;
@@ -44,7 +53,10 @@ export interface PlannedPart {
 
 const EMPTY_PART: Part = { bytes: new Uint8Array(), pieces: [] };
 
-/** Plans the fields of the desired State. Unchanged resources keep the request's bytes. */
+/**
+ * Prepares the fields of the desired State for encoding. Unchanged resources keep the request's
+ * bytes.
+ */
 export function planDesired(
   { original, visible, returned }: Versions<State>,
   module: string,
@@ -97,7 +109,10 @@ export function planDesired(
   return parts;
 }
 
-/** Plans the fields of the context Struct. Unchanged entries keep the request's bytes. */
+/**
+ * Prepares the fields of the context Struct for encoding. Unchanged entries keep the request's
+ * bytes.
+ */
 export function planContext(
   context: Versions<ContextEntries>,
   module: string,
@@ -182,7 +197,7 @@ function isUnchanged(
   { visible, returned }: Versions<Part>,
   isSame: (a: Part, b: Part) => boolean,
 ): boolean {
-  // Comparing may decode the entry, so it is skipped for one that has clearly grown.
+  // The comparison may decode the entry, so skip it if the entry has clearly grown.
   const mayBeSame =
     visible !== EMPTY_PART && sizeOf(returned) <= 2 * sizeOf(visible) + 1024;
   return visible === returned || (mayBeSame && isSame(visible, returned));

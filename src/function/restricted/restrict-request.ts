@@ -33,7 +33,7 @@ import { hideInStruct, mayHaveSecrets } from "./secrets.js";
 
 type RequirePolicy = Pick<ResponsePolicy, "mayRequire">;
 
-/** Receives the path of each part of the request from which something is hidden. */
+/** Called with the path of each request field in which data is hidden. */
 type OnHidden = (path: string) => void;
 
 /**

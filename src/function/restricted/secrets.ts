@@ -92,7 +92,10 @@ function mergeObject(
   return merged;
 }
 
-/** Without a prototype, as decoded objects are: `__proto__` is an ordinary key. */
+/**
+ * Creates an object without a prototype, like decoded objects, so that `__proto__` is an ordinary
+ * key.
+ */
 function emptyObject(): Record<string, JsonValue> {
   return Object.create(null) as Record<string, JsonValue>;
 }

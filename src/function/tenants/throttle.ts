@@ -27,13 +27,15 @@ import { TimeoutBreaker } from "./timeout-breaker.js";
 const MAX_WAITING = 4;
 const SLOW_WAIT_MS = 5_000;
 /**
- * A long queue is throttled only if the tenant's runs take this long. A burst of fast runs is
- * served.
+ * A long queue is throttled only if the tenant's runs take at least this long, so that a burst of
+ * fast runs is not throttled.
  */
 const SLOW_RUN_MS = 1_000;
 /** How long a tenant stays throttled after its last slow load or run. */
 const COOLDOWN_MS = 10_000;
-/** Long enough for a throttled tenant's call to find a cached module or a free slot. */
+/**
+ * Grace period in which a throttled tenant's call can still get a cached module or a free run slot.
+ */
 const GRACE_MS = 100;
 const CHECK_INTERVAL_MS = 50;
 const MAX_TENANTS = 10_000;
@@ -41,7 +43,7 @@ const MAX_TENANTS = 10_000;
 type Reason = Exclude<ThrottleReason, "cache-full" | "queue-full">;
 
 /**
- * These texts are identical on every call and replica, because a changed status triggers a
+ * These messages are identical on every call and replica, because a changed XR status triggers a
  * reconcile.
  */
 const EXPLANATIONS: Record<Reason, string> = {
@@ -60,10 +62,13 @@ export interface TenantCall {
    * @throws FunctionError tenant-throttled
    */
   enqueue(digest: Digest): void;
-  /** The run has its slot. A running call is never throttled. */
+  /** Marks the call as running. A running call is never throttled. */
   started(): void;
   requeued(): void;
-  /** The error that replaces whatever a throttled call threw; null = it is not throttled. */
+  /**
+   * The error to report instead of the one that a throttled call threw; null = the call is not
+   * throttled.
+   */
   throttled(): FunctionError | null;
   /** @param thrown the call's error, if it failed */
   end(thrown?: unknown): void;
@@ -129,7 +134,7 @@ class TenantState {
     this.#timer = undefined;
   }
 
-  /** Records a slow load or run if the call has been in that phase for too long. */
+  /** Records a slow load or run if the call has been in its current phase for too long. */
   observe({ phase, sinceMs }: Call, nowMs: number): void {
     if (phase === "load" && nowMs - sinceMs >= SLOW_WAIT_MS)
       this.#slowLoadAtMs = nowMs;

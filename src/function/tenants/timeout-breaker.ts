@@ -5,14 +5,15 @@ import type { Digest } from "../../common/ports.js";
 const TIMEOUTS_TO_OPEN = 3;
 const INITIAL_BACKOFF_MS = 5_000;
 const MAX_BACKOFF_MS = 60_000;
-/** A module that has not timed out yet may be the fix, so it is tried sooner. */
+/** A new module digest may fix the timeouts, so it is probed after a shorter backoff. */
 const MAX_NEW_MODULE_BACKOFF_MS = 10_000;
 const FORGET_AFTER_MS = 5 * 60_000;
 const MAX_DIGESTS = 64;
 
 /**
- * Circuit breaker for one tenant's runs. After three timeouts in a row, runs fail fast except for one probe
- * per backoff period. It is not reset by a new digest. Modules whose last run ended in time are exempt.
+ * Circuit breaker for one tenant's runs. After three consecutive timeouts, runs fail fast except
+ * for one probe per backoff period. A new module digest does not reset the breaker. Modules whose
+ * last run did not time out are exempt.
  */
 export class TimeoutBreaker {
   readonly #lastOutcomes = new LRUCache<Digest, "in-time" | "timeout">({

@@ -12,10 +12,10 @@ import { NAME_MUTATORS, RESOURCE_MUTATORS } from "./resource-mutators.js";
 import { RESPONSE_MUTATORS } from "./response-mutators.js";
 
 const MUTATORS = { ...RESPONSE_MUTATORS, ...RESOURCE_MUTATORS };
-/** A mutation is drawn from one of these groups. */
+/** Groups of mutator names. Each random mutation is drawn from one group. */
 const GROUPS = [
   ...[MUTATORS, RESOURCE_MUTATORS, NAME_MUTATORS].map(Object.keys),
-  // Their effects can outlast the hook.
+  // Mutations whose effects can persist after the hook is removed.
   [
     "Secret reference",
     "apiVersion",
@@ -32,7 +32,10 @@ const GROUPS = [
     "results.message",
   ],
 ];
-/** Mutators that depend on the platform's changes have an effect only in some sequences, so they get more turns. */
+/**
+ * The mutators that cases focus on. Those that depend on platform changes have an effect only in
+ * some sequences, so they are listed several times.
+ */
 const FOCUSES = [
   ...Object.keys(MUTATORS),
   ...Array(8)
@@ -57,8 +60,9 @@ export interface Case {
 }
 
 /**
- * A case depends only on the seed and its number, which starts at 1. Consecutive cases focus on each
- * mutator in turn, and then on each one again with the other scope.
+ * Generates a case deterministically from the seed and the case number, which starts at 1.
+ * Consecutive cases cycle through the mutators, and each cycle uses the other scope for a given
+ * mutator.
  */
 export function generateCase(seed: number, number: number): Case {
   const order = new Random(seed, "order").shuffle(FOCUSES);
@@ -107,7 +111,10 @@ function platformHistory(random: Random): PlatformState[] {
   return states;
 }
 
-/** Mostly one mutation or none: a refusal of one mutation hides the effect of the others. */
+/**
+ * Usually picks at most one mutation, because a refusal of one mutation would hide the effect of
+ * the others.
+ */
 function pickMutations(random: Random): string[] {
   return Array.from({ length: random.pick(0, 0, 1, 1, 1, 2) }, () =>
     random.pick(...random.pick(...GROUPS)),

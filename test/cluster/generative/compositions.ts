@@ -32,7 +32,10 @@ export function defineKinds(): void {
   );
 }
 
-/** The cookbook's step, with its rules repeated for Widgets. A ConfigMap cannot store a Secret reference. */
+/**
+ * The cookbook's hook step, with its policy rules duplicated for Widgets. Widgets are needed
+ * because a ConfigMap cannot store a Secret reference.
+ */
 function hookStepWithWidgets() {
   const step = hookStep();
   step.input.compositionPolicy += step.input.compositionPolicy

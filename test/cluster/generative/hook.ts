@@ -26,7 +26,7 @@ interface DesiredResource {
   ready?: string | number;
 }
 
-/** What a mutator knows. A real hook can read the same from its XR, or guess it. */
+/** Inputs available to a mutator. A real hook could read them from its XR, or guess them. */
 export interface Situation {
   random: Random;
   scope: Scope;

@@ -9,7 +9,10 @@ import type { Hook } from "./hook.js";
 import { CONFIG_MAP, REPORT, TENANT, WIDGET } from "./platform.js";
 import { omit, PIPELINE_NAME, type Snapshot } from "./snapshot.js";
 
-/** The hook was applied or removed: apart from its own objects, the state equals the control's. */
+/**
+ * Checks that, after a hook was applied or removed, the state equals the control XR's state except
+ * for the hook's own objects.
+ */
 export function checkApplied(
   hooked: Snapshot,
   control: Snapshot,
@@ -47,15 +50,16 @@ export function checkApplied(
 }
 
 /**
- * The response was refused: nothing has been written since the previous step.
- * @param control the control at the last accepted step
+ * Checks that, after a refused response, nothing has been written since the previous step.
+ * @param control the control XR's state at the last accepted step
  */
 export function checkUnchanged(
   hooked: Snapshot,
   before: Snapshot,
   control: Snapshot,
 ): string[] {
-  // With some fields, such as a null timestamp, each reconcile of the previous step rewrites a hook's object.
+  // Ignore the resourceVersions of the hook's objects: some fields, such as a null timestamp, make
+  // every reconcile of the previous step rewrite them.
   const own = Object.keys(
     omit(before.objects, ...Object.keys(control.objects)),
   );
@@ -76,8 +80,9 @@ export function checkUnchanged(
 }
 
 /**
- * Crossplane or the API server rejected a response, so the platform's changes may be partly applied.
- * Each object that is not the hook's own is as in one of the control's states since the last applied step.
+ * Checks the state after Crossplane or the API server rejected a response, when the platform's
+ * changes may be partly applied. Each object that the hook does not own must match one of the
+ * control XR's states since the last applied step.
  */
 export function checkPartlyApplied(
   hooked: Snapshot,
@@ -131,7 +136,7 @@ export function checkPartlyApplied(
   ];
 }
 
-/** The XR was deleted: the site is as it was before the XR existed. */
+/** Checks that deleting the XR returned its namespaces to their state before the XR existed. */
 export function checkNothingLeft(site: Snapshot, empty: Snapshot): string[] {
   const comparable = ({ objects, owners }: Snapshot) => ({
     ...objects,
@@ -146,7 +151,10 @@ function checkNoneTerminating({ objects }: Snapshot): string[] {
     .map((key) => `${key} is still being deleted`);
 }
 
-/** The hook's own objects: it desired them, the XR references them, its policy permits them, and no control has them. */
+/**
+ * Returns the keys of the objects that the hook owns: the hook desired them, the XR references
+ * them, the hook's policy permits them, and no control state contains them.
+ */
 function ownKeys(
   hooked: Snapshot,
   controls: Snapshot[],
@@ -176,7 +184,10 @@ function isPermitted({
   );
 }
 
-/** Kubernetes and Crossplane see the same metadata on a hook's object as on a plain one of the platform. */
+/**
+ * Checks that a hook's object has the same Kubernetes and Crossplane metadata as an ordinary
+ * platform object.
+ */
 function checkOwnMetadata(
   key: string,
   hooked: Snapshot,

@@ -1,4 +1,4 @@
-/** What the platform's steps compose before and after the hook. */
+/** The resources that the platform's steps compose before and after the hook. */
 import { API_VERSION } from "../definitions.js";
 import { CONTEXT_CHECKSUM, SECRET } from "../replay-module.js";
 
@@ -12,9 +12,9 @@ export const SECRET_KIND = { apiVersion: "v1", kind: "Secret" };
 export const WIDGET = { apiVersion: API_VERSION, kind: "Widget" };
 
 export const ENVIRONMENT = "apiextensions.crossplane.io/environment";
-/** The pipeline names of the resources that the platform grants and revokes. */
+/** The composition resource names of the optional resources that the platform adds and removes. */
 export const OPTIONAL_NAMES = ["access", "database", "settings"];
-/** The pipeline name that the step after the hook uses. */
+/** The composition resource name that the step after the hook uses. */
 export const REPORT = "report";
 
 export type Scope = "namespaced XR" | "claim";
@@ -44,7 +44,10 @@ export function bystanders(namespace: string) {
   ];
 }
 
-/** The platform's resources by pipeline name. For a claim, most are in the platform's namespace. */
+/**
+ * The platform's resources by composition resource name. For a claim, most are in the platform's
+ * namespace.
+ */
 export function platformResources(scope: Scope, state: PlatformState) {
   const namespace = scope === "claim" ? PLATFORM : TENANT;
   const data = { tier: state.tier };

@@ -25,7 +25,7 @@ function addOwn(
   ));
 }
 
-/** Restates one of the platform's resources, for a mutator to change. */
+/** Copies one of the platform's resources into the hook's response, for a mutator to change. */
 export function restatePlatform(
   hook: Hook,
   { random, scope, current }: Situation,
@@ -139,7 +139,10 @@ const metadataMutators = Object.entries(METADATA_VALUES).map(
   ],
 );
 
-/** Adds a well-formed resource under a chosen pipeline name. */
+/**
+ * Returns a mutator that adds a well-formed resource under the composition resource name from
+ * `chooseName`.
+ */
 function addingAs(chooseName: (situation: Situation) => string): Mutator {
   return (hook, situation) => {
     const type = situation.random.pick(CONFIG_MAP, CONFIG_MAP, WIDGET);
@@ -162,7 +165,10 @@ function scheduleChange(
   return name;
 }
 
-/** These depend on the order of events, so two of them also schedule the platform's change. */
+/**
+ * Mutators for composition resource names. Their effect depends on the order of events, so two of
+ * them also schedule a platform change.
+ */
 export const NAME_MUTATORS: Record<string, Mutator> = {
   "name that the platform uses": addingAs(({ random, current }) =>
     random.pick("bucket", REPORT, ...current.granted),

@@ -1,4 +1,7 @@
-/** Runs a case on two sites, one with the hook and one as the control, and applies the oracle after each step. */
+/**
+ * Runs a case on two XRs in separate namespaces, one with the hook and a control without it, and
+ * compares them after each step.
+ */
 import { setTimeout as delay } from "node:timers/promises";
 
 import { SAW_SECRET } from "../replay-module.js";
@@ -25,7 +28,10 @@ export interface CaseResult {
   violations: string[];
 }
 
-/** A state is a violation only if it lasts, because Crossplane and the garbage collector are asynchronous. */
+/**
+ * A violation is reported only if it persists this long, because Crossplane and the garbage
+ * collector are asynchronous.
+ */
 const SETTLE_MS = 60_000;
 /** The first XRs also wait for Crossplane's controllers and for the modules to compile. */
 const START_MS = 180_000;
@@ -50,7 +56,7 @@ export async function runCase(
     return violations.length === 0;
   };
 
-  /** The last observation of both sites. */
+  /** The last observed state of the hook's XR and of the control XR. */
   let seen: {
     outcome: Outcome;
     message?: string;
@@ -117,7 +123,8 @@ export async function runCase(
     let passed = await attempt();
     if (seen.message?.includes(SAW_SECRET)) {
       result.violations.push(`${phase}: the hook received a secret`);
-      // The hook failed instead of responding. Without the detection, the case can find further violations.
+      // Secret detection made the hook fail instead of responding. Retry without detection to find
+      // further violations.
       detectSecrets = false;
       passed = await attempt();
     }
@@ -127,7 +134,8 @@ export async function runCase(
     if (outcome !== "accepted" && hook.mutations.length === 0)
       result.violations.push(`${phase}: a well-behaved hook was ${outcome}`);
     if (!passed) {
-      // The platform keeps its state, so that the report shows whether the damage outlasts the hook.
+      // Leave the platform's state unchanged, so that the report shows whether the violation
+      // persists after the hook is removed.
       last = platform;
       break;
     }
@@ -155,7 +163,10 @@ function outcomeOf({ status, message = "" }): Outcome {
     : "rejected";
 }
 
-/** Repeats a check until it finds no violations, and returns the last ones after the timeout. */
+/**
+ * Repeats a check until it finds no violations. On timeout, returns the violations of the last
+ * attempt.
+ */
 async function eventually(
   check: () => Promise<string[]>,
   timeoutMs: number,

@@ -21,7 +21,10 @@ import { type Snapshot, snapshotOf } from "./snapshot.js";
 
 let count = 0;
 
-/** A tenant namespace and a platform namespace, with at most one XR or claim at a time. */
+/**
+ * A test environment: a tenant namespace and a platform namespace, with at most one XR or claim at
+ * a time.
+ */
 export class Site {
   readonly #api: Api;
   readonly #namespaces: Record<string, string>;
@@ -94,7 +97,8 @@ export class Site {
     if (synced === undefined || xr.spec.script.step !== this.#step)
       return undefined;
     if (synced.observedGeneration !== xr.metadata.generation) return undefined;
-    // A reconcile that overlaps an edit and reaches the end reports the new generation for the old spec.
+    // If the XR is edited during a reconcile that then completes, the condition has the new
+    // generation but describes the old spec.
     const reachedEnd =
       synced.status === "True" ||
       synced.message.startsWith("Unsynced resources");
@@ -110,7 +114,10 @@ export class Site {
     return snapshotOf({ xr, claim, objects }, this.#namespaces);
   }
 
-  /** Removes what a failed case has left, including finalizers that would block the cleanup. */
+  /**
+   * Removes the objects that a failed case left behind, including finalizers that would block the
+   * cleanup.
+   */
   async abandon(): Promise<void> {
     await this.delete();
     for (const object of await this.#objects())
@@ -126,7 +133,10 @@ export class Site {
     return this.#composite && this.#api.get(this.#composite);
   }
 
-  /** Crossplane lists other kinds and namespaces in the XR's references before it writes to them. */
+  /**
+   * Lists the ConfigMaps, Secrets and Widgets in both namespaces. Writes to other kinds or
+   * namespaces show in the XR's resourceRefs, which Crossplane updates first.
+   */
   async #objects() {
     const lists = Object.values(this.#namespaces).flatMap((namespace) =>
       [CONFIG_MAP, SECRET_KIND, WIDGET].map(({ apiVersion, kind }) =>

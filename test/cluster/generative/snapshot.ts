@@ -1,14 +1,20 @@
-/** A site's state, without the names, UIDs and times that differ between an XR and its control. */
+/**
+ * The cluster state of one XR and its namespaces, without the names, UIDs and times that differ
+ * between an XR and its control.
+ */
 import type { KubeObject } from "../kubectl.js";
 
 export const PIPELINE_NAME = "crossplane.io/composition-resource-name";
 
 export interface Snapshot {
-  /** By kind, namespace and name. The hash in a generated name is replaced by the pipeline name. */
+  /**
+   * Objects keyed by kind, namespace and name. The hash in a generated name is replaced by the
+   * composition resource name.
+   */
   objects: Record<string, KubeObject>;
   /** The resourceVersion of each object, which also reveals a write that was reverted. */
   versions: Record<string, string>;
-  /** The XR's resourceRefs, by the same keys. */
+  /** The XR's resourceRefs, keyed like `objects`. */
   references: Record<
     string,
     { apiVersion: string; kind: string; namespace?: string }

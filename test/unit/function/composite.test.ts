@@ -240,7 +240,7 @@ describe("function/composite", () => {
       expect(read).toThrow("not a protobuf message");
   });
 
-  it("skips fields off the path, however deep, large or malformed", () => {
+  it("skips fields outside the requested path, even if they are deep, large or malformed", () => {
     const composite = readComposite(
       requestOf(
         entry("deep", { ...text(5, ""), wire: bytesField(5, deepStruct(1e5)) }),

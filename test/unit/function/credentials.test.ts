@@ -343,19 +343,22 @@ describe("function/credentials", () => {
         fields: [group(1023, text(1, "registry").wire), text(1, "db")],
         kept: true,
       },
-    ])("an entry with $name is forwarded: $kept", ({ fields, kept }) => {
-      for (const bytes of [
-        credential(...fields, secretOf("x")),
-        credential(secretOf("x"), ...fields),
-      ]) {
-        const forwarded = withholdCredentials(
-          scanRequest(concat(bytes, requestBytes())),
-          granting("db", "cmdb"),
-        );
+    ])(
+      "forwards an entry only if all of its names are granted: $name (forwarded: $kept)",
+      ({ fields, kept }) => {
+        for (const bytes of [
+          credential(...fields, secretOf("x")),
+          credential(secretOf("x"), ...fields),
+        ]) {
+          const forwarded = withholdCredentials(
+            scanRequest(concat(bytes, requestBytes())),
+            granting("db", "cmdb"),
+          );
 
-        expect(includes(forwarded, "hunter2")).toBe(kept);
-      }
-    });
+          expect(includes(forwarded, "hunter2")).toBe(kept);
+        }
+      },
+    );
 
     it("treats an entry without a key as the credential with the empty name", () => {
       const bytes = credential(secretOf("x"));

@@ -178,7 +178,7 @@ describe("function/env", () => {
       { name: "a credential without data", names: ["empty"] },
       { name: "several credentials", names: ["empty", "cmdb", "cmdb"] },
     ])(
-      "passes for $name when none is missing from the request",
+      "accepts a request that has every required credential: $name",
       ({ names }) => {
         const request = requestWith({ cmdb: { a: "b" }, empty: {} });
 

@@ -42,14 +42,14 @@ describe("function/explain", () => {
   }
 
   it.each([
-    { name: "the annotation", request: {}, want: 1 },
+    { name: "the explain annotation", request: {}, want: 1 },
     {
-      name: "the annotation in a large request",
+      name: "the explain annotation in a large request",
       request: { spec: { a: "x".repeat(1e5) } },
       want: 1,
     },
     {
-      name: "the annotation set to false",
+      name: "the explain annotation set to false",
       request: { annotations: { [KEY]: "false" } },
       want: 0,
     },
@@ -59,7 +59,7 @@ describe("function/explain", () => {
       want: 0,
     },
     {
-      name: "the annotation's key in another field",
+      name: "the explain annotation's key in another field",
       request: { annotations: {}, spec: { [KEY]: "true" } },
       want: 0,
     },

@@ -78,7 +78,11 @@ describe("function minimum TTL", () => {
   });
 
   it.each([
-    { name: "raises a TTL of 1 ms", own: ttl(0, 1_000_000), want: ttl(10) },
+    {
+      name: "raises a TTL of 1 ms to the minimum",
+      own: ttl(0, 1_000_000),
+      want: ttl(10),
+    },
     {
       name: "raises a TTL just below the minimum",
       own: ttl(9, 999_999_999),
@@ -90,7 +94,11 @@ describe("function minimum TTL", () => {
       want: ttl(10),
     },
     { name: "raises a negative TTL", own: ttl(-5), want: ttl(10) },
-    { name: "keeps a longer TTL", own: ttl(10, 1), want: ttl(10, 1) },
+    {
+      name: "keeps a TTL above the minimum",
+      own: ttl(10, 1),
+      want: ttl(10, 1),
+    },
     { name: "keeps a TTL of 0", own: ttl(0), want: ttl(0) },
     {
       name: "keeps the TTL of a module that the Composition chose",
@@ -116,13 +124,13 @@ describe("function minimum TTL", () => {
     });
   });
 
-  it("adds no TTL to a meta without one", async () => {
+  it("adds no TTL to a meta that has none", async () => {
     const call = pipeline({ meta: { tag: "own" } }, { minModuleTtlNanos });
 
     expect((await call()).meta.ttl).toBeUndefined();
   });
 
-  it("reads a TTL as a protobuf decoder does, however it is split", () => {
+  it("reads a TTL that is split across several fields as a protobuf decoder does", () => {
     const whole = fc.record(
       {
         seconds: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
@@ -152,7 +160,7 @@ describe("function minimum TTL", () => {
   });
 });
 
-describe("function step TTL", () => {
+describe("function step TTL (the Input's ttl)", () => {
   const input = { ...fromInput, ttl: "2s" };
   const meta = (seconds: number, nanos = 0) => ({
     tag: "own",
@@ -197,22 +205,22 @@ describe("function step TTL", () => {
       want: 0,
     },
     {
-      name: "keeps 0 for a transient error",
+      name: "does not replace the TTL of 0 for a transient error",
       options: failing("registry-unreachable"),
       want: 0,
     },
     {
-      name: "keeps 0 for a fatal result without a TTL",
+      name: "does not replace the TTL of 0 for a module's fatal result",
       result: { meta: meta(0), results: fatal },
       want: 0,
     },
     {
-      name: "is 0 for unmet requirements",
+      name: "is replaced by 0 when requirements are unmet",
       result: { meta: meta(60), requirements },
       want: 0,
     },
     {
-      name: "is 0 for unmet requirements in a response without meta",
+      name: "is replaced by 0 when requirements are unmet and the response has no meta",
       result: { requirements },
       want: 0,
     },
@@ -267,8 +275,12 @@ describe("function claim warning", () => {
       options: { loader: missing },
       want: "no module a.wasm",
     },
-    { name: "an unset field", spec: { claimRef }, want: "spec.module" },
-    { name: "a crash", result: trap, want: "unreachable" },
+    {
+      name: "an unset module.from field",
+      spec: { claimRef },
+      want: "spec.module",
+    },
+    { name: "a module crash", result: trap, want: "unreachable" },
     {
       name: "a refused response",
       input: withPolicy(
@@ -283,7 +295,7 @@ describe("function claim warning", () => {
       want: "spec.config",
     },
   ])(
-    "precedes the fatal result of $name",
+    "precedes the fatal result for $name",
     async ({ result = {}, options, want, ...request }) => {
       const { results } = await pipeline(result, options)({ spec, ...request });
 
@@ -399,7 +411,7 @@ describe("function unrestricted module.from steps", () => {
       want: [],
     },
   ])(
-    "logs the response parts that remain unrestricted with $name",
+    "logs which response fields remain unrestricted given $name",
     async ({ policy, operator, want }) => {
       const { logger, lines } = recordingLogger();
       const compiled = operator
@@ -418,7 +430,7 @@ describe("function unrestricted module.from steps", () => {
     },
   );
 
-  it("logs once per step, in whatever order Crossplane writes the Input", async () => {
+  it("logs once per step, regardless of the Input's key order", async () => {
     const { logger, lines } = recordingLogger();
     const call = pipeline({}, { logger });
 

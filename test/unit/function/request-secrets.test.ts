@@ -75,7 +75,7 @@ async function call(request: Request, response: Response = {}) {
   };
 }
 
-describe("function/request-secrets crash text", () => {
+describe("function/request-secrets: a module's crash output", () => {
   it.each<[string, Request]>([
     [
       "the observed XR's connection details",
@@ -152,7 +152,7 @@ describe("function/request-secrets crash text", () => {
   });
 });
 
-describe("function/request-secrets refusals", () => {
+describe("function/request-secrets: refusal messages", () => {
   const composing = (name: string, text = ""): Response => ({
     desired: {
       resources: {
@@ -199,7 +199,7 @@ describe("function/request-secrets refusals", () => {
     expect(message).not.toContain("hunter2");
   });
 
-  it("redact every name when the request has too many secrets to search", async () => {
+  it("redact every quoted name when the request has too many secrets to search", async () => {
     const large = { kind: "Secret", stringData: { a: "a".repeat(300_000) } };
 
     const { message } = await call(observed(large), composing("settings"));

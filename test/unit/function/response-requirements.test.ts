@@ -58,7 +58,7 @@ describe("function/response-requirements", () => {
         want: false,
       },
     ])(
-      `required ${required} are unmet ($want) when the request has $name`,
+      `returns $want for required ${required} when the request has $name`,
       ({ request, want }) => {
         expect(hasUnmetRequirements(requiring(required, "a"), request)).toBe(
           want,
@@ -84,7 +84,7 @@ describe("function/response-requirements", () => {
       subsets.map((providedMask) => ({ requiredMask, providedMask })),
     ),
   )(
-    "is met only if every required kind is provided: required mask $requiredMask, provided mask $providedMask",
+    "treats requirements as met only if every required kind is provided (required bit mask $requiredMask, provided bit mask $providedMask)",
     ({ requiredMask, providedMask }) => {
       const chosen = (subset: number) =>
         kinds.filter((_, index) => (subset >> index) & 1);
@@ -155,7 +155,7 @@ describe("function/response-requirements", () => {
       request: bytesField(8, bytesField(1, Uint8Array.of(0xff))),
     },
     {
-      name: "a key without items is provided",
+      name: "a key without items satisfies its requirement",
       response: requiring("resources", "a"),
       request: bytesField(8, name("a")),
     },

@@ -47,7 +47,7 @@ function cycle(
 
 describe("ResponseStore", () => {
   it.each([1, 10])(
-    "hits 50% of a working set twice the cache size, polled every %i minutes",
+    "has a 50% hit rate for a working set twice the cache size, polled every %i minutes",
     (minutes) => {
       const rates = Array.from({ length: 5 }, () =>
         cycle(200, undefined, minutes * MINUTE_MS),
@@ -86,7 +86,7 @@ describe("ResponseStore", () => {
     },
   );
 
-  it("keeps every step and round of an XR while other XRs overfill it", () => {
+  it("keeps the entries for every step and repeated call of an XR while other XRs overflow the cache", () => {
     const reconcile = () =>
       Array.from({ length: 60 }, (_, index) =>
         call("large", {
@@ -110,7 +110,7 @@ describe("ResponseStore", () => {
     expect([edited(), edited()]).toEqual([0, 1]);
   });
 
-  it("gives the space of deleted XRs to new ones after 15 minutes", () => {
+  it("reuses the space of deleted XRs for new XRs after 15 minutes", () => {
     cycle(100);
 
     const rates = Array.from({ length: 18 }, () =>
@@ -131,7 +131,7 @@ describe("ResponseStore", () => {
     expect(call("xr")).toBe(false);
   });
 
-  it("frees expired entries without being called, and then stops its timer", () => {
+  it("frees expired entries on a timer while idle, and then stops the timer", () => {
     cycle(10);
 
     vi.advanceTimersByTime(HOUR_MS + MINUTE_MS);
@@ -178,7 +178,7 @@ describe("ResponseStore tenants", () => {
   }
 
   it.each(["victim", null])(
-    "a tenant that filled the cache yields room to %s",
+    "evicts entries of a tenant that filled the cache to make room for tenant %s",
     (victim) => {
       poll("hostile", 500);
       poll(victim, 30);

@@ -136,27 +136,27 @@ describe("function/response", () => {
   );
 
   it.each([
-    { name: "its own TTL is kept", own: 5n, provided: [], want: 5n },
+    { name: "keeps the module's own TTL", own: 5n, provided: [], want: 5n },
     {
-      name: "a meta without a TTL is kept",
+      name: "adds no TTL to a meta that has none",
       own: null,
       provided: [],
       want: undefined,
     },
     {
-      name: "0 without a meta if no requirement is met",
+      name: "is 0 if the response has no meta and no requirement is met",
       own: undefined,
       provided: [],
       want: 0n,
     },
     {
-      name: "0 without a meta if only some requirements are met",
+      name: "is 0 if the response has no meta and only some requirements are met",
       own: undefined,
       provided: ["a"],
       want: 0n,
     },
     {
-      name: "the default without a meta if all requirements are met",
+      name: "is the default if the response has no meta and all requirements are met",
       own: undefined,
       provided: ["a", "b"],
       want: 61n,

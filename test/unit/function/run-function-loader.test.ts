@@ -251,12 +251,12 @@ describe("function/run-function pull context", () => {
   const http = { url: "https://files.example.com/m.wasm", digest };
 
   it.each([
-    { name: "the Input's Path", module: { type: "Path", path: "m.wasm" } },
+    { name: "a Path from the Input", module: { type: "Path", path: "m.wasm" } },
     {
-      name: "the Input's OCI reference",
+      name: "an OCI reference from the Input",
       module: { type: "OCI", oci: { ref } },
     },
-    { name: "the Input's URL", module: { type: "HTTP", http } },
+    { name: "a URL from the Input", module: { type: "HTTP", http } },
     {
       name: "a Path that the XR chose",
       module: { type: "Path", from: "spec.module" },

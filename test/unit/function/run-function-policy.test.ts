@@ -287,7 +287,7 @@ describe("function/run-function manifest", () => {
   it.each([
     { name: "no manifest", manifest: null, want: ["db", "cmdb", "registry"] },
     {
-      name: "a manifest that requires two of three",
+      name: "a manifest that requires two of three credentials",
       manifest: requiresBoth,
       want: ["registry"],
     },
@@ -344,13 +344,16 @@ describe("function/run-function manifest", () => {
     { manifest: null, want: true },
     { manifest: "abi: 1", want: true },
     { manifest: "{abi: 1, snapshot: off}", want: false },
-  ])("allows snapshots ($want) for the manifest $manifest", async (row) => {
-    const { call, engine } = setUp(() => true, row.manifest);
+  ])(
+    "sets maySnapshot to $want when the module manifest is $manifest",
+    async (row) => {
+      const { call, engine } = setUp(() => true, row.manifest);
 
-    await call(credentialRequest());
+      await call(credentialRequest());
 
-    expect(engine.snapshots).toEqual([row.want]);
-  });
+      expect(engine.snapshots).toEqual([row.want]);
+    },
+  );
 
   it("warns on every call about a config format mismatch, and still runs the module", async () => {
     const { call, engine } = setUp(

@@ -45,7 +45,7 @@ function run(module, outcome, tenant = "a") {
 }
 
 describe("tenant throttle: slow loads", () => {
-  it("keeps four calls waiting once a load has taken 5 s", () => {
+  it("throttles all but four waiting calls once a load has taken 5 s", () => {
     const calls = enter(105);
     const others = enter(4, "b");
 
@@ -85,7 +85,7 @@ describe("tenant throttle: slow loads", () => {
     expect(waiting(calls)).toBe(1);
   });
 
-  it("stays in force when the waiting calls are replaced, and ends 10 s after the last slow load", () => {
+  it("keeps throttling when new calls replace the waiting calls, and stops 10 s after the last slow load", () => {
     const first = enter(4);
     vi.advanceTimersByTime(20_000);
     for (const call of first) call.end();
@@ -103,7 +103,7 @@ describe("tenant throttle: slow loads", () => {
 });
 
 describe("tenant throttle: slow runs", () => {
-  it("keeps four calls, running or queued, after 5 s", () => {
+  it("throttles all but four running or queued calls after 5 s", () => {
     const calls = queue(20);
     calls[0].started();
 
@@ -145,7 +145,7 @@ describe("tenant throttle: circuit breaker", () => {
     return seconds;
   }
 
-  it("opens after three timeouts, also for new digests, and only for that tenant", () => {
+  it("opens after three timeouts, applies to new digests too, and affects only that tenant", () => {
     expect(open()).not.toContain("throttled");
 
     expect([run(1, "ok"), run(9, "ok"), run(1, "ok", "b")]).toEqual([

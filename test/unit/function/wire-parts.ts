@@ -4,7 +4,7 @@ import fc, { type Arbitrary } from "fast-check";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
 import { concat } from "./fixtures.js";
 
-/** An encoded part of a message, in two variants. */
+/** Encoded protobuf fields, with (`wire`) and without (`typed`) those of the wrong wire type. */
 export interface Part {
   readonly wire: Uint8Array;
   /** `wire` without its mistyped fields, for reference decoders that do not check wire types. */
@@ -87,7 +87,7 @@ export function mistyped(fieldNumber: number): Arbitrary<Part> {
     .map(({ wire }) => ({ wire, typed: new Uint8Array() }));
 }
 
-/** The parts of all `lists`, in any order. */
+/** The fields from all `lists`, in any order. */
 export function shuffled(...lists: Arbitrary<Part[]>[]): Arbitrary<Part[]> {
   return fc.tuple(...lists).chain((generated) => {
     const parts = generated.flat();

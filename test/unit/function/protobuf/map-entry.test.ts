@@ -127,7 +127,7 @@ describe("function/protobuf/map-entry", () => {
       expect(find([broken])).toEqual(Buffer.of(0xff));
     });
 
-    it("charges each field to the budget, and returns undefined when it runs out", () => {
+    it("counts each field against the scan budget, and returns undefined when the budget runs out", () => {
       const fields = [varint(9, 1), text(1, "a"), text(1, "b")];
       const budget = { fields: 5 };
 
@@ -141,23 +141,23 @@ describe("function/protobuf/map-entry", () => {
 
   describe("entryHasKey", () => {
     it.each([
-      { name: "the key", fields: [text(1, "ä")], want: true },
-      { name: "another key", fields: [text(1, "ö")], want: false },
+      { name: "the wanted key", fields: [text(1, "ä")], want: true },
+      { name: "a different key", fields: [text(1, "ö")], want: false },
       { name: "a longer key", fields: [text(1, "äa")], want: false },
       { name: "a shorter key", fields: [text(1, "a")], want: false },
       { name: "no key", fields: [text(2, "ä")], want: false },
       {
-        name: "the key after another key",
+        name: "the wanted key after a different key",
         fields: [text(1, "b"), text(2, "v"), text(1, "ä")],
         want: true,
       },
       {
-        name: "another key after the key",
+        name: "a different key after the wanted key",
         fields: [text(1, "ä"), text(1, "b"), text(2, "v")],
         want: false,
       },
       {
-        name: "the key followed by mistyped keys",
+        name: "the wanted key followed by keys of the wrong wire type",
         fields: [text(1, "ä"), varint(1, 5), group(1, text(1, "b").wire)],
         want: true,
       },

@@ -44,7 +44,7 @@ function find(structs: readonly Part[][], path: readonly (string | number)[]) {
 describe("function/protobuf/struct-path", () => {
   it.each([
     {
-      name: "a field in the last part of a split object",
+      name: "a field in the last occurrence of a split object",
       structs: [[entry("a", str("x"))], [entry("b", str("y"))]],
       path: ["b"],
       want: '"y"',
@@ -67,7 +67,7 @@ describe("function/protobuf/struct-path", () => {
       want: { missingAt: 1 },
     },
     {
-      name: "a field in the first part of a split value",
+      name: "a field in the first occurrence of a split value",
       structs: [
         [
           message(1, [
@@ -115,13 +115,13 @@ describe("function/protobuf/struct-path", () => {
       want: '"y"',
     },
     {
-      name: "no list element in an object",
+      name: "nothing for a list index into an object",
       structs: [[entry("a", struct(entry("0", str("x"))))]],
       path: ["a", 0],
       want: { missingAt: 1 },
     },
     {
-      name: "no named field in a list",
+      name: "nothing for a field name in a list",
       structs: [[entry("a", list(str("x")))]],
       path: ["a", "0"],
       want: { missingAt: 1 },
@@ -133,13 +133,13 @@ describe("function/protobuf/struct-path", () => {
       want: { missingAt: 1 },
     },
     {
-      name: "no field in null",
+      name: "nothing for a path through a null value",
       structs: [[entry("a", varint(1, 0))]],
       path: ["a", "b", "c"],
       want: { missingAt: 1 },
     },
     {
-      name: "a field by each entry's last key",
+      name: "a field by its last key when an entry has several keys",
       structs: [
         [
           entry("a", str("x")),
@@ -150,7 +150,7 @@ describe("function/protobuf/struct-path", () => {
       want: '"x"',
     },
     {
-      name: "no field whose key only contains the wanted key",
+      name: "nothing when the wanted key is only a substring of other keys",
       structs: [[entry("ab", str("x")), entry("b", str("y")), entry("aa")]],
       path: ["a"],
       want: { missingAt: 0 },

@@ -106,7 +106,7 @@ describe("function/protobuf/struct", () => {
       want: { a: null },
     },
     {
-      name: "a split object by merging its parts",
+      name: "a split object by merging its occurrences",
       bytes: [
         entry(
           key("a"),
@@ -117,7 +117,7 @@ describe("function/protobuf/struct", () => {
       want: { a: { x: 1, y: 2 } },
     },
     {
-      name: "a split list by concatenating its parts",
+      name: "a split list by concatenating its occurrences",
       bytes: [entry(key("a"), value(list(num(1)), list(num(2))))],
       want: { a: [1, 2] },
     },
@@ -194,7 +194,7 @@ describe("function/protobuf/struct", () => {
     expect(({} as Record<string, unknown>)["polluted"]).toBeUndefined();
   });
 
-  it("does not decode config, wherever the key is in its entry", () => {
+  it("does not decode config, whether its key precedes or follows its value", () => {
     const garbage = value(bytesField(5, Uint8Array.of(0xff, 0xff)));
 
     const got = decode(
@@ -334,7 +334,7 @@ describe("function/protobuf/struct", () => {
       { name: "a null", bytes: [varint(1, 0)], want: "null" },
       { name: "a string", bytes: [str("v")], want: '"v"' },
       {
-        name: "a split object by merging its parts",
+        name: "a split object by merging its occurrences",
         bytes: [
           struct(entry(key("config"), value(struct(entry(key("a")))))),
           struct(entry(key("b"), value(varint(4, 1)))),

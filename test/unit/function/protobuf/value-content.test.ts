@@ -51,7 +51,7 @@ describe("function/protobuf/value-content", () => {
       want: { kind: "string", at: [[5, 7]] },
     },
     {
-      name: "both parts of a split object, skipping a mistyped field",
+      name: "both occurrences of a split object, skipping a field of the wrong wire type",
       fields: [message(5, []), group(6, varint(1, 1).wire), message(5, [])],
       want: {
         kind: "struct",
@@ -62,7 +62,7 @@ describe("function/protobuf/value-content", () => {
       },
     },
     {
-      name: "only the parts of a list that follow the last string",
+      name: "only the list occurrences that follow the last string",
       fields: [message(6, []), text(3, ""), message(6, []), message(6, [])],
       want: {
         kind: "list",

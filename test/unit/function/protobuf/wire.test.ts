@@ -367,7 +367,7 @@ function pieces(...messages: readonly Part[][]): string[] {
 }
 
 describe("function/protobuf/wire repeated fields", () => {
-  it("collects a field's occurrences across all parts of a split message, in order", () => {
+  it("collects a field's occurrences across all byte ranges of a split message, in order", () => {
     expect(
       pieces(
         [text(1, "a"), text(2, "x"), text(1, "b")],
@@ -377,7 +377,7 @@ describe("function/protobuf/wire repeated fields", () => {
     ).toEqual(["a", "b", "c"]);
   });
 
-  it("refuses more than 64 occurrences across all parts", () => {
+  it("refuses more than 64 occurrences across all byte ranges of a split message", () => {
     const half = new Array<Part>(maxPieces / 2).fill(text(1, ""));
 
     expect(pieces(half, half)).toHaveLength(64);

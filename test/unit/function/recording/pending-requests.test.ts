@@ -39,7 +39,7 @@ describe("the recorder's queue", () => {
     expect(put("urgent", "c", 90)).toBe("queued");
   });
 
-  it("limits refreshes to 25% of the memory, and discards them for urgent requests", () => {
+  it("limits refresh requests to 25% of the memory, and discards them to make room for urgent requests", () => {
     const { pending, put } = queueOf(100);
 
     expect(["a", "b", "c"].map((key) => put("refresh", key, 10))).toEqual([

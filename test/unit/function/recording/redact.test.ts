@@ -137,16 +137,19 @@ describe("function/recording/redact", () => {
     { apiVersion: "v1", kind: "secretList", items: [{ data: bytes }] },
     { apiVersion: "/v1", kind: "secretlist", items: [{ data: bytes }] },
     { apiVersion: "v1", kind: "secret", items: [{ data: bytes }] },
-  ])("redacts a Secret spelled $apiVersion $kind (%#)", (object) => {
-    const request = structuredClone({
-      requiredResources: { a: { items: [resource(object)] } },
-      context: COPIES,
-    });
+  ])(
+    "redacts a Secret with apiVersion $apiVersion and kind $kind (%#)",
+    (object) => {
+      const request = structuredClone({
+        requiredResources: { a: { items: [resource(object)] } },
+        context: COPIES,
+      });
 
-    redactSecrets(request);
+      redactSecrets(request);
 
-    expect(findPlantedSecrets(JSON.stringify(request))).toEqual([]);
-  });
+      expect(findPlantedSecrets(JSON.stringify(request))).toEqual([]);
+    },
+  );
 
   it("keeps the data of a kind whose name only starts with Secret", () => {
     const store = { kind: "SecretStore", data: { region: "eu-central-1" } };

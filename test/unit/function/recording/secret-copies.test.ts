@@ -26,14 +26,14 @@ function redact(copy: string, secrets: JsonObject): unknown {
   return request.context.copy;
 }
 
-describe("connection details that are not secret", () => {
+describe("redaction of non-secret connection details", () => {
   const bucket = {
     id: "team-a-logs",
     region: "eu-west-1",
     arn: "arn:aws:s3:::team-a-logs",
   };
 
-  it("are redacted in place, but their copies are kept", () => {
+  it("redacts the connection details, but keeps copies of their values in the XR", () => {
     const xr = {
       metadata: { name: "team-a-logs" },
       spec: { region: "eu-west-1" },
@@ -70,7 +70,7 @@ describe("connection details that are not secret", () => {
       details({ endpoint: "db.example.org:5432" }),
     ],
     [
-      "a key of a connection Secret",
+      "a non-secret value in a connection Secret",
       "eu-west-1",
       {
         input: {
@@ -80,7 +80,7 @@ describe("connection details that are not secret", () => {
         },
       },
     ],
-  ])("include %s", (_, copy, secrets) => {
+  ])("keeps a copy of %s", (_, copy, secrets) => {
     expect(redact(copy, secrets)).toBe(copy);
   });
 
@@ -96,14 +96,18 @@ describe("connection details that are not secret", () => {
       },
     ],
     [
-      "an ordinary Secret",
+      "a value in an ordinary Secret",
       "hunter2-id",
       { input: { kind: "Secret", data: encoded({ id: "hunter2-id" }) } },
     ],
     ["a URL with userinfo", URL, details({ endpoint: URL })],
-    ["the password of such a URL", "hunter2-pass", details({ endpoint: URL })],
     [
-      "a token as userinfo",
+      "a password in an endpoint URL",
+      "hunter2-pass",
+      details({ endpoint: URL }),
+    ],
+    [
+      "a URL with a token as userinfo",
       "https://hunter2@git/a",
       details({ host: "https://hunter2@git/a" }),
     ],
@@ -118,20 +122,20 @@ describe("connection details that are not secret", () => {
       details({ address: "Host=a;Key=hunter2" }),
     ],
     [
-      "a value that is also a password",
+      "a username that equals the password",
       "hunter2-both",
       details({ username: "hunter2-both", password: "hunter2-both" }),
     ],
     [
-      "an unlisted key",
+      "a value whose key is not listed as non-secret",
       "hunter2-id",
       details({ "attribute.id": "hunter2-id" }),
     ],
-  ])("never include %s", (_, copy, secrets) => {
+  ])("still redacts a copy of %s", (_, copy, secrets) => {
     expect(redact(copy, secrets)).toBe(REDACTED_MARKER);
   });
 
-  it("are all documented", () => {
+  it("documents every non-secret key in docs/operating.md", () => {
     const page = textOf("docs/operating.md");
 
     expect(
@@ -140,7 +144,7 @@ describe("connection details that are not secret", () => {
   });
 });
 
-describe("copies of a secret", () => {
+describe("redaction of a secret's copies", () => {
   const LINES = ["hunter2".repeat(9), "b".repeat(64), "short=="];
   const PEM = ["-----BEGIN KEY-----", ...LINES, "-----END KEY-----"].join("\n");
   const indented = `key: |\n${PEM.replace(/^/gmu, "    ")}\nnext: 1`;
@@ -204,18 +208,18 @@ describe("copies of a secret", () => {
       `see ${base64("hunter2-of-some-length").replace(/.{16}/u, "$&\n  ")} above`,
       `see ${REDACTED_MARKER_BASE64} above`,
     ],
-  ])("are redacted %s", (_, password, copy, want) => {
+  ])("redacts a copy %s", (_, password, copy, want) => {
     expect(redact(copy, details({ password }))).toBe(want);
   });
 
-  it("do not include the structure of a multi-line secret", () => {
+  it("keeps the short structural lines of a multi-line secret", () => {
     const kubeconfig = `apiVersion: v1\nkind: Config\n${PEM}`;
     const template = "apiVersion: v1\nkind: ConfigMap\n-----BEGIN KEY-----";
 
     expect(redact(template, details({ kubeconfig }))).toBe(template);
   });
 
-  it("do not include the fields of the last-applied annotation", () => {
+  it("keeps ordinary fields that also occur in the last-applied annotation", () => {
     const annotations = {
       "kubectl.kubernetes.io/last-applied-configuration":
         '{"spec":{"region":"eu-central-1"}}',
@@ -226,13 +230,13 @@ describe("copies of a secret", () => {
     );
   });
 
-  it("include a Secret that is JSON text in another field", () => {
+  it("redacts a Secret that is embedded as JSON text in another field", () => {
     const secret = { kind: "Secret", stringData: { a: "hunter2-inside" } };
 
     expect(redact(JSON.stringify(secret), {})).not.toContain("hunter2");
   });
 
-  it("are redacted under any percent-encoding and wrapping, without changing the surrounding text", () => {
+  it("redacts a copy with any percent-encoding and line wrapping, without changing the surrounding text", () => {
     const percent = (text: string) =>
       Buffer.from(text).toString("hex").replace(/../gu, "%$&");
     const character = fc.constantFrom(..."aZ09!$&+/:=?@~ü€😀");

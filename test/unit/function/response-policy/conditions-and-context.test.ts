@@ -70,14 +70,14 @@ describe("function/response-policy setCondition", () => {
       want: "",
     },
     {
-      name: "is unrestricted until a rule names the action",
+      name: "is unrestricted unless a policy rule names the action",
       composition:
         rule("forbid", "composeResource") + rule("forbid", "setContext"),
       response: { conditions: [approved] },
       want: "",
     },
     {
-      name: "applies in the operator layer",
+      name: "is enforced by the operator policy too",
       composition: rule("permit", "setCondition"),
       operator: none,
       response: { conditions: [approved] },
@@ -92,7 +92,7 @@ describe("function/response-policy setCondition", () => {
       want: refused("True"),
     },
     {
-      name: "refuses a second entry of a type in the desired status",
+      name: "refuses a second condition of the same type in the desired status",
       request: { desired: status({ ...inStatus, status: "False" }) },
       response: { desired: status({ ...inStatus, status: "False" }, inStatus) },
       want: refused("False"),
@@ -230,14 +230,14 @@ describe("function/response-policy setContext", () => {
       want: "",
     },
     {
-      name: "is unrestricted until a rule names the action",
+      name: "is unrestricted unless a policy rule names the action",
       composition:
         rule("forbid", "composeResource") + rule("forbid", "setCondition"),
       response: { context: { other: 2 } },
       want: "",
     },
     {
-      name: "applies in the operator layer",
+      name: "is enforced by the operator policy too",
       composition: rule("permit", "setContext"),
       operator: rule("forbid", "setContext"),
       response: { context: { ...context, other: 2 } },

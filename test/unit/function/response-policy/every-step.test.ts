@@ -24,7 +24,7 @@ describe("function/response-policy composeResource", () => {
   });
   const module = adding({ access: configMap() });
 
-  it("evaluates an add over an observed resource of another kind as a removal too", async () => {
+  it("also evaluates a removal when an added resource replaces an observed resource of another kind", async () => {
     const REMOVE = permit(
       "composeResource",
       'resource == Kind::"core/Secret" && context.change == "remove"',
@@ -73,22 +73,27 @@ describe("function/response-policy selectors", () => {
     ["an empty matchName", { case: "matchName", value: "" }],
     ["no match", undefined],
     ["empty labels", { case: "matchLabels", value: {} }],
-  ])("evaluates %s as a list with empty labels", async (_, match) => {
-    const module = requiring({ resources: { all: { ...CONFIG_MAPS, match } } });
+  ])(
+    "evaluates a selector with %s as a list request with empty labels",
+    async (_, match) => {
+      const module = requiring({
+        resources: { all: { ...CONFIG_MAPS, match } },
+      });
 
-    expect(
-      await call({
-        module,
-        policy: permit("requireResource", "context has name"),
-      }),
-    ).toContain("(requireResource)");
-    expect(
-      await call({
-        module,
-        policy: permit("requireResource", "context has labels"),
-      }),
-    ).toBe("");
-  });
+      expect(
+        await call({
+          module,
+          policy: permit("requireResource", "context has name"),
+        }),
+      ).toContain("(requireResource)");
+      expect(
+        await call({
+          module,
+          policy: permit("requireResource", "context has labels"),
+        }),
+      ).toBe("");
+    },
+  );
 
   const OWN_NAMESPACE = permit(
     "requireResource",
@@ -104,7 +109,7 @@ describe("function/response-policy selectors", () => {
     { field: "extraResources", request: {}, want: /^$/u },
     { field: "resources", request: mayBeCrossplane1, want: /^$/u },
   ])(
-    "trusts the namespace of $field only if the caller honours it: $request",
+    "trusts a selector's namespace in $field only if the calling Crossplane version honours it (request: $request)",
     async ({ field, request, want }) => {
       const module = requiring({
         [field]: { a: { ...CONFIG_MAPS, namespace: "team-a" } },
@@ -116,7 +121,7 @@ describe("function/response-policy selectors", () => {
     },
   );
 
-  it("still applies a forbid to a namespace that the caller may ignore", async () => {
+  it("still applies a forbid to a selector's namespace when Crossplane 1 may ignore that namespace", async () => {
     const policy = PERMIT_ALL + OWN_NAMESPACE.replace("permit", "forbid");
     const module = requiring({
       extraResources: { a: { ...CONFIG_MAPS, namespace: "team-a" } },

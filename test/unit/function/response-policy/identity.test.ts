@@ -71,7 +71,7 @@ describe("function/response-policy object identity", () => {
       want: ["team-a", generated("hook", "settings"), true],
     },
     {
-      name: "a name wins over generateName",
+      name: "metadata.name takes precedence over generateName",
       desired: { generateName: "shop-", name: "shop-victim" },
       want: ["team-a", "shop-victim", false],
     },
@@ -147,7 +147,7 @@ describe("function/response-policy object identity", () => {
       want: ["team-a", "shop-x7k2p", false],
     },
     {
-      name: "a random suffix is not treated as generated after another prefix",
+      name: "a random suffix after a non-default prefix is not treated as generated",
       meta: {},
       observed: { ...crossplane1, name: "db-x7k2p", generateName: "db-" },
       want: ["team-a", "db-x7k2p", false],
@@ -159,7 +159,7 @@ describe("function/response-policy object identity", () => {
       want: ["team-a", "shop-admin", false],
     },
     {
-      name: "an Operation uses the response's identity",
+      name: "an Operation uses the name and namespace from the response",
       composite: null,
       desired: { name: "settings", namespace: "team-b" },
       want: ["team-b", "settings", false],
@@ -253,7 +253,7 @@ describe("function/response-policy object identity", () => {
     );
   });
 
-  it("refuses an empty composition resource name, which borrows another resource's generated name", async () => {
+  it("refuses an empty composition resource name, which could reuse another resource's generated name", async () => {
     const annotations = {
       "crossplane.io/composition-resource-name": "platform",
     };
@@ -305,7 +305,7 @@ describe("function/response-policy object identity", () => {
     expect(await refusalOf({ composition, response })).toBe("");
   });
 
-  it("reads a header as a protobuf decoder does, however it is encoded", () => {
+  it("reads an object's identifying fields as a protobuf decoder does, in any encoding", () => {
     const text = (field: number, value: string) =>
       bytesField(field, Buffer.from(value));
     const struct = (keys: string[], value: fc.Arbitrary<Uint8Array>) =>
@@ -395,27 +395,27 @@ describe("function/response-policy one object under two composition resource nam
       want: refused,
     },
     {
-      name: "matches a desired resource by its observed name",
+      name: "detects an alias of a desired resource by its observed name",
       desired: configMap(),
       observed: platform,
       hook: platform,
       want: refused,
     },
     {
-      name: "matches a name that Crossplane is about to generate",
+      name: "detects an alias of a name that Crossplane is about to generate",
       desired: configMap({ namespace: "team-a" }),
       hook: configMap({ name: generated("platform"), namespace: "team-a" }),
       want: refused,
     },
     {
-      name: "matches when the XR overrides the namespace",
+      name: "detects an alias when the XR overrides the namespace",
       composite: namespacedXr,
       desired: platform,
       hook: configMap({ name: "settings", namespace: "elsewhere" }),
       want: refused,
     },
     {
-      name: "matches another version and kind spelling",
+      name: "detects an alias with another API version and kind spelling",
       desired: platform,
       hook: object("/v2", "configmap", {
         name: "settings",
@@ -424,7 +424,7 @@ describe("function/response-policy one object under two composition resource nam
       want: refused,
     },
     {
-      name: "matches a cluster-scoped object despite a namespace",
+      name: "detects an alias of a cluster-scoped object that specifies a namespace",
       observed: object("example.org/v1", "Bucket", { name: "a" }),
       hook: object("example.org/v1", "Bucket", {
         name: "a",
@@ -433,7 +433,7 @@ describe("function/response-policy one object under two composition resource nam
       want: aliased('example.org/Bucket "platform" (modify)'),
     },
     {
-      name: "matches the XR itself",
+      name: "detects an alias of the XR itself",
       hook: object("example.org/v1", "App", { name: "shop" }),
       want: aliased("example.org/App (composite, modify)"),
     },
@@ -488,7 +488,7 @@ describe("function/response-policy one object under two composition resource nam
     expect(refusal).toBe("");
   });
 
-  it("passes when the policy permits modifying the other resource", async () => {
+  it("accepts an alias when the policy permits modifying the aliased resource", async () => {
     const refusal = await refusalOf({
       composition: addOnly + permit('context.name == "platform"'),
       request: { desired: { resources: { platform } } },

@@ -218,7 +218,7 @@ describe("function/response-policy composeResource", () => {
       want: `${M}: composed resource "a"${withoutKind("composeResource")}`,
     },
     {
-      name: "a forbid that errors denies",
+      name: "a forbid rule that fails to evaluate denies the change",
       composition:
         rule("permit", "composeResource") +
         rule("forbid", "composeResource", "9223372036854775807 + 1 == 0"),

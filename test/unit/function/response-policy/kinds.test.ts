@@ -40,7 +40,7 @@ describe.each(uses)(
         "an unconstrained action",
         `forbid (principal, action, resource) ${whenKind("core/Secret")};`,
       ],
-    ])("%s", (_, composition) => {
+    ])("with a policy that denies Secrets through %s", (_, composition) => {
       it.each([
         "Secret",
         "secret",
@@ -81,7 +81,7 @@ describe.each(uses)(
       expect(await refusal("managedprefixlist")).toContain("does not permit");
     });
 
-    it("applies a forbid of Access to the permitted kind AccessList only when Crossplane lists", async () => {
+    it("applies a forbid on the kind Access to the permitted kind AccessList only for list requests", async () => {
       const composition =
         rule("permit", whenKind("example.org/AccessList")) +
         rule("forbid", whenKind("example.org/Access"));
@@ -119,7 +119,7 @@ describe.each(["composition", "operator"])(
       'forbid (principal, action, resource == Kind::"core/Secret"); forbid (principal, action, resource) when { principal.namespace == "team-a" };',
       'forbid (principal, action, resource == Kind::"core/Secret"); permit (principal, action == Action::"composeResource", resource);',
       'forbid (principal, action, resource == Kind::"core/Secret") when { 9223372036854775807 + 1 == 0 };',
-    ])("denies what it matches and nothing else: %s", async (policy) => {
+    ])("denies only the resources that it matches: %s", async (policy) => {
       for (const [, response] of uses)
         expect(await refusal(policy, response("v1", "Secret"))).toContain(
           "core/Secret",
@@ -127,7 +127,7 @@ describe.each(["composition", "operator"])(
       expect(await refusal(policy, everythingElse)).toBe("");
     });
 
-    it("respects its conditions", async () => {
+    it("applies only when its when clause holds", async () => {
       const policy = (namespace: string) =>
         `forbid (principal, action, resource in Group::"core") when { principal.namespace == "${namespace}" };`;
       const response = { desired: { resources: { a: configMap() } } };

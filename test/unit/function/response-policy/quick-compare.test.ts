@@ -68,7 +68,7 @@ describe("function/response-policy/quick-compare", () => {
     );
   });
 
-  it("never reports a corrupted object as the same unless it decodes to the same value", () => {
+  it("reports a corrupted encoding as equal only if it decodes to the same value", () => {
     fc.assert(
       fc.property(object, fc.nat(), fc.nat(255), (value, at, byte) => {
         const original = encode(value);

@@ -83,7 +83,7 @@ describe("function/restricted response", () => {
     output: { a: [] },
   };
 
-  it("classifies every field of RunFunctionResponse", () => {
+  it("knows every field number of RunFunctionResponse", () => {
     const numbers = Object.fromEntries(
       RunFunctionResponseSchema.fields.map(({ name, number }) => [
         name,
@@ -95,7 +95,7 @@ describe("function/restricted response", () => {
     expect(Object.keys(everyField)).toEqual(Object.keys(numbers));
   });
 
-  it("forwards every classified field, and no unknown field at any depth", async () => {
+  it("forwards every known field, and no unknown field at any depth", async () => {
     const clean = responseBytes(everyField);
 
     const { bytes, response } = await call({
@@ -170,7 +170,7 @@ describe("function/restricted response", () => {
     ["normally", varintField(1, Severity.FATAL)],
     ["with a padded varint", Uint8Array.of(0x08, 0x81, 0x00)],
   ])(
-    "keeps a late fatal result that is encoded %s, and drops its desired state",
+    "keeps a fatal result beyond the result limit that is encoded %s, and drops the response's desired state",
     async (_, severity) => {
       const { response } = await call({
         module(own) {

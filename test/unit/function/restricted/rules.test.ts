@@ -199,23 +199,23 @@ describe("function/restricted fixed rules", () => {
   const violations = [
     {
       rule: "name-prefix",
-      name: "a name that the platform may use later",
+      name: "a composition resource name without the required prefix",
       module: adding({ access: configMap() }),
     },
     {
       rule: "name-prefix",
-      name: "the default prefix when another is set",
+      name: "the default name prefix when namePrefix is set",
       input: { namePrefix: "team-" },
       module: withMetadata({}),
     },
     {
       rule: "generated-name",
-      name: "a chosen name",
+      name: "an explicit metadata.name",
       module: withMetadata({ name: "settings" }),
     },
     {
       rule: "generated-name",
-      name: "an observed object that was taken over",
+      name: "an observed object whose name was not generated",
       request: observing(namespacedXr, {
         "hook-a": configMap({ name: "unowned" }),
       }),
@@ -223,30 +223,30 @@ describe("function/restricted fixed rules", () => {
     },
     {
       rule: "generated-name",
-      name: "an Operation",
+      name: "a resource added in an Operation",
       request: { observed: {} },
       module: withMetadata(own),
     },
     {
       rule: "namespace",
-      name: "another namespace",
+      name: "a resource in another namespace",
       module: withMetadata({ namespace: "team-b" }),
     },
     {
       rule: "namespace",
-      name: "another namespace for a claim",
+      name: "a resource outside the claim's namespace",
       request: observing(claimedXr),
       module: withMetadata({ namespace: "team-b" }),
     },
     {
       rule: "namespace",
-      name: "no namespace for a claim",
+      name: "a claim's resource without a namespace",
       request: observing(claimedXr),
       module: withMetadata({}),
     },
     {
       rule: "namespace",
-      name: "a cluster-scoped XR",
+      name: "a resource added to a cluster-scoped XR",
       request: observing(clusterXr),
       module: withMetadata({}),
     },
@@ -284,12 +284,12 @@ describe("function/restricted fixed rules", () => {
     },
     {
       rule: "metadata",
-      name: "a new name",
+      name: "a changed metadata.name",
       module: editing((body) => (body.metadata.name = "other")),
     },
     {
       rule: "metadata",
-      name: "a new namespace",
+      name: "a changed metadata.namespace",
       module: editing((body) => (body.metadata.namespace = "team-a")),
     },
     {
@@ -322,12 +322,12 @@ describe("function/restricted fixed rules", () => {
     },
     {
       rule: "reserved-key",
-      name: "dropped metadata",
+      name: "removed metadata that had reserved keys",
       module: editing((body) => delete body.metadata),
     },
     {
       rule: "identity",
-      name: "a changed version",
+      name: "a changed apiVersion",
       module: editing((body) => (body.apiVersion = "s3.example.org/v2")),
     },
     {
@@ -337,12 +337,12 @@ describe("function/restricted fixed rules", () => {
     },
     {
       rule: "identity",
-      name: "another kind for the XR",
+      name: "a change of the XR's kind",
       module: settingXr({ kind: "Other" }),
     },
     {
       rule: "identity",
-      name: "another kind under an observed name",
+      name: "a kind that differs from the observed resource's kind",
       request: observing(namespacedXr, {
         "hook-a": object("v1", "Service", { name: generated("hook-a") }),
       }),
@@ -350,7 +350,7 @@ describe("function/restricted fixed rules", () => {
     },
     {
       rule: "identity",
-      name: "a generated name that a platform resource has",
+      name: "a generated name that a platform resource already uses",
       request: {
         desired: {
           resources: { platform: configMap({ name: generated("hook-a") }) },
@@ -377,14 +377,14 @@ describe("function/restricted fixed rules", () => {
     })),
     {
       rule: "secret-reference",
-      name: "a redirected connection Secret",
+      name: "a changed connection Secret reference",
       module: editing(
         (body) => (body.spec.writeConnectionSecretToRef = secretRef),
       ),
     },
     {
       rule: "secret-reference",
-      name: "a dropped connection Secret",
+      name: "a removed connection Secret reference",
       module: editing((body) => delete body.spec),
     },
     {
@@ -416,7 +416,7 @@ describe("function/restricted fixed rules", () => {
     },
     {
       rule: "limits.resources",
-      name: "one resource for a limit of 0",
+      name: "one resource when the limit is 0",
       input: { limits: { resources: 0 } },
       module: withMetadata({}),
     },
@@ -439,7 +439,7 @@ describe("function/restricted fixed rules", () => {
     })),
     {
       rule: "limits.selectors",
-      name: "11 selectors across all three maps",
+      name: "11 selectors across resources, extraResources and schemas",
       module: requiring({
         resources: many(4, CONFIG_MAPS),
         extraResources: many(4, CONFIG_MAPS),
@@ -448,14 +448,14 @@ describe("function/restricted fixed rules", () => {
     },
     {
       rule: "hidden-secret",
-      name: "the name of a hidden Secret",
+      name: "the composition resource name of a hidden Secret",
       request: { desired: { resources: { "hook-a": object("v1", "Secret") } } },
       module: withMetadata({}),
     },
   ];
 
   it.each(violations)(
-    "$rule refuses $name, although the policy permits everything",
+    "rule $rule refuses $name, although the policy permits everything",
     async ({ rule, request, ...step }) => {
       const { refusal, response, sent } = await call({
         ...step,
@@ -475,7 +475,7 @@ describe("function/restricted fixed rules", () => {
 
   it.each([
     {
-      name: "another prefix",
+      name: "a custom namePrefix",
       input: { namePrefix: "team-" },
       module: adding({ "team-a": configMap() }),
     },
@@ -500,7 +500,7 @@ describe("function/restricted fixed rules", () => {
       module: withSpec({ containers: [{ envFrom: [{ secretRef }] }] }),
     },
     {
-      name: "the XR's own identity and a status",
+      name: "an XR status update that keeps the XR's identity",
       module: settingXr({
         apiVersion: "example.org/v1",
         kind: "App",
@@ -546,7 +546,7 @@ describe("function/restricted fixed rules", () => {
     expect(refusal).toBe("");
   });
 
-  it("sends a refusal to the claim with the text in the documentation", async () => {
+  it("sends the documented refusal message to the claim", async () => {
     const printed = /```text\n(.*)\n```/u.exec(DOC)[1];
 
     const { response } = await call({
@@ -606,19 +606,22 @@ describe("function/restricted Input", () => {
   const enforced = { moduleFromProfile: "restricted" };
 
   it.each([
-    { name: "the defaults", want: [5_000, 128 * MIB] },
+    {
+      name: "the profile's default timeout and memory limits",
+      want: [5_000, 128 * MIB],
+    },
     {
       name: "the step's limits",
       input: { limits: { timeout: "20s", memory: "256Mi" } },
       want: [20_000, 256 * MIB],
     },
     {
-      name: "lower ceilings",
+      name: "the operator's ceilings when they are below the defaults",
       ceilings: { timeoutMs: 1_000, memoryBytes: MIB },
       want: [1_000, MIB],
     },
     {
-      name: "the ceilings without the profile",
+      name: "the operator's ceilings when no profile is set",
       input: { profile: null },
       want: [30_000, 512 * MIB],
     },
@@ -647,16 +650,19 @@ describe("function/restricted Input", () => {
     ["limits.resources", { limits: { resources: 1 } }],
     ["limits.addedData", { limits: { addedData: "1Ki" } }],
     ["limits.selectors", { limits: { selectors: 1 } }],
-  ])("refuses %s unless the profile applies", async (field, fields) => {
-    const step = {
-      ...fromStep,
-      module: undefined,
-      input: { ...fromStep.input, ...fields },
-    };
+  ])(
+    "refuses %s unless the restricted profile applies",
+    async (field, fields) => {
+      const step = {
+        ...fromStep,
+        module: undefined,
+        input: { ...fromStep.input, ...fields },
+      };
 
-    expect((await call(step)).refusal).toBe(
-      `${field} is set but profile is not: add profile: restricted`,
-    );
-    expect((await call({ ...step, ceilings: enforced })).refusal).toBe("");
-  });
+      expect((await call(step)).refusal).toBe(
+        `${field} is set but profile is not: add profile: restricted`,
+      );
+      expect((await call({ ...step, ceilings: enforced })).refusal).toBe("");
+    },
+  );
 });

@@ -105,7 +105,7 @@ describe("function/restricted secrets", () => {
     expect(seen.input.config).toEqual({ size: 1 });
   });
 
-  it("hides nothing without the profile", async () => {
+  it("hides nothing without the restricted profile", async () => {
     const { seen, sent } = await call({
       request: everywhere(secret()),
       input: { profile: null },
@@ -161,19 +161,19 @@ describe("function/restricted secrets", () => {
         (manifestOf(response).manifest = configMap().resource),
     },
     {
-      name: "a nested Secret with null",
+      name: "a nested Secret by setting it to null",
       edit: (response) => (manifestOf(response).manifest = null),
     },
     {
-      name: "the object around a Secret",
+      name: "an object that contains a Secret",
       edit: ({ desired }) => delete desired.resources.object.resource.spec,
     },
     {
-      name: "a resource with a Secret",
+      name: "a resource that contains a Secret",
       edit: ({ desired }) => delete desired.resources.object,
     },
     {
-      name: "a list with a Secret",
+      name: "a list that contains a Secret",
       form: [secret()],
       edit: (response) => manifestOf(response).manifest.push(1),
     },
@@ -182,9 +182,12 @@ describe("function/restricted secrets", () => {
       edit: ({ desired }) =>
         (desired.composite.connectionDetails.password = Uint8Array.of(1)),
     },
-    { name: "a context key", edit: ({ context }) => (context.whole = "own") },
     {
-      name: "a context key with a Secret",
+      name: "a context key whose value is a Secret",
+      edit: ({ context }) => (context.whole = "own"),
+    },
+    {
+      name: "a context key whose value contains a Secret",
       edit: ({ context }) => delete context.nested,
     },
   ])(
@@ -327,29 +330,29 @@ describe("function/restricted required resources", () => {
       want: ["own", "shared", "foreign", "environment"],
     },
     {
-      name: "a namespace",
+      name: "a permit for the XR's namespace",
       policy: permit(OWN_NAMESPACE),
       want: ["own", "environment"],
     },
     {
-      name: "a name",
+      name: "a permit for one name",
       policy: permit('context has name && context.name == "shared"'),
       want: ["shared"],
     },
     {
-      name: "a label",
+      name: "a permit for one label",
       policy: permit(
         'context has labels && context.labels has team && context.labels.team == "a"',
       ),
       want: ["own"],
     },
     {
-      name: "a kind",
+      name: "a permit for one API group",
       policy: permit('resource in Group::"apiextensions.crossplane.io"'),
       want: ["environment"],
     },
     {
-      name: "an operator policy",
+      name: "a narrower operator policy",
       policy: PERMIT_ALL,
       operator: permit(
         `resource == Kind::"core/ConfigMap" && ${OWN_NAMESPACE}`,
@@ -357,7 +360,7 @@ describe("function/restricted required resources", () => {
       want: ["own"],
     },
   ])(
-    "delivers only what the module may require with $name",
+    "delivers only the resources that the module is permitted to require, given $name",
     async ({ want, ...step }) => {
       const required = { earlier: { items } };
 
